@@ -9,7 +9,7 @@ cd "$(dirname "$0")/.."
 
 # program:package, in the order they are asked for
 peers=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients nngcat:nng-utils nanocat:nanomsg-utils openssl:openssl redis-server:redis-server
-  chromium:chromium promtool:prometheus gcc:gcc groff:groff fish:fish zsh:zsh faketime:faketime)
+  chromium:chromium promtool:prometheus gcc:gcc groff:groff fish:fish zsh:zsh faketime:faketime slapd:slapd)
 # files that stand for a package without a program
 headers=(/usr/include/nng/nng.h:libnng-dev)
 policy=/usr/sbin/policy-rc.d
@@ -74,8 +74,8 @@ peers() {
   } </dev/null >apt.log 2>&1
   for row in "${missing[@]}"; do
     if ! dpkg -s "$row" >/dev/null 2>&1; then say "$row could not be installed (apt.log); tests that need it are skipped"; continue; fi
-    # The broker is wanted as a program to start in tests, not as a service that takes port 1883 at the next boot.
-    if [ "$row" = mosquitto ] && command -v systemctl >/dev/null; then systemctl disable --quiet mosquitto 2>/dev/null || true; fi
+    # Servers are wanted as programs to start in tests, not as services that take their ports at the next boot.
+    if [[ "$row" =~ ^(mosquitto|slapd)$ ]] && command -v systemctl >/dev/null; then systemctl disable --quiet "$row" 2>/dev/null || true; fi
   done
   return 0
 }

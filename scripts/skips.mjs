@@ -13,6 +13,7 @@ const PROGRAMS = [
   ['mosquitto', 'mosquitto', 'mosquitto mosquitto-clients'],
   ['nngcat', 'nngcat', 'nng-utils'],
   ['nanocat', 'nanocat', 'nanomsg-utils'],
+  ['slapd', 'slapd', 'slapd'],
   ['gcc', 'gcc', 'gcc'],
   ['libnng', 'libnng', 'libnng-dev'],
   ['groff', 'groff', 'groff'],

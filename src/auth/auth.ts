@@ -44,6 +44,12 @@
 //   accounts/request.ts   The keys of one request of dynamic security, read one by one
 //   accounts/shown.ts     Accounts, groups and roles as answers show them: names and rights, never a hash
 //   accounts/users.ts     The users of a listener where some are managed at run time: their accounts first
+//   ldap/connection.ts    One connection to an LDAP server, with TLS or StartTLS
+//   ldap/directory.ts     An LDAP directory as a source of users and of their groups
+//   ldap/lookup.ts        What is asked of an LDAP server about one user: its entry, whether a password is its own
+//   ldap/options.ts       What an LDAP source of users is built from: the keys of auth.ldap as plain data
+//   ldap/pool.ts          The connections to the servers of one directory: bounded in number, reused, with failover
+//   ldap/responses.ts     Cuts what an LDAP server sends into messages
 import type { Arrival } from '../mqtt/message.ts';
 import type { TlsInfo } from '../transport/transport.ts';
 

@@ -31,9 +31,12 @@ const REASONS = [
   'hash-error',
   'http-refused',
   'internal',
+  'ldap-group',
   'locked',
   'no-password',
   'no-source',
+  'source-busy',
+  'source-down',
   'token-clientid',
   'token-expired',
   'token-invalid',
@@ -124,8 +127,8 @@ function ask(sources: readonly Source[], credentials: Credentials, from = 0): An
 }
 
 /** No other source could say who a client is that gives this name. */
-function onlyHookKnows({ hook, users, token, remote }: Realm, username: string): boolean {
-  if (hook === null || token !== null || remote !== null) return false;
+function onlyHookKnows({ hook, users, token, directory, remote }: Realm, username: string): boolean {
+  if (hook === null || token !== null || directory !== null || remote !== null) return false;
   return users === null || users.mark(username) === null;
 }
 
@@ -196,14 +199,16 @@ export class ChainAuthenticator implements Authenticator {
 
   private named(credentials: Credentials, username: string, realm: Realm): AuthResult | Promise<AuthResult> {
     if (this.limits.locked(credentials.remoteAddress, username)) return refuse('locked');
-    const { users, token, remote, hook } = realm;
+    const { users, token, directory, remote, hook } = realm;
     const { password, remoteAddress, gone, clientId } = credentials;
     const asker = { key: remoteAddress, gone };
     // A token is known by its form; what is none is told at once, so that local users may be the last who are asked.
     const sources: Source[] = token === null ? [] : [token];
     if (users !== null && password !== null) {
-      sources.push({ check: () => users.check(username, password, remote === null && hook === null, asker, clientId) });
+      const last = directory === null && remote === null && hook === null;
+      sources.push({ check: () => users.check(username, password, last, asker, clientId) });
     }
+    if (directory !== null) sources.push(directory);
     if (remote !== null) sources.push(remote);
     if (hook !== null) sources.push(hook);
     return this.conclude(ask(sources, credentials), credentials, realm, () => refuse('unknown-user'));

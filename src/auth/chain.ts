@@ -10,6 +10,7 @@ import { AuthCounters, ChainAuthenticator } from './authenticator.ts';
 import { ChainAuthorizer } from './authorizer.ts';
 import { Gate } from './gate.ts';
 import { HookedAccess } from './hooks.ts';
+import type { Directory } from './ldap/directory.ts';
 import { FailureLimits } from './limits.ts';
 import type { AuthOptions } from './options.ts';
 import { couldKnow, type Realm, revoked, vouches } from './realm.ts';
@@ -114,6 +115,7 @@ export class AccessControl {
       },
       markNow: (listener, username) =>
         box.state === null ? null : (realmOf(box.state, listener).users?.mark(username) ?? null),
+      memberships: new Map(),
       http: null,
       remoteKeys: null,
       accounts: null,
@@ -222,6 +224,7 @@ export class AccessControl {
     const before = this.state;
     const added = difference(before, next);
     const ended = adopt(next, this.tools);
+    before.base.directory?.close();
     this.state = next;
     this.publish(next);
     this.versions.current++;
@@ -240,7 +243,12 @@ export class AccessControl {
     return this.state.base.accounts;
   }
 
-  /** A change of accounts holds: verdicts are given again. */
+  /** The LDAP directory, a new one after each reload; null where there is none. */
+  get directory(): Directory | null {
+    return this.state.base.directory;
+  }
+
+  /** A change of accounts or of the directory holds: verdicts are given again. */
   accountsChanged(): void {
     this.versions.current++;
   }
@@ -250,10 +258,10 @@ export class AccessControl {
     return username !== null && ended.has(username) && realmOf(this.state, listener).accounts !== null;
   }
 
-  /** Whether accounts deny a subscription that was granted before. */
+  /** Whether accounts or groups deny a subscription that was granted before. */
   deniesSubscription(identity: Identity, topicFilter: string): boolean {
     const { accounts } = realmOf(this.state, identity.listener);
-    if (accounts === null || identity.internal) return false;
+    if ((accounts === null && identity.via !== 'ldap') || identity.internal) return false;
     return this.access(identity.listener).authorizer.subscribe(identity, topicFilter, 0) === false;
   }
 
@@ -266,6 +274,7 @@ export class AccessControl {
 
   /** Lets go of the connections of remote sources. */
   close(): void {
+    this.directory?.close();
     this.tools.http?.server.close();
     this.tools.remoteKeys?.keys.close();
   }
@@ -288,6 +297,7 @@ function viewOf(listener: string, realm: Realm): RealmView {
   const sources: string[] = [];
   if (realm.identity !== null) sources.push('certificate');
   if (realm.token !== null) sources.push('token');
+  if (realm.directory !== null) sources.push('ldap');
   if (realm.remote !== null) sources.push('http');
   if (realm.hook !== null) sources.push('hook');
   if (realm.accounts !== null) sources.push('dynamic_security');

@@ -4,6 +4,7 @@ import type { DenyAction } from './auth.ts';
 import type { CertificateField } from './certificate.ts';
 import type { HttpAuthOptions } from './http.ts';
 import type { JwtOptions } from './jwt.ts';
+import type { LdapOptions } from './ldap/options.ts';
 import type { LimitOptions } from './limits.ts';
 import type { RulesOptions } from './rules.ts';
 
@@ -38,6 +39,7 @@ export interface AuthOptions {
   /** Whether clients with the right to do so may manage them over MQTT ($CONTROL/dynamic-security/v1). */
   readonly accountsControl?: boolean;
   readonly jwt?: JwtOptions | null;
+  readonly ldap?: LdapOptions | null;
   readonly http?: HttpAuthOptions | null;
   /** acl.rules and no_match; null when the configuration has neither. */
   readonly rules: RulesOptions | null;

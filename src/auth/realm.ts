@@ -8,6 +8,7 @@ import type { AclFile, Explanation } from './aclfile.ts';
 import type { Credentials, DenyAction, EnhancedMethod, Identity, Verdict } from './auth.ts';
 import type { CertificateField } from './certificate.ts';
 import type { Hooks } from './hooks.ts';
+import type { Directory } from './ldap/directory.ts';
 import type { Action, Rules } from './rules.ts';
 import type { Source } from './source.ts';
 import type { UserTable } from './users.ts';
@@ -34,6 +35,8 @@ export interface Realm {
   readonly accounts: Accounts | null;
   /** Asked for what a token in the password field says; null without. */
   readonly token: (Source & { readonly mark: string }) | null;
+  /** LDAP, asked for names that are not among `users`; null without. */
+  readonly directory: Directory | null;
   /** Asked last, for users that nobody here knows; null without. */
   readonly remote: Source | null;
   /**
@@ -56,7 +59,7 @@ export interface Realm {
 }
 
 export function hasSource(realm: Realm): boolean {
-  return realm.users !== null || realm.token !== null || realm.remote !== null;
+  return realm.users !== null || realm.token !== null || realm.directory !== null || realm.remote !== null;
 }
 
 /** Whether a name is that of a user whom the gateway knows itself. */
@@ -71,6 +74,7 @@ function isUser({ users }: Realm, username: string | null): boolean {
  */
 export function revoked(before: Realm, after: Realm, username: string | null, via?: Via): boolean {
   if (before.identity !== after.identity) return true;
+  if (via === 'ldap') return after.directory === null || after.directory.bars(username) || isUser(after, username);
   if (via === 'hook') {
     return isUser(after, username) || after.hook === null || before.name !== after.name;
   }
@@ -97,6 +101,7 @@ export function vouches(realm: Realm, identity: Identity): boolean {
   if (via === 'certificate') return realm.identity !== null;
   if (realm.identity !== null) return false;
   if (via === 'token') return realm.token !== null;
+  if (via === 'ldap') return realm.directory?.admits(identity) === true && !isUser(realm, username);
   if (via === 'http') return realm.remote !== null;
   if (via === 'hook') return realm.hook !== null && !isUser(realm, username);
   if (username === null) return realm.allowAnonymous;
@@ -109,5 +114,6 @@ export function couldKnow(realm: Realm, username: string | null): boolean {
   if (realm.identity !== null) return username !== null;
   if (realm.token !== null || realm.remote !== null || realm.hook !== null) return true;
   if (username === null) return realm.allowAnonymous;
+  if (realm.directory !== null) return true;
   return realm.users === null ? realm.allowAnonymous : realm.users.mark(username) !== null;
 }

@@ -15,6 +15,7 @@ import { type Argon2, loadArgon2 } from './hash.ts';
 import type { Hooks } from './hooks.ts';
 import type { HttpAuth } from './http.ts';
 import { JwtAuth, TOKEN_PERIOD_MS } from './jwt.ts';
+import type { Directory, Memberships } from './ldap/directory.ts';
 import type { FailureLimits } from './limits.ts';
 import type { AuthOptions, ListenerAuthOptions } from './options.ts';
 import { loadPasswordFile, type PasswordFile } from './passwordfile.ts';
@@ -49,6 +50,7 @@ export interface Tools {
   /** Failures are remembered over a reload. */
   readonly limits: FailureLimits;
   readonly scramSecret: Buffer;
+  readonly memberships: Memberships;
   /** What identifies the password of a user now; for what began before a reload. */
   readonly markNow: (listener: string, username: string) => string | null;
   /** The web server of the last load: kept, with its connections and answers, while its options stay the same. */
@@ -184,6 +186,8 @@ async function baseRealm(
   const scram = typeof options.scramFile === 'string' ? await loadScramFile(options.scramFile) : null;
   const known = file !== null || options.passwords !== null || scram !== null;
   const jwt = options.jwt ? await JwtAuth.load(options.jwt, clock, await remoteKeysFor(options, tools)) : null;
+  const directory = await directoryFor(options, tools);
+  const groupsOf = directory?.groupsOf.bind(directory);
   const http = await httpFor(options, tools);
   const hook = tools.deps.hooks?.given.authenticate === undefined ? null : tools.deps.hooks;
   const scrams = scramFor(options, file, scram, tools);
@@ -191,6 +195,7 @@ async function baseRealm(
   const users = known ? new Users({ file, passwords: options.passwords, scram }, tools.gate, argon2) : null;
   const rights: Rights[] = [];
   if (jwt !== null) rights.push(jwt);
+  if (directory !== null) rights.push(directory);
   if (http?.authorizes) rights.push(http);
   const periods = [...(jwt === null ? [] : [TOKEN_PERIOD_MS]), ...(http?.authorizes ? [http.periodMs] : [])];
   return {
@@ -199,18 +204,25 @@ async function baseRealm(
     users: accounts === null ? users : new AccountUsers(accounts, users, tools.gate, argon2),
     accounts,
     token: jwt,
+    directory,
     remote: http?.authenticates ? http : null,
     hook,
     identity: null,
     acl: options.aclFile === null ? null : await files.acl(options.aclFile),
     aclSubscribe: options.aclSubscribe,
-    rules: options.rules === null ? null : new Rules(options.rules),
+    rules: options.rules === null ? null : new Rules({ ...options.rules, groupsOf }),
     rights,
     enhanced: hook === null ? methods : methods.map((method) => hook.guard(method)),
     enrich: http?.authorizes ? (credentials) => http.claims(credentials) : null,
     periodMs: periods.length === 0 ? 0 : Math.min(...periods),
     denyAction: options.denyAction,
   };
+}
+
+async function directoryFor({ ldap }: AuthOptions, { deps, memberships }: Tools): Promise<Directory | null> {
+  if (!ldap) return null;
+  const { Directory } = await import('./ldap/directory.ts');
+  return Directory.load(ldap, { clock: deps.clock, log: deps.log, memberships });
 }
 
 /** The web server, the running one if nothing about it has changed; a replaced one ends when its last requests have. */
@@ -284,6 +296,7 @@ async function listenerRealm(
     if (realm.identity === null) realm.name = `password_file ${own.passwordFile}`;
     realm.accounts = null;
     realm.token = null;
+    realm.directory = null;
     realm.remote = null;
     realm.enhanced = [];
   }

@@ -3,6 +3,7 @@
 // what a wide filter was granted is filtered again at delivery, so `#` never brings a topic that a deny names. Sources:
 // NanoMQ's acl.md.
 import { GatewayError } from '../base/errors.ts';
+import type { Arrival } from '../mqtt/message.ts';
 import type { Explanation } from './aclfile.ts';
 import { addressTest } from './address.ts';
 import { covers, isRuleFilter, sharedFilter } from './filter.ts';
@@ -11,6 +12,8 @@ import { covers, isRuleFilter, sharedFilter } from './filter.ts';
 export interface WhoOptions {
   readonly username: string | null;
   readonly clientId: string | null;
+  /** Name of a group of the directory, in any case. */
+  readonly group?: string | null;
   /** Addresses or networks ("10.0.0.0/8"); one of them has to fit; empty = any. */
   readonly ipaddrs: readonly string[];
 }
@@ -30,10 +33,12 @@ export interface RuleOptions extends WhoOptions {
 export interface RulesOptions {
   readonly rules: readonly RuleOptions[];
   readonly noMatch: 'allow' | 'deny';
+  /** The groups, in lower case, of a client that the directory let in; null or absent: not known. */
+  readonly groupsOf?: (subject: RuleSubject) => readonly string[] | null;
 }
 
 /** The parts of an Identity that rules look at. */
-export interface RuleSubject {
+export interface RuleSubject extends Partial<Pick<Arrival, 'via' | 'claims'>> {
   readonly clientId: string;
   readonly username: string | null;
   readonly remoteAddress: string;
@@ -48,9 +53,21 @@ type Test = (subject: RuleSubject) => boolean;
 /** Everybody, in NanoMQ's words. */
 const ANYBODY = '#';
 
-function whoTests(who: WhoOptions, allow: boolean, where: string): Test[] {
+/** What the conditions of one rule share. */
+interface Context extends Pick<RulesOptions, 'groupsOf'> {
+  readonly allow: boolean;
+}
+
+/** Where the groups of a client are not known, the rule does not allow, and denies. */
+function groupTest(group: string, { allow, groupsOf }: Context): Test {
+  return (subject) => subject.via === 'ldap' && (groupsOf?.(subject)?.includes(group) ?? !allow);
+}
+
+function whoTests(who: WhoOptions, context: Context, where: string): Test[] {
   const tests: Test[] = [];
-  const { username, clientId, ipaddrs } = who;
+  const { username, clientId, ipaddrs, group = null } = who;
+  const { allow } = context;
+  if (group !== null) tests.push(groupTest(group.toLowerCase(), context));
   if (username !== null) tests.push((subject) => username === ANYBODY || subject.username === username);
   if (clientId !== null) tests.push((subject) => clientId === ANYBODY || subject.clientId === clientId);
   if (ipaddrs.length > 0 && !ipaddrs.includes(ANYBODY)) {
@@ -60,19 +77,19 @@ function whoTests(who: WhoOptions, allow: boolean, where: string): Test[] {
   return tests;
 }
 
-function listTests(list: readonly WhoOptions[], allow: boolean, where: string): Test[] {
+function listTests(list: readonly WhoOptions[], context: Context, where: string): Test[] {
   return list.map((who, i) => {
-    const own = whoTests(who, allow, `${where}[${i}]`);
+    const own = whoTests(who, context, `${where}[${i}]`);
     if (own.length === 0) throw new GatewayError('AUTH-SOURCE', `${where}[${i}]: names nobody`);
     return (subject) => own.every((test) => test(subject));
   });
 }
 
 /** Every field that is given has to hold. */
-function subjectTest(options: RuleOptions, where: string): Test | null {
-  const allow = options.permit === 'allow';
-  const tests = [...whoTests(options, allow, where), ...listTests(options.and, allow, `${where}.and`)];
-  const any = listTests(options.or, allow, `${where}.or`);
+function subjectTest(options: RuleOptions, { groupsOf }: RulesOptions, where: string): Test | null {
+  const context = { allow: options.permit === 'allow', groupsOf };
+  const tests = [...whoTests(options, context, where), ...listTests(options.and, context, `${where}.and`)];
+  const any = listTests(options.or, context, `${where}.or`);
   if (any.length > 0) tests.push((subject) => any.some((test) => test(subject)));
   return tests.length === 0 ? null : (subject) => tests.every((test) => test(subject));
 }
@@ -154,7 +171,7 @@ export class Rules {
         allow: rule.permit === 'allow',
         publish: rule.action !== 'subscribe',
         subscribe: rule.action !== 'publish',
-        who: subjectTest(rule, where),
+        who: subjectTest(rule, options, where),
         topics: rule.topics.map((topic, k) => new RuleTopic(topic, `${where}.topics[${k}]`)),
         where: rule.source === undefined ? where : `${rule.source.file}:${rule.source.line}: ${where}`,
       };

@@ -72,6 +72,7 @@
 //   schema/httpserver.ts    The keys of http_server, for console and REST API: each once, with type, default and text
 //   schema/key.ts           What a key of the schema is: how its value is read, what it is when absent, how it is shown
 //   schema/keys.ts          The words the schema is written in, for keys with one value: flags, numbers, sizes
+//   schema/ldap.ts          The keys of auth.ldap: each once, with type, default and text
 //   schema/listeners.ts     The keys of listeners, and of TLS wherever it is spoken: each once, with type
 //   schema/log.ts           The keys of log: each once, with type, default and text
 //   schema/logformat.ts     The form of a line in a proxy's access log: text, json

@@ -34,6 +34,7 @@ export class AccountsService {
 
   /** Takes up what is configured now; called at start and after each reload. */
   renew(): void {
+    this.followDirectory();
     const { accounts } = this.access;
     if (accounts === null) return;
     accounts.onChange = (change) => this.changed(change);
@@ -103,13 +104,28 @@ export class AccountsService {
 
   // ---- inside
 
-  /** What a change takes away ends now: connections, subscriptions, rights that were remembered. */
+  /** What a user loses in the LDAP directory ends like what it loses by a change of accounts. */
+  private followDirectory(): void {
+    const { directory } = this.access;
+    const { broker } = this;
+    directory?.follow({
+      identities: () => [...broker.clients()].flatMap(({ clientId }) => broker.identity(clientId) ?? []),
+      changed: () => void this.enforce((_, username, via) => via === 'ldap' && directory.bars(username)),
+    });
+  }
+
   private async changed(change: Change): Promise<void> {
+    const enforced = this.enforce((listener, username) => this.access.ends(listener, username, change.ended));
+    for (const note of this.noted) note(change);
+    await enforced;
+  }
+
+  /** What a change takes away ends now: connections, subscriptions, rights that were remembered. */
+  private async enforce(revoked: Parameters<Engine['dropRevoked']>[0]): Promise<void> {
     const { access, broker } = this;
     access.accountsChanged();
     broker.accessChanged();
-    broker.dropRevoked((listener, username) => access.ends(listener, username, change.ended));
-    for (const note of this.noted) note(change);
+    broker.dropRevoked(revoked);
     await broker.endSubscriptions((identity, filter) => access.deniesSubscription(identity, filter));
   }
 

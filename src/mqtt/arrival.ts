@@ -3,7 +3,7 @@
 // not known is denied by auth/.
 import type { Arrival, Via } from './message.ts';
 
-const VIAS: readonly Via[] = ['anonymous', 'unchecked', 'users', 'token', 'http', 'certificate', 'hook'];
+const VIAS: readonly Via[] = ['anonymous', 'unchecked', 'users', 'token', 'ldap', 'http', 'certificate', 'hook'];
 
 /** What packArrival() writes; claims as an object. */
 export interface ArrivalFields {

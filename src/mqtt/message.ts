@@ -13,7 +13,7 @@ import { skipVarint, varintAt } from './varint.ts';
  * What vouched for a client when it came. `unchecked`: it gave a name and no source of users was configured; `hook`: a
  * function of the embedding program.
  */
-export type Via = 'anonymous' | 'unchecked' | 'users' | 'token' | 'http' | 'certificate' | 'hook';
+export type Via = 'anonymous' | 'unchecked' | 'users' | 'token' | 'ldap' | 'http' | 'certificate' | 'hook';
 
 /** Where a client came in and as whom: with its names, what its rights are judged by once it has gone. */
 export interface Arrival {

@@ -24,11 +24,14 @@ export function buildAuth(
   const { auth } = root;
   const httpAuth = buildHttpAuth(root, sink);
   const jwt = buildJwt(root, sink);
+  checkLdap(root, sink);
+  checkGroupRules(root, sink);
   const hasUsers =
     auth.password_file !== null ||
     auth.password.length > 0 ||
     auth.scram_file !== null ||
     jwt !== null ||
+    auth.ldap?.enable === true ||
     httpAuth?.authReq != null ||
     auth.dynamic_security?.enable === true ||
     listeners.some((l) => l.passwordFile !== null);
@@ -54,6 +57,7 @@ export function buildAuth(
     acl,
     jwt,
     httpAuth,
+    ldap: own.ldap?.enable ? own.ldap : null,
     dynamicSecurity: own.dynamicSecurity?.enable ? own.dynamicSecurity : null,
   };
 }
@@ -84,20 +88,39 @@ function buildRemoteKeys(jwt: JwtKeys, sink: Sink): RemoteKeysConfig | null {
   return { ...effectiveFields(REMOTE_KEYS, jwt), issuer };
 }
 
+function checkLdap({ auth: { ldap } }: CheckedRoot, sink: Sink): void {
+  if (ldap === null || !ldap.enable) return;
+  const problem = (text: string): unknown => sink.problem(sink.at(ldap), sink.path(ldap), text);
+  // With an empty password, a server may take the bind for an anonymous one.
+  if (!ldap.bind_dn !== !ldap.bind_password) problem('bind_dn and bind_password need each other');
+  if ((ldap.certfile === null) !== (ldap.keyfile === null)) problem('certfile and keyfile need each other');
+  if (ldap.require_groups.length > 0 && ldap.group_base_dn === null) problem('require_groups needs group_base_dn');
+  const exposed = (url: string): boolean => url.startsWith('ldap:') && !LOOPBACK.has(new URL(url).hostname);
+  if (!ldap.start_tls && ldap.url.some(exposed))
+    sink.doubt(ldap, 'start_tls', 'passwords are sent unencrypted: anyone on the network path can read them');
+}
+
+/** Without a source of groups, a rule that denies a group would never apply. */
+function checkGroupRules({ auth: { acl, ldap } }: CheckedRoot, sink: Sink): void {
+  if (acl === null || !acl.enable || (ldap?.enable && ldap.group_base_dn !== null)) return;
+  for (const who of acl.rules.flatMap((rule) => [rule, ...rule.and, ...rule.or]))
+    if (who.group !== null) sink.refuse(who, 'group', 'groups come from LDAP: auth.ldap.group_base_dn is required');
+}
+
 type AclKeys = ValueOf<typeof ACL_RULE>;
 
-function aclWho(block: Pick<AclKeys, 'username' | 'clientid' | 'ipaddr' | 'ipaddrs'>): AclWho {
+function aclWho(block: Pick<AclKeys, 'username' | 'clientid' | 'group' | 'ipaddr' | 'ipaddrs'>): AclWho {
   const ipaddrs = block.ipaddr === null ? block.ipaddrs : [block.ipaddr, ...block.ipaddrs];
-  return { username: block.username, clientId: block.clientid, ipaddrs };
+  return { username: block.username, clientId: block.clientid, group: block.group, ipaddrs };
 }
 
 function aclRule(block: AclKeys, sink: Sink): AclRule {
   const { permit, action, topics } = block;
   const [and, or] = [block.and.map(aclWho), block.or.map(aclWho)];
   for (const who of [...block.and, ...block.or]) {
-    const { username, clientId, ipaddrs } = aclWho(who);
-    if (username === null && clientId === null && ipaddrs.length === 0) {
-      sink.problem(sink.at(who), sink.path(who), 'a condition needs username, clientid, ipaddr or ipaddrs');
+    const { username, clientId, group, ipaddrs } = aclWho(who);
+    if (username === null && clientId === null && group === null && ipaddrs.length === 0) {
+      sink.problem(sink.at(who), sink.path(who), 'a condition needs username, clientid, group, ipaddr or ipaddrs');
     }
   }
   return { permit, action, topics, ...aclWho(block), and, or, source: sink.at(block) };

@@ -6,6 +6,7 @@
 import { checkNetwork, maskUrl } from '../values.ts';
 import { block, ignored, list, needless, optional, pairs } from './blocks.ts';
 import { duration, flag, int, masked, text, word } from './keys.ts';
+import { LDAP } from './ldap.ts';
 import { SECRET_HEADER } from './listeners.ts';
 
 /** "#" is everybody, in NanoMQ's words. */
@@ -16,6 +17,7 @@ function checkWho(value: string): string | null {
 const ACL_WHO = {
   username: text({ default: null, text: 'The rule is for this username.', example: 'alice' }),
   clientid: text({ default: null, text: 'The rule is for this client id.', example: 'sensor-1' }),
+  group: text({ default: null, text: 'The rule is for members of this LDAP group.', example: 'operators' }),
   ipaddr: text({
     default: null,
     text: 'The rule is for this address or network.',
@@ -245,6 +247,7 @@ export const AUTH = block(
       { unknown: 'error', text: 'Users, groups and roles that are managed while the gateway runs.' },
     ),
     jwt: optional(JWT, { unknown: 'error', text: 'Authentication with a token sent as the password.' }),
+    ldap: LDAP,
     limits: AUTH_LIMITS,
     http_auth: HTTP_AUTH,
     cache: needless('verdicts are cached while they are valid; no effect', 'block'),

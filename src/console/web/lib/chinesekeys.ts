@@ -2,6 +2,12 @@
 // language: nobody else needs these texts.
 import { BRIDGE_KEYS } from './chinesekeysbridges.ts';
 import { BROKER_KEYS } from './chinesekeysbroker.ts';
+import { PLATFORM_KEYS } from './chinesekeysplatform.ts';
 import { PROXY_KEYS } from './chinesekeysproxy.ts';
 
-export const KEY_TEXTS: Readonly<Record<string, string>> = { ...BROKER_KEYS, ...BRIDGE_KEYS, ...PROXY_KEYS };
+export const KEY_TEXTS: Readonly<Record<string, string>> = {
+  ...BROKER_KEYS,
+  ...BRIDGE_KEYS,
+  ...PROXY_KEYS,
+  ...PLATFORM_KEYS,
+};

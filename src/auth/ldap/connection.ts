@@ -1,0 +1,101 @@
+// One connection to an LDAP server, with TLS or StartTLS. Used by pool.ts. The socket is opened here and not by ldapts,
+// which would replace a lost StartTLS connection by a plain one and send the next password over it. The certificate of
+// the server is always verified. Sources: RFC 4511 section 4.14, RFC 4513 section 3.
+import { once } from 'node:events';
+import { connect, isIP, type Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { connect as connectTls, type SecureContext } from 'node:tls';
+import { Client } from 'ldapts';
+import type { Clock } from '../../base/clock.ts';
+import { Responses } from './responses.ts';
+
+const START_TLS = '1.3.6.1.4.1.1466.20037';
+/** Of all answers for one login: a thousand groups with long names take a third of it. */
+const MOST_BYTES = 1024 * 1024;
+
+export interface Server {
+  readonly url: string;
+  readonly startTls: boolean;
+  readonly secureContext: SecureContext;
+}
+
+/** What is done on a connection. It may find it bound as any user, so it binds first. */
+export type Work<T> = (client: Pick<Client, 'bind' | 'search'>) => Promise<T>;
+
+export class LdapConnection {
+  closed = false;
+  private readonly server: Server;
+  private readonly clock: Clock;
+  private readonly sockets: Socket[] = [];
+  private client: Client | null = null;
+  private readBytes = 0;
+  private abort: ((error: unknown) => void) | null = null;
+
+  constructor(server: Server, clock: Clock) {
+    this.server = server;
+    this.clock = clock;
+  }
+
+  /** Connects if necessary and does the work; one at a time. Any failure closes the connection and rejects. */
+  run<T>(work: Work<T>, limitMs: number): Promise<T> {
+    this.readBytes = 0;
+    const timer = this.clock.after(limitMs, () => this.close(new Error('no answer in time')));
+    return new Promise<T>((resolve, reject) => {
+      this.abort = reject;
+      Promise.resolve(this.client ?? this.open())
+        .then(work)
+        .then(resolve, (error: unknown) => this.close(error));
+    }).finally(() => timer.cancel());
+  }
+
+  close(error: unknown = new Error('the connection was closed')): void {
+    this.closed = true;
+    this.abort?.(error);
+    for (const socket of this.sockets.splice(0)) socket.destroy();
+  }
+
+  private async open(): Promise<Client> {
+    const { url, startTls, secureContext } = this.server;
+    const { protocol, hostname, port } = new URL(url);
+    const host = hostname.replace(/^\[|\]$/g, '');
+    const ldaps = protocol === 'ldaps:';
+    let socket = this.own(connect({ host, port: Number(port || (ldaps ? 636 : 389)), noDelay: true }));
+    await once(socket, 'connect');
+    if (!ldaps && startTls) {
+      // By a client of its own: nothing that came in clear is left in the parser that reads the rest.
+      await this.clientOn(socket)
+        .exop(START_TLS)
+        .catch((cause: unknown) => Promise.reject(new Error('the server refuses StartTLS', { cause })));
+      socket.removeAllListeners('data');
+    }
+    if (ldaps || startTls) {
+      const servername = isIP(host) === 0 ? host : undefined;
+      socket = this.own(connectTls({ socket, host, servername, secureContext, rejectUnauthorized: true }));
+      await once(socket, 'secureConnect');
+    }
+    this.client = this.clientOn(socket);
+    return this.client;
+  }
+
+  private own(socket: Socket): Socket {
+    this.sockets.push(socket);
+    return socket.on('error', (error) => this.close(error)).on('close', () => this.close());
+  }
+
+  /** A client that writes to the socket and reads checked messages. Its stream never ends, so it never reconnects. */
+  private clientOn(socket: Socket): Client {
+    const responses = new Responses();
+    const stream = new Duplex({ read: () => {}, write: (chunk, _, done) => socket.write(chunk, () => done()) });
+    socket.on('data', (chunk: Buffer) => {
+      try {
+        this.readBytes += chunk.length;
+        if (this.readBytes > MOST_BYTES) throw new Error(`the answer is larger than ${MOST_BYTES} bytes`);
+        for (const message of responses.read(chunk)) stream.push(message);
+      } catch (error) {
+        this.close(error);
+      }
+    });
+    const connected = Object.assign(stream, { readyState: 'open' }) as Socket;
+    return new Client({ url: 'ldap://connected', createConnection: () => connected });
+  }
+}

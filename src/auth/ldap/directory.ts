@@ -1,0 +1,185 @@
+// An LDAP directory as a source of users and of their groups. Loaded by realms.ts when auth.ldap is configured. Users
+// with a session are looked up again from time to time, so that a change in the directory reaches connected and absent
+// clients. A directory that does not answer lets nobody in and changes nothing for those who are in.
+import { createSecureContext, type SecureContext } from 'node:tls';
+import type { Clock, Timer } from '../../base/clock.ts';
+import { errorText, GatewayError } from '../../base/errors.ts';
+import type { Log } from '../../base/log.ts';
+import { isPemText } from '../../base/pem.ts';
+import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
+import type { Explanation } from '../aclfile.ts';
+import type { Credentials, Identity } from '../auth.ts';
+import type { Rights } from '../realm.ts';
+import type { RuleSubject } from '../rules.ts';
+import type { Answer, Source } from '../source.ts';
+import { readTextFile } from '../textfile.ts';
+import { Lookup } from './lookup.ts';
+import type { LdapOptions } from './options.ts';
+import { LdapPool } from './pool.ts';
+
+/** The claim that is stored with what a client leaves behind. */
+const GROUPS = 'groups';
+/** The upper bound of uid and mail in RFC 1274. */
+const LONGEST_NAME = 256;
+/** Above this count, users without a session are forgotten. */
+const REMEMBERED_USERS = 10_000;
+
+/** The latest groups by user name; null: the user is gone. Outlives reloads. */
+export type Memberships = Map<string, readonly string[] | null>;
+
+/** The broker, as far as changes in the directory concern it. */
+export interface DirectoryClients {
+  /** Of all sessions, connected or not. */
+  identities(): Iterable<Identity>;
+  /** Groups have changed or users are gone. */
+  changed(): void;
+}
+
+interface DirectoryDeps {
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly memberships: Memberships;
+}
+
+async function pemOf(value: string | null): Promise<string | undefined> {
+  if (value === null || isPemText(value)) return value ?? undefined;
+  const text = (await readTextFile(value)).lines.join('\n');
+  // With an empty text, Node.js would trust the authorities of the system.
+  if (!text.includes('-----BEGIN ')) throw new GatewayError('AUTH-SOURCE', `${value}: not a PEM file`);
+  return text;
+}
+
+async function contextOf({ cacertfile, certfile, keyfile }: LdapOptions): Promise<SecureContext> {
+  const [ca, cert, key] = await Promise.all([cacertfile, certfile, keyfile].map(pemOf));
+  try {
+    return createSecureContext({ ca, cert, key, minVersion: 'TLSv1.2' });
+  } catch (error) {
+    throw new GatewayError('AUTH-SOURCE', `auth.ldap: certfile and keyfile: ${errorText(error)}`, error);
+  }
+}
+
+export class Directory implements Source, Rights {
+  private readonly deps: DirectoryDeps;
+  private readonly lookup: Lookup;
+  private readonly pool: LdapPool;
+  private readonly required: readonly string[];
+  private readonly recheckMs: number;
+  private clients: DirectoryClients | null = null;
+  private timer: Timer | null = null;
+  private forgetAbove = REMEMBERED_USERS;
+
+  private constructor(options: LdapOptions, secureContext: SecureContext, deps: DirectoryDeps) {
+    const servers = options.url.map((url) => ({ url, startTls: options.startTls, secureContext }));
+    this.deps = deps;
+    this.lookup = new Lookup(options);
+    this.pool = new LdapPool(servers, options, deps.clock, deps.log);
+    this.required = options.requireGroups.map((group) => group.toLowerCase());
+    this.recheckMs = options.recheckMs;
+  }
+
+  /** Reads the certificates; connects to nothing. Throws AUTH-SOURCE for a bad file or filter. */
+  static async load(options: LdapOptions, deps: DirectoryDeps): Promise<Directory> {
+    return new Directory(options, await contextOf(options), deps);
+  }
+
+  /** Looks up the users of these clients now and then every `recheck`, until close(). */
+  follow(clients: DirectoryClients): void {
+    if (this.clients !== null) return;
+    this.clients = clients;
+    if (this.recheckMs > 0) void this.recheck();
+  }
+
+  close(): void {
+    this.clients = null;
+    this.timer?.cancel();
+    this.pool.close();
+  }
+
+  async check({ username, password, remoteAddress, gone }: Credentials): Promise<Answer> {
+    if (username === null || password === null || username.length > LONGEST_NAME) return { kind: 'unknown' };
+    const asker = { key: remoteAddress, gone };
+    const found = await this.pool.run((client) => this.lookup.find(client, username, password), asker);
+    if (found === 'unknown') return { kind: 'unknown' };
+    if (typeof found === 'string') {
+      const unavailable = found === 'source-down' || found === 'source-busy';
+      return { kind: 'refuse', reasonCode: unavailable ? SERVER_UNAVAILABLE : NOT_AUTHORIZED, why: found };
+    }
+    this.forgetUnused();
+    if (this.remember(username, found)) this.clients?.changed();
+    if (!this.suffice(found)) return { kind: 'refuse', reasonCode: NOT_AUTHORIZED, why: 'ldap-group' };
+    return { kind: 'accept', claims: new Map([[GROUPS, found]]), via: 'ldap' };
+  }
+
+  /** The latest groups of a user of the directory, else those stored at its login; null: gone or not known. */
+  groupsOf({ username, claims }: Pick<RuleSubject, 'username' | 'claims'>): readonly string[] | null {
+    const latest = this.deps.memberships.get(username ?? '');
+    if (latest !== undefined) return latest;
+    const stored = claims?.get(GROUPS);
+    return Array.isArray(stored) ? stored : null;
+  }
+
+  /** Whether the last lookup showed that this user may not stay. */
+  bars(username: string | null): boolean {
+    const latest = this.deps.memberships.get(username ?? '');
+    return latest !== undefined && !this.suffice(latest);
+  }
+
+  /** False for a user of the directory that is gone or has left the required groups: it has no rights at all. */
+  admits(identity: Identity): boolean {
+    return identity.via !== 'ldap' || this.suffice(this.groupsOf(identity));
+  }
+
+  readonly publish = this.admits;
+  readonly subscribe = this.admits;
+  readonly deliver = this.admits;
+
+  explain(identity: Identity): Explanation | null {
+    const rule = 'auth.ldap: the user is no longer in the directory or in require_groups';
+    return this.admits(identity) ? null : { allowed: false, rule };
+  }
+
+  // ---- inside
+
+  private suffice(groups: readonly string[] | null): boolean {
+    return groups !== null && (this.required.length === 0 || this.required.some((group) => groups.includes(group)));
+  }
+
+  /** True when other groups were known before. */
+  private remember(username: string, groups: readonly string[] | null): boolean {
+    const before = this.deps.memberships.get(username);
+    this.deps.memberships.set(username, groups);
+    return before !== undefined && JSON.stringify(before) !== JSON.stringify(groups);
+  }
+
+  /** Users of the directory that have a session. O(sessions). */
+  private users(): Set<string> {
+    const users = new Set<string>();
+    for (const { via, username } of this.clients?.identities() ?? [])
+      if (via === 'ldap' && username !== null) users.add(username);
+    return users;
+  }
+
+  private forgetUnused(): void {
+    const { memberships } = this.deps;
+    if (memberships.size < this.forgetAbove || this.clients === null) return;
+    const used = this.users();
+    for (const username of memberships.keys()) if (!used.has(username)) memberships.delete(username);
+    this.forgetAbove = memberships.size + REMEMBERED_USERS;
+  }
+
+  /** One user after the other, on one connection: logins keep the rest of the pool. */
+  private async recheck(): Promise<void> {
+    const { memberships, clock } = this.deps;
+    const users = this.users();
+    // Restored sessions were judged by stored groups so far.
+    let changed = [...users].some((username) => !memberships.has(username));
+    for (const username of users) {
+      const found = await this.pool.run((client) => this.lookup.find(client, username, null), { key: 'recheck' });
+      if (this.clients === null) return;
+      if (found === 'source-down' || found === 'source-busy') break;
+      if (this.remember(username, typeof found === 'string' ? null : found)) changed = true;
+    }
+    if (changed) this.clients?.changed();
+    this.timer = clock.after(this.recheckMs, () => void this.recheck());
+  }
+}

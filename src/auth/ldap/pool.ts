@@ -1,0 +1,112 @@
+// The connections to the servers of one directory: bounded in number, reused, with failover. Used by directory.ts. Work
+// waits in a bounded queue for a bounded time. Failures are logged and returned, never thrown.
+import type { Clock, Timer } from '../../base/clock.ts';
+import { errorText } from '../../base/errors.ts';
+import { type Log, limitLog } from '../../base/log.ts';
+import { type Asker, Gate } from '../gate.ts';
+import { LdapConnection, type Server, type Work } from './connection.ts';
+import type { LdapOptions } from './options.ts';
+
+/** Logins that may wait for each connection. */
+const WAITING_PER_CONNECTION = 128;
+/** Firewalls forget idle connections silently; none does it this soon. */
+const IDLE_MS = 30_000;
+const LOG_PERIOD_MS = 10_000;
+/** A part of the reason is the server's own text. */
+const REASON_CHARACTERS = 300;
+
+export type Unavailable = 'source-down' | 'source-busy';
+
+interface Replica {
+  readonly server: Server;
+  /** With the timers that close them. */
+  readonly idle: Map<LdapConnection, Timer>;
+  readonly warn: Log;
+  down: boolean;
+}
+
+export class LdapPool {
+  private readonly replicas: readonly Replica[];
+  private readonly timeoutMs: number;
+  private readonly gate: Gate;
+  private readonly clock: Clock;
+  private readonly log: Log;
+  /** Index of the replica that answered last. */
+  private preferred = 0;
+  private closed = false;
+
+  constructor(servers: readonly Server[], { poolSize, timeoutMs }: LdapOptions, clock: Clock, log: Log) {
+    const limited = (): Log => limitLog(log, () => clock.mono(), LOG_PERIOD_MS);
+    this.replicas = servers.map((server) => ({ server, idle: new Map(), warn: limited(), down: false }));
+    this.timeoutMs = timeoutMs;
+    this.gate = new Gate(poolSize, poolSize * WAITING_PER_CONNECTION);
+    this.clock = clock;
+    this.log = log;
+  }
+
+  /** Does the work on the first server that completes it; it may be started more than once. */
+  async run<T>(work: Work<T>, asker: Asker): Promise<T | Unavailable> {
+    const endsAt = this.clock.mono() + this.timeoutMs;
+    return (await this.gate.run(() => this.onAny(work, endsAt), asker)) ?? 'source-busy';
+  }
+
+  /** Closes idle connections now and the others when their work ends. */
+  close(): void {
+    this.closed = true;
+    for (const replica of this.replicas) while (replica.idle.size > 0) takeIdle(replica)?.close();
+  }
+
+  private async onAny<T>(work: Work<T>, endsAt: number): Promise<T | Unavailable> {
+    const { replicas, preferred, clock, log } = this;
+    if (clock.mono() >= endsAt) return 'source-busy';
+    for (let tried = 0; tried < replicas.length; tried++) {
+      const index = (preferred + tried) % replicas.length;
+      const replica = replicas[index];
+      const source = replica.server.url;
+      try {
+        // A silent server leaves time for the others.
+        const result = await this.on(replica, work, (endsAt - clock.mono()) / (replicas.length - tried));
+        if (replica.down) log('info', 'AUTH-SOURCE-UP', { source });
+        replica.down = false;
+        this.preferred = index;
+        return result;
+      } catch (error) {
+        replica.down = true;
+        replica.warn('warn', 'AUTH-SOURCE-DOWN', { source, reason: errorText(error).slice(0, REASON_CHARACTERS) });
+      }
+    }
+    return 'source-down';
+  }
+
+  private async on<T>(replica: Replica, work: Work<T>, limitMs: number): Promise<T> {
+    const endsAt = this.clock.mono() + limitMs;
+    const used = takeIdle(replica);
+    try {
+      if (used !== null) return await this.use(replica, used, work, limitMs);
+    } catch (error) {
+      // The server may have closed it just now: a new one gets the time that is left.
+      if (this.clock.mono() >= endsAt) throw error;
+    }
+    return this.use(replica, new LdapConnection(replica.server, this.clock), work, endsAt - this.clock.mono());
+  }
+
+  private async use<T>({ idle }: Replica, connection: LdapConnection, work: Work<T>, limitMs: number): Promise<T> {
+    const result = await connection.run(work, limitMs);
+    const close = (): void => {
+      idle.delete(connection);
+      connection.close();
+    };
+    if (this.closed) close();
+    else idle.set(connection, this.clock.after(IDLE_MS, close));
+    return result;
+  }
+}
+
+function takeIdle({ idle }: Replica): LdapConnection | null {
+  for (const [connection, timer] of idle) {
+    idle.delete(connection);
+    timer.cancel();
+    if (!connection.closed) return connection;
+  }
+  return null;
+}

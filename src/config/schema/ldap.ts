@@ -1,0 +1,99 @@
+// The keys of auth.ldap: each once, with type, default and text. Data for auth.ts; to add a key, add a row here and its
+// name in code to auth/ldap/options.ts, then run `make docs`.
+import { list, optional } from './blocks.ts';
+import { duration, flag, int, text } from './keys.ts';
+
+function checkUrl(url: string): string | null {
+  const valid = /^ldaps?:\/\/[^\s/?#@]+\/?$/.test(url) && URL.canParse(url);
+  return valid ? null : 'ldap://host[:port] or ldaps://host[:port] expected';
+}
+
+function checkAttribute(name: string): string | null {
+  return /^[A-Za-z][A-Za-z0-9-]*$/.test(name) ? null : 'the name of an attribute expected';
+}
+
+function checkDn(dn: string): string | null {
+  return dn.includes('=') ? null : 'a distinguished name expected, such as ou=people,dc=example,dc=com';
+}
+
+export const LDAP = optional(
+  {
+    enable: flag({ default: true, text: 'Whether the directory is used.' }),
+    url: list(text({ text: 'Address of an LDAP server.', check: checkUrl }), {
+      min: 1,
+      single: true,
+      text: 'Servers of the directory, ldap:// or ldaps://. If one fails, the next is tried.',
+      example: ['ldaps://ldap.example.com'],
+    }),
+    start_tls: flag({
+      default: true,
+      text: 'Require StartTLS on ldap://. With false, passwords are sent unencrypted.',
+    }),
+    cacertfile: text({
+      default: null,
+      text: 'Authorities of the LDAP servers, PEM; absent = those of the system.',
+      example: '/etc/tidegate/certs/ldap-ca.pem',
+    }),
+    certfile: text({
+      default: null,
+      text: 'Certificate that is shown to the LDAP servers, PEM.',
+      example: '/etc/tidegate/certs/gateway.pem',
+    }),
+    keyfile: text({
+      default: null,
+      text: 'File with the key of that certificate, PEM.',
+      example: '/etc/tidegate/certs/gateway.key',
+      check: (path) => (path.includes('-----BEGIN') ? 'the path of a file expected' : null),
+    }),
+    bind_dn: text({
+      default: null,
+      text: 'Account that searches for users and groups. Absent = search anonymously.',
+      example: 'cn=tidegate,dc=example,dc=com',
+    }),
+    bind_password: text({ default: null, secret: true, text: 'Password of bind_dn.', example: 'change-me' }),
+    base_dn: text({
+      text: 'Users are searched below this entry.',
+      example: 'ou=people,dc=example,dc=com',
+      check: checkDn,
+    }),
+    username_attribute: text({
+      default: 'uid',
+      text: 'Attribute that holds the username; sAMAccountName in Active Directory.',
+      check: checkAttribute,
+    }),
+    user_filter: text({
+      default: '(objectClass=*)',
+      text: 'LDAP filter that the entry of a user must also match.',
+      check: (filter) => (filter.includes('%u') ? '%u has no meaning here: set username_attribute' : null),
+    }),
+    group_base_dn: text({
+      default: null,
+      text: 'Groups are searched below this entry. Absent = users have no groups.',
+      example: 'ou=groups,dc=example,dc=com',
+      check: checkDn,
+    }),
+    group_filter: text({
+      default: '(|(member=%d)(uniqueMember=%d)(memberUid=%u))',
+      text: 'LDAP filter for the groups of a user: %d is its DN, %u its username.',
+      check: (filter) => (/%[du]/.test(filter) ? null : 'without %d or %u, every user would be in every group'),
+    }),
+    group_attribute: text({ default: 'cn', text: 'Attribute that holds the name of a group.', check: checkAttribute }),
+    require_groups: list(text({ text: 'Name of a group.' }), {
+      single: true,
+      text: 'Only members of one of these groups may connect. Empty = all users.',
+      example: ['mqtt'],
+    }),
+    timeout: duration({
+      default: '5s',
+      min: 1,
+      max: 60_000,
+      text: 'Time allowed for an answer; without one the client is refused.',
+    }),
+    pool_size: int({ default: 8, min: 1, max: 256, text: 'Largest number of concurrent requests.' }),
+    recheck: duration({
+      default: '5m',
+      text: 'How often users with a session, and their groups, are looked up again. 0 = only at login.',
+    }),
+  },
+  { unknown: 'error', text: 'Users and groups from an LDAP directory.' },
+);
