@@ -12,6 +12,7 @@
 //   lib/chineseadmin.ts        The texts of what admins set up, in Chinese: connections of bridges, TLS, certificates
 //   lib/chineseanswers.ts      What the gateway answers, in Chinese: refusals, problems of fields, steps of a test
 //   lib/chinesekeys.ts         The descriptions of all configuration keys in Chinese
+//   lib/chinesekeysaddons.ts   The descriptions of the configuration keys of LDAP in Chinese, by their English text
 //   lib/chinesekeysbridges.ts  The descriptions of configuration keys in Chinese, by the English ones
 //   lib/chinesekeysbroker.ts   The descriptions of configuration keys in Chinese, by the English ones: listeners
 //   lib/chinesekeysproxy.ts    The descriptions of configuration keys in Chinese, by the English ones: the proxy

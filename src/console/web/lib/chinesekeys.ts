@@ -1,13 +1,14 @@
 // The descriptions of all configuration keys in Chinese. Loaded by the page of the configuration when that is the
 // language: nobody else needs these texts.
+
+import { ADDON_KEYS } from './chinesekeysaddons.ts';
 import { BRIDGE_KEYS } from './chinesekeysbridges.ts';
 import { BROKER_KEYS } from './chinesekeysbroker.ts';
-import { PLATFORM_KEYS } from './chinesekeysplatform.ts';
 import { PROXY_KEYS } from './chinesekeysproxy.ts';
 
 export const KEY_TEXTS: Readonly<Record<string, string>> = {
   ...BROKER_KEYS,
   ...BRIDGE_KEYS,
   ...PROXY_KEYS,
-  ...PLATFORM_KEYS,
+  ...ADDON_KEYS,
 };

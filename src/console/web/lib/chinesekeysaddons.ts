@@ -1,6 +1,6 @@
 // The descriptions of the configuration keys of LDAP in Chinese, by their English text. Part of chinesekeys.ts.
 
-export const PLATFORM_KEYS: Readonly<Record<string, string>> = {
+export const ADDON_KEYS: Readonly<Record<string, string>> = {
   'The rule is for members of this LDAP group.': '规则适用于此 LDAP 组的成员。',
   'Whether the directory is used.': '是否使用该目录。',
   'Servers of the directory, ldap:// or ldaps://. If one fails, the next is tried.':
