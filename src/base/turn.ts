@@ -1,6 +1,6 @@
 // One write per peer per turn: what was appended to output buffers while one chunk was read leaves together at its end.
 // Called by whoever reads a chunk (enter/leave) and by every output buffer (touch). Outside a turn a flush is
-// scheduled.
+// scheduled. When many sockets have a little to read each, their turns share one flush (leaveRead).
 
 import type { Clock } from './clock.ts';
 import type { Histogram } from './metrics.ts';
@@ -8,6 +8,10 @@ import { WordView } from './words.ts';
 
 /** One turn in so many is measured, so that asking for the time costs nothing that counts. */
 const MEASURED = 64;
+
+/** Reads share a flush up to this many bytes, which is less than one read may bring alone, and for this long. */
+const JOIN_BYTES = 32_768;
+const JOIN_MS = 0.25;
 
 export interface Flushable {
   /** Set while the object waits in a turn's list; only Turn changes it. */
@@ -29,9 +33,16 @@ export class Turn {
   private untilMeasured = MEASURED;
   /** When the measured turn began, -1 for others. */
   private beganMs = -1;
+  private sources = 0;
+  /** The last two different sources that were read. */
+  private lastSource = 0;
+  private otherSource = 0;
+  /** Of the reads whose output waits: their bytes, and when the first began. */
+  private joinedBytes = 0;
+  private joinedMs = 0;
   private readonly later = (): void => {
     this.scheduled = false;
-    if (this.depth === 0) this.flush();
+    this.settle();
   };
 
   /** From now on every 64th turn is measured, from the outermost enter() to the end of its flush. */
@@ -48,7 +59,37 @@ export class Turn {
 
   /** Ends it: the outermost leave() flushes all that was touched. */
   leave(): void {
-    if (--this.depth !== 0 || this.flushing) return;
+    this.depth--;
+    this.settle();
+  }
+
+  /** A number for leaveRead() that tells one socket from the others. */
+  newSource(): number {
+    this.sources = (this.sources + 1) & 0x3fff_ffff;
+    return this.sources;
+  }
+
+  /**
+   * leave() for the turn that began at `beganMs` with a read of `bytes` from a socket. A write costs as much as a hundred
+   * messages, so while more than two sockets take turns, output waits for those that are readable in this round of
+   * the event loop. It never waits for anything that has not arrived yet.
+   */
+  leaveRead(source: number, bytes: number, beganMs: number): void {
+    const crowded = source !== this.lastSource && source !== this.otherSource;
+    if (source !== this.lastSource) this.otherSource = this.lastSource;
+    this.lastSource = source;
+    if (this.joinedBytes === 0) this.joinedMs = beganMs;
+    this.joinedBytes += bytes;
+    const joins = crowded && this.joinedBytes < JOIN_BYTES && beganMs - this.joinedMs < JOIN_MS;
+    if (joins && this.waiting.length > 0) {
+      this.depth--;
+      this.schedule();
+    } else this.leave();
+  }
+
+  /** Flushes what waits, unless a turn is under way and will do so. */
+  settle(): void {
+    if (this.depth > 0 || this.flushing) return;
     this.flush();
     if (this.beganMs >= 0) this.end();
   }
@@ -58,10 +99,13 @@ export class Turn {
     if (f.dirty) return;
     f.dirty = true;
     this.waiting.push(f);
-    if (this.depth === 0 && !this.scheduled && !this.flushing) {
-      this.scheduled = true;
-      setImmediate(this.later);
-    }
+    this.schedule();
+  }
+
+  private schedule(): void {
+    if (this.depth > 0 || this.scheduled || this.flushing) return;
+    this.scheduled = true;
+    setImmediate(this.later);
   }
 
   private begin(): void {
@@ -87,7 +131,9 @@ export class Turn {
         f.flush();
       }
     } finally {
-      waiting.length = 0;
+      // pop() keeps the array's memory; a length of 0 would free it, by a call into the runtime.
+      while (waiting.length > 0) waiting.pop();
+      this.joinedBytes = 0;
       this.flushing = false;
       this.source.clear();
     }

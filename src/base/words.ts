@@ -45,10 +45,15 @@ export function copyWords(
       target.set(source.subarray(from, from + bytes), at);
       return;
     }
-    for (; i + 8 <= bytes; i += 8) {
+    for (; i + 8 < bytes; i += 8) {
       b.setUint32(at + i, a.getUint32(from + i, true), true);
       b.setUint32(at + i + 4, a.getUint32(from + i + 4, true), true);
     }
+    // The last eight bytes overlap with those before them.
+    i = bytes - 8;
+    b.setUint32(at + i, a.getUint32(from + i, true), true);
+    b.setUint32(at + i + 4, a.getUint32(from + i + 4, true), true);
+    return;
   }
   for (; i < bytes; i++) target[at + i] = source[from + i];
 }

@@ -95,7 +95,9 @@ export class SysTree {
         : { status: 'offline', ...common, reason_code: String(event.reasonCode), IPv4: address };
     // A client id with wildcards or slashes could not be a topic level.
     if (/[+#/\0]/.test(client.clientId)) return;
-    this.publish(`$SYS/brokers/client_status/${client.clientId}`, JSON.stringify(body), false);
+    // Unheard, a topic for each client would only push other topics out of the tables of routes and counts.
+    const topic = `$SYS/brokers/client_status/${client.clientId}`;
+    if (this.core.router.isSubscribed(topic)) this.publish(topic, JSON.stringify(body), false);
   }
 
   private publishAll(): void {

@@ -7,7 +7,7 @@
 //   5.0 only, when Remaining Length > 2: Reason Code; when > 3: Property Length, properties
 import { ProtocolError } from '../base/errors.ts';
 import type { AckPacket, Version } from '../mqtt/packet.ts';
-import { PUBREL } from '../mqtt/packet.ts';
+import { PUBACK, PUBCOMP, PUBREL } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { isReasonCode, MALFORMED_PACKET } from '../mqtt/reason.ts';
 import { varintBytes, writeVarint } from '../mqtt/varint.ts';
@@ -23,6 +23,11 @@ export function writeAck(buffer: Uint8Array, at: number, type: number, packetId:
   buffer[at + 1] = 2;
   buffer[at + 2] = packetId >> 8;
   buffer[at + 3] = packetId & 255;
+}
+
+/** Whether `frame` is a PUBACK, PUBREC, PUBREL or PUBCOMP of ACK_BYTES: the form without a Reason Code. */
+export function isShortAck({ type, packetStart, end }: Frame): boolean {
+  return type >= PUBACK && type <= PUBCOMP && end - packetStart === ACK_BYTES;
 }
 
 /** Packet Identifier of an acknowledgement. Throws ProtocolError 0x81 when there is none or it is 0 [MQTT-2.2.1-3]. */

@@ -39,6 +39,11 @@ export class Backlogs {
     return this.list.size === 0;
   }
 
+  /** Nothing is owed and no turn is booked. */
+  get idle(): boolean {
+    return this.empty && !this.scheduled;
+  }
+
   add(backlog: Backlog): void {
     this.drop(backlog.filter);
     this.list.set(backlog.filter, backlog);

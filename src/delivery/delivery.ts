@@ -9,6 +9,7 @@
 //   alteringsender.ts  The packets that go to a client whose messages are altered
 //   backlogs.ts        Stored messages that new subscriptions of one session are still owed: pulled one at a time
 //   entry.ts           One outgoing message that has to be remembered
+//   flight.ts          The sending half of QoS 1 and 2: each exchange of one session
 //   inflight.ts        Packet Identifiers of one session's outgoing QoS 1 and 2 messages and what each waits for
 //   outbox.ts          What one session is to be sent: its queue, its flow control and, while a client is connected
 //   sender.ts          The packets that go to one connected client: PUBLISH in the form its version
@@ -173,22 +174,39 @@ export interface OutboxOptions {
   readonly journal: Journal;
   readonly limits: OutboxLimits;
   readonly stats: DeliveryStats;
+  readonly owner: OutboxOwner;
+}
+
+/** The session, as its outbox sees it. */
+export interface OutboxOwner {
   /**
    * Read right of the session's present user for a topic; asked again for what waited: rights are those of the moment
    * of delivery.
    */
-  readonly mayReceive: (topic: string) => boolean;
+  mayReceive(topic: string): boolean;
   /**
    * Gives a message that this session cannot finish to another member of its shared subscription (MQTT 5.0 section
    * 4.8.2). True when the journal was told of it there.
    */
-  readonly redeliver: (share: string, message: Message, except: Receiver) => boolean;
+  redeliver(share: string, message: Message, except: Receiver): boolean;
   /**
    * Called when a message is dropped because the queue is full or the reader too slow; at most once until that is over.
    */
-  readonly onTrouble: (reason: 'queue-full' | 'slow') => void;
+  trouble(reason: 'queue-full' | 'slow'): void;
   /** Calls back when it is this session's turn again: for stored messages, of which there may be many. */
-  readonly later: (go: () => void) => void;
+  later(go: () => void): void;
+}
+
+/** Takes a client's answers to the messages that it was sent (flight.ts). */
+export interface Acknowledgements {
+  /** PUBACK; false when the identifier waits for none. */
+  acknowledge(packetId: number): boolean;
+  /** PUBREC; false when the identifier waits for another acknowledgement. */
+  received(packetId: number, reasonCode: number): boolean;
+  /** PUBCOMP; false when the identifier waits for none. */
+  complete(packetId: number): boolean;
+  /** Whether the identifier waits for an acknowledgement of any kind. */
+  waits(packetId: number): boolean;
 }
 
 /** The receiver of one session (outbox.ts), as session/ uses it. */
@@ -204,14 +222,7 @@ export interface SessionOutbox extends Receiver {
   /** True when the journal is told. */
   durable: boolean;
   limits: OutboxLimits;
-  /** PUBACK; false when the identifier waits for none. */
-  acknowledge(packetId: number): boolean;
-  /** PUBREC; false when the identifier waits for another acknowledgement. */
-  received(packetId: number, reasonCode: number): boolean;
-  /** PUBCOMP; false when the identifier waits for none. */
-  complete(packetId: number): boolean;
-  /** Whether the identifier waits for an acknowledgement of any kind. */
-  waits(packetId: number): boolean;
+  readonly flight: Acknowledgements;
   /** A client has connected: what was not acknowledged is sent again, then what waited. */
   attach(peer: Peer): void;
   /** The client has gone. */

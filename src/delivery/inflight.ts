@@ -1,5 +1,5 @@
 // Packet Identifiers of one session's outgoing QoS 1 and 2 messages and what each waits for (MQTT 5.0 section 4.3,
-// 3.1.1 section 4.3). Used by outbox.ts for every such message: no object per message unless one has to be kept. Ring
+// 3.1.1 section 4.3). Used by outbox.ts and flight.ts: no object per message unless one has to be kept. Ring
 // indexed by identifier.
 import type { Entry } from './entry.ts';
 
@@ -15,11 +15,14 @@ export type SlotState = 0 | 1 | 2 | 3;
 
 const SMALLEST = 16;
 const LARGEST = 65_536;
+/** Shared: even an empty typed array costs 184 bytes. */
+const NO_STATES = new Uint8Array(0);
+const NO_IDS = new Uint16Array(0);
 
 export class Inflight {
   count = 0;
-  private states = new Uint8Array(0);
-  private ids = new Uint16Array(0);
+  private states = NO_STATES;
+  private ids = NO_IDS;
   private entries: (Entry | null)[] = [];
   private next = 1;
 
@@ -84,8 +87,8 @@ export class Inflight {
 
   clear(): void {
     this.count = 0;
-    this.states = new Uint8Array(0);
-    this.ids = new Uint16Array(0);
+    this.states = NO_STATES;
+    this.ids = NO_IDS;
     this.entries = [];
   }
 

@@ -3,62 +3,55 @@
 // says when there is room. Must not know subscriptions or sockets. Sources: MQTT 5.0 sections 4.3 to 4.6 and 4.9, 3.1.1
 // sections 4.3 to 4.6.
 import type { Clock } from '../base/clock.ts';
-import { Hold, type Message, Publication } from '../mqtt/message.ts';
+import { Hold, type Message, type Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import { propertiesMemory } from '../mqtt/property.ts';
-import { PACKET_IDENTIFIER_NOT_FOUND, QUOTA_EXCEEDED, SUCCESS } from '../mqtt/reason.ts';
+import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import type { Journal, StoredMessage } from '../store/store.ts';
 import { AlteringSender } from './alteringsender.ts';
 import { Backlogs } from './backlogs.ts';
-import type { Backlog, OutboxLimits, OutboxOptions, Peer, SessionOutbox, Target } from './delivery.ts';
+import type { Backlog, OutboxLimits, OutboxOptions, OutboxOwner, Peer, SessionOutbox, Target } from './delivery.ts';
 import { type Entry, entryOf, identifiersOf, newEntry } from './entry.ts';
-import { FREE, Inflight, RELEASED, SENT_QOS1, SENT_QOS2 } from './inflight.ts';
+import { Flight, type FlightOwner } from './flight.ts';
+import { Inflight, RELEASED, SENT_QOS1, SENT_QOS2 } from './inflight.ts';
 import { Sender } from './sender.ts';
 import { Tally } from './tally.ts';
 import { TracedSender } from './tracedsender.ts';
 import { Waiting } from './waiting.ts';
 
-/** What waits behind so many others may wait for long. */
+/** A message behind this many others may wait for long. */
 const SHORT_QUEUE = 64;
 
-export class Outbox implements SessionOutbox {
+export class Outbox implements SessionOutbox, FlightOwner {
   readonly clientId: string;
   /** True when the session outlives its connection: what is not acknowledged is kept. */
   resumable: boolean;
-  /** True when the journal is told. */
+  /** True when changes are reported to the journal. */
   durable = false;
   limits: OutboxLimits;
+  readonly flight: Flight;
+  /** The client, while one is connected. */
+  peer: Sender | null = null;
   private readonly clock: Clock;
   private readonly journal: Journal;
   private readonly tally: Tally;
-  private readonly readable: (topic: string) => boolean;
-  private readonly redeliver: OutboxOptions['redeliver'];
+  private readonly owner: OutboxOwner;
   private readonly queue = new Waiting();
   private readonly inflight = new Inflight();
-  private readonly view: Publication;
   private nextSequence = 1;
-  private readonly backlogs: Backlogs;
-  /** The client, while one is connected. */
-  private peer: Sender | null = null;
+  /** Only while retained messages are owed. */
+  private backlogs: Backlogs | null = null;
   private window = 0;
-  /** Messages that have their Packet Identifier and wait for its commit. */
-  private unsettled = 0;
 
   constructor(options: OutboxOptions, resumable: boolean) {
     this.clientId = options.clientId;
     this.clock = options.clock;
     this.journal = options.journal;
     this.limits = options.limits;
-    this.tally = new Tally(options.stats, options.onTrouble);
-    this.backlogs = new Backlogs(
-      options.later,
-      () => this.pump(),
-      (bytes) => this.tally.weigh(bytes),
-    );
-    this.readable = options.mayReceive;
-    this.redeliver = options.redeliver;
+    this.owner = options.owner;
+    this.tally = new Tally(options.stats, options.owner);
+    this.flight = new Flight(this, this.inflight, options.journal);
     this.resumable = resumable;
-    this.view = new Publication({ kind: 'server', clientId: '', username: null, bridge: null });
   }
 
   get online(): boolean {
@@ -96,7 +89,7 @@ export class Outbox implements SessionOutbox {
   }
 
   mayReceive(topic: string): boolean {
-    return this.readable(topic);
+    return this.owner.mayReceive(topic);
   }
 
   // ---- from the router
@@ -134,7 +127,7 @@ export class Outbox implements SessionOutbox {
       if (this.send(peer, entry, publication)) publication.stored = true;
     } else {
       this.enqueue(entry);
-      if (entry.stored) this.tell(entry);
+      if (entry.stored) this.journal.messageQueued(this.clientId, entry);
     }
   }
 
@@ -164,62 +157,20 @@ export class Outbox implements SessionOutbox {
 
   /** Sends what a new subscription is owed of stored messages, as fast as the client takes them. */
   deliverBacklog(backlog: Backlog): void {
+    this.backlogs ??= new Backlogs(
+      (go) => this.owner.later(go),
+      () => this.pump(),
+      (bytes) => this.tally.weigh(bytes),
+    );
     this.backlogs.add(backlog);
     this.pump();
   }
 
   dropBacklog(filter: string): void {
-    if (this.backlogs.drop(filter)) this.pump();
+    if (this.backlogs?.drop(filter)) this.pump();
   }
 
-  // ---- from the client
-
-  /** PUBACK. False when the identifier waits for none. */
-  acknowledge(packetId: number): boolean {
-    if (this.inflight.state(packetId) !== SENT_QOS1) return false;
-    this.finish(packetId);
-    return true;
-  }
-
-  /**
-   * PUBREC: answers PUBREL, or nothing when the client refused the message (reason code 0x80 and above) [MQTT-4.3.3-4].
-   */
-  received(packetId: number, reasonCode: number): boolean {
-    const peer = this.peer;
-    const state = this.inflight.state(packetId);
-    if (state === SENT_QOS1) return false;
-    if (state === SENT_QOS2 && reasonCode >= 0x80) {
-      this.finish(packetId);
-      return true;
-    }
-    if (state === SENT_QOS2) {
-      this.inflight.setState(packetId, RELEASED);
-      const entry = this.inflight.entry(packetId);
-      if (entry !== null) entry.state = 'received';
-      if (entry?.stored === true) {
-        // PUBREL frees the identifier at the client: from then on a PUBLISH under it would be another message, also
-        // after a crash.
-        this.journal.messageState(this.clientId, entry.sequence, 'received', packetId);
-        this.releaseWhenStored(peer, packetId);
-        return true;
-      }
-    }
-    if (peer === null || reasonCode >= 0x80) return true;
-    const known = state === SENT_QOS2 || state === RELEASED;
-    peer.release(packetId, known ? SUCCESS : PACKET_IDENTIFIER_NOT_FOUND);
-    return true;
-  }
-
-  waits(packetId: number): boolean {
-    return this.inflight.state(packetId) !== FREE;
-  }
-
-  /** PUBCOMP. False when the identifier waits for none. */
-  complete(packetId: number): boolean {
-    if (this.inflight.state(packetId) !== RELEASED) return false;
-    this.finish(packetId);
-    return true;
-  }
+  // ---- from the session
 
   /**
    * A client has connected: sends again what was not acknowledged, in the original order [MQTT-4.4.0-1] [MQTT-4.6.0-1],
@@ -235,24 +186,7 @@ export class Outbox implements SessionOutbox {
     this.window = 0;
     const window = Math.min(client.receiveMaximum, this.limits.inflight === 0 ? 65_534 : this.limits.inflight, 65_534);
     this.tally.recovered();
-    const kept = this.inflight.kept();
-    let under = 0;
-    // What exceeds the client's present Receive Maximum goes back to the front of the queue and keeps its identifier
-    // and DUP.
-    const later: Entry[] = [];
-    for (const entry of kept) {
-      if (this.inflight.state(entry.packetId) === RELEASED) {
-        peer.release(entry.packetId, SUCCESS);
-        under++;
-      } else if (under < window) {
-        under++;
-        this.resend(peer, entry);
-      } else later.push(entry);
-    }
-    for (let i = later.length - 1; i >= 0; i--) {
-      this.inflight.free(later[i].packetId);
-      this.queue.unshift(later[i]);
-    }
+    for (const entry of this.flight.resume(peer, window).reverse()) this.queue.unshift(entry);
     this.window = window;
     this.pump();
   }
@@ -271,7 +205,7 @@ export class Outbox implements SessionOutbox {
   /** The session has ended: everything is forgotten, and messages of shared subscriptions go to other members. */
   end(): void {
     this.peer = null;
-    this.backlogs.clear();
+    this.backlogs?.clear();
     const shared: Entry[] = [];
     for (const entries of [this.inflight.kept(), this.queue]) {
       for (const entry of entries) {
@@ -282,7 +216,7 @@ export class Outbox implements SessionOutbox {
     }
     this.inflight.clear();
     this.queue.clear();
-    for (const { share, message } of shared) if (share !== null) this.redeliver(share, message, this);
+    for (const { share, message } of shared) if (share !== null) this.owner.redeliver(share, message, this);
     // Their new places are written before this session's end, which follows, can be.
     if (shared.length > 0 && this.journal.durable) this.journal.barrierAll(new Hold());
   }
@@ -306,13 +240,46 @@ export class Outbox implements SessionOutbox {
     const peer = this.peer;
     if (peer === null || this.window === 0) return;
     if (this.queue.length > 0) this.pumpQueue(peer);
-    if (!this.backlogs.empty && this.queue.length === 0) {
-      this.backlogs.send(
-        () => this.inflight.count < this.window && this.hasRoom(peer),
-        (message, target) => this.deliverStored(peer, message, target),
-      );
-    }
+    if (this.backlogs !== null && this.queue.length === 0) this.pumpBacklogs(peer, this.backlogs);
     if (this.hasRoom(peer)) this.tally.recovered('slow');
+  }
+
+  // ---- from flight.ts
+
+  /**
+   * Leaves a message that the client cannot take to another member of the shared subscription. True when it was stored
+   * there.
+   */
+  pass(share: string | null, message: Message): boolean {
+    if (share === null || !this.owner.redeliver(share, message, this)) return false;
+    // Its new place is written before it is gone from here.
+    this.journal.barrierAll(new Hold());
+    return true;
+  }
+
+  /**
+   * Whether a message that waited may still go out: not expired [MQTT-3.3.2-5], and the user may still read the topic.
+   */
+  deliverable(entry: Entry): boolean {
+    const message = entry.message;
+    if (message.expiresAt > 0 && message.expiresAt <= this.clock.steady() && entry.state === 'queued') {
+      this.tally.expired();
+      return false;
+    }
+    if (this.owner.mayReceive(message.topic)) return true;
+    this.tally.forbidden();
+    return false;
+  }
+
+  /** The entry was delivered or given up. */
+  forget(entry: Entry): void {
+    this.tally.hold(entry.message, -1);
+    if (entry.stored) this.journal.messageDone(this.clientId, entry.sequence);
+  }
+
+  /** An exchange has ended. */
+  windowOpened(): void {
+    if (this.queue.length > 0 || this.backlogs !== null) this.pump();
   }
 
   // ---- inside
@@ -340,7 +307,7 @@ export class Outbox implements SessionOutbox {
     return false;
   }
 
-  /** The store cannot take it: the publisher is told, so nothing acknowledged is lost. */
+  /** The store cannot take it: the publisher gets a refusal, so nothing acknowledged is lost. */
   private refuse(publication: Publication): void {
     this.tally.refused();
     const hold = publication.hold();
@@ -354,112 +321,9 @@ export class Outbox implements SessionOutbox {
     this.tally.hold(entry.message, 1);
   }
 
-  private tell(entry: Entry): void {
-    this.journal.messageQueued(this.clientId, entry);
-  }
-
-  /**
-   * Sends an entry that is kept until it is acknowledged. `publication` is its view. True when another session has
-   * stored it instead.
-   */
   private send(peer: Sender, entry: Entry, publication: Publication): boolean {
-    entry.packetId = this.inflight.take(entry.qos === 1 ? SENT_QOS1 : SENT_QOS2, entry);
     this.tally.hold(entry.message, 1);
-    entry.state = 'sent';
-    if (entry.stored) this.tell(entry);
-    if (this.mustWait(entry)) {
-      this.writeWhenStored(peer, entry, false);
-      return false;
-    }
-    return this.write(peer, publication, entry, false);
-  }
-
-  /**
-   * A QoS 2 PUBLISH leaves when its Packet Identifier is durable: after a crash it has to come again under the same
-   * one, or the client would take it for another message. What comes behind such a message waits with it: order is kept
-   * over QoS levels.
-   */
-  private mustWait(entry: Entry): boolean {
-    return entry.stored && (entry.qos === 2 || this.unsettled > 0);
-  }
-
-  private writeWhenStored(peer: Sender, entry: Entry, again: boolean): void {
-    const { packetId, qos } = entry;
-    this.unsettled++;
-    this.whenStored(() => {
-      this.unsettled--;
-      const waits = qos === 1 ? SENT_QOS1 : SENT_QOS2;
-      if (this.peer !== peer || this.inflight.state(packetId) !== waits || this.inflight.entry(packetId) !== entry)
-        return;
-      this.view.load(entry.message);
-      this.write(peer, this.view, entry, again);
-    });
-  }
-
-  /** In a method of its own: a function made in received() would cost every message memory, stored or not. */
-  private releaseWhenStored(peer: Sender | null, packetId: number): void {
-    this.whenStored(() => {
-      if (this.peer === peer) peer?.release(packetId, SUCCESS);
-    });
-  }
-
-  /** Calls `then` when what the journal has been told so far is durable, or cannot be made so. */
-  private whenStored(then: () => void): void {
-    const hold = new Hold();
-    this.journal.barrierAll(hold);
-    hold.whenDone(then);
-  }
-
-  /** One that is too large for the client counts as done, and is another member's if it is of a shared subscription. */
-  private write(peer: Sender, publication: Publication, entry: Entry, dup: boolean): boolean {
-    const { qos, retain, packetId, share } = entry;
-    if (peer.publish(publication, qos, retain, dup, packetId, identifiersOf(entry))) return false;
-    const stored = this.pass(share, entry.message);
-    this.finish(packetId);
-    return stored;
-  }
-
-  /**
-   * Leaves a message that the client cannot take to another member of the shared subscription. True when it was stored
-   * there.
-   */
-  private pass(share: string | null, message: Message): boolean {
-    if (share === null || !this.redeliver(share, message, this)) return false;
-    // Its new place is written before it is gone from here.
-    this.journal.barrierAll(new Hold());
-    return true;
-  }
-
-  private resend(peer: Sender, entry: Entry): void {
-    if (!this.deliverable(entry)) {
-      this.finish(entry.packetId);
-      return;
-    }
-    this.view.load(entry.message);
-    this.write(peer, this.view, entry, true);
-  }
-
-  /**
-   * Whether a message that waited may still go out: not expired [MQTT-3.3.2-5], and the user may still read the topic.
-   */
-  private deliverable(entry: Entry): boolean {
-    const message = entry.message;
-    if (message.expiresAt > 0 && message.expiresAt <= this.clock.steady() && entry.state === 'queued') {
-      this.tally.expired();
-      return false;
-    }
-    if (this.readable(message.topic)) return true;
-    this.tally.forbidden();
-    return false;
-  }
-
-  private finish(packetId: number): void {
-    const entry = this.inflight.free(packetId);
-    if (entry !== null) {
-      this.tally.hold(entry.message, -1);
-      if (entry.stored) this.journal.messageDone(this.clientId, entry.sequence);
-    }
-    if (this.queue.length > 0 || !this.backlogs.empty) this.pump();
+    return this.flight.send(peer, entry, publication);
   }
 
   private pumpQueue(peer: Sender): void {
@@ -468,43 +332,31 @@ export class Outbox implements SessionOutbox {
       if (entry.qos > 0 && this.inflight.count >= this.window) return;
       this.queue.shift();
       this.tally.recovered('queue-full');
-      if (!this.deliverable(entry)) {
-        this.tally.hold(entry.message, -1);
-        if (entry.stored) this.journal.messageDone(this.clientId, entry.sequence);
-        continue;
-      }
-      this.view.load(entry.message);
-      const again = entry.state !== 'queued';
-      if (entry.qos === 0) {
-        this.tally.hold(entry.message, -1);
-        if (!peer.publish(this.view, 0, entry.retain, false, 0, identifiersOf(entry)))
+      if (!this.deliverable(entry)) this.forget(entry);
+      else if (entry.qos > 0) this.flight.sendQueued(peer, entry);
+      else {
+        this.forget(entry);
+        if (!peer.publish(peer.view(entry.message), 0, entry.retain, false, 0, identifiersOf(entry)))
           this.pass(entry.share, entry.message);
-        continue;
       }
-      const state = entry.qos === 1 ? SENT_QOS1 : SENT_QOS2;
-      if (entry.packetId > 0 && this.inflight.state(entry.packetId) === FREE)
-        this.inflight.restore(entry.packetId, state, entry);
-      else entry.packetId = this.inflight.take(state, entry);
-      entry.state = 'sent';
-      if (entry.stored) this.journal.messageState(this.clientId, entry.sequence, 'sent', entry.packetId);
-      if (this.mustWait(entry)) {
-        this.writeWhenStored(peer, entry, again);
-        continue;
-      }
-      this.write(peer, this.view, entry, again);
     }
+  }
+
+  private pumpBacklogs(peer: Sender, backlogs: Backlogs): void {
+    backlogs.send(
+      () => this.inflight.count < this.window && this.hasRoom(peer),
+      (message, target) => this.deliverStored(peer, message, target),
+    );
+    if (backlogs.idle && this.backlogs === backlogs) this.backlogs = null;
   }
 
   /** A retained message for a new subscription goes out with RETAIN 1 [MQTT-3.3.1-8]. */
   private deliverStored(peer: Sender, message: Message, target: Target): void {
     if (message.expiresAt > 0 && message.expiresAt <= this.clock.steady()) return;
-    if (!this.readable(message.topic)) return;
+    if (!this.owner.mayReceive(message.topic)) return;
     const qos = message.qos < target.qos ? message.qos : target.qos;
-    this.view.load(message);
-    if (qos === 0) {
-      peer.publish(this.view, 0, true, false, 0, target.subscriptionIdentifiers);
-      return;
-    }
-    this.send(peer, this.entryFor(message, qos, true, target, this.durable), this.view);
+    const view = peer.view(message);
+    if (qos === 0) peer.publish(view, 0, true, false, 0, target.subscriptionIdentifiers);
+    else this.send(peer, this.entryFor(message, qos, true, target, this.durable), view);
   }
 }

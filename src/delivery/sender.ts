@@ -6,8 +6,8 @@ import type { Writer } from '../base/writer.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../codec/ack.ts';
 import { encodedPropertiesBytes } from '../codec/property.ts';
 import { type PublishParts, publishBytes, writePublish, writePublishHead } from '../codec/publish.ts';
-import type { Publication } from '../mqtt/message.ts';
-import { PUBLISH, PUBREL, type Qos } from '../mqtt/packet.ts';
+import { type Message, Publication } from '../mqtt/message.ts';
+import { PUBLISH, PUBREL, type Qos, type Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { SUCCESS } from '../mqtt/reason.ts';
 import { AliasTable } from './alias.ts';
@@ -16,6 +16,24 @@ import type { Tally } from './tally.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 
+function newParts(version: Version): PublishParts {
+  return {
+    version,
+    qos: 0,
+    dup: false,
+    retain: false,
+    packetId: 0,
+    topic: '',
+    topicUtf8: null,
+    topicBytes: 0,
+    properties: null,
+    propertyBytes: 0,
+    payload: NO_BYTES,
+    payloadStart: 0,
+    payloadEnd: 0,
+  };
+}
+
 export class Sender {
   readonly writer: Writer;
   private readonly five: boolean;
@@ -23,32 +41,28 @@ export class Sender {
   private readonly clock: Clock;
   private readonly tally: Tally;
   private readonly aliases: AliasTable | null;
-  private readonly parts: PublishParts;
+  private readonly version: Version;
+  /** Both are made on first use: most clients only get packets as they came in. */
+  private parts: PublishParts | null = null;
+  private stored: Publication | null = null;
 
   /** `topicAliases`: how many we would assign; the client's Topic Alias Maximum lowers it. */
   constructor(peer: Peer, topicAliases: number, clock: Clock, tally: Tally) {
     this.writer = peer.writer;
+    this.version = peer.version;
     this.five = peer.version === 5;
     this.maximumPacketSize = peer.maximumPacketSize;
     this.clock = clock;
     this.tally = tally;
     const aliases = this.five ? Math.min(peer.topicAliasMaximum, topicAliases) : 0;
     this.aliases = aliases > 0 ? new AliasTable(aliases) : null;
-    this.parts = {
-      version: peer.version,
-      qos: 0,
-      dup: false,
-      retain: false,
-      packetId: 0,
-      topic: '',
-      topicUtf8: null,
-      topicBytes: 0,
-      properties: null,
-      propertyBytes: 0,
-      payload: NO_BYTES,
-      payloadStart: 0,
-      payloadEnd: 0,
-    };
+  }
+
+  /** A kept message in the form that publish() takes; valid until the next call. */
+  view(message: Message): Publication {
+    this.stored ??= new Publication(message.origin);
+    this.stored.load(message);
+    return this.stored;
   }
 
   /** Appends a run of QoS 0 packets as they came; false when they have to be written one by one in another form. */
@@ -128,7 +142,8 @@ export class Sender {
     packetId: number,
     identifiers: readonly number[] | null,
   ): boolean {
-    const parts = this.parts;
+    this.parts ??= newParts(this.version);
+    const { parts } = this;
     let alias = 0;
     parts.topic = publication.topic;
     parts.topicUtf8 = publication.topicUtf8;

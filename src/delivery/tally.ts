@@ -1,7 +1,7 @@
 // What one session has been sent and what it has lost, counted for itself and for all sessions together. Used by
 // outbox.ts and sender.ts: whatever is dropped goes through here, each reason under its own name. Logs nothing itself.
 import type { Message } from '../mqtt/message.ts';
-import type { DeliveryStats } from './delivery.ts';
+import type { DeliveryStats, OutboxOwner } from './delivery.ts';
 
 /** An entry of a queue and its slot. */
 const ENTRY_BYTES = 112;
@@ -13,13 +13,13 @@ export class Tally {
   sent = 0;
   dropped = 0;
   private readonly stats: DeliveryStats;
-  private readonly onTrouble: (reason: Trouble) => void;
+  private readonly owner: OutboxOwner;
   /** Told already and not over yet. */
   private troubled: Trouble | null = null;
 
-  constructor(stats: DeliveryStats, onTrouble: (reason: Trouble) => void) {
+  constructor(stats: DeliveryStats, owner: OutboxOwner) {
     this.stats = stats;
-    this.onTrouble = onTrouble;
+    this.owner = owner;
   }
 
   /** Messages have been written: `bytes` are those of their whole packets. */
@@ -103,6 +103,6 @@ export class Tally {
   private trouble(reason: Trouble): void {
     if (this.troubled === reason) return;
     this.troubled = reason;
-    this.onTrouble(reason);
+    this.owner.trouble(reason);
   }
 }

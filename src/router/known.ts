@@ -2,6 +2,7 @@
 // Made by routes.ts and asked by session/ for every PUBLISH. Bounded in entries and in bytes of each; a new topic takes
 // the place of the oldest of its four, so a flood of new topics cannot empty the table at once. Holds only names that
 // their finder has checked.
+import { WordView } from '../base/words.ts';
 import type { KnownTopic, KnownTopics, Route } from './router.ts';
 
 /** Power of two; four entries each: 16,384 topics in all. */
@@ -9,8 +10,10 @@ const SETS = 4096;
 const WAYS = 4;
 /** Longer topics are not kept: 16,384 of 64 KB each would be a way to fill memory. */
 const LONG_BYTES = 256;
+/** Longer topics are compared byte by byte: words take twice their memory. */
+const WORDS_BYTES = 96;
 /** An entry with a name of usual length, as text and as bytes. */
-const ENTRY_BYTES = 400;
+const ENTRY_BYTES = 500;
 
 class Known implements KnownTopic {
   /** Bytes of `utf8`; -1 when it has been forgotten: nothing equals it any more. */
@@ -20,6 +23,8 @@ class Known implements KnownTopic {
   route: Route | null = null;
   readonly name: string;
   readonly utf8: Uint8Array;
+  /** `utf8` in words of four bytes, from its end; the last word overlaps. Empty where it is very short or long. */
+  readonly words: number[];
   readonly levels: number;
   readonly serial: number;
 
@@ -27,6 +32,7 @@ class Known implements KnownTopic {
     this.name = name;
     this.utf8 = utf8;
     this.bytes = utf8.length;
+    this.words = wordsOf(utf8);
     this.levels = levels;
     this.serial = serial;
   }
@@ -38,6 +44,7 @@ export class TopicTable implements KnownTopics {
   private readonly turns = new Uint8Array(SETS);
   /** Nobody outside knows which topics share a set. */
   private readonly seed = Math.floor(Math.random() * 0x7fff_ffff);
+  private readonly source = new WordView();
   private nextSerial = 1;
   private sweptVersion = 0;
   private kept = 0;
@@ -48,14 +55,14 @@ export class TopicTable implements KnownTopics {
     const last = before as Known | null;
     if (last !== null) {
       const next = last.next;
-      if (next !== null && next.bytes === bytes && same(next.utf8, buffer, start, bytes)) return next;
+      if (next !== null && next.bytes === bytes && this.isAt(next, buffer, start)) return next;
     }
     if (bytes > LONG_BYTES) return null;
     const at = this.setOf(buffer, start, end) * WAYS;
     for (let i = at; i < at + WAYS; i++) {
       const entry = this.entries[i];
       if (entry === null) return null;
-      if (entry.bytes !== bytes || !same(entry.utf8, buffer, start, bytes)) continue;
+      if (entry.bytes !== bytes || !this.isAt(entry, buffer, start)) continue;
       if (last !== null && last.bytes >= 0) last.next = entry;
       return entry;
     }
@@ -104,10 +111,22 @@ export class TopicTable implements KnownTopics {
 
   /** Forgets routes of other versions. O(topics) after a change. */
   sweep(version: number): void {
+    this.source.clear();
     if (this.sweptVersion === version) return;
     this.sweptVersion = version;
     if (this.kept === 0) return;
     for (const entry of this.entries) if (entry?.route && entry.route.version !== version) entry.route = null;
+  }
+
+  /** Whether the buffer has the bytes of this entry from `start` on. */
+  private isAt(entry: Known, buffer: Uint8Array, start: number): boolean {
+    const { words, bytes } = entry;
+    const last = words.length - 1;
+    const view = last < 0 ? null : this.source.of(buffer);
+    if (view === null) return same(entry.utf8, buffer, start, bytes);
+    for (let i = 0, at = start + bytes - 4; i < last; i++, at -= 4)
+      if (view.getInt32(at, true) !== words[i]) return false;
+    return view.getInt32(start, true) === words[last];
   }
 
   /** What it leads to must not stay in memory through those who still hold it. */
@@ -127,6 +146,16 @@ export class TopicTable implements KnownTopics {
 }
 
 const SLASH = 0x2f;
+
+function wordsOf(utf8: Uint8Array): number[] {
+  const { length } = utf8;
+  const words: number[] = new Array(length < 4 || length > WORDS_BYTES ? 0 : (length + 3) >> 2);
+  for (let i = 0; i < words.length; i++) {
+    const at = Math.max(0, length - 4 * i - 4);
+    words[i] = utf8[at] | (utf8[at + 1] << 8) | (utf8[at + 2] << 16) | (utf8[at + 3] << 24);
+  }
+  return words;
+}
 
 /** Topics mostly differ at their end: from there a difference is found at once. */
 function same(utf8: Uint8Array, buffer: Uint8Array, start: number, bytes: number): boolean {

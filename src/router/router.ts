@@ -127,6 +127,8 @@ export interface Router {
   /** Rights have changed: routes are found anew. */
   invalidate(): void;
   route(topic: string): Route;
+  /** Whether any filter matches the topic. Unlike route(), it remembers nothing. */
+  isSubscribed(topic: string): boolean;
   readonly known: KnownTopics;
   /**
    * Stores it if it is retained and delivers it by `route`, which must be current. Returns how many receivers it had.

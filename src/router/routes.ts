@@ -135,6 +135,11 @@ export class Routes implements Router {
     return route;
   }
 
+  isSubscribed(topic: string): boolean {
+    const { subscriptions, groups } = this.trie.match(topic);
+    return subscriptions.length + groups.length > 0;
+  }
+
   publish(publication: Publication, route: Route): number {
     this.stats.received++;
     route.count.messages++;

@@ -32,18 +32,24 @@ import type { Session } from './state.ts';
 /** Reasons may quote a topic of 64 KB, and a string can hold no more than that. */
 const REASON_CHARACTERS = 200;
 
+/** What the engine hears of its clients; one object for all of them. */
+export interface ClientEvents {
+  /** The client is in. */
+  opened(session: Session): void;
+  /** Once for every client that had been let in. */
+  closed(session: Session, reason: string, reasonCode: number): void;
+  /** Once for every connection. */
+  gone(client: Client): void;
+}
+
 export class Client implements Arriving, ServedPeer, PacketHandler {
   readonly connection: Connection;
   readonly listener: ListenerContext;
   readonly writer: Writer;
-  /** Called when the client is in. */
-  onOpened: ((session: Session) => void) | null = null;
-  /** Called once for every client that had been let in. */
-  onClosed: ((session: Session, reason: string, reasonCode: number) => void) | null = null;
   private state: 'connect' | 'open' | 'closed' = 'connect';
   private readonly core: Core;
   private readonly registry: Registry;
-  private readonly forget: (client: Client) => void;
+  private readonly events: ClientEvents;
   private readonly reader: Reader;
   private readonly stall = new Stall();
   private startedMs: number;
@@ -57,18 +63,12 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
   private closeReason = 'closed by the peer';
   private closeCode = UNSPECIFIED_ERROR;
 
-  constructor(
-    core: Core,
-    registry: Registry,
-    connection: Connection,
-    listener: ListenerContext,
-    forget: (client: Client) => void,
-  ) {
+  constructor(core: Core, registry: Registry, connection: Connection, listener: ListenerContext, events: ClientEvents) {
     this.core = core;
     this.registry = registry;
     this.connection = connection;
     this.listener = listener;
-    this.forget = forget;
+    this.events = events;
     this.startedMs = core.clock.mono();
     this.writer = new Writer(core.turn, core.pool, connection, () => this.roomCame());
     this.reader = new Reader(core, connection, this);
@@ -164,7 +164,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
       cleanStart,
       keepAlive: session.keepAlive,
     });
-    this.onOpened?.(session);
+    this.events.opened(session);
     this.served.attach(admission);
   }
 
@@ -218,7 +218,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     served?.close();
     this.reader.close();
     this.connection.end();
-    this.forget(this);
+    this.events.gone(this);
     if (session === null || session.client !== this) return;
     if (served === null) {
       // Let in, and gone before its CONNACK was stored: an older will does not wait any more, so this one is due.
@@ -235,7 +235,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
       reasonCode: this.closeCode,
     });
     this.registry.close(session, this.withWill, this.takenOver);
-    this.onClosed?.(session, this.closeReason, this.closeCode);
+    this.events.closed(session, this.closeReason, this.closeCode);
   }
 
   private closed(reason: CloseReason): void {
@@ -262,6 +262,10 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     if (served !== null) served.packet(buffer, frame);
     else if (admission !== null) admission.early(buffer, frame);
     else this.connect(decodePacket(4, buffer, frame) as ConnectPacket);
+  }
+
+  moreAcks(buffer: Buffer, at: number, end: number): number {
+    return this.served === null ? at : this.served.moreAcks(buffer, at, end);
   }
 
   private connect(packet: ConnectPacket): void {

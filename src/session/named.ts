@@ -182,10 +182,10 @@ export class NamedTopics {
     const { router, limits } = this.core;
     const most = limits.maxTopicLevels;
     const last = this.topic;
+    // The table does not keep long topics, and may have forgotten the last one.
     const known =
-      last !== null && equal(last, buffer, topicStart, topicEnd)
-        ? last
-        : router.known.find(buffer, topicStart, topicEnd, last);
+      router.known.find(buffer, topicStart, topicEnd, last) ??
+      (last !== null && equal(last, buffer, topicStart, topicEnd) ? last : null);
     if (known !== null && (most === 0 || known.levels <= most)) return known;
     const text = readText(buffer, topicStart, topicEnd);
     if (!isTopicName(text)) throw new ProtocolError(TOPIC_NAME_INVALID, 'topic name with wildcard'); // [MQTT-3.3.2-2]

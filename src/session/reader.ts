@@ -4,6 +4,7 @@
 // fail().
 import { ProtocolError } from '../base/errors.ts';
 import { SHARE_BYTES, type SharedBytes } from '../base/sharedbytes.ts';
+import { isShortAck } from '../codec/ack.ts';
 import { Assembler } from '../codec/assembler.ts';
 import type { Frame } from '../codec/codec.ts';
 import { newFrame } from '../codec/codec.ts';
@@ -24,6 +25,8 @@ export interface PacketHandler {
   maxBytes(): number;
   /** Handles the whole packet in `frame`. Throws ProtocolError. */
   packet(buffer: Buffer, frame: Frame): void;
+  /** Handles acknowledgements like the short one that ends at `at`; returns the offset behind them. */
+  moreAcks(buffer: Buffer, at: number, end: number): number;
   /** buffer[at, end) cannot begin a CONNECT. Throws ProtocolError. */
   notMqtt(buffer: Buffer, at: number, end: number): void;
   /** Resolves when the client has taken what it is owed so far; null while that is not too much. */
@@ -41,6 +44,8 @@ const STEPS = 32;
 const COSTLY = 1000;
 /** Above it each packet is followed by a look. */
 const SLOW_MS = 1;
+/** Most chunks are done within this time and need no slice, whose beginning costs a system call. */
+const QUICK_MS = 0.25;
 /** What a client that is not let in yet may send ahead of the answer it waits for. */
 const AHEAD_BYTES = 65_536;
 
@@ -56,6 +61,7 @@ export class Reader implements Intake {
   private readonly handler: PacketHandler;
   private readonly frame: Frame = newFrame();
   private readonly assembler: Assembler;
+  private readonly source: number;
   private unread: Buffer[] = [];
   private unreadBytes = 0;
   /** The peer sends nothing more; what it has sent is still handled. */
@@ -66,6 +72,7 @@ export class Reader implements Intake {
     this.core = core;
     this.connection = connection;
     this.handler = handler;
+    this.source = core.turn.newSource();
     this.assembler = new Assembler(core.slab.spare, (bytes) => this.claim(bytes));
     this.heardMs = core.clock.mono();
   }
@@ -124,7 +131,8 @@ export class Reader implements Intake {
     } catch (error) {
       this.handler.fail(error);
     } finally {
-      core.turn.leave();
+      if (this.connection.kind === 'memory') core.turn.leave();
+      else core.turn.leaveRead(this.source, bytes, this.heardMs);
       this.look(this.heardMs);
     }
   }
@@ -143,7 +151,10 @@ export class Reader implements Intake {
    */
   private peerEnds(): void {
     if (this.state === 'suspended' && this.unreadBytes > 0) this.ended = true;
-    else this.connection.end();
+    else {
+      this.core.turn.settle();
+      this.connection.end();
+    }
   }
 
   /** Who does not read its answers is not read either; the budget of all clients slows down everybody who sends. */
@@ -246,16 +257,18 @@ export class Reader implements Intake {
         }
       } else {
         const packetEnd = frame.end;
+        const isAck = isShortAck(frame);
         handler.packet(buffer, frame);
         maxBytes = handler.maxBytes();
-        at = packetEnd;
+        at = isAck && this.state === 'reading' ? handler.moreAcks(buffer, packetEnd, end) : packetEnd;
       }
       if (this.state !== 'reading') return at;
       if (--steps > 0 || at >= end) continue;
       searched = router.searched;
       const nowMs = this.core.clock.mono();
-      if (endMs === 0) endMs = this.core.pace.begin();
-      else if (nowMs >= endMs) {
+      if (endMs === 0) {
+        if (nowMs - this.heardMs >= QUICK_MS) endMs = this.core.pace.begin();
+      } else if (nowMs >= endMs) {
         if (this.core.pace.spent) {
           this.putOff();
           return at;

@@ -3,7 +3,7 @@
 // to publish.ts. Ends nothing itself.
 import type { Access, Credentials } from '../auth/auth.ts';
 import { ProtocolError } from '../base/errors.ts';
-import { ackPacketId, decodeAck } from '../codec/ack.ts';
+import { ACK_BYTES, ackPacketId, decodeAck } from '../codec/ack.ts';
 import type { Frame } from '../codec/codec.ts';
 import { checkFrame, decodePacket } from '../codec/packet.ts';
 import { Hold } from '../mqtt/message.ts';
@@ -50,6 +50,8 @@ import { type PublishTaker, Throttle } from './throttle.ts';
 
 /** A client whose Maximum Packet Size is below this gets no reason strings: they might not fit [MQTT-3.4.2-2]. */
 const ROOMY_BYTES = 256;
+/** Acknowledgements handled as one step of the reader; each may let a queued message leave. */
+const ACK_RUN = 16;
 const PINGRESP_BYTES = Buffer.from([0xd0, 0x00]);
 
 export class Served {
@@ -137,6 +139,7 @@ export class Served {
     this.acks.close();
     this.throttle?.close();
     this.inbound.close();
+    this.session.inbound.shrink();
   }
 
   /** Handles any packet but PUBLISH. Throws ProtocolError. */
@@ -175,6 +178,21 @@ export class Served {
     }
   }
 
+  /**
+   * Handles the acknowledgements in buffer[at, end) that have the same two first bytes as the short one before `at`,
+   * which has been checked; at most ACK_RUN. Returns the offset behind them. Throws ProtocolError.
+   */
+  moreAcks(buffer: Buffer, at: number, end: number): number {
+    const first = buffer[at - ACK_BYTES];
+    const last = Math.min(end, at + ACK_RUN * ACK_BYTES) - ACK_BYTES;
+    for (; at <= last && buffer[at] === first && buffer[at + 1] === 2 && this.client.isOpen(); at += ACK_BYTES) {
+      const packetId = (buffer[at + 2] << 8) | buffer[at + 3];
+      if (packetId === 0) break;
+      this.acknowledged(first >> 4, packetId, SUCCESS);
+    }
+    return at;
+  }
+
   // ---- inside
 
   private ack(buffer: Buffer, frame: Frame): void {
@@ -183,11 +201,15 @@ export class Served {
     const short = frame.end - frame.bodyStart === 2;
     const packetId = ackPacketId(buffer, frame);
     const reasonCode = short ? SUCCESS : decodeAck(buffer, frame, this.version).reasonCode;
-    const { outbox } = this.session;
+    this.acknowledged(frame.type, packetId, reasonCode);
+  }
+
+  private acknowledged(type: number, packetId: number, reasonCode: number): void {
+    const { flight } = this.session.outbox;
     let fitting = true;
-    if (frame.type === PUBACK) fitting = outbox.acknowledge(packetId) || !outbox.waits(packetId);
-    else if (frame.type === PUBREC) fitting = outbox.received(packetId, reasonCode);
-    else if (frame.type === PUBCOMP) fitting = outbox.complete(packetId) || !outbox.waits(packetId);
+    if (type === PUBACK) fitting = flight.acknowledge(packetId) || !flight.waits(packetId);
+    else if (type === PUBREC) fitting = flight.received(packetId, reasonCode);
+    else if (type === PUBCOMP) fitting = flight.complete(packetId) || !flight.waits(packetId);
     else this.inbound.release(packetId);
     // An acknowledgement of another QoS, or a step of QoS 2 before its time [MQTT-4.3.2-3] [MQTT-4.3.3-5].
     if (!fitting)

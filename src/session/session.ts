@@ -43,6 +43,7 @@
 //   subscribe.ts      SUBSCRIBE and UNSUBSCRIBE (MQTT 5.0 sections 3.8 to 3.11)
 //   subscriptions.ts  The subscriptions of a session: put in force, withdrawn, ended, with what router, journal
 //   throttle.ts       The publishes of one client whose rate is limited by quotas
+//   unreleased.ts     Packet Identifiers of a session's incoming QoS 2 messages between PUBLISH and PUBREL
 //   verdicts.ts       Verdicts of the authorizer kept per client, so that rights cost a map look-up and not a rule walk
 //   weight.ts         What a session weighs in the ledger
 //   wills.ts          Wills from the end of a connection until they are published or nobody wants them: delays, rights

@@ -3,20 +3,21 @@
 
 import type { Access, Identity } from '../auth/auth.ts';
 import type { Timer } from '../base/clock.ts';
-import type { SessionOutbox } from '../delivery/delivery.ts';
-import type { Hold, Origin } from '../mqtt/message.ts';
+import type { OutboxOwner, Receiver, SessionOutbox } from '../delivery/delivery.ts';
+import type { Message, Origin } from '../mqtt/message.ts';
 import type { Version, Will } from '../mqtt/packet.ts';
 import type { Usage } from '../policy/policy.ts';
 import type { StoredSubscription } from '../store/store.ts';
 import { lasting, originOf, sameArrival } from './origin.ts';
 import type { Peer } from './peer.ts';
 import type { Core } from './session.ts';
+import { Unreleased } from './unreleased.ts';
 import { Verdicts } from './verdicts.ts';
 
 /** Session Expiry Interval that means never (MQTT 5.0 section 3.1.2.11.2). */
 export const NEVER = 0xffff_ffff;
 
-export class Session {
+export class Session implements OutboxOwner {
   readonly clientId: string;
   readonly outbox: SessionOutbox;
   readonly subscriptions = new Map<string, StoredSubscription>();
@@ -24,7 +25,7 @@ export class Session {
    * Packet ids of QoS 2 publishes received and not yet released [MQTT-4.3.3-10], each with what its message still waits
    * for.
    */
-  readonly inbound = new Map<number, Hold | null>();
+  readonly inbound = new Unreleased();
   /** Bytes in the ledger; see weight.ts. */
   bytes = 0;
   identity: Identity;
@@ -60,10 +61,12 @@ export class Session {
   /** The client as it is judged while it is away: what vouched for it is asked for again when it comes. */
   private lasting: Identity;
   private access: (() => Access) | null = null;
+  private readonly core: Core;
   private readVersion = -1;
   private readonly readVerdicts: Verdicts;
 
   constructor(core: Core, identity: Identity, version: Version, cleanStart: boolean) {
+    this.core = core;
     this.clientId = identity.clientId;
     this.identity = identity;
     this.origin = originOf(identity);
@@ -79,10 +82,7 @@ export class Session {
         journal: core.journal,
         limits: core.limits.outbox,
         stats: core.delivery,
-        mayReceive: (topic) => this.mayReceive(topic),
-        redeliver: (share, message, except) => core.router.redeliver(share, message, except),
-        onTrouble: (reason) => this.trouble(core, reason),
-        later: (go) => core.pace.later(go),
+        owner: this,
       },
       false,
     );
@@ -132,7 +132,17 @@ export class Session {
     return this.access === null ? null : this.access();
   }
 
-  private mayReceive(topic: string): boolean {
+  // ---- from the outbox
+
+  redeliver(share: string, message: Message, except: Receiver): boolean {
+    return this.core.router.redeliver(share, message, except);
+  }
+
+  later(go: () => void): void {
+    this.core.pace.later(go);
+  }
+
+  mayReceive(topic: string): boolean {
     const { access, mount } = this;
     if (access === null || !isBelow(topic, mount)) return false;
     const authorizer = access().authorizer;
@@ -148,7 +158,8 @@ export class Session {
     return verdict;
   }
 
-  private trouble(core: Core, reason: 'queue-full' | 'slow'): void {
+  trouble(reason: 'queue-full' | 'slow'): void {
+    const { core } = this;
     core.log('warn', reason === 'slow' ? 'CLI-SLOW' : 'SES-QUEUE-FULL', { clientId: this.clientId });
     core.emit({ kind: 'dropped', clientId: this.clientId, reason, count: 1 });
   }

@@ -16,7 +16,7 @@ const ALL_BYTES = 32 * 1024 * 1024;
 export class Verdicts {
   private readonly ledger: Ledger;
   private bytes = 0;
-  private readonly map = new Map<string, boolean>();
+  private map: Map<string, boolean> | null = null;
   private long = '';
   private longVerdict = false;
 
@@ -25,7 +25,7 @@ export class Verdicts {
   }
 
   get(topic: string): boolean | undefined {
-    if (topic.length <= LONG_CHARACTERS) return this.map.get(topic);
+    if (topic.length <= LONG_CHARACTERS) return this.map?.get(topic);
     return topic === this.long ? this.longVerdict : undefined;
   }
 
@@ -36,7 +36,8 @@ export class Verdicts {
       this.longVerdict = verdict;
       return;
     }
-    if (this.map.size >= TOPICS) this.clear();
+    if (this.map !== null && this.map.size >= TOPICS) this.clear();
+    this.map ??= new Map();
     this.map.set(topic, verdict);
     this.count(ENTRY_BYTES + textBytes(topic));
     // Only the newest is remembered then: who waits for it must find it.
@@ -49,7 +50,7 @@ export class Verdicts {
   }
 
   clear(newest = '', verdict = false): void {
-    this.map.clear();
+    this.map = null;
     this.long = '';
     this.count(-this.bytes);
     if (newest !== '') this.set(newest, verdict);
@@ -63,13 +64,18 @@ const FIRST_SLOTS = 8;
 const MOST_SLOTS = 4096;
 const SLOT_BYTES = 8;
 
+/** A plain array: a typed one costs each connection 150 bytes more. */
+function freeSlots(count: number): number[] {
+  return new Array(count).fill(0);
+}
+
 /**
  * Verdicts of one client by the serials of topics (router.ts, KnownTopic). Topics that share a slot are asked for again
  * in turn, and the table grows when that happens: topics that were first seen one after another never share one.
  */
 export class TopicVerdicts {
   /** Twice the serial, and 1 more for a grant; 0 = free. */
-  private slots = new Float64Array(FIRST_SLOTS);
+  private slots = freeSlots(FIRST_SLOTS);
   private readonly ledger: Ledger;
 
   constructor(ledger: Ledger) {
@@ -99,7 +105,7 @@ export class TopicVerdicts {
   /** The client has gone. */
   close(): void {
     this.ledger.add('caches', -SLOT_BYTES * (this.slots.length - FIRST_SLOTS));
-    this.slots = new Float64Array(FIRST_SLOTS);
+    this.slots = freeSlots(FIRST_SLOTS);
   }
 
   private mayGrow(): boolean {
@@ -108,7 +114,7 @@ export class TopicVerdicts {
 
   private grow(): void {
     const before = this.slots;
-    this.slots = new Float64Array(before.length * 2);
+    this.slots = freeSlots(before.length * 2);
     this.ledger.add('caches', SLOT_BYTES * before.length);
     for (const value of before) if (value !== 0) this.slots[Math.floor(value / 2) & (this.slots.length - 1)] = value;
   }

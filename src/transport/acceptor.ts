@@ -167,7 +167,7 @@ export class Acceptor {
       return;
     }
     this.open++;
-    socket.once('close', this.left);
+    socket.on('close', this.left);
     if (this.options.onHandshake === undefined && !this.options.proxyProtocol) onSocket(socket, peer);
     else this.shakeHands(socket, peer);
   }

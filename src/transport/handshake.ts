@@ -22,6 +22,9 @@ export class Handshake {
   private readonly reject: Reject;
   private readonly all: Set<Handshake>;
   private readonly timer: Timer;
+  private readonly onError = (error: Error): void => {
+    this.failure ??= error;
+  };
   private readonly onClose = (): void => {
     // The TLS socket above closes in this turn too and may know better why.
     if (this.stage === 'tls') setImmediate(() => this.fail(this.reasonOfClose()));
@@ -37,9 +40,8 @@ export class Handshake {
     all.add(this);
     this.timer = systemClock.after(timeoutMs, () => this.fail('handshake-timeout'));
     // Stays for the socket's life: under TLS nobody else listens to it.
-    socket.on('error', (error) => {
-      this.failure ??= error;
-    });
+    socket.on('error', ignore);
+    socket.on('error', this.onError);
     socket.once('close', this.onClose);
   }
 
@@ -128,5 +130,8 @@ export class Handshake {
     this.timer.cancel();
     this.all.delete(this);
     this.socket.removeListener('close', this.onClose);
+    this.socket.removeListener('error', this.onError);
   }
 }
+
+function ignore(): void {}

@@ -121,6 +121,7 @@ export class TlsDoor {
       socket.destroy();
       return;
     }
+    this.under.delete(handshake.socket);
     socket.allowHalfOpen = true;
     if (identities !== null) {
       const pskIdentity = identities.get(socket);

@@ -49,10 +49,7 @@ function outbox(clientId: string): Outbox {
       journal: memoryJournal(),
       limits,
       stats,
-      mayReceive: () => true,
-      redeliver: () => false,
-      onTrouble: nothing,
-      later: (go) => go(),
+      owner: { mayReceive: () => true, redeliver: () => false, trouble: nothing, later: (go) => go() },
     },
     true,
   );

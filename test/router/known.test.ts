@@ -61,3 +61,17 @@ it('the text of checked bytes is found whether the table has them or not', () =>
   const bytes = Buffer.from('known/grün');
   expect([table.nameAt(bytes, 0, 5), table.nameAt(bytes, 0, bytes.length)]).toEqual(['known', 'known/grün']);
 });
+
+it('a topic that differs in any one byte from the expected one is not taken for it, whatever its length', () => {
+  const buffer = Buffer.alloc(128, 'a');
+  for (let length = 1; length <= 110; length++) {
+    const table = new TopicTable();
+    const topic = add(table, 'a'.repeat(length));
+    for (let at = 3; at < 3 + length; at++) {
+      expect(table.find(buffer, 3, 3 + length, topic)).toBe(topic);
+      buffer[at] ^= 0x80;
+      expect(table.find(buffer, 3, 3 + length, topic)).toBeNull();
+      buffer[at] ^= 0x80;
+    }
+  }
+});

@@ -10,7 +10,7 @@ import { EXCLUSIVE_PREFIX, isShared, matches } from '../../mqtt/topic.ts';
 import type { Policies, Quotas, QuotaView, Usage } from '../../policy/policy.ts';
 import type { Subscription } from '../../router/router.ts';
 import { Routes } from '../../router/routes.ts';
-import { Client } from '../../session/client.ts';
+import { Client, type ClientEvents } from '../../session/client.ts';
 import { enterScopes } from '../../session/quotas.ts';
 import { Registry } from '../../session/registry.ts';
 import type { SessionLimits } from '../../session/session.ts';
@@ -40,7 +40,12 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   private stopped = false;
   /** Clients whose filters are being taken back because too many of them match one topic. */
   private readonly crowding = new Set<string>();
-  private readonly gone = (client: Client): void => this.forget(client);
+  private readonly clientEvents: ClientEvents = {
+    opened: (session) => this.emit({ kind: 'connected', client: this.view(session) }),
+    closed: (session, reason, reasonCode) =>
+      this.emit({ kind: 'disconnected', client: this.view(session), reason, reasonCode }),
+    gone: (client) => this.forget(client),
+  };
 
   constructor(options: EngineOptions) {
     const { journal, clock, newRoutes = null } = options;
@@ -206,11 +211,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   }
 
   protected serve(connection: Connection, listener: ListenerContext): Client {
-    const client = new Client(this.core, this.sessions, connection, listener, this.gone);
-    client.onOpened = (session) => this.emit({ kind: 'connected', client: this.view(session) });
-    client.onClosed = (session, reason, reasonCode) =>
-      this.emit({ kind: 'disconnected', client: this.view(session), reason, reasonCode });
-    return client;
+    return new Client(this.core, this.sessions, connection, listener, this.clientEvents);
   }
 
   protected close(session: Session, reasonCode: number, why: string): boolean {
