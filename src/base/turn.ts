@@ -70,8 +70,8 @@ export class Turn {
   }
 
   /**
-   * leave() for the turn that began at `beganMs` with a read of `bytes` from a socket. A write costs as much as a hundred
-   * messages, so while more than two sockets take turns, output waits for those that are readable in this round of
+   * leave() for the turn that began at `beganMs` with a read of `bytes` from a socket. A write costs as much as dozens
+   * of messages, so while more than two sockets take turns, output waits for those that are readable in this round of
    * the event loop. It never waits for anything that has not arrived yet.
    */
   leaveRead(source: number, bytes: number, beganMs: number): void {

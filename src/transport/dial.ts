@@ -139,7 +139,7 @@ async function dialWs(target: WsTarget, attempt: Attempt, options: DialOptions):
 }
 
 /** What holds where a target says nothing: the system's authorities, and verification. */
-const SYSTEM_TLS: TlsClientOptions = {
+export const SYSTEM_TLS: TlsClientOptions = {
   ca: null,
   cert: null,
   key: null,

@@ -39,6 +39,7 @@
 //   websocket.ts    A Connection over a WebSocket that is open, of either side
 //   ws.ts           The WebSocket listener, with and without TLS
 //   wsdial.ts       The client's half of a WebSocket handshake, on a socket that dial.ts has connected and secured
+//   wsframes.ts     WebSocket frames, read as a stream: payload is unmasked where it lies and handed on as it comes
 import type { ByteSink } from '../base/writer.ts';
 
 export type TransportKind = 'tcp' | 'tls' | 'ws' | 'wss' | 'unix' | 'memory';

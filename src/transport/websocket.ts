@@ -1,154 +1,257 @@
-// A Connection over a WebSocket that is open, of either side. Built by ws.ts and wsdial.ts. Incoming messages are
-// chunks: packets may straddle them freely [MQTT-6.0.0-2]; each write leaves as one binary message. Text frames close
-// with 1003 [MQTT-6.0.0-1]. There is no half close: RFC 6455 section 1.4.
-import type { Socket } from 'node:net';
-import type WebSocket from 'ws';
-import type { Timer } from '../base/clock.ts';
-import { systemClock } from '../base/clock.ts';
-import type { Peer } from './stream.ts';
-import { errorName, GRACE_MS } from './stream.ts';
-import type { CloseReason, Connection, TlsInfo, TransportKind } from './transport.ts';
+// A Connection over a WebSocket that is open, of either side. Built by ws.ts and wsdial.ts on the stream below it.
+// Incoming payload is chunks: packets may straddle frames freely [MQTT-6.0.0-2]; each write leaves as one binary
+// message. The peer's Close frame is its last byte; there is no half close of our own: RFC 6455 sections 1.4 and 5.5.1.
+import { createHash } from 'node:crypto';
+import type { StreamConnection } from './stream.ts';
+import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
+import {
+  BINARY,
+  CLOSE,
+  encodeFrame,
+  FAULTS,
+  FrameDecoder,
+  type FrameEvents,
+  frameHeader,
+  PING,
+  PONG,
+} from './wsframes.ts';
 
 /** RFC 6455 section 7.4.1. */
 const NORMAL = 1000;
-const UNSUPPORTED_DATA = 1003;
+/** A shorter payload is copied behind its header: that costs less than a write of two pieces. */
+const COPIED_BYTES = 2048;
+/** Pongs that may wait to be sent; beyond them only the latest Ping is answered (section 5.5.3). */
+const PONGS = 16;
+const NOTHING = Buffer.alloc(0);
 
-const BINARY = { binary: true, compress: false, fin: true } as const;
+export interface WebSocketOptions {
+  /** Bytes of the largest message taken, 0 = no limit. */
+  readonly maxMessageBytes: number;
+  /** Each message is delivered whole and by itself, and empty ones are delivered and sent. */
+  readonly framed?: boolean;
+}
 
-export class WebSocketConnection implements Connection {
+/** The value of Sec-WebSocket-Accept for a Sec-WebSocket-Key (section 4.2.2). */
+export function acceptValue(key: string): string {
+  return createHash('sha1').update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest('base64');
+}
+
+export class WebSocketConnection implements Connection, FrameEvents {
   readonly kind: TransportKind;
   readonly remote: string;
   readonly remoteAddress: string;
   readonly local: string;
   readonly tls: TlsInfo | null;
-  private readonly webSocket: WebSocket;
-  private readonly socket: Socket;
-  /** The TCP socket, which alone can be reset. */
-  private readonly carrier: Socket;
+  readonly offers: boolean;
+  private readonly below: StreamConnection;
+  private readonly isClient: boolean;
   private readonly framed: boolean;
-  private state: 'open' | 'ending' | 'closed' = 'open';
+  private readonly decoder: FrameDecoder;
+  /** last: the peer has sent its last byte; ended: the reader knows that. */
+  private state: 'open' | 'last' | 'ended' | 'closing' = 'open';
   private paused = false;
-  private by: CloseReason['by'] | null = null;
-  private failure: string | undefined;
+  private closeCode = NORMAL;
+  /** Where the stream below cannot know it. */
+  private reason: CloseReason | null = null;
   private reader: ((chunk: Buffer) => void) | null = null;
-  private onClosed: ((reason: CloseReason) => void) | null = null;
-  private timer: Timer | null = null;
+  private onEnded: (() => void) | null = null;
+  private pongs = 0;
+  private latestPing: Buffer | null = null;
+  /** Framed: the message that earlier chunks have begun, and where the next one begins in this chunk. */
+  private begun: Buffer = NOTHING;
+  private begunBytes = 0;
+  private messageAt = 0;
 
-  /**
-   * Made in the very call that opens `webSocket`, which is not read until there is a reader.
-   * @param socket what the WebSocket runs over, TLS or TCP
-   * @param framed messages mean something: empty ones are delivered and sent
-   */
-  constructor(webSocket: WebSocket, socket: Socket, carrier: Socket, peer: Peer, tls: TlsInfo | null, framed: boolean) {
-    this.kind = tls === null ? 'ws' : 'wss';
-    this.webSocket = webSocket;
-    this.socket = socket;
-    this.carrier = carrier;
-    this.framed = framed;
-    this.remote = peer.remote;
-    this.remoteAddress = peer.remoteAddress;
-    this.local = peer.local;
-    this.tls = tls;
-    webSocket.pause();
-    webSocket.on('message', (data, isBinary) => this.message(data, isBinary));
-    webSocket.on('error', (error) => this.failed(error));
-    webSocket.on('close', () => this.closed());
-    socket.on('error', (error) => this.failed(error));
+  /** `below` has its handshake behind it and is not read yet. */
+  constructor(below: StreamConnection, side: 'client' | 'server', options: WebSocketOptions) {
+    this.kind = below.tls === null ? 'ws' : 'wss';
+    this.below = below;
+    this.isClient = side === 'client';
+    this.framed = options.framed === true;
+    this.decoder = new FrameDecoder(!this.isClient, options.maxMessageBytes, this);
+    this.remote = below.remote;
+    this.remoteAddress = below.remoteAddress;
+    this.local = below.local;
+    this.tls = below.tls;
+    this.offers = below.offers && !this.framed;
+    below.onEnd(() => {
+      this.peerEnds();
+      this.afterRead();
+    });
   }
 
   get queuedBytes(): number {
-    return this.socket.writableLength;
+    return this.below.queuedBytes;
+  }
+
+  get taken(): boolean {
+    return this.below.taken;
   }
 
   onData(handler: (chunk: Buffer) => void): void {
     this.reader = handler;
-    if (!this.paused && this.state === 'open') this.webSocket.resume();
+    this.below.onData((chunk) => {
+      this.messageAt = 0;
+      const bytes = this.decoder.decode(chunk, chunk.length);
+      if (this.framed) this.gather(chunk, bytes);
+      else if (bytes > 0) handler(chunk.subarray(0, bytes));
+      this.afterRead();
+    });
   }
 
-  /** Never called: a peer that has sent its last byte has closed. */
-  onEnd(_handler: () => void): void {}
+  readInto(buffers: ReadBuffers, reader: LentReader): boolean {
+    if (this.framed) return false;
+    return this.below.readInto(buffers, (chunk) => {
+      const bytes = this.decoder.decode(chunk, chunk.length);
+      const kept = bytes > 0 && reader(chunk.subarray(0, bytes));
+      this.afterRead();
+      return kept;
+    });
+  }
+
+  fill(intake: Intake): boolean {
+    if (this.framed) return false;
+    return this.below.fill({
+      place: () => intake.place(),
+      take: (buffer, read) => {
+        const bytes = this.decoder.decode(buffer, read);
+        if (bytes > 0) intake.take(buffer, bytes);
+        this.afterRead();
+      },
+    });
+  }
+
+  onEnd(handler: () => void): void {
+    this.onEnded = handler;
+  }
 
   onClose(handler: (reason: CloseReason) => void): void {
-    this.onClosed = handler;
-    if (this.state === 'closed') process.nextTick(() => this.tellClosed());
+    this.below.onClose((reason) => {
+      this.state = 'closing';
+      handler(this.reason ?? reason);
+    });
   }
 
   write(bytes: Uint8Array, done: () => void): void {
-    if (this.state !== 'open' || (bytes.length === 0 && !this.framed)) process.nextTick(done);
-    else this.webSocket.send(bytes, BINARY, done);
+    const { below } = this;
+    below.cork();
+    below.write(this.frame(bytes), done);
+    below.uncork();
+  }
+
+  offer(bytes: Uint8Array): boolean {
+    const { below } = this;
+    below.cork();
+    below.offer(this.frame(bytes));
+    below.uncork();
+    return below.taken;
   }
 
   cork(): void {
-    this.socket.cork();
+    this.below.cork();
   }
 
   uncork(): void {
-    this.socket.uncork();
+    this.below.uncork();
   }
 
   pause(): void {
     this.paused = true;
-    if (this.state === 'open') this.webSocket.pause();
+    this.below.pause();
   }
 
   resume(): void {
     this.paused = false;
-    if (this.reader !== null && this.state === 'open') this.webSocket.resume();
+    this.below.resume();
+    if (this.state === 'last') process.nextTick(() => this.afterRead());
   }
 
   shutdown(): void {
     this.end();
   }
 
-  end(graceMs: number = GRACE_MS): void {
-    if (this.state !== 'open') return;
-    this.by ??= 'us';
-    this.closeWith(NORMAL, graceMs);
+  end(graceMs?: number): void {
+    if (this.state === 'closing') return;
+    this.state = 'closing';
+    this.below.offer(encodeFrame(CLOSE, Uint8Array.of(this.closeCode >> 8, this.closeCode), this.isClient));
+    this.below.end(graceMs);
   }
 
   destroy(reset = false): void {
-    if (this.state === 'closed') return;
-    this.by ??= 'us';
-    this.state = 'ending';
-    if (reset && !this.carrier.destroyed && !this.socket.writableEnded) this.carrier.resetAndDestroy();
-    else this.webSocket.terminate();
+    this.state = 'closing';
+    this.below.destroy(reset);
   }
 
-  private closeWith(code: number, graceMs: number): void {
-    this.state = 'ending';
-    this.timer = systemClock.after(graceMs, () => this.webSocket.terminate());
-    this.webSocket.close(code);
-    // The peer's answer has to be read; messages before it are thrown away.
-    this.webSocket.resume();
+  // ---- from the decoder
+
+  control(opcode: number, payload: Buffer): void {
+    if (opcode === PING) this.pong(payload);
+    if (opcode !== CLOSE) return;
+    if (payload.length > 0) this.closeCode = payload.readUInt16BE(0);
+    this.peerEnds();
   }
 
-  private message(data: WebSocket.RawData, isBinary: boolean): void {
-    if (this.state !== 'open' || this.reader === null) return;
-    if (!isBinary) {
-      this.by = 'error';
-      this.failure = 'ws-text';
-      this.closeWith(UNSUPPORTED_DATA, GRACE_MS);
-    } else if (Buffer.isBuffer(data) && (data.length > 0 || this.framed)) this.reader(data);
+  messageEnd(buffer: Buffer, end: number): void {
+    if (!this.framed || this.state !== 'open') return;
+    let message = buffer.subarray(this.messageAt, end);
+    if (this.begunBytes > 0) {
+      this.gather(buffer, end);
+      message = this.begun.subarray(0, this.begunBytes);
+      this.begun = NOTHING;
+      this.begunBytes = 0;
+    }
+    this.messageAt = end;
+    this.reader?.(message);
   }
 
-  private failed(error: Error): void {
-    if (this.by === 'us' || this.failure !== undefined) return;
-    this.by = 'error';
-    this.failure = errorName(error);
+  // ---- inside
+
+  /** Returns the last piece of the frame for `bytes`, having written what comes before it. */
+  private frame(bytes: Uint8Array): Uint8Array {
+    if (bytes.length === 0 && !this.framed) return bytes;
+    if (this.isClient || bytes.length < COPIED_BYTES) return encodeFrame(BINARY, bytes, this.isClient);
+    this.below.offer(frameHeader(BINARY, bytes.length));
+    return bytes;
   }
 
-  private closed(): void {
-    this.state = 'closed';
-    this.timer?.cancel();
-    this.timer = null;
-    this.tellClosed();
+  /** Adds to the message under way, which holds at most twice what has really come. */
+  private gather(buffer: Buffer, end: number): void {
+    const total = this.begunBytes + end - this.messageAt;
+    if (total > this.begun.length) {
+      const larger = Buffer.allocUnsafe(2 * total);
+      this.begun.copy(larger, 0, 0, this.begunBytes);
+      this.begun = larger;
+    }
+    this.begunBytes += buffer.copy(this.begun, this.begunBytes, this.messageAt, end);
   }
 
-  private tellClosed(): void {
-    const handler = this.onClosed;
-    if (handler === null) return;
-    this.onClosed = null;
-    const by = this.by ?? 'peer';
-    handler(by === 'error' && this.failure !== undefined ? { by, error: this.failure } : { by });
+  private pong(payload: Buffer): void {
+    this.latestPing = this.pongs < PONGS ? null : payload;
+    if (this.latestPing !== null) return;
+    this.pongs++;
+    this.below.write(encodeFrame(PONG, payload, this.isClient), () => {
+      this.pongs--;
+      if (this.latestPing !== null) this.pong(this.latestPing);
+    });
+  }
+
+  private peerEnds(): void {
+    if (this.state !== 'open') return;
+    this.state = 'last';
+    this.reason = { by: 'peer' };
+  }
+
+  /** A fault or the peer's end takes effect behind the payload that came before it. */
+  private afterRead(): void {
+    const { fault } = this.decoder;
+    if (fault !== null && this.state === 'open') {
+      this.reason = { by: 'error', error: fault };
+      this.closeCode = FAULTS[fault];
+      this.end();
+    } else if (this.state === 'last' && !this.paused) {
+      this.state = 'ended';
+      if (this.onEnded === null) this.end();
+      else this.onEnded();
+    }
   }
 }

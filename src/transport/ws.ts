@@ -1,21 +1,19 @@
 // The WebSocket listener, with and without TLS. Built by gateway/transports.ts for MQTT and SP (ws:// and wss:// URLs).
-// Sockets come from acceptor.ts; an HTTP server without a port reads the request, `ws` speaks the frames. Both are
-// loaded by the first start(), because they cost 40 ms and 10 MB. Whatever is no good request is answered, counted and
-// closed. Source: RFC 6455 sections 4.2 and 5, MQTT 5.0 section 6.
+// Sockets come from acceptor.ts; an HTTP server without a port reads the request, websocket.ts speaks the frames.
+// A bad request is answered, counted and closed. Source: RFC 6455 sections 4.2 and 5, MQTT 5.0 section 6.
 import type { Server as HttpServer, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
-import type { WebSocketServer } from 'ws';
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { Acceptor } from './acceptor.ts';
 import type { Handshake } from './handshake.ts';
-import { GRACE_MS, LINGER_MS } from './stream.ts';
+import { LINGER_MS, StreamConnection } from './stream.ts';
 import { bareHost, boundAs, type TcpListenerOptions } from './tcp.ts';
 import type { TlsDoor, TlsListener } from './tls.ts';
 import type { Bound, TlsInfo, TlsServerOptions } from './transport.ts';
-import { WebSocketConnection } from './websocket.ts';
+import { acceptValue, WebSocketConnection, type WebSocketOptions } from './websocket.ts';
 
-export interface WsListenerOptions extends TcpListenerOptions {
+export interface WsListenerOptions extends TcpListenerOptions, WebSocketOptions {
   /** The path of the request, compared whole and without its query; "/mqtt". */
   readonly path: string;
   /** In its place: several paths, or null for any. */
@@ -27,10 +25,6 @@ export interface WsListenerOptions extends TcpListenerOptions {
    * one are no browsers.
    */
   readonly origins?: readonly string[] | null;
-  /** Bytes of the largest message, 0 = no limit. */
-  readonly maxMessageBytes: number;
-  /** Each message is delivered by itself, empty ones too. */
-  readonly framed?: boolean;
   /** Makes it wss. The application protocol is HTTP/1.1 whatever `alpn` says. */
   readonly tls?: TlsServerOptions;
   /** Other certificates by server name, as in tls.ts. */
@@ -61,7 +55,6 @@ class WsListener implements TlsListener {
   private readonly acceptor: Acceptor;
   private readonly pending = new WeakMap<object, Pending>();
   private http: HttpServer | null = null;
-  private wss: WebSocketServer | null = null;
   private door: TlsDoor | null = null;
 
   constructor(options: WsListenerOptions) {
@@ -77,26 +70,15 @@ class WsListener implements TlsListener {
   }
 
   async start(): Promise<Bound[]> {
-    const { tls, names = new Map(), handshakeTimeoutMs, host, port, path, maxMessageBytes } = this.options;
+    const { tls, names = new Map(), handshakeTimeoutMs, host, port, path } = this.options;
     // The bundles know the default export alone (scripts/builtins.ts).
-    const [{ default: http }, ws] = await Promise.all([import('node:http'), import('ws')]);
+    const { default: http } = await import('node:http');
     if (tls !== undefined) {
       const { TlsDoor } = await import('./tls.ts');
       this.door = new TlsDoor(asHttps(tls), names, handshakeTimeoutMs, (handshake, socket, info) =>
         this.request(handshake, socket, info),
       );
     }
-    const wsOptions = {
-      noServer: true,
-      perMessageDeflate: false,
-      maxPayload: maxMessageBytes,
-      clientTracking: false,
-      skipUTF8Validation: true,
-      closeTimeout: GRACE_MS,
-      handleProtocols: (offered: Set<string>) => this.choose(offered) ?? false,
-    };
-    this.wss = new ws.WebSocketServer(wsOptions);
-    this.wss.on('wsClientError', (_error, socket) => this.answer(socket as Socket, 400, 'ws-upgrade'));
     this.http = http.createServer({ maxHeaderSize: HEAD_BYTES });
     this.http.on('request', (request) => this.plainRequest(request));
     this.http.on('upgrade', (request, socket, head) => this.upgrade(request, socket as Socket, head));
@@ -131,19 +113,26 @@ class WsListener implements TlsListener {
 
   private upgrade(request: IncomingMessage, socket: Socket, head: Buffer): void {
     const pending = this.pending.get(socket);
-    if (pending === undefined || pending.handshake.over || this.wss === null) socket.destroy();
+    const subprotocol = offeredBy(request).find((name) => this.options.subprotocols.includes(name));
+    const key = keyOf(request);
+    if (pending === undefined || pending.handshake.over || !socket.readable || !socket.writable) socket.destroy();
     else if (!this.isPath(request)) this.answer(socket, 404, 'ws-path');
     else if (!this.isOrigin(request)) this.answer(socket, 403, 'ws-origin');
-    else if (this.choose(offeredBy(request)) === null) this.answer(socket, 400, 'ws-subprotocol');
-    else
-      this.wss.handleUpgrade(request, socket, head, (webSocket) => {
-        const { handshake, info } = pending;
-        const framed = this.options.framed === true;
-        const { socket: carrier, peer } = handshake;
-        const connection = new WebSocketConnection(webSocket, socket, carrier, peer, info, framed);
-        if (handshake.finish()) this.options.accept(connection);
-        else connection.destroy();
-      });
+    else if (subprotocol === undefined) this.answer(socket, 400, 'ws-subprotocol');
+    else if (key === null) this.answer(socket, 400, 'ws-upgrade');
+    else {
+      if (head.length > 0) socket.unshift(head);
+      this.open(socket, pending, `Sec-WebSocket-Accept: ${acceptValue(key)}\r\nSec-WebSocket-Protocol: ${subprotocol}`);
+    }
+  }
+
+  private open(socket: Socket, { handshake, info }: Pending, headers: string): void {
+    this.pending.delete(socket);
+    handshake.finish();
+    const { socket: carrier, peer } = handshake;
+    const below = new StreamConnection(socket === carrier ? 'tcp' : 'tls', socket, peer, info, carrier);
+    socket.write(`HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n${headers}\r\n\r\n`);
+    this.options.accept(new WebSocketConnection(below, 'server', this.options));
   }
 
   private isPath(request: IncomingMessage): boolean {
@@ -162,11 +151,6 @@ class WsListener implements TlsListener {
     return origins.includes('*') || origins.includes(origin) || isFromHost(origin, origins);
   }
 
-  private choose(offered: Iterable<string>): string | null {
-    for (const name of offered) if (this.options.subprotocols.includes(name)) return name;
-    return null;
-  }
-
   /** Says no in HTTP, counts it, and closes: also when the peer does not. */
   private answer(socket: Socket, status: Refusal, reason: string): void {
     this.pending.get(socket)?.handshake.refuse(reason);
@@ -178,7 +162,7 @@ class WsListener implements TlsListener {
       socket.destroy();
       return;
     }
-    const upgrade = status === 426 ? 'Upgrade: websocket\r\n' : '';
+    const upgrade = reason === 'ws-upgrade' ? 'Upgrade: websocket\r\nSec-WebSocket-Version: 13\r\n' : '';
     socket.end(
       `HTTP/1.1 ${status} ${STATUS_TEXTS[status]}\r\n${upgrade}Connection: close\r\nContent-Length: 0\r\n\r\n`,
     );
@@ -187,10 +171,6 @@ class WsListener implements TlsListener {
 
 function ignore(): void {}
 
-/**
- * Whether the page comes from one of the bare hosts among `origins`, whatever its scheme and, unless it is given, its
- * port.
- */
 /** A page that came from the host it connects to, whatever the port: a console beside the broker. */
 function isSameHost(origin: string, host: string): boolean {
   const here = `http://${host}`;
@@ -198,6 +178,10 @@ function isSameHost(origin: string, host: string): boolean {
   return new URL(origin).hostname === new URL(here).hostname;
 }
 
+/**
+ * Whether the page comes from one of the bare hosts among `origins`, whatever its scheme and, unless it is given, its
+ * port.
+ */
 function isFromHost(origin: string, origins: readonly string[]): boolean {
   if (!URL.canParse(origin)) return false;
   const { hostname, host } = new URL(origin);
@@ -206,6 +190,13 @@ function isFromHost(origin: string, origins: readonly string[]): boolean {
 
 function asHttps(tls: TlsServerOptions): TlsServerOptions {
   return { ...tls, alpn: ['http/1.1'] };
+}
+
+/** The key of a valid request (RFC 6455 section 4.2.1), else null. Version 8, a draft, has the same frames. */
+function keyOf({ method, headers }: IncomingMessage): string | null {
+  const { 'sec-websocket-key': key = '', 'sec-websocket-version': version } = headers;
+  if (method !== 'GET' || headers.upgrade?.toLowerCase() !== 'websocket') return null;
+  return (version === '13' || version === '8') && /^[A-Za-z0-9+/]{22}==$/.test(key) ? key : null;
 }
 
 function offeredBy(request: IncomingMessage): string[] {

@@ -1,17 +1,15 @@
 // The client's half of a WebSocket handshake, on a socket that dial.ts has connected and secured. Loaded by the first
 // such target. Must not connect, follow redirects or compress. Source: RFC 6455 section 4.1.
+import { randomBytes } from 'node:crypto';
+import { type IncomingHttpHeaders, request } from 'node:http';
 import type { Socket } from 'node:net';
-import { WebSocket } from 'ws';
-import { GRACE_MS, type Peer } from './stream.ts';
+import { type Peer, StreamConnection } from './stream.ts';
 import type { Connection, TlsInfo } from './transport.ts';
-import { WebSocketConnection } from './websocket.ts';
+import { acceptValue, WebSocketConnection, type WebSocketOptions } from './websocket.ts';
 
-export interface WsClientOptions {
+export interface WsClientOptions extends WebSocketOptions {
   readonly url: string;
   readonly subprotocol: string;
-  /** Bytes of the largest message taken, 0 = no limit. */
-  readonly maxMessageBytes: number;
-  readonly framed: boolean;
 }
 
 /**
@@ -26,22 +24,33 @@ export function openWebSocket(
   options: WsClientOptions,
 ): Promise<Connection> {
   return new Promise((resolve, reject) => {
-    const wsOptions = {
-      createConnection: () => socket,
-      perMessageDeflate: false,
-      followRedirects: false,
-      maxPayload: options.maxMessageBytes,
-      skipUTF8Validation: true,
-      closeTimeout: GRACE_MS,
+    const { host, pathname, search } = new URL(options.url);
+    const key = randomBytes(16).toString('base64');
+    const headers = {
+      Host: host,
+      Connection: 'Upgrade',
+      Upgrade: 'websocket',
+      'Sec-WebSocket-Key': key,
+      'Sec-WebSocket-Version': '13',
+      'Sec-WebSocket-Protocol': options.subprotocol,
     };
-    const webSocket = new WebSocket(options.url, [options.subprotocol], wsOptions);
-    const onClose = (): void => reject(new Error('closed during the handshake'));
-    webSocket.on('error', reject);
-    webSocket.once('close', onClose);
-    webSocket.once('open', () => {
-      webSocket.removeListener('error', reject);
-      webSocket.removeListener('close', onClose);
-      resolve(new WebSocketConnection(webSocket, socket, carrier, peer, tls, options.framed));
+    const asked = request({ createConnection: () => socket, path: pathname + search, headers });
+    asked.on('error', reject);
+    asked.on('response', ({ statusCode }) => reject(new Error(`the server answered with HTTP status ${statusCode}`)));
+    asked.on('upgrade', (answer, _, head) => {
+      if (head.length > 0) socket.unshift(head);
+      const below = new StreamConnection(tls === null ? 'tcp' : 'tls', socket, peer, tls, carrier);
+      const problem = problemOf(answer.headers, key, options.subprotocol);
+      if (problem === null) resolve(new WebSocketConnection(below, 'client', options));
+      else reject(new Error(problem));
     });
+    asked.end();
   });
+}
+
+function problemOf(headers: IncomingHttpHeaders, key: string, subprotocol: string): string | null {
+  if (headers.upgrade?.toLowerCase() !== 'websocket' || headers['sec-websocket-accept'] !== acceptValue(key))
+    return 'the answer is not a WebSocket handshake';
+  if (headers['sec-websocket-extensions'] !== undefined) return 'the server chose an extension that was not offered';
+  return headers['sec-websocket-protocol'] === subprotocol ? null : `the server does not speak ${subprotocol}`;
 }

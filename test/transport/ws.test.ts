@@ -2,9 +2,10 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
+import { type AddressInfo, connect, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { WebSocketServer } from 'ws';
 import { dial } from '../../src/transport/dial.ts';
 import type { TlsListener } from '../../src/transport/tls.ts';
 import { listenWs, MQTT_SUBPROTOCOLS, type WsListenerOptions } from '../../src/transport/ws.ts';
@@ -340,21 +341,11 @@ describe('listenWs', () => {
 
   it.each<[string, Buffer, number, string]>([
     ['a text frame [MQTT-6.0.0-1]', frame('hello', 1), 1003, 'ws-text'],
-    ['a frame without a mask', frame('hello', BINARY, true, false), 1002, 'WS_ERR_EXPECTED_MASK'],
-    ['an unknown opcode', frame('x', 3), 1002, 'WS_ERR_INVALID_OPCODE'],
-    ['a continuation of nothing', frame('x', 0), 1002, 'WS_ERR_INVALID_OPCODE'],
-    [
-      'a message over its limit',
-      frame(Buffer.alloc(1_000_001)).subarray(0, 14),
-      1009,
-      'WS_ERR_UNSUPPORTED_MESSAGE_LENGTH',
-    ],
-    [
-      'a length beyond 2^53',
-      Buffer.from('82ffffffffffffffffff00000000', 'hex'),
-      1009,
-      'WS_ERR_UNSUPPORTED_DATA_PAYLOAD_LENGTH',
-    ],
+    ['a frame without a mask', frame('hello', BINARY, true, false), 1002, 'ws-mask'],
+    ['an unknown opcode', frame('x', 3), 1002, 'ws-opcode'],
+    ['a continuation of nothing', frame('x', 0), 1002, 'ws-opcode'],
+    ['a message over its limit', frame(Buffer.alloc(1_000_001)).subarray(0, 14), 1009, 'ws-too-large'],
+    ['a length beyond 2^53', Buffer.from('82ffffffffffffffffff00000000', 'hex'), 1009, 'ws-too-large'],
   ])('closes for %s', async (_, bytes, code, error) => {
     const door = new Door();
     const [made, far] = await open(await listen(door), door);
@@ -376,6 +367,38 @@ describe('listenWs', () => {
     await made.closed();
     expect(await far.closed()).toEqual({ by: 'peer' });
     expect(far.all.toString()).toBe('last');
+  });
+
+  it('holds nothing of a frame that is never finished: its reader gets the bytes as they come', async () => {
+    const door = new Door();
+    const [made, far] = await open(await listen(door), door);
+    made.send(frame(pattern(900_000)).subarray(0, 14 + 1000));
+    await far.when(() => far.bytes === 1000);
+    expect(far.all).toEqual(pattern(900_000).subarray(0, 1000));
+  });
+
+  it('keeps few pongs for a peer that pings and does not read, and answers its last ping', async () => {
+    const door = new Door();
+    const [made, far] = await open(await listen(door), door);
+    far.connection.cork();
+    made.send(Buffer.concat([...Array(5000).fill(frame(pattern(125), 9)), frame('last', 9), frame('x')]));
+    await far.when(() => far.bytes === 1);
+    expect(far.connection.queuedBytes).toBe(16 * 127);
+    far.connection.uncork();
+    for (let i = 0; i < 16; i++) await made.next();
+    expect(await made.next()).toEqual({ opcode: 10, payload: Buffer.from('last') });
+  });
+
+  it('lets a reader that has paused answer what came before a close', async () => {
+    const door = new Door();
+    const [made, { connection }] = await open(await listen(door), door);
+    connection.onData(() => {
+      connection.pause();
+      setImmediate(() => connection.write(Buffer.from('answer'), () => connection.resume()));
+    });
+    made.send(Buffer.concat([frame('question'), frame('', 8)]));
+    expect(await made.next()).toEqual({ opcode: BINARY, payload: Buffer.from('answer') });
+    expect((await made.next())?.opcode).toBe(8);
   });
 
   it('closes when the peer ends without a close frame', async () => {
@@ -449,6 +472,35 @@ describe('dial to a WebSocket', () => {
     const failed = dial({ kind: 'ws', url: `ws://127.0.0.1:${port}/mqtt`, subprotocol: 'foo' });
     await expect(failed).rejects.toMatchObject({ code: 'TRANSPORT-DIAL' });
     await expect(failed).rejects.toThrow('400');
+  });
+
+  it('exchanges messages of every length form with the ws package, and closes cleanly', async () => {
+    const server = new WebSocketServer({ host: '127.0.0.1', port: 0 });
+    await once(server, 'listening');
+    const closed = new Promise((resolve) =>
+      server.on('connection', (peer) => peer.on('message', (data) => peer.send(data)).on('close', resolve)),
+    );
+    const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+    const near = new Catch(await dial({ kind: 'ws', url, subprotocol: 'mqtt' }, { framed: true }));
+    const bodies = [0, 1, 125, 126, 65_535, 65_536, 300_001].map((bytes) => randomBytes(bytes));
+    for (const body of bodies) near.connection.write(body, () => {});
+    await near.when(() => near.chunks.length === bodies.length);
+    expect(near.chunks.map((chunk) => chunk.toString('hex'))).toEqual(bodies.map((body) => body.toString('hex')));
+    near.connection.end();
+    expect(await closed).toBe(1000);
+    server.close();
+  });
+
+  it.each([
+    ['a wrong key', (lines: string[]) => lines.splice(3, 1, 'Sec-WebSocket-Accept: x'), 'not a WebSocket handshake'],
+    ['no subprotocol', (lines: string[]) => lines.pop(), 'does not speak mqtt'],
+    ['an extension', (lines: string[]) => lines.push('Sec-WebSocket-Extensions: permessage-deflate'), 'not offered'],
+  ])('fails for an answer with %s', async (_, damage, why) => {
+    const server = new WebSocketServer({ host: '127.0.0.1', port: 0 }).on('headers', damage);
+    await once(server, 'listening');
+    const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}/`;
+    await expect(dial({ kind: 'ws', url, subprotocol: 'mqtt' })).rejects.toThrow(why);
+    server.close();
   });
 
   it('fails for a path that is not served', async () => {

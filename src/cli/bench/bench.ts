@@ -3,7 +3,10 @@
 // the end. Exit code 1 when messages were lost or came out of order at QoS 1 and 2, or a client was refused.
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
+import { remoteTarget } from '../../bridge/mqtt/connect.ts';
 import type { Qos, Version } from '../../mqtt/packet.ts';
+import { SYSTEM_TLS } from '../../transport/dial.ts';
+import type { DialTarget } from '../../transport/transport.ts';
 import type { Context, Io } from '../cli.ts';
 import type { LoadOptions, SpTarget } from './load.ts';
 import { MIN_PAYLOAD } from './payload.ts';
@@ -13,6 +16,11 @@ interface BenchOptions {
   readonly host: string;
   readonly port: number;
   readonly unix?: string;
+  readonly url?: string;
+  readonly subBroker?: string;
+  readonly cafile?: string;
+  readonly apart?: boolean;
+  readonly userProperty?: [string, string][];
   readonly version: Version;
   readonly username?: string;
   readonly password?: string;
@@ -87,9 +95,10 @@ function protocolVersion(text: string): Version {
 function spUrl(text: string): SpTarget {
   const tcp = /^tcp:\/\/(\[[0-9a-fA-F:.]+\]|[^:/[\]]+):(\d{1,5})$/.exec(text);
   if (tcp !== null && Number(tcp[2]) > 0 && Number(tcp[2]) < 65_536) {
-    return { address: { host: tcp[1].replace(/[[\]]/g, ''), port: Number(tcp[2]) }, ipc: false };
+    return { address: { kind: 'tcp', host: tcp[1].replace(/[[\]]/g, ''), port: Number(tcp[2]) }, ipc: false };
   }
-  if (text.startsWith('ipc://') && text.length > 6) return { address: { path: text.slice(6) }, ipc: true };
+  if (text.startsWith('ipc://') && text.length > 6)
+    return { address: { kind: 'unix', path: text.slice(6) }, ipc: true };
   throw new InvalidArgumentError('It has to be tcp://host:port or ipc:///path.');
 }
 
@@ -99,6 +108,20 @@ function spUrl(text: string): SpTarget {
  */
 function defaultWindow({ qos: level, size }: BenchOptions): number {
   return Math.min(level === 0 ? 10_000 : 1000, Math.max(1, Math.floor(WINDOW_BYTES / size)));
+}
+
+function userProperty(text: string, before: [string, string][] = []): [string, string][] {
+  const cut = text.indexOf('=');
+  if (cut < 0) throw new InvalidArgumentError('It must be name=value.');
+  return [...before, [text.slice(0, cut), text.slice(cut + 1)]];
+}
+
+/** The broker at `url`; without one, that of --unix or of host and port. */
+function brokerAt(url: string | undefined, { host, port, unix, cafile }: BenchOptions): DialTarget {
+  if (url === undefined) return unix === undefined ? { kind: 'tcp', host, port } : { kind: 'unix', path: unix };
+  const target = remoteTarget(url, { tls: { ...SYSTEM_TLS, ca: cafile ?? null }, tcp: { bindInterface: null } });
+  if (target === null) throw new GatewayError('CLI-USAGE', `${url}: mqtt://, mqtts://, ws:// or wss:// expected`);
+  return target;
 }
 
 function loadOptions(options: BenchOptions): LoadOptions {
@@ -113,8 +136,15 @@ function loadOptions(options: BenchOptions): LoadOptions {
   if (options.subs === 0 && options.qos === 0 && options.rate === 0) {
     throw new GatewayError('CLI-USAGE', 'without subscribers and acknowledgements a --rate is needed');
   }
+  if (options.apart === true && (options.pubs !== options.subs || publishTo !== null || receiveFrom !== null))
+    throw new GatewayError('CLI-USAGE', '--apart requires as many MQTT subscribers as MQTT publishers');
+  if (options.userProperty !== undefined && options.version !== 5)
+    throw new GatewayError('CLI-USAGE', '--user-property requires -V 5');
   return {
-    broker: options.unix === undefined ? { host: options.host, port: options.port } : { path: options.unix },
+    broker: brokerAt(options.url, options),
+    subscribersBroker: brokerAt(options.subBroker ?? options.url, options),
+    apart: options.apart ?? false,
+    userProperties: options.userProperty ?? [],
     version: options.version,
     username: options.username ?? null,
     password: options.password ?? null,
@@ -199,6 +229,9 @@ export function registerBench(program: Command, context: Context): void {
     .option('-h, --host <host>', 'broker', '127.0.0.1')
     .option('-p, --port <port>', 'port of the broker', whole(1, 65_535), 1883)
     .option('--unix <path>', 'Unix socket of the broker instead of host and port')
+    .option('-L, --url <url>', 'the broker as mqtt://, mqtts://, ws:// or wss:// instead of host and port')
+    .option('--sub-broker <url>', 'another broker for the subscribers, such as the far end of a bridge')
+    .option('--cafile <file>', 'trusted CA certificates (PEM) for mqtts:// and wss://')
     .addOption(
       new Option('-V, --version <version>', 'protocol: 31, 311 or 5').argParser(protocolVersion).default(4, '311'),
     )
@@ -209,6 +242,8 @@ export function registerBench(program: Command, context: Context): void {
     .option('--topics <count>', 'different topics', whole(1, 1_000_000), 1)
     .option('-t, --topic <prefix>', 'start of every topic', 'bench/t')
     .option('--filter <filter>', 'topic filter of the subscribers (default: all below the prefix)')
+    .option('--apart', 'each publisher has its own topics and its own subscriber')
+    .option('--user-property <name=value>', 'User Property of every message; may be repeated', userProperty)
     .option('-s, --size <bytes>', 'payload bytes', whole(MIN_PAYLOAD, 200_000_000), 64)
     .option('-q, --qos <qos>', 'QoS of publishers', qos, 0)
     .option('-Q, --sub-qos <qos>', 'QoS of subscriptions (default: the same)', qos)

@@ -1,10 +1,12 @@
 // The two sides of a load and the settings they share; the seam between run.ts and the MQTT and SP clients.
 // Source: style of the closed loop: a publisher sends whole prebuilt blocks while the run's window has room for them.
 import type { Qos, Version } from '../../mqtt/packet.ts';
-import type { Address } from './wire.ts';
+import type { DialTarget } from '../../transport/transport.ts';
 
 export interface LoadOptions {
-  readonly broker: Address;
+  readonly broker: DialTarget;
+  /** Where the subscribers connect: the same, or the far end of a bridge. */
+  readonly subscribersBroker: DialTarget;
   readonly version: Version;
   readonly username: string | null;
   readonly password: string | null;
@@ -14,6 +16,10 @@ export interface LoadOptions {
   /** Topics are this and a number of fixed width. */
   readonly topicPrefix: string;
   readonly topicFilter: string;
+  /** Each publisher has topics of its own, and only the subscriber of the same number receives them. */
+  readonly apart: boolean;
+  /** Of every message, MQTT 5.0 only. */
+  readonly userProperties: [string, string][];
   /** Payload bytes. */
   readonly size: number;
   readonly qos: Qos;
@@ -48,7 +54,7 @@ export interface LoadOptions {
 }
 
 export interface SpTarget {
-  readonly address: Address;
+  readonly address: DialTarget;
   /** The ipc mapping has one byte more before each frame. */
   readonly ipc: boolean;
 }
@@ -80,6 +86,11 @@ export interface Subscriber {
   close(): void;
   /** After close(): resolves when the broker has been told to forget the session, or cannot be. */
   forget(): Promise<void>;
+}
+
+/** What the topics of publisher `index` begin with. */
+export function prefixOf({ apart, topicPrefix }: LoadOptions, index: number): string {
+  return apart ? `${topicPrefix}${index}/` : topicPrefix;
 }
 
 /** Largest block: what the kernel takes in one write without waiting, on loopback. */

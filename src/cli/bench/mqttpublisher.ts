@@ -9,7 +9,7 @@ import { readFrame } from '../../codec/frame.ts';
 import { encodePublish } from '../../codec/publish.ts';
 import { CONNACK, CONNECT, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet.ts';
 import { Block } from './block.ts';
-import { BLOCK_BYTES, blockCount, type LoadEvents, type LoadOptions, type Publisher } from './load.ts';
+import { BLOCK_BYTES, blockCount, type LoadEvents, type LoadOptions, type Publisher, prefixOf } from './load.ts';
 import { makePayload } from './payload.ts';
 import { Wire } from './wire.ts';
 
@@ -36,9 +36,9 @@ export function connectPacket(options: LoadOptions, clientId: string, cleanStart
 }
 
 /** Topic of message `n`: numbers have one width, so that all packets have one size. */
-export function topicOf(options: LoadOptions, n: number): string {
+export function topicOf(options: LoadOptions, n: number, publisher = 0): string {
   const width = String(Math.max(0, options.topics - 1)).length;
-  return options.topicPrefix + String(n % options.topics).padStart(width, '0');
+  return prefixOf(options, publisher) + String(n % options.topics).padStart(width, '0');
 }
 
 export class MqttPublisher implements Publisher {
@@ -64,8 +64,7 @@ export class MqttPublisher implements Publisher {
     this.ready = new Promise((resolve) => {
       this.becomeReady = resolve;
     });
-    this.wire = new Wire(options.broker, BLOCK_BYTES, this);
-    this.wire.write(connectPacket(options, clientId));
+    this.wire = new Wire(options.broker, BLOCK_BYTES, this, connectPacket(options, clientId));
   }
 
   free(): boolean {
@@ -145,17 +144,17 @@ export class MqttPublisher implements Publisher {
 
   /** Builds the blocks; with QoS 1 and 2 all of them together hold no more than the broker takes [MQTT-3.3.4-7]. */
   private build(receiveMaximum: number): void {
-    const { qos, version, size, window, rate, publishers } = this.options;
+    const { qos, version, size, window, rate, publishers, userProperties } = this.options;
     const payload = makePayload(size, this.index);
     const message = (n: number, packetId: number): Buffer =>
       encodePublish(version, {
-        topic: topicOf(this.options, n + this.index),
+        topic: topicOf(this.options, n + this.index, this.index),
         payload,
         qos,
         retain: false,
         dup: false,
         packetId,
-        properties: null,
+        properties: userProperties.length === 0 ? null : { userProperties },
       });
     const limit = qos === 0 ? window / publishers : Math.min(this.options.inflight, receiveMaximum, window);
     const bytes = message(0, 1).length;

@@ -8,7 +8,7 @@ import { decodeConnack } from '../../codec/connect.ts';
 import { readFrame } from '../../codec/frame.ts';
 import { decodeSuback, encodeSubscribe } from '../../codec/subscribe.ts';
 import { CONNACK, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SUBACK, SUBSCRIBE } from '../../mqtt/packet.ts';
-import type { LoadEvents, LoadOptions, Subscriber } from './load.ts';
+import { type LoadEvents, type LoadOptions, prefixOf, type Subscriber } from './load.ts';
 import { type Latency, Meter } from './meter.ts';
 import { connectPacket } from './mqttpublisher.ts';
 import { nowUs } from './payload.ts';
@@ -46,8 +46,12 @@ export class MqttSubscriber implements Subscriber {
     this.ready = new Promise((resolve) => {
       this.becomeReady = resolve;
     });
-    this.wire = new Wire(options.broker, READ_BYTES, this);
-    this.wire.write(connectPacket(options, clientId, !options.durable));
+    this.wire = new Wire(
+      options.subscribersBroker,
+      READ_BYTES,
+      this,
+      connectPacket(options, clientId, !options.durable),
+    );
   }
 
   close(): void {
@@ -57,15 +61,19 @@ export class MqttSubscriber implements Subscriber {
   forget(): Promise<void> {
     if (!this.options.durable) return Promise.resolve();
     return new Promise((resolve) => {
-      const wire = new Wire(this.options.broker, FORGET_BYTES, {
-        consume: (_, __, end) => {
-          wire.close();
-          resolve();
-          return end;
+      const wire = new Wire(
+        this.options.subscribersBroker,
+        FORGET_BYTES,
+        {
+          consume: (_, __, end) => {
+            wire.close();
+            resolve();
+            return end;
+          },
+          lost: () => resolve(),
         },
-        lost: () => resolve(),
-      });
-      wire.write(connectPacket(this.options, this.clientId));
+        connectPacket(this.options, this.clientId),
+      );
     });
   }
 
@@ -174,7 +182,7 @@ export class MqttSubscriber implements Subscriber {
       const { reasonCode } = decodeConnack(buffer, this.frame, version);
       if (reasonCode !== 0) throw new ProtocolError(reasonCode, `connection refused: code ${reasonCode}`);
       const subscription = {
-        topicFilter,
+        topicFilter: this.options.apart ? `${prefixOf(this.options, this.index)}#` : topicFilter,
         qos: subscriptionQos,
         noLocal: false,
         retainAsPublished: false,

@@ -154,7 +154,9 @@ export class LoadRun implements LoadEvents {
     return received;
   }
 
+  /** Messages that have reached everybody they are for. */
   private slowest(): number {
+    if (this.options.apart) return this.received();
     let slowest = Number.POSITIVE_INFINITY;
     for (const subscriber of this.subscribers) slowest = Math.min(slowest, subscriber.meter.received);
     return slowest;
@@ -247,7 +249,7 @@ export class LoadRun implements LoadEvents {
     this.settle?.done({
       sent: this.sent,
       received,
-      lost: this.sent * this.subscribers.length - received,
+      lost: this.sent * (this.options.apart ? 1 : this.subscribers.length) - received,
       disorder,
       gaps,
       seconds,

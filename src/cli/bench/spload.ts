@@ -46,8 +46,7 @@ abstract class SpWire implements WireUser {
     this.ready = new Promise((resolve) => {
       this.becomeReady = resolve;
     });
-    this.wire = new Wire(target.address, bufferBytes, this);
-    this.wire.write(encodeGreeting(own));
+    this.wire = new Wire(target.address, bufferBytes, this, encodeGreeting(own));
   }
 
   abstract lost(why: string): void;

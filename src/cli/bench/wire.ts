@@ -1,14 +1,8 @@
-// One TCP or Unix connection of the load generator: reads into one buffer of its own, hands on whole packets, writes
-// blocks. Used by publishers and subscribers. Nothing is allocated per packet; one view is made per read. Sources:
-// Node's net.Socket `onread` (user buffers).
-import net from 'node:net';
+// One connection of the load generator: reads into one buffer of its own, hands on whole packets, writes blocks.
+// Used by publishers and subscribers. Nothing is allocated per packet; one view is made per read.
 import { systemErrorText } from '../../base/systemerror.ts';
-
-export type Address = { readonly host: string; readonly port: number } | { readonly path: string };
-
-export function addressText(address: Address): string {
-  return 'path' in address ? address.path : `${address.host}:${address.port}`;
-}
+import { dial } from '../../transport/dial.ts';
+import type { Connection, DialTarget, Intake } from '../../transport/transport.ts';
 
 export interface WireUser {
   /**
@@ -19,56 +13,77 @@ export interface WireUser {
   lost(why: string): void;
 }
 
-export class Wire {
-  private readonly socket: net.Socket;
+export class Wire implements Intake {
   private readonly user: WireUser;
+  private connection: Connection | null = null;
   private storage: Buffer;
+  /** The free part of `storage`, as place() gave it. */
+  private free: Buffer | null = null;
   private filled = 0;
   private closed = false;
 
-  constructor(address: Address, bufferBytes: number, user: WireUser) {
+  /** @param greeting sent as soon as the connection is there; the user writes no more until it is answered */
+  constructor(target: DialTarget, bufferBytes: number, user: WireUser, greeting: Uint8Array) {
     this.user = user;
     this.storage = Buffer.allocUnsafeSlow(bufferBytes);
-    this.socket = net.connect({
-      ...address,
-      noDelay: true,
-      onread: {
-        buffer: () => this.storage.subarray(this.filled),
-        callback: (bytes) => {
-          this.take(bytes);
-          return true;
-        },
-      },
-    });
-    this.socket.on('error', (error) => this.end(systemErrorText(error)));
-    this.socket.on('close', () => this.end('closed by the peer'));
+    dial(target).then(
+      (connection) => this.open(connection, greeting),
+      (error) => this.end(systemErrorText(error)),
+    );
   }
 
   /** `done` is called when the bytes may change again. */
   write(bytes: Uint8Array, done?: () => void): void {
     if (this.closed) return;
-    this.socket.write(bytes, done);
+    if (done === undefined) this.connection?.offer?.(bytes);
+    else this.connection?.write(bytes, done);
   }
 
   close(): void {
     this.closed = true;
-    this.socket.destroy();
+    this.connection?.destroy();
+  }
+
+  place(): Buffer {
+    this.free = this.storage.subarray(this.filled);
+    return this.free;
+  }
+
+  take(buffer: Buffer, bytes: number): void {
+    if (buffer === this.free) this.consume(bytes);
+    else {
+      for (let at = 0; at < bytes && !this.closed; ) {
+        const copied = buffer.copy(this.storage, this.filled, at, bytes);
+        at += copied;
+        this.consume(copied);
+      }
+      // The next read may still go to the old place, and is then copied like this one.
+      if (this.free !== null) this.storage = Buffer.from(this.storage);
+      this.free = null;
+    }
+  }
+
+  private open(connection: Connection, greeting: Uint8Array): void {
+    this.connection = connection;
+    connection.onClose(({ error }) => this.end(error ?? 'closed by the peer'));
+    if (connection.fill?.(this) !== true) connection.onData((chunk) => this.take(chunk, chunk.length));
+    if (this.closed) connection.destroy();
+    this.write(greeting);
   }
 
   private end(why: string): void {
     if (this.closed) return;
-    this.closed = true;
+    this.close();
     this.user.lost(why);
   }
 
-  private take(bytes: number): void {
+  private consume(bytes: number): void {
     if (this.closed) return;
     this.filled += bytes;
     let used: number;
     try {
       used = this.user.consume(this.storage, 0, this.filled);
     } catch (error) {
-      this.socket.destroy();
       this.end(systemErrorText(error));
       return;
     }

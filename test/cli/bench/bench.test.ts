@@ -11,6 +11,7 @@ import { LoadRun } from '../../../src/cli/bench/run.ts';
 import { runCli } from '../../../src/cli/cli.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
+import { freePort } from '../../harness/port.ts';
 
 let broker: TestGateway;
 beforeAll(async () => {
@@ -19,8 +20,12 @@ beforeAll(async () => {
 afterAll(() => broker.stop());
 
 function options(over: Partial<LoadOptions> = {}): LoadOptions {
+  const target = over.broker ?? { kind: 'tcp', host: '127.0.0.1', port: broker.port };
   return {
-    broker: { host: '127.0.0.1', port: broker.port },
+    broker: target,
+    subscribersBroker: target,
+    apart: false,
+    userProperties: [],
     version: 4,
     username: null,
     password: null,
@@ -61,6 +66,21 @@ describe('a load', () => {
   ] as const)('of QoS $qos with version $version arrives whole and in order', async ({ qos, version }) => {
     const result = await new LoadRun(options({ qos, subscriptionQos: qos, version }), null).run();
     expect(result).toMatchObject({ sent: 2000, received: 2000, lost: 0, disorder: 0, gaps: 0, stalled: false });
+  });
+
+  it('of pairs on their own topics, with User Properties, reaches one subscriber each', async () => {
+    const pairs = { publishers: 12, subscribers: 12, apart: true };
+    const result = await new LoadRun(options({ ...pairs, version: 5, userProperties: [['site', 'a']] }), null).run();
+    expect(result).toMatchObject({ sent: 2000, received: 2000, lost: 0, disorder: 0, gaps: 0 });
+  });
+
+  it.each([64, 300_000])('of %i bytes arrives over WebSocket', async (size) => {
+    const port = await freePort();
+    const web = await testGateway(`listeners.ws.bind = "127.0.0.1:${port}/mqtt"`);
+    const target = { kind: 'ws', url: `ws://127.0.0.1:${port}/mqtt`, subprotocol: 'mqtt' } as const;
+    const result = await new LoadRun(options({ broker: target, size, count: 200, window: 8 }), null).run();
+    await web.stop();
+    expect(result).toMatchObject({ received: 200, lost: 0, disorder: 0, gaps: 0 });
   });
 
   it.each([4, 5] as const)('to durable sessions leaves none behind, version %i', async (version) => {
@@ -104,7 +124,7 @@ describe('a load', () => {
   });
 
   it('fails when nobody listens', async () => {
-    const run = new LoadRun(options({ broker: { host: '127.0.0.1', port: 1 } }), null).run();
+    const run = new LoadRun(options({ broker: { kind: 'tcp', host: '127.0.0.1', port: 1 } }), null).run();
     await expect(run).rejects.toThrow('ECONNREFUSED');
   });
 
@@ -112,7 +132,7 @@ describe('a load', () => {
     const closed = await testGateway(
       'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\nauth { allow_anonymous = false, password { "a" : "b" } }\n',
     );
-    const run = new LoadRun(options({ broker: { host: '127.0.0.1', port: closed.port } }), null).run();
+    const run = new LoadRun(options({ broker: { kind: 'tcp', host: '127.0.0.1', port: closed.port } }), null).run();
     await expect(run).rejects.toThrow('refused: code 5');
     await closed.stop();
   });
@@ -151,7 +171,7 @@ describe('a load over a broker that fails', () => {
       return chunk.subarray(44);
     });
     const result = await new LoadRun(
-      options({ broker: { host: '127.0.0.1', port: bad.port }, count: 100, stallMs: 300 }),
+      options({ broker: { kind: 'tcp', host: '127.0.0.1', port: bad.port }, count: 100, stallMs: 300 }),
       null,
     ).run();
     expect(result).toMatchObject({ sent: 100, received: 99, lost: 1, stalled: true });
@@ -161,7 +181,7 @@ describe('a load over a broker that fails', () => {
   it('fails when bytes come that are no message of this load', async () => {
     const bad = await passer((chunk) => Buffer.alloc(chunk.length, 0x30));
     const run = new LoadRun(
-      options({ broker: { host: '127.0.0.1', port: bad.port }, count: 100, stallMs: 300 }),
+      options({ broker: { kind: 'tcp', host: '127.0.0.1', port: bad.port }, count: 100, stallMs: 300 }),
       null,
     ).run();
     await expect(run).rejects.toThrow(/not ours|unexpected|packet/);
@@ -179,8 +199,11 @@ bridges.nng {
   sub.in { enable = true, sub_url = "ipc://${sockets}/in.ipc", subscription = [ { remote_topic = "in", nng_delimiter = ":", local_topic = "from/x" } ] }
 }
 `);
-    const at = (name: string) => ({ address: { path: path.join(sockets, `${name}.ipc`) }, ipc: true });
-    const address = { host: '127.0.0.1', port: bridge.port };
+    const at = (name: string) => ({
+      address: { kind: 'unix' as const, path: path.join(sockets, `${name}.ipc`) },
+      ipc: true,
+    });
+    const address = { kind: 'tcp' as const, host: '127.0.0.1', port: bridge.port };
     const out = await new LoadRun(
       options({ broker: address, topicPrefix: 'out/t', receiveFrom: at('out') }),
       null,
@@ -211,8 +234,11 @@ bridges.nng.pair {
        subscription = [ { local_topic = "from/x", frame = payload } ] }
 }
 `);
-    const at = (name: string) => ({ address: { path: path.join(sockets, `${name}.ipc`) }, ipc: true });
-    const broker = { host: '127.0.0.1', port: bridge.port };
+    const at = (name: string) => ({
+      address: { kind: 'unix' as const, path: path.join(sockets, `${name}.ipc`) },
+      ipc: true,
+    });
+    const broker = { kind: 'tcp' as const, host: '127.0.0.1', port: bridge.port };
     const all = { sent: 2000, received: 2000, lost: 0, disorder: 0, gaps: 0 };
     const out = options({ broker, pair: true, topicPrefix: 'out/t', receiveFrom: at('out') });
     expect(await new LoadRun(out, null).run()).toMatchObject(all);
