@@ -4,7 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 CONF ?= etc/tidegate.conf
-# Seconds for all fuzz limits targets together.
+# Seconds for all fuzz targets together.
 FUZZ_SECONDS ?= 60
 # Minutes of `make churn`.
 MINUTES ?= 10
@@ -13,10 +13,15 @@ BENCH ?=
 CHAOS ?= --rounds 300
 # Architectures of Debian packages, empty for all.
 ARCHS ?=
+# Options and files for vitest, and the time limit of a test run.
+TESTS ?=
+TEST_SECONDS ?= 1800
+# Major versions of Node.js for `make trynode`.
+NODES ?= 26 24 22
 
 sources := $(shell find src docs -type f 2>/dev/null) README.md scripts/build.ts tsconfig.json package.json package-lock.json
 
-.PHONY: help start build check test bench bench-check interop fuzz chaos docs pictures dist deb trydeb tryimage newcomer release reproduce site setup peers clean
+.PHONY: help start build check test bench bench-check interop fuzz chaos docs pictures dist deb trydeb trynode tryimage limits churn newcomer release reproduce site setup peers clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*## ' Makefile | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 20
@@ -37,9 +42,12 @@ check: setup ## types, lint, layers, generated files
 
 test: setup peers build ## set up and run all tests
 	@code=0; rm -f test-report.json test-report.json.unhandled; \
-	timeout --foreground 1800 npx vitest run --reporter=default --reporter=json --reporter=./scripts/unhandled.mjs --outputFile.json=test-report.json || code=$$?; \
+	timeout --foreground $(TEST_SECONDS) npx vitest run $(TESTS) --reporter=default --reporter=json --reporter=./scripts/unhandled.mjs --outputFile.json=test-report.json || code=$$?; \
 	$(if $(CI),if [ $$code -ne 0 ]; then node scripts/again.mjs test-report.json && code=0; fi;) \
 	node scripts/skips.mjs test-report.json $(if $(CI),--strict) || code=1; exit $$code
+
+trynode: ## run all tests of the last commit on other versions of Node.js: NODES="26 24 22"
+	@failed=0; for major in $(NODES); do scripts/trynode.sh $$major $(TESTS) || failed=1; done; exit $$failed
 
 bench: setup peers build ## compare with mosquitto on this machine
 	npx tsx test/bench/run.ts $(BENCH)
