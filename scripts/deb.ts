@@ -2,6 +2,7 @@
 // tidegate-slim_<version>_all.deb uses the nodejs of the system. Run by `make deb`, after `make build`; needs dpkg-deb
 // and the npm registry. Equal sources give equal bytes: times are those of the last commit, names are sorted, owners
 // are root. Sources: Debian Policy 4.6, deb(5), https://reproducible-builds.org/docs/source-date-epoch/.
+// XZ_LEVEL=0 packs much faster, for packages that are only tested.
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -133,9 +134,7 @@ async function fill(tree: string, target: Target): Promise<void> {
   put(
     tree,
     'usr/lib/systemd/system/tidegate.service',
-    unit
-      .replaceAll('ExecStart=tidegate', 'ExecStart=/usr/bin/tidegate')
-      .replace('ExecReload=kill', 'ExecReload=/bin/kill'),
+    unit.replaceAll('ExecStart=tidegate', 'ExecStart=/usr/bin/tidegate'),
   );
   put(tree, 'usr/lib/sysusers.d/tidegate.conf', readFileSync(path.join(root, 'etc/systemd/sysusers.conf')));
   put(tree, 'usr/lib/tmpfiles.d/tidegate.conf', readFileSync(path.join(root, 'etc/systemd/tmpfiles.conf')));
@@ -267,7 +266,14 @@ async function build(target: Target, seconds: number): Promise<string> {
   }
   const name = `${packageName(target)}_${version}_${target.arch}.deb`;
   const env = { ...process.env, SOURCE_DATE_EPOCH: String(seconds) };
-  const words = ['-Zxz', '-z6', '--root-owner-group', '--build', tree, path.join(release, name)];
+  const words = [
+    '-Zxz',
+    `-z${process.env.XZ_LEVEL ?? 6}`,
+    '--root-owner-group',
+    '--build',
+    tree,
+    path.join(release, name),
+  ];
   execFileSync('dpkg-deb', words, { env, stdio: ['ignore', 'ignore', 'inherit'] });
   rmSync(tree, { recursive: true });
   return name;

@@ -1,7 +1,8 @@
 // Runs the sessions that a page shows: `console` blocks with lines "(one)$ command" or "$ command", the lines below a command being what it
 // prints. "..." stands for any text in a line, and alone for any lines. `hocon` blocks named by a first line "# file NAME" are written.
 // The commands of one terminal follow each other; one that still runs is interrupted by the next of its terminal. Used by tours.test.ts
-// and `make newcomer`, in a network of its own, so that the usual ports are free. Usage: tsx tour.ts PAGE FOLDER; prints each command.
+// and `make newcomer`, in a network of its own, so that the usual ports are free. Prints each command.
+// Usage: tsx tour.ts PAGE FOLDER [shell words that run tidegate, instead of dist/main.js]
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -165,10 +166,15 @@ function connections(): number {
 }
 
 /** Runs a page in a folder. Throws for the first command that does not do what the page shows. */
-export async function runTour(page: string, folder: string, log: (line: string) => void): Promise<void> {
+export async function runTour(
+  page: string,
+  folder: string,
+  log: (line: string) => void,
+  tidegate = `${process.execPath} ${path.join(ROOT, 'dist/main.js')}`,
+): Promise<void> {
   const bin = path.join(folder, '.bin');
   mkdirSync(bin, { recursive: true });
-  const program = `#!/bin/sh\nexec ${process.execPath} ${path.join(ROOT, 'dist/main.js')} "$@"\n`;
+  const program = `#!/bin/sh\nexec ${tidegate} "$@"\n`;
   writeFileSync(path.join(bin, 'tidegate'), program, { mode: 0o755 });
   const env = {
     ...process.env,
@@ -203,7 +209,7 @@ export async function runTour(page: string, folder: string, log: (line: string) 
 }
 
 if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.argv[1]).href) {
-  const [page, folder] = process.argv.slice(2);
-  await runTour(readFileSync(page, 'utf8'), folder, console.log);
+  const [page, folder, tidegate] = process.argv.slice(2);
+  await runTour(readFileSync(page, 'utf8'), folder, console.log, tidegate);
   console.log('tour: everything is as the page shows');
 }

@@ -30,10 +30,7 @@ function callsOf(set: string): string[] {
 describe.skipIf(!hasSystemd)(`the unit${hasSystemd ? '' : ' (no systemd-analyze on this machine)'}`, () => {
   it('is understood, and its score stays', () => {
     const file = path.join(folder, 'tidegate.service');
-    writeFileSync(
-      file,
-      unit.replace('ExecStart=tidegate', 'ExecStart=/bin/true').replace('ExecReload=kill', 'ExecReload=/bin/kill'),
-    );
+    writeFileSync(file, unit.replace('ExecStart=tidegate', 'ExecStart=/bin/true'));
     const { status, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
     expect({ status, about: stderr.match(/^.*tidegate\.service.*$/gm) }).toEqual({ status: 0, about: null });
     const words = ['security', '--offline=true', '--no-pager', file];
