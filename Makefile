@@ -21,7 +21,7 @@ NODES ?= 26 24 22
 
 sources := $(shell find src docs -type f 2>/dev/null) README.md scripts/build.ts tsconfig.json package.json package-lock.json
 
-.PHONY: help start build check test bench bench-check interop fuzz chaos docs pictures dist deb trydeb trynode tryimage limits churn newcomer release reproduce site setup peers clean
+.PHONY: help start build check test bench bench-check interop fuzz chaos docs drawings pictures dist deb trydeb trynode tryimage limits churn newcomer release reproduce site setup peers clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*## ' Makefile | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 20
@@ -70,7 +70,7 @@ chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a ful
 churn: setup ## load that comes and goes for MINUTES=10 (60: an hour), and what memory keeps of it
 	npx tsx test/churn/run.ts --minutes $(MINUTES)
 
-docs: setup ## write etc/*.reference.*, docs/reference-* and docs/conformance.md from what stands in the code
+docs: setup ## write etc/*.reference.*, docs/reference-* and docs/conformance.md from the code
 	npx tsx scripts/docs.ts
 	npx tsx scripts/conformance.ts
 	npx tsx scripts/maps.ts
@@ -78,19 +78,22 @@ docs: setup ## write etc/*.reference.*, docs/reference-* and docs/conformance.md
 pictures: setup ## the pictures of docs/console.md (Chromium): one for each page of the console
 	npx tsx scripts/pictures.ts
 
+drawings: ## render docs/drawings/*.dot as SVG (Graphviz)
+	scripts/drawings.sh
+
 dist: build ## the npm package as release/tidegate-<version>.tgz
 	npx tsx scripts/dist.ts
 
 deb: build ## Debian packages in release/: amd64, arm64, armhf with their own Node.js, and slim (ARCHS="amd64 all" for some)
 	npx tsx scripts/deb.ts $(ARCHS)
 
-newcomer: ## ten minutes of somebody new: a fresh clone, make start, the sessions of docs/getting-started.md
+newcomer: ## a newcomer's first ten minutes: a fresh clone, make start, the sessions of docs/getting-started.md
 	scripts/newcomer.sh
 
 tryimage: ## build the container image and try it (root, buildah, debootstrap)
 	scripts/tryimage.sh
 
-trydeb: ## try the packages in fresh Debians (root, debootstrap, qemu-user-static for arm): ARCHS="amd64 arm64 armhf"
+trydeb: ## try the packages in fresh Debians (after make deb; root, debootstrap, lintian, qemu-user-static for arm): ARCHS="amd64 arm64 armhf"
 	@failed=0; for arch in $(or $(ARCHS),amd64 arm64 armhf); do scripts/trydeb.sh release/tidegate_*_$$arch.deb || failed=1; done; exit $$failed
 
 release: build ## everything of a release in release/, with checksums: archive, packages, bill of materials
@@ -106,11 +109,11 @@ reproduce: setup ## build the release twice, under different circumstances, and 
 site: setup ## the documentation as a site in dist/docs, which the console serves at /docs
 	npx tsx scripts/site.ts
 
-setup: ## npm packages, if they are missing or other ones are wanted
+setup: ## install npm packages that are missing or outdated
 	@scripts/setup.sh packages
 
 peers: ## Debian packages of the programs that tests talk to, if root
 	@scripts/setup.sh peers
 
-clean: ## removes what was built
+clean: ## remove build output
 	rm -rf dist release coverage test-report.json

@@ -1,5 +1,5 @@
 // `make docs`: writes the files that are made from tables in the code (configuration schema, errors, log messages,
-// metrics).
+// metrics, commands, REST routes).
 // `--check` writes nothing and ends with 1 when a file is not what it should be; `make check` calls that.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -7,9 +7,11 @@ import { fileURLToPath } from 'node:url';
 import { ERRORS } from '../src/base/errors.ts';
 import { MESSAGES } from '../src/base/messages.ts';
 import { FOREIGN } from '../src/config/schema/foreign.ts';
+import { cliMarkdown } from './clireference.ts';
 import { metricsMarkdown } from './metrics.ts';
 import { fromMosquitto, fromNanomq } from './moving.ts';
 import { referenceHocon, referenceMarkdown, referenceToml } from './reference.ts';
+import { restMarkdown } from './restreference.ts';
 import { sysMarkdown } from './sys.ts';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');
@@ -19,12 +21,12 @@ function referenceErrors(): string {
   const messages = Object.entries(MESSAGES).map(([id, text]) => `| \`${id}\` | ${text} |`);
   return [
     '# Errors and log messages',
-    'Made from the tables in the code by `make docs`.',
+    'Generated from the tables in the code by `make docs`.',
     '## Errors',
     'Exit codes: 1 failure while running, 64 invalid command line, 78 invalid configuration.',
     ['| code | exit | |', '|---|---|---|', ...errors].join('\n'),
     '## Log messages',
-    'The field `msgid` of a log line; ids are never used for something else.',
+    'The field `msgid` of a log line; ids are never reused.',
     ['| id | |', '|---|---|', ...messages].join('\n'),
   ]
     .join('\n\n')
@@ -36,6 +38,8 @@ const FILES = new Map<string, () => string | Promise<string>>([
   ['etc/tidegate.reference.toml', referenceToml],
   ['docs/reference-config.md', () => referenceMarkdown(FOREIGN)],
   ['docs/reference-errors.md', referenceErrors],
+  ['docs/reference-cli.md', cliMarkdown],
+  ['docs/reference-rest.md', restMarkdown],
   ['docs/metrics.md', metricsMarkdown],
   ['docs/reference-sys.md', sysMarkdown],
   ['docs/from-mosquitto.md', fromMosquitto],

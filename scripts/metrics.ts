@@ -1,20 +1,16 @@
 // docs/metrics.md: every metric with its type, unit, labels and meaning. Called by docs.ts.
 // A gateway with all features is started on loopback ports; what its registry holds is the page. Series that only come
 // with traffic or an engine that is loaded on demand are added from their tables.
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { systemClock } from '../src/base/clock.ts';
 import type { MetricSpec } from '../src/base/metrics.ts';
 import { BRIDGE_METRICS } from '../src/bridge/counters.ts';
 import { REDIS_METRICS } from '../src/broker/aedes/metrics.ts';
-import { loadConfig } from '../src/config/load.ts';
 import { CERTIFICATE_METRICS } from '../src/gateway/certificates.ts';
-import { createGateway } from '../src/gateway/gateway.ts';
+import type { Gateway } from '../src/gateway/gateway.ts';
 import { PROXY_METRICS, UPSTREAM_METRICS } from '../src/proxy/metrics.ts';
 import { RULE_METRICS } from '../src/rules/metrics.ts';
 import { TRACING_METRICS } from '../src/tracing/metrics.ts';
 import { WEBHOOK_METRICS } from '../src/webhook/webhook.ts';
+import { withGateway } from './samplegateway.ts';
 
 /** Labels of series that the gateway below has not made. */
 const LABELS: Readonly<Record<string, readonly string[]>> = {
@@ -46,36 +42,25 @@ interface Row {
   readonly labels: readonly string[];
 }
 
-async function collect(): Promise<Row[]> {
-  const folder = mkdtempSync(join(tmpdir(), 'metrics-'));
-  const file = join(folder, 'all.conf');
-  writeFileSync(file, CONF.replaceAll('{dir}', folder));
-  const load = (): ReturnType<typeof loadConfig> => loadConfig({ file, env: {}, cwd: folder });
-  const gateway = createGateway(load(), { log: () => {}, clock: systemClock, load, relog: () => {} });
-  try {
-    await gateway.start();
-    const rows = new Map<string, Row>();
-    for (const { spec, series, histograms } of gateway.metrics.all()) {
-      const labels = [...series.values(), ...histograms.values()].flatMap((one) => Object.keys(one.labels));
-      rows.set(spec.name, { spec, labels: [...new Set(labels)] });
-    }
-    const tables = [
-      CERTIFICATE_METRICS,
-      BRIDGE_METRICS,
-      RULE_METRICS,
-      WEBHOOK_METRICS,
-      TRACING_METRICS,
-      PROXY_METRICS,
-      UPSTREAM_METRICS,
-      REDIS_METRICS,
-    ];
-    for (const spec of tables.flatMap((table): MetricSpec[] => Object.values(table)))
-      if (!rows.has(spec.name)) rows.set(spec.name, { spec, labels: LABELS[spec.name] ?? [] });
-    return [...rows.values()].sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1));
-  } finally {
-    await gateway.stop(2000);
-    rmSync(folder, { recursive: true, force: true });
+function collect(gateway: Gateway): Row[] {
+  const rows = new Map<string, Row>();
+  for (const { spec, series, histograms } of gateway.metrics.all()) {
+    const labels = [...series.values(), ...histograms.values()].flatMap((one) => Object.keys(one.labels));
+    rows.set(spec.name, { spec, labels: [...new Set(labels)] });
   }
+  const tables = [
+    CERTIFICATE_METRICS,
+    BRIDGE_METRICS,
+    RULE_METRICS,
+    WEBHOOK_METRICS,
+    TRACING_METRICS,
+    PROXY_METRICS,
+    UPSTREAM_METRICS,
+    REDIS_METRICS,
+  ];
+  for (const spec of tables.flatMap((table): MetricSpec[] => Object.values(table)))
+    if (!rows.has(spec.name)) rows.set(spec.name, { spec, labels: LABELS[spec.name] ?? [] });
+  return [...rows.values()].sort((a, b) => (a.spec.name < b.spec.name ? -1 : 1));
 }
 
 function line({ spec, labels }: Row): string {
@@ -84,7 +69,7 @@ function line({ spec, labels }: Row): string {
 }
 
 export async function metricsMarkdown(): Promise<string> {
-  const rows = await collect();
+  const rows = await withGateway(CONF, collect);
   return `# Metrics
 
 Made from the registry in the code by \`make docs\`. \`/metrics\` of \`http_server\` and of \`metrics\` serves them for Prometheus; REST and

@@ -123,7 +123,11 @@ export async function buildSite(folder: string): Promise<string[]> {
       mkdirSync(path.dirname(file), { recursive: true });
       writeFileSync(file, pageHtml(all, at, html.get(place.name) ?? ''));
     }
-    cpSync(path.join(docs, 'console'), path.join(fresh, 'console'), { recursive: true });
+    for (const pictures of ['console', 'drawings'])
+      cpSync(path.join(docs, pictures), path.join(fresh, pictures), {
+        recursive: true,
+        filter: (file) => !file.endsWith('.dot'),
+      });
     cpSync(path.join(web, '../icon.svg'), path.join(fresh, 'icon.svg'));
     cpSync(path.join(web, 'site.css'), path.join(fresh, 'site.css'));
     writeFileSync(path.join(fresh, 'search.json'), searchIndex(all, headings));

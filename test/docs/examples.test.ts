@@ -1,5 +1,6 @@
 // Every configuration and every command that README.md and docs/ show: configurations load, alone or in the block their page is about;
 // commands and options exist; targets of make, paths of the REST API and links lead somewhere.
+import { createHash } from 'node:crypto';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -181,6 +182,19 @@ const anchorsOf = (text: string): string[] =>
       .replaceAll(/[^\p{L}\p{N}\s_-]/gu, '')
       .replaceAll(' ', '-'),
   );
+
+describe('drawings', () => {
+  const drawings = path.join(ROOT, 'docs/drawings');
+  it.each(readdirSync(drawings).filter((name) => name.endsWith('.dot')))('%s is rendered (make drawings)', (name) => {
+    const sum = createHash('sha256')
+      .update(readFileSync(path.join(drawings, name)))
+      .digest('hex');
+    expect(readFileSync(path.join(drawings, name.replace(/dot$/, 'svg')), 'utf8')).toContain(sum);
+  });
+  it('none needs Mermaid, which the offline site does not have', () => {
+    expect(inLanguage('mermaid')).toEqual([]);
+  });
+});
 
 describe('links', () => {
   it.each(pages)('$name leads somewhere', ({ name, text }) => {
