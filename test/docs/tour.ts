@@ -126,6 +126,8 @@ class Running {
 
   /** Waits until it has ended, or has stayed: then with its first line, where the page shows one, or a connection. */
   async started(connections: () => number): Promise<void> {
+    // A gateway has started when it logs that it is ready; its connections prove nothing.
+    if (this.command.output.some((line) => line.includes('GW-READY'))) return this.asShown();
     // Connections of the terminal's last command may still be closing.
     let fewest = connections();
     const endMs = Date.now() + MOST_START_MS;
