@@ -24,6 +24,8 @@ const CHECKED = [
   'v5',
   'fanout',
   'fanin',
+  'mesh',
+  'crowd',
   '1k',
   '16k',
   '256k',
@@ -95,6 +97,7 @@ async function main(): Promise<void> {
   const scenarios = names.map((name) => {
     const found = SCENARIOS.find((scenario) => scenario.name === name);
     if (found === undefined) throw new Error(`no such scenario: ${name}`);
+    if (found.variant !== undefined) throw new Error(`${name} needs a gateway of its own: only in make bench`);
     return found;
   });
   const older = checkout(commit);

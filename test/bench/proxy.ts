@@ -1,7 +1,7 @@
 // What the proxy costs: the same load on a mosquitto directly, through nginx's stream module and through the proxy of the built gateway,
 // interleaved in one run, medians. Latencies are of messages that pass the proxy twice (publisher to broker, broker to subscriber).
 //   npx tsx test/bench/proxy.ts [--rounds N] [--seconds N] [--only NAME[,NAME]] [--dist FOLDER] [--plain: preread = false too] [--inspect]
-//     [--topics] [--web: WebSocket in front, beside the same two proxies over TCP] [--before FOLDER: the proxy of another build too]
+//     [--topics] [--web: WebSocket in front] [--before FOLDER: the proxy of another build too]
 //     [--bare: a bare loop in the place of mosquitto, which leaves the processor to the proxy]
 // Needs mosquitto, and nginx with its stream module for the comparison; the load generator is `tidegate bench`. The processor time a
 // message is that of the proxy alone, for both passes.
@@ -13,7 +13,9 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import type { LoadResult } from '../../src/cli/bench/run.ts';
+import { programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
+import { median } from './scenarios.ts';
 
 interface Scenario {
   readonly name: string;
@@ -36,11 +38,6 @@ interface Place {
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
 const folder = mkdtempSync(path.join(os.tmpdir(), 'bench-proxy-'));
-
-function program(name: string): string | null {
-  const places = ['/usr/sbin', '/usr/local/sbin', ...(process.env.PATH ?? '').split(':')];
-  return places.map((place) => path.join(place, name)).find((file) => existsSync(file)) ?? null;
-}
 
 async function listens(port: number, child: ChildProcess): Promise<void> {
   for (let tries = 0; tries < 3000; tries++) {
@@ -110,24 +107,14 @@ async function bare(): Promise<Place> {
   ]);
 }
 
-async function tidegate(dist: string, broker: number, more: string, name: string, pool = ''): Promise<Place> {
+async function tidegate(dist: string, broker: number, more: string, name: string): Promise<Place> {
   const port = await freePort();
   const conf = `persistence { enable = false }
 log { level = warn, to = [console], format = json }
-upstreams.brokers { servers = [ { addr = "127.0.0.1:${broker}" } ], ${pool} }
+upstreams.brokers { servers = [ { addr = "127.0.0.1:${broker}" } ] }
 proxy.bench { bind = "127.0.0.1:${port}", default = brokers, ${more} }
 `;
   return run(name, port, process.execPath, [path.join(dist, 'main.js'), 'start', '-c', write(`${name}.conf`, conf)]);
-}
-
-/** A proxy whose clients come by `protocol`, behind one that takes the load by TCP: the processor time is that of the former. */
-async function chained(dist: string, broker: number, protocol: 'tcp' | 'ws'): Promise<Place[]> {
-  const behind = await tidegate(dist, broker, `protocol = ${protocol}`, `${protocol}-front`);
-  const first = await tidegate(dist, behind.port, '', `${protocol}-first`, `protocol = ${protocol}`);
-  return [
-    { name: protocol, port: first.port, child: behind.child },
-    { name: '', port: 0, child: first.child },
-  ];
 }
 
 /** Seconds of processor time of a process and its children, 0 where the system does not tell. */
@@ -145,6 +132,7 @@ function cpuSeconds(place: Place): number {
 
 async function load(dist: string, place: Place, scenario: Scenario, seconds: number): Promise<LoadResult> {
   const args = ['bench', '-p', String(place.port), '-d', String(seconds), '--json', ...scenario.args];
+  if (place.name === 'ws') args.push('--url', `ws://127.0.0.1:${place.port}/mqtt`);
   const child = spawn(process.execPath, [path.join(dist, 'main.js'), ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
@@ -155,12 +143,6 @@ async function load(dist: string, place: Place, scenario: Scenario, seconds: num
   await new Promise((resolve) => child.once('close', resolve));
   if (!out.startsWith('{')) throw new Error(`${scenario.name} through ${place.name} gave no figures`);
   return JSON.parse(out) as LoadResult;
-}
-
-function median(values: readonly number[]): number {
-  const sorted = [...values].sort((a, b) => a - b);
-  const middle = sorted.length >> 1;
-  return sorted.length % 2 === 1 ? sorted[middle] : (sorted[middle - 1] + sorted[middle]) / 2;
 }
 
 function amount(scenario: Scenario, x: number): string {
@@ -182,7 +164,7 @@ async function main(): Promise<void> {
       bare: { type: 'boolean', default: false },
     },
   });
-  const commands = [program('mosquitto'), program('nginx')];
+  const commands = [programPath('mosquitto'), programPath('nginx')];
   if (commands[0] === null) throw new Error('mosquitto is not installed');
   const places: Place[] = [];
   try {
@@ -200,16 +182,13 @@ async function main(): Promise<void> {
       if (values.before !== undefined) places.push(await tidegate(values.before, broker.port, rules, 'topics before'));
     }
     if (values.before !== undefined) places.push(await tidegate(values.before, broker.port, '', 'before'));
-    if (values.web)
-      for (const protocol of ['tcp', 'ws'] as const)
-        places.push(...(await chained(values.dist, broker.port, protocol)));
-    const shown = places.filter((place) => place.name !== '');
+    if (values.web) places.push(await tidegate(values.dist, broker.port, 'protocol = ws', 'ws'));
     const wanted = values.only?.split(',');
     const figures = new Map<string, number[]>();
     const times = new Map<string, number[]>();
     for (let round = 1; round <= Number(values.rounds); round++) {
       for (const scenario of SCENARIOS.filter((s) => wanted?.includes(s.name) ?? true)) {
-        for (const place of shown) {
+        for (const place of places) {
           const cpu = cpuSeconds(place);
           const result = await load(values.dist, place, scenario, Number(values.seconds));
           const spent = cpuSeconds(place) - cpu;
@@ -225,11 +204,13 @@ async function main(): Promise<void> {
         }
       }
     }
-    console.log(`| path | ${shown.map((place) => place.name).join(' | ')} |\n|---|${shown.map(() => '---|').join('')}`);
+    console.log(
+      `| path | ${places.map((place) => place.name).join(' | ')} |\n|---|${places.map(() => '---|').join('')}`,
+    );
     for (const scenario of SCENARIOS) {
-      const row = shown.map((place) => figures.get(`${scenario.name} ${place.name}`));
+      const row = places.map((place) => figures.get(`${scenario.name} ${place.name}`));
       if (row[0] === undefined) continue;
-      const used = shown.map((place) => times.get(`${scenario.name} ${place.name}`));
+      const used = places.map((place) => times.get(`${scenario.name} ${place.name}`));
       console.log(`| ${scenario.text} | ${row.map((xs) => amount(scenario, median(xs ?? [0]))).join(' | ')} |`);
       console.log(`| processor time | ${used.map((xs) => `${median(xs ?? [0]).toFixed(2)} us`).join(' | ')} |`);
     }

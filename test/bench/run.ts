@@ -3,29 +3,22 @@
 //   npx tsx test/bench/run.ts [--only NAME[,NAME]] [--rounds N] [--seconds N] [--gateway-only] [--node "ARGS"] [--write]
 // --node passes options to the gateway's node (--cpu-prof); --write puts the tables into docs/benchmarks.md.
 // The load generator is `tidegate bench` in a process of its own; its own use of the processor is shown, because it must not be the limit.
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
+import { programPath } from '../harness/mosquitto.ts';
+import { crowdLines } from './crowds.ts';
 import { restLines } from './rest.ts';
-import {
-  measure,
-  median,
-  PAIRS,
-  perMessageUs,
-  RULE,
-  type Sample,
-  SCENARIOS,
-  type Scenario,
-  value,
-} from './scenarios.ts';
+import { measure, median, PAIRS, perMessageUs, type Sample, SCENARIOS, type Scenario, value } from './scenarios.ts';
 import { Server } from './server.ts';
+import { startVariant, type Variant, type VariantName } from './variants.ts';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
 
 function amount(scenario: Scenario, x: number): string {
-  if (scenario.measure === 'p50') return `${Math.round(x)} us`;
+  if (scenario.measure !== 'out') return `${Math.round(x)} us`;
   return x >= 1e6 ? `${(x / 1e6).toFixed(2)} M/s` : `${Math.round(x / 1000)} k/s`;
 }
 
@@ -48,7 +41,7 @@ function row(scenario: Scenario, ours: readonly Sample[], bare: readonly Sample[
       continue;
     }
     const other = median(samples.map((s) => value(scenario, s)));
-    const ratio = scenario.measure === 'p50' ? other / mine : mine / other;
+    const ratio = scenario.measure !== 'out' ? other / mine : mine / other;
     cells.push(amount(scenario, other), samples === bare ? ratio.toFixed(2) : `${ratio.toFixed(1)} x`);
   }
   cells.push(
@@ -81,10 +74,6 @@ function writePage(lines: readonly string[]): void {
   writeFileSync(PAGE, `${page.slice(0, from)}${BEGIN}\n${lines.join('\n')}\n${page.slice(to)}`);
 }
 
-function needsRule(scenario: Scenario): boolean {
-  return scenario.json === true || scenario.ruled === true;
-}
-
 function named(name: string): Scenario {
   const found = SCENARIOS.find((scenario) => scenario.name === name);
   if (found === undefined) throw new Error(`no scenario ${name}`);
@@ -102,17 +91,10 @@ function unchanged(without: readonly Sample[], withRule: readonly Sample[]): str
   ];
 }
 
-function mosquittoProgram(): string | null {
-  const places = [
-    '/usr/sbin/mosquitto',
-    '/usr/local/sbin/mosquitto',
-    ...(process.env.PATH ?? '').split(':').map((p) => `${p}/mosquitto`),
-  ];
-  return places.find((file) => existsSync(file)) ?? null;
-}
-
 /** The name of the rows of start and rest for --only. */
 const REST = 'rest';
+/** And of those of many connections. */
+const CROWDS = 'crowds';
 
 async function main(): Promise<void> {
   const [load] = os.loadavg();
@@ -127,38 +109,47 @@ async function main(): Promise<void> {
     },
   });
   const wanted = values.only?.split(',');
-  const unknown = wanted?.filter((name) => name !== REST && !SCENARIOS.some((s) => s.name === name)) ?? [];
+  const unknown =
+    wanted?.filter((name) => name !== REST && name !== CROWDS && !SCENARIOS.some((s) => s.name === name)) ?? [];
   if (unknown.length > 0)
     throw new Error(
-      `no such scenario: ${unknown.join(', ')}; there are ${[...SCENARIOS.map((s) => s.name), REST].join(', ')}`,
+      `no such scenario: ${unknown.join(', ')}; there are ${[...SCENARIOS.map((s) => s.name), REST, CROWDS].join(', ')}`,
     );
   const scenarios = SCENARIOS.filter((s) => wanted?.includes(s.name) ?? true);
-  const program = values['gateway-only'] ? null : mosquittoProgram();
+  const program = values['gateway-only'] ? null : programPath('mosquitto');
   if (program === null && !values['gateway-only'])
     console.error('mosquitto is not installed: only the gateway is measured');
 
   const nodeArgs = values.node.split(' ').filter((arg) => arg !== '');
   const gateway = await Server.gateway(root, nodeArgs, PAIRS);
-  const ruled = scenarios.some(needsRule) ? await Server.gateway(root, nodeArgs, PAIRS + RULE) : null;
   const bare = values['gateway-only'] ? null : await Server.bare(root);
   const mosquitto = program === null ? null : await Server.mosquitto(program);
-  const servers = [gateway, ruled, bare, mosquitto].filter((server) => server !== null);
+  const servers = [gateway, bare, mosquitto].filter((server) => server !== null);
   const samples = new Map<string, Sample[]>();
-  const key = (server: Server, scenario: Scenario): string => `${servers.indexOf(server)} ${scenario.name}`;
+  const key = (server: Server, scenario: Scenario): string => `${server.port} ${scenario.name}`;
   const of = (server: Server | null, scenario: Scenario): Sample[] =>
     (server === null ? undefined : samples.get(key(server, scenario))) ?? [];
-  const measures = (server: Server, scenario: Scenario): boolean =>
-    needsRule(scenario) ? server === ruled : server === gateway || (server !== ruled && scenario.bridge !== true);
+  const variants = new Map<VariantName | undefined, Variant>();
+  const ours = (scenario: Scenario): Server => variants.get(scenario.variant)?.server ?? gateway;
+  const measured = (scenario: Scenario): Server[] =>
+    scenario.bridge === true || scenario.variant !== undefined
+      ? [ours(scenario)]
+      : servers.filter((server) => server !== bare || scenario.routed !== true);
+  const stop = (): Promise<unknown> => Promise.all([...servers, ...variants.values()].map((one) => one.stop()));
   try {
     for (const server of servers) await server.start();
+    for (const name of new Set(scenarios.map(({ variant }) => variant)))
+      if (name !== undefined) variants.set(name, await startVariant(name, root, nodeArgs));
     const rest = servers
-      .filter((s) => s !== ruled && s !== gateway)
+      .filter((s) => s !== gateway)
       .map((s) => `${s.name} listens after ${Math.round(s.startMs)} ms and rests at ${s.rssMb().toFixed(0)} MB`);
     for (let round = 1; round <= Number(values.rounds); round++) {
       for (const scenario of scenarios) {
-        for (const server of servers) {
-          if (!measures(server, scenario)) continue;
-          const sample = await measure(server, scenario, Number(values.seconds)).catch((error: Error) => error);
+        for (const server of measured(scenario)) {
+          const args = (): string[] => [...scenario.args(server), ...(variants.get(scenario.variant)?.args ?? [])];
+          const sample = await measure(server, { ...scenario, args }, Number(values.seconds)).catch(
+            (error: Error) => error,
+          );
           if (sample instanceof Error) {
             console.error(`round ${round}  ${sample.message}`);
             process.exitCode = 1;
@@ -176,20 +167,21 @@ async function main(): Promise<void> {
     const lines = [
       ...HEAD,
       ...scenarios.map((scenario) =>
-        row(scenario, of(needsRule(scenario) ? ruled : gateway, scenario), of(bare, scenario), of(mosquitto, scenario)),
+        row(scenario, of(ours(scenario), scenario), of(bare, scenario), of(mosquitto, scenario)),
       ),
       '',
       `Medians of ${values.rounds} interleaved rounds of ${values.seconds} s, 64-byte payloads, 1,000 topics in turn and MQTT 3.1.1 unless said otherwise; ${machine(load)}.`,
       `${rest.join('; ')}${rest.length > 0 ? '; after' : 'After'} the load the gateway holds ${gateway.rssMb().toFixed(0)} MB.`,
     ];
-    if (ruled !== null) lines.push(...unchanged(of(gateway, named('topics')), of(ruled, named('ruleless'))));
+    lines.push(...unchanged(of(gateway, named('topics')), of(ours(named('ruleless')), named('ruleless'))));
     // On its own: what loads the machine would be measured too.
-    for (const server of servers.reverse()) await server.stop();
+    await stop();
+    if (wanted?.includes(CROWDS) ?? true) lines.push('', ...(await crowdLines(root, program)));
     if (wanted?.includes(REST) ?? true) lines.push('', ...(await restLines(process.execPath, Number(values.rounds))));
     console.log(lines.join('\n'));
     if (values.write) writePage(lines);
   } finally {
-    for (const server of servers) await server.stop();
+    await stop();
   }
 }
 

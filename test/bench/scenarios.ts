@@ -5,6 +5,7 @@ import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { LoadResult } from '../../src/cli/bench/run.ts';
 import type { Server } from './server.ts';
+import type { VariantName } from './variants.ts';
 
 export interface Scenario {
   readonly name: string;
@@ -13,11 +14,13 @@ export interface Scenario {
   readonly args: (server: Server) => string[];
   /** Only the gateway has SP bridges and rules. */
   readonly bridge?: boolean;
+  /** Not for the bare loop, which sends everything to everybody. */
+  readonly routed?: boolean;
   /** The load is json.ts instead of `tidegate bench`. */
   readonly json?: boolean;
-  /** For the second gateway, which has a rule on other topics. */
-  readonly ruled?: boolean;
-  readonly measure: 'out' | 'p50';
+  /** For a gateway of its own (variants.ts). */
+  readonly variant?: VariantName;
+  readonly measure: 'out' | 'p50' | 'p99' | 'p999';
 }
 
 const TOPICS = '--topics 1000';
@@ -34,19 +37,12 @@ function toNng(more: string): Scenario['args'] {
   return ({ outPort }) => `-t tonng/t --sub-url tcp://127.0.0.1:${outPort} -w 2000 ${more}`.split(' ');
 }
 
-/** What the gateway of `make bench` has beside server.ts: pair0 bridges of payloads, and the rule of json.ts. */
+/** What the gateway of `make bench` has beside server.ts: pair0 bridges of payloads. */
 export const PAIRS = `bridges.nng.pair {
   pairout { enable = true, pair_url = "tcp://127.0.0.1:{pairOut}", mode = listen, send_buffer = 16MB
             forwards = [ { local_topic = "topair/#", frame = payload } ] }
   pairin { enable = true, pair_url = "tcp://127.0.0.1:{pairIn}", mode = listen
            subscription = [ { local_topic = "frompair/t", frame = payload, qos = 0 } ] }
-}
-`;
-export const RULE = `rules.hot {
-  from = ["rules/in/+"]
-  where = "payload.temp > 20 && payload.unit == \\"C\\""
-  set = { device = "payload.device", temp = "payload.temp", hot = "payload.temp > 50" }
-  to = "rules/out/{1}"
 }
 `;
 
@@ -58,6 +54,19 @@ function fromNng(prefix: string, more: string): Scenario['args'] {
   return ({ inPort }) => `--pub-url tcp://127.0.0.1:${inPort} --prefix ${prefix} -w 2000 ${more}`.split(' ');
 }
 
+function on(variant: VariantName, name: string, text: string, args: string): Scenario {
+  return { ...load(name, text, `${args} ${TOPICS}`), variant };
+}
+
+function tails(rate: number): Scenario[] {
+  const at = `latency at ${rate.toLocaleString('en')}/s, QoS 1`;
+  const args = `-q 1 -r ${rate} --topics 100`;
+  return [
+    { ...load(`p99-${rate}`, `p99 ${at}`, args), measure: 'p99' },
+    { ...load(`p999-${rate}`, `p99.9 ${at}`, args), measure: 'p999' },
+  ];
+}
+
 export const SCENARIOS: readonly Scenario[] = [
   load('one', 'QoS 0, 1 to 1, one topic', '-q 0'),
   load('topics', 'QoS 0, 1 to 1', `-q 0 ${TOPICS}`),
@@ -67,6 +76,20 @@ export const SCENARIOS: readonly Scenario[] = [
   load('fanin', 'QoS 0, 50 to 1', `-q 0 --pubs 50 ${TOPICS}`),
   load('fanout', 'QoS 0, 1 to 20, copies out', `-q 0 --subs 20 ${TOPICS}`),
   load('many', 'QoS 0, 50 to 50, copies out', `-q 0 --pubs 50 --subs 50 ${TOPICS}`),
+  load('mesh', 'QoS 1, 50 to 10, copies out', `-q 1 --pubs 50 --subs 10 ${TOPICS}`),
+  {
+    ...load(
+      'apart',
+      'QoS 1, 200 to 200, each pair on its own topics',
+      '-q 1 --pubs 200 --subs 200 --apart --topics 5 --inflight 20 -w 4000',
+    ),
+    routed: true,
+  },
+  load(
+    'props',
+    'QoS 1, 1 to 1, MQTT 5.0, two User Properties',
+    `-q 1 -V 5 --inflight 500 --user-property site=plant-7 --user-property unit=celsius ${TOPICS}`,
+  ),
   load('crowd', 'QoS 1, 100 to 1, 20 in flight each', `-q 1 --pubs 100 --inflight 20 ${TOPICS}`),
   load('calm', 'QoS 0, 1,000 clients with 10 messages a second each', `-q 0 --pubs 1000 -r 10000 ${TOPICS}`),
   load('1k', 'QoS 0, 1 to 1, 1 KB', `-q 0 -s 1024 ${TOPICS}`),
@@ -80,6 +103,14 @@ export const SCENARIOS: readonly Scenario[] = [
     'NNG to MQTT, a topic in each frame, 2,000 in flight',
     fromNng('each/{topic}:', `-t each/ ${TOPICS}`),
   ),
+  ...[100, 10, 1].flatMap((window) => [
+    bridge(`mqtt2nng-${window}`, `MQTT to NNG, ${window} in flight`, toNng(`${TOPICS} -w ${window}`)),
+    bridge(
+      `nngtopics-${window}`,
+      `NNG to MQTT, a topic in each frame, ${window} in flight`,
+      fromNng('each/{topic}:', `-t each/ ${TOPICS} -w ${window}`),
+    ),
+  ]),
   bridge(
     'mqtt2pair',
     'MQTT to NNG, pair0, payload frames, 2,000 in flight',
@@ -90,9 +121,27 @@ export const SCENARIOS: readonly Scenario[] = [
     'NNG to MQTT, pair0, payload frames, 2,000 in flight',
     pair(({ pairInPort }) => `-t frompair/t --pub-url tcp://127.0.0.1:${pairInPort} --prefix=`),
   ),
-  { ...bridge('rule', 'a rule with `where` and `set`, 64 bytes of JSON, 2,000 in flight', () => []), json: true },
-  { ...load('ruleless', 'QoS 0, 1 to 1, a rule on other topics', `-q 0 ${TOPICS}`), bridge: true, ruled: true },
+  {
+    ...bridge('rule', 'a rule with `where` and `set`, 64 bytes of JSON, 2,000 in flight', () => []),
+    json: true,
+    variant: 'ruled',
+  },
+  on('ruled', 'ruleless', 'QoS 0, 1 to 1, a rule on other topics', '-q 0'),
+  on('wild', 'wild', 'QoS 0, 1 to 1, beside 10,000 wildcard subscriptions', '-q 0'),
+  on('tls', 'tls', 'QoS 0, 1 to 1, TLS', '-q 0'),
+  on('ws', 'ws', 'QoS 0, 1 to 1, WebSocket', '-q 0'),
+  on('bridged', 'remote', 'QoS 1, over an MQTT 5.0 bridge to a second gateway', '-q 1 --inflight 500'),
+  ...[200, 1000].flatMap((count) => [
+    on('stored', `clean-${count}`, `QoS 1 to a clean session, ${count} in flight`, `-q 1 --inflight ${count}`),
+    on(
+      'stored',
+      `durable-${count}`,
+      `QoS 1 to a durable session, ${count} in flight`,
+      `-q 1 --inflight ${count} --durable`,
+    ),
+  ]),
   { ...load('latency', 'p50 latency at 5,000/s, QoS 1', '-q 1 -r 5000 --topics 100'), measure: 'p50' },
+  ...[1000, 20_000].flatMap(tails),
 ];
 
 export interface Sample {
@@ -140,5 +189,5 @@ export function median(values: readonly number[]): number {
 }
 
 export function value(scenario: Scenario, { result }: Sample): number {
-  return scenario.measure === 'p50' ? result.latencyUs.p50 : result.receivedPerSecond;
+  return scenario.measure === 'out' ? result.receivedPerSecond : result.latencyUs[scenario.measure];
 }

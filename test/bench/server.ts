@@ -16,6 +16,10 @@ async function freePorts(count: number): Promise<number[]> {
   return ports;
 }
 
+function withPorts(conf: string, ports: Readonly<Record<string, number>>): string {
+  return Object.entries(ports).reduce((text, [name, port]) => text.replaceAll(`{${name}}`, String(port)), conf);
+}
+
 function connects(port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = net.connect(port, '127.0.0.1');
@@ -35,6 +39,9 @@ export class Server {
   readonly inPort: number;
   readonly pairOutPort: number;
   readonly pairInPort: number;
+  /** Of listeners for TLS and WebSocket, where the configuration has them. */
+  readonly tlsPort: number;
+  readonly wsPort: number;
   startMs = 0;
   private readonly folder = mkdtempSync(path.join(os.tmpdir(), 'bench-'));
   private readonly command: string;
@@ -44,12 +51,13 @@ export class Server {
   private constructor(name: string, ports: readonly number[], command: string, args: (folder: string) => string[]) {
     this.name = name;
     [this.port, this.outPort = 0, this.inPort = 0, this.pairOutPort = 0, this.pairInPort = 0] = ports;
+    [this.tlsPort = 0, this.wsPort = 0] = ports.slice(5);
     this.command = command;
     this.args = args(this.folder);
   }
 
   /**
-   * `more` comes at the end of the configuration, {pairOut} and {pairIn} in it are free ports; `files` are written beside it,
+   * `more` comes at the end of the configuration, {pairOut}, {pairIn}, {tls} and {ws} in it are free ports; `files` are written beside it,
    * {dir} stands for their folder.
    */
   static async gateway(
@@ -58,7 +66,8 @@ export class Server {
     more = '',
     files: Readonly<Record<string, string>> = {},
   ): Promise<Server> {
-    const [port, out, into, pairOut, pairIn] = await freePorts(5);
+    const ports = await freePorts(7);
+    const [port, out, into, pairOut, pairIn, tls, ws] = ports;
     const conf = `listeners.tcp { bind = "127.0.0.1:${port}" }
 persistence { enable = false }
 auth { allow_anonymous = true }
@@ -70,9 +79,9 @@ bridges.nng {
            subscription = [ { remote_topic = "in", nng_delimiter = ":", local_topic = "fromnng/t", qos = 0 },
                             { remote_topic = "each/", nng_delimiter = ":", local_topic = "", qos = 0 } ] }
 }
-${more.replaceAll('{pairOut}', String(pairOut)).replaceAll('{pairIn}', String(pairIn))}
+${withPorts(more, { pairOut, pairIn, tls, ws })}
 `;
-    return new Server('tidegate', [port, out, into, pairOut, pairIn], process.execPath, (folder) => {
+    return new Server('tidegate', ports, process.execPath, (folder) => {
       writeFileSync(path.join(folder, 'bench.conf'), conf.replaceAll('{dir}', folder));
       for (const [name, text] of Object.entries(files)) writeFileSync(path.join(folder, name), text);
       return [...nodeArgs, path.join(root, 'dist/main.js'), 'start', '-c', path.join(folder, 'bench.conf')];
@@ -87,16 +96,17 @@ ${more.replaceAll('{pairOut}', String(pairOut)).replaceAll('{pairIn}', String(pa
   }
 
   /** mosquitto without its limits on what is in flight and queued, and without Nagle's delay: as fast as it goes. */
-  static async mosquitto(program: string): Promise<Server> {
-    const port = await freePort();
+  static async mosquitto(program: string, more = ''): Promise<Server> {
+    const [port, tls] = await freePorts(2);
     const conf = `listener ${port} 127.0.0.1
 allow_anonymous true
 set_tcp_nodelay true
 max_inflight_messages 1000
 max_queued_messages 0
 log_type error
+${withPorts(more, { tls })}
 `;
-    return new Server('mosquitto', [port], program, (folder) => {
+    return new Server('mosquitto', [port, 0, 0, 0, 0, tls], program, (folder) => {
       writeFileSync(path.join(folder, 'bench.conf'), conf);
       return ['-c', path.join(folder, 'bench.conf')];
     });

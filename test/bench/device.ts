@@ -1,0 +1,89 @@
+// An MQTT 3.1.1 client light enough to be there fourteen thousand times: it counts the packets that it gets. Used by
+// crowds.ts and variants.ts.
+import { Wire } from '../../src/cli/bench/wire.ts';
+import { newFrame } from '../../src/codec/codec.ts';
+import { encodeConnect } from '../../src/codec/connect.ts';
+import { readFrame } from '../../src/codec/frame.ts';
+import { encodeSubscribe } from '../../src/codec/subscribe.ts';
+import { CONNACK, CONNECT, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet.ts';
+import type { DialTarget } from '../../src/transport/transport.ts';
+
+const PINGREQ_BYTES = Buffer.from([0xc0, 0]);
+
+export function local(port: number): DialTarget {
+  return { kind: 'tcp', host: '127.0.0.1', port };
+}
+
+export class Device {
+  readonly wire: Wire;
+  private readonly frame = newFrame();
+  private missing = 0;
+  private failure: Error | null = null;
+  private wake = (): void => {};
+
+  private constructor(target: DialTarget, connect: Buffer) {
+    this.wire = new Wire(target, 4096, this, connect);
+  }
+
+  /** Resolves with CONNACK; rejects when it is refused or lost. */
+  static async connect(target: DialTarget, clientId: string, keepAlive = 300): Promise<Device> {
+    const nothing = { bridge: false, username: null, password: null, will: null, properties: null };
+    const device = new Device(
+      target,
+      encodeConnect({ type: CONNECT, version: 4, clientId, cleanStart: true, keepAlive, ...nothing }),
+    );
+    await device.packets(1);
+    return device;
+  }
+
+  /** Resolves with SUBACK and `retained` messages behind it. */
+  subscribe(filters: readonly string[], retained = 0): Promise<void> {
+    const options = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
+    const subscriptions = filters.map((topicFilter) => ({ topicFilter, ...options }));
+    this.wire.write(encodeSubscribe(4, { type: SUBSCRIBE, packetId: 1, subscriptions, properties: null }));
+    return this.packets(1 + retained);
+  }
+
+  ping(): Promise<void> {
+    this.wire.write(PINGREQ_BYTES);
+    return this.packets(1);
+  }
+
+  consume(buffer: Buffer, at: number, end: number): number {
+    const { frame } = this;
+    for (; readFrame(buffer, at, end, frame, 65_536) === 1; at = frame.end) {
+      const code = buffer[frame.end - 1];
+      if ((frame.type === CONNACK && code !== 0) || (frame.type === SUBACK && code > 2))
+        throw new Error(`refused: ${code}`);
+      if (--this.missing === 0) this.wake();
+    }
+    return at;
+  }
+
+  lost(why: string): void {
+    this.failure = new Error(why);
+    this.wake();
+  }
+
+  private async packets(count: number): Promise<void> {
+    this.missing = count;
+    if (this.failure === null) await new Promise<void>((resolve) => (this.wake = resolve));
+    if (this.failure !== null) throw this.failure;
+  }
+}
+
+/** Connects `count` devices, `atOnce` at a time; with `subscribed` each subscribes to a topic of its own. */
+export async function devices(target: DialTarget, count: number, subscribed: boolean, atOnce = 20): Promise<Device[]> {
+  const all: Device[] = [];
+  let next = 0;
+  const lane = async (): Promise<void> => {
+    while (next < count) {
+      const clientId = `device-${String(next++).padStart(6, '0')}`;
+      const device = await Device.connect(target, clientId);
+      all.push(device);
+      if (subscribed) await device.subscribe([`device/${clientId}/set`]);
+    }
+  };
+  await Promise.all(Array.from({ length: atOnce }, lane));
+  return all;
+}
