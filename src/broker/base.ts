@@ -16,6 +16,8 @@ import type { Message, Via } from '../mqtt/message.ts';
 import type { SubscriptionRequest } from '../mqtt/packet.ts';
 import { ADMINISTRATIVE_ACTION, NOT_AUTHORIZED } from '../mqtt/reason.ts';
 import type { Policies, Quotas } from '../policy/policy.ts';
+import { REFILL_MS } from '../router/lastvalues.ts';
+import type { LastMessage } from '../router/router.ts';
 import type { Routes } from '../router/routes.ts';
 import { COUNTED_TOPICS, WINDOW_MS } from '../router/topics.ts';
 import { Budget } from '../session/budget.ts';
@@ -243,6 +245,10 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     return { limit: COUNTED_TOPICS, windowMs: topics.windowMs, topics: topics.list(), others: topics.others() };
   }
 
+  lastMessage(topic: string, mostBytes: number): LastMessage | null {
+    return this.core.router.topics.last(topic, mostBytes);
+  }
+
   kick(clientId: string, dropSession: boolean): boolean {
     const session = this.sessions.get(clientId);
     if (session === undefined) return false;
@@ -263,6 +269,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     this.timers.push(clock.every(SWEEP_MS, () => this.core.quotas?.sweep(clock.mono())));
     this.timers.push(clock.every(SWEEP_MS, () => slab.spare.trim()));
     this.timers.push(clock.every(WINDOW_MS, () => router.turnTopics()));
+    this.timers.push(clock.every(REFILL_MS, () => router.topics.refill()));
   }
 
   /** Nobody comes in any more, and nothing is done now and then. False when that was so already. */
@@ -346,6 +353,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     core.ledger.totalLimit = totalLimit(limits);
     core.held.limit = heldLimit(limits);
     core.router.retainedLimits = limits.retained;
+    core.router.topics.keepValues(limits.lastValueBytes ?? 0);
   }
 
   private check(): void {

@@ -21,6 +21,8 @@ export class Batch {
   count = 0;
   /** Of all payloads. */
   payloadBytes = 0;
+  /** Of the last payload, which ends the run. */
+  lastBytes = 0;
   /** Bytes of the longest packet in it. */
   longest = 0;
   private view: DataView = new DataView(NOTHING.buffer, NOTHING.byteOffset, 0);
@@ -48,6 +50,7 @@ export class Batch {
       }
     } else this.head(topicUtf8, at, remaining);
     this.lastAt = at;
+    this.lastBytes = payloadBytes;
     this.payload(from, start, at + headBytes, payloadBytes);
     this.bytes = at + headBytes + payloadBytes;
     this.count++;

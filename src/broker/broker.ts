@@ -30,12 +30,14 @@
 //   aedes/sharing.ts     What a gateway does because others share its broker through Redis: it takes what is retained
 //   aedes/whose.ts       Whose a packet is that carries its origin with it
 //   native/engine.ts     The broker of our own: wires session/, router/
+
 import type { Access, Identity } from '../auth/auth.ts';
 import type { Service } from '../base/service.ts';
 import type { Hold, Message, Publication, Via } from '../mqtt/message.ts';
 import type { Qos, SubscriptionRequest, Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { Policies, Quotas, QuotaView } from '../policy/policy.ts';
+import type { LastMessage } from '../router/router.ts';
 import type { SessionLimits } from '../session/session.ts';
 import type { Journal, Restored } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
@@ -247,6 +249,8 @@ export interface Broker extends Service {
   retained(topicFilter: string): Iterable<Message>;
   /** What is published, topic by topic; absent where the engine does not count that. */
   traffic?(): TopicTraffic;
+  /** The last message of a counted topic with at most `mostBytes` of its payload; null when none is kept. */
+  lastMessage?(topic: string, mostBytes: number): LastMessage | null;
   /** What clients may use and do; absent where the engine has no quotas. */
   quotas?(): QuotaView[];
   /** Messages that are published later; absent where the engine delays none. */

@@ -232,6 +232,8 @@ export class NativeLocalClient implements LocalClient, Flushable {
     const { batch } = this;
     count.messages += batch.count - this.countedMessages;
     count.bytes += batch.payloadBytes - this.countedBytes;
+    if (count.keeping && batch.count > this.countedMessages)
+      count.keep(batch.buffer, batch.bytes - batch.lastBytes, batch.bytes, this.publication.origin, 0, false);
     this.countedMessages = batch.count;
     this.countedBytes = batch.payloadBytes;
   }

@@ -1,7 +1,9 @@
 // What a handler gives back, and the codes of failed calls. Made by the route files, sent by app.ts.
 // Numbers below 200 are NanoMQ's (its REST documentation, "code"); every failure carries {code, message, pointer}.
 // Nothing here knows HTTP servers.
+
 import type { ServerResponse } from 'node:http';
+import { snakeKeys } from '../base/snakekeys.ts';
 import type { ChangeResult, Json, JsonObject, Problem } from './console.ts';
 
 interface CodeRow {
@@ -37,6 +39,7 @@ export const CODES = {
   tooLarge: { code: 201, status: 413, text: 'the body is larger than http_server.max_body' },
   tooMany: { code: 202, status: 429, text: 'too many failed logins, try again later' },
   escape: { code: 203, status: 400, text: 'the address is not a well-formed path' },
+  last: { code: 204, status: 404, text: 'no message of this topic is kept' },
   topic: { code: 204, status: 404, text: 'no such retained message' },
   user: { code: 207, status: 404, text: 'no such user' },
   message: { code: 204, status: 404, text: 'no such delayed message' },
@@ -104,7 +107,10 @@ export function refuse(problems: readonly Problem[]): Answer {
 
 /** The answer for a change to something named: `done` with `status` if it went through. */
 export function changed(result: ChangeResult, missing: CodeName, status = 200): Answer {
-  if (result.ok) return result.report === undefined ? done(status) : json({ code: 0, data: result.report }, status);
+  if (result.ok)
+    return result.report === undefined
+      ? done(status)
+      : json({ code: 0, data: snakeKeys(result.report) as Json }, status);
   if (result.why === 'missing') return fail(missing);
   if (result.why === 'exists') return fail('exists');
   if (result.why === 'unavailable') return fail('unavailable', result.message);

@@ -1,5 +1,6 @@
 // REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading. Called by routes.ts.
 // No secret leaves: passwords read "***", keys are named by their file, whoever asks.
+import { snakeKeys } from '../base/snakekeys.ts';
 import type { ListenerConfig } from '../config/config.ts';
 import { type Answer, CODES, changed, data, fail, isObject, json } from './answer.ts';
 import type { BridgeView, ChangeResult, ConsoleOptions, Json, JsonObject, ShownConfig } from './console.ts';
@@ -203,7 +204,7 @@ function reloaded(result: ChangeResult): Answer {
   if (left.length === 0) return changed(result, 'unavailable');
   const { code, status, text } = CODES.partly;
   const message = `${text}: ${left.map((words) => words.join(': ')).join('; ')}`;
-  return json({ code, message, pointer: '', data: report }, status);
+  return json({ code, message, pointer: '', data: snakeKeys(report) as Json }, status);
 }
 
 function names(list: Json | undefined): string {

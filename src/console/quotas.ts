@@ -1,4 +1,5 @@
 // REST: quotas: their limits, how often each was exceeded, and what their scopes use. Called by routes.ts.
+import { snakeKeys } from '../base/snakekeys.ts';
 import { data } from './answer.ts';
 import type { ConsoleOptions, JsonObject } from './console.ts';
 import { get, type Route } from './route.ts';
@@ -12,8 +13,8 @@ export function quotaRoutes({ broker }: ConsoleOptions): Route[] {
             name,
             per,
             action,
-            limits: { ...limits },
-            counts: { ...counts },
+            limits: snakeKeys(limits) as JsonObject,
+            counts: snakeKeys(counts) as JsonObject,
             scopes,
             rows: rows.map((row) => ({ ...row })),
           }),

@@ -149,6 +149,8 @@ export const ROUTE_SHAPES: ReadonlyMap<string, RouteShape> = new Map<string, Rou
   ['GET /api/v4/recording/replays', { data: list(ref('Replay')) }],
   ['POST /api/v4/recording/replays', { body: ref('NewReplay'), data: ref('Replay'), status: 201 }],
   ['DELETE /api/v4/recording/replays/{id}', {}],
+  ['GET /api/v4/values', { data: list(ref('TopicValue')), paged: true }],
+  ['GET /api/v4/values/{topic}', { data: ref('LastMessage') }],
   ['GET /api/v4/topics', { data: list(ref('Traffic')), paged: true }],
   ['GET /api/v4/access', { data: list(ref('Listener')) }],
   ['GET /api/v4/users', { data: list(ref('WebUser')) }],

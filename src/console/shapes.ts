@@ -63,13 +63,19 @@ export const SHAPES: Readonly<Record<string, JsonObject>> = {
     { additionalProperties: true },
   ),
   Traffic: object({ topic: TEXT, ...RATES }),
+  TopicValue: object({ topic: TEXT, ...RATES, value: nullable(TEXT) }),
+  LastMessage: object({
+    ...{ time: MILLISECONDS, topic: TEXT, qos: INT, retain: FLAG, from: nullable(TEXT), bytes: INT, cut: FLAG },
+    ...{ newer: INT, 'payload?': TEXT, payload_base64: TEXT },
+  }),
   Endpoint: object(
-    { url: TEXT, state: TEXT, bound: nullable(TEXT), lastError: nullable(TEXT) },
+    { url: TEXT, state: TEXT, bound: nullable(TEXT), last_error: nullable(TEXT) },
     { additionalProperties: true },
   ),
   BridgeStatus: object(
     {
-      ...{ name: TEXT, 'type?': TEXT, enable: FLAG, state: TEXT, last_error: nullable(TEXT), clientId: TEXT },
+      ...{ name: TEXT, 'type?': TEXT, enable: FLAG, state: TEXT, last_error: nullable(TEXT) },
+      effective_clientid: TEXT,
       ...{ endpoints: list(ref('Endpoint')), peers: list(ANY_OBJECT), rules: list(RULE_COUNTERS) },
       ...{ 'taking?': list(RULE_COUNTERS), refused: INT, unmatched: INT, dropped: INT, 'remote?': ANY_OBJECT },
     },
@@ -159,8 +165,8 @@ export const SHAPES: Readonly<Record<string, JsonObject>> = {
   ),
   ReloadReport: object(
     {
-      ...{ changed: list(TEXT), usersAdded: INT, usersRemoved: INT, usersChanged: INT, clientsDropped: INT },
-      ...{ needRestart: list(TEXT), failed: list(TEXT) },
+      ...{ changed: list(TEXT), users_added: INT, users_removed: INT, users_changed: INT, clients_dropped: INT },
+      ...{ need_restart: list(TEXT), failed: list(TEXT) },
     },
     { additionalProperties: true },
   ),

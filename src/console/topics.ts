@@ -5,7 +5,11 @@ import { isTopicFilter, matches } from '../mqtt/topic.ts';
 import { type Answer, data, fail } from './answer.ts';
 import type { ConsoleOptions, JsonObject } from './console.ts';
 import { collectSorted, PAGE_QUERY, readPage } from './page.ts';
-import { type Call, get, type QueryParameter, type Route } from './route.ts';
+import { type Call, get, param, type QueryParameter, type Route } from './route.ts';
+import { payloadFields } from './text.ts';
+
+/** Bytes of a payload that a list shows. */
+const PREVIEW_BYTES = 64;
 
 type Order = (a: TopicView, b: TopicView) => number;
 
@@ -65,7 +69,38 @@ function numbers(view: TopicView): JsonObject {
   };
 }
 
-async function list({ broker, past }: ConsoleOptions, call: Call): Promise<Answer> {
+/** The first bytes of a topic's last message as text, in hex unless they are printable; null when none is kept. */
+function preview({ broker }: ConsoleOptions, topic: string): string | null {
+  const last = broker.lastMessage?.(topic, PREVIEW_BYTES) ?? null;
+  if (last === null) return null;
+  const bytes = Buffer.from(last.payload);
+  const cut = last.bytes > bytes.length;
+  // The cut may lie inside a character.
+  const text = cut ? bytes.toString().replace(/\uFFFD$/, '') : bytes.toString();
+  const line = text.replace(/[\t\r\n]+/g, ' ');
+  return `${/[\p{Cc}\uFFFD]/u.test(line) ? `0x${bytes.toString('hex')}` : line}${cut ? '…' : ''}`;
+}
+
+function lastMessage({ broker }: ConsoleOptions, topic: string): Answer {
+  const last = broker.lastMessage?.(topic, Number.POSITIVE_INFINITY) ?? null;
+  if (last === null) return fail('last');
+  const { time, qos, retain, bytes, newer, payload } = last;
+  const cut = bytes > payload.length;
+  return data({
+    time,
+    topic,
+    qos,
+    retain,
+    from: last.clientId,
+    bytes,
+    cut,
+    newer,
+    ...payloadFields(payload, 'payload'),
+  });
+}
+
+async function list(options: ConsoleOptions, call: Call, values: boolean): Promise<Answer> {
+  const { broker, past } = options;
   const page = readPage(call.query);
   if ('status' in page) return page;
   const order = readOrder(call.query.get('sort'));
@@ -83,7 +118,10 @@ async function list({ broker, past }: ConsoleOptions, call: Call): Promise<Answe
     sum.byteRate += view.byteRate;
     return true;
   };
-  const row = (view: TopicView): JsonObject => ({ topic: view.topic, ...numbers(view) });
+  const row = (view: TopicView): JsonObject =>
+    values
+      ? { topic: view.topic, ...numbers(view), value: preview(options, view.topic) }
+      : { topic: view.topic, ...numbers(view) };
   const { rows, meta } = await collectSorted(traffic.topics, keep, order, row, page);
   return data(rows, {
     meta: {
@@ -114,9 +152,22 @@ export function topicRoutes(options: ConsoleOptions): Route[] {
     get(
       '/api/v4/topics',
       'topics that are published to, with counts and rates',
-      (call) => list(options, call),
+      (call) => list(options, call, false),
       'viewer',
       QUERY,
+    ),
+    get(
+      '/api/v4/values',
+      'topics with counts, rates and the beginning of their last message',
+      (call) => list(options, call, true),
+      'operator',
+      QUERY,
+    ),
+    get(
+      '/api/v4/values/{topic}',
+      'the last message of a topic, retained or not',
+      (call) => lastMessage(options, param(call, 'topic')),
+      'operator',
     ),
   ];
 }

@@ -1,6 +1,7 @@
 // Bridges as REST, console and `ctl` see and change them: documents in, checked views out, secrets masked. Built by
 // gateway.ts; console/ asks it. A change that is not valid changes nothing and says where in the document it is wrong;
 // one that is to be kept is written to tidegate.d (kept.ts) before it comes into force.
+import { snakeKeys } from '../base/snakekeys.ts';
 import type { BridgeOptions, BridgeStatus, BridgeType } from '../bridge/bridge.ts';
 import { publishOf } from '../bridge/nng/incoming.ts';
 import { buildFrame } from '../bridge/nng/outgoing.ts';
@@ -258,7 +259,7 @@ export class BridgesControl implements BridgeControl {
   }
 
   private view(status: BridgeStatus): BridgeView {
-    const { options: _, type, name, enabled, state, lastError, ...rest } = status;
+    const { options: _, type, name, enabled, state, lastError, clientId, ...rest } = status;
     const config = this.blocks.get(key(type, name))?.masked ?? {};
     return {
       kind: type === 'mqtt' ? 'mqtt' : 'nng',
@@ -269,8 +270,7 @@ export class BridgesControl implements BridgeControl {
       lastError,
       config: config as JsonObject,
       document: documentOf(type, config) as JsonObject,
-      // Views are plain data; going through JSON makes that certain.
-      status: JSON.parse(JSON.stringify(rest)) as JsonObject,
+      status: snakeKeys({ ...rest, effectiveClientid: clientId }) as JsonObject,
     };
   }
 }

@@ -1,12 +1,14 @@
 // The wiring of what speaks HTTP: console and REST API (http_server), Prometheus (metrics). Loaded by gateway.ts when
 // one is configured. Hands console/ the parts of a running gateway as its seam wants them. Decides nothing: who may do
 // what is console/'s matter.
+
 import { hostname } from 'node:os';
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
 import type { LogTail } from '../base/logtail.ts';
 import type { Metrics } from '../base/metrics.ts';
+import { snakeKeys } from '../base/snakekeys.ts';
 import type { Turn } from '../base/turn.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
 import type { CertificateView, JsonObject, LogTail as LogLines } from '../console/console.ts';
@@ -156,7 +158,7 @@ export class Web {
   }
 
   private proxyViews(): JsonObject[] {
-    return JSON.parse(JSON.stringify(this.parts.proxies()?.upstreams() ?? [])) as JsonObject[];
+    return snakeKeys(this.parts.proxies()?.upstreams() ?? []) as JsonObject[];
   }
 
   private logLines(): LogLines | null {

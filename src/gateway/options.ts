@@ -66,6 +66,7 @@ export function sessionLimits(config: Config): SessionLimits {
     memoryBudget: budget,
     keptBudget: mqtt.keptBudget > 0 ? mqtt.keptBudget : budget,
     maxMatching: mqtt.maxMatchingFilters,
+    lastValueBytes: Math.min(config.httpServer?.lastValues ?? 0, Math.floor(budget / (small ? 16 : 4))),
     outbox: {
       inflight: mqtt.maxInflightWindow,
       queueLength: mqtt.maxMqueueLen,

@@ -5,6 +5,7 @@
 //
 // Map (made by `make docs`):
 //   known.ts         Topic Names by their bytes: one that has been seen is found without text, checks
+//   lastvalues.ts    The last message of each counted topic, retained or not, for console and REST API
 //   retained.ts      Retained messages by topic, in a trie of their own
 //   routecache.ts    Routes found so far, by topic: bounded in number and in memory
 //   routes.ts        The router: subscriptions, the routes found from them, retained messages
@@ -14,8 +15,8 @@
 //   tracedroutes.ts  The router where messages are traced
 //   trie.ts          Subscriptions by topic filter: finding all that match a topic costs its levels
 import type { Receiver, Target } from '../delivery/delivery.ts';
-import type { Message, Publication, TopicNames } from '../mqtt/message.ts';
-import type { SubscriptionRequest } from '../mqtt/packet.ts';
+import type { Message, Origin, Publication, TopicNames } from '../mqtt/message.ts';
+import type { Qos, SubscriptionRequest } from '../mqtt/packet.ts';
 
 /** One subscription as the router keeps it. */
 export interface Subscription extends SubscriptionRequest {
@@ -41,6 +42,25 @@ export interface TopicCount {
   messages: number;
   /** Of payloads. */
   bytes: number;
+  /** Whether keep() is to be called. */
+  readonly keeping: boolean;
+  /** Copies the message that was counted last, with the payload buffer[start, end), as the topic's last value. */
+  keep(buffer: Uint8Array, start: number, end: number, origin: Origin, qos: Qos, retain: boolean): void;
+}
+
+/** The last message of a topic, retained or not. */
+export interface LastMessage {
+  /** Its first bytes, all of them unless `bytes` is more. */
+  readonly payload: Uint8Array;
+  readonly bytes: number;
+  /** Wall-clock milliseconds. */
+  readonly time: number;
+  readonly qos: Qos;
+  readonly retain: boolean;
+  /** null where it is too long to keep. */
+  readonly clientId: string | null;
+  /** Messages that came after it; 0 except in a flood. */
+  readonly newer: number;
 }
 
 export interface Route {

@@ -13,16 +13,13 @@ import { type FoundRoute, RouteCache } from './routecache.ts';
 import type { GroupTargets, RetainedLimits, Route, Router, RouterStats, Subscription } from './router.ts';
 import { SharedGroup } from './shared.ts';
 import { TargetSets } from './targetsets.ts';
-import { TopicCounts } from './topics.ts';
+import { COMMANDS, TopicCounts } from './topics.ts';
 import { NODE_BYTES, SubscriptionTrie } from './trie.ts';
 
 /** One subscription beside its filter: as the session has it, as the router has it, an entry in a map of each. */
 const SUBSCRIPTION_BYTES = 5 * OBJECT_BYTES + 2 * ENTRY_BYTES;
 /** What a shared one costs more: its part of the group. */
 const SHARED_BYTES = 2 * (MAP_BYTES + OBJECT_BYTES);
-
-/** Commands to the gateway itself: they are neither kept nor passed on. */
-const COMMANDS = '$CONTROL/';
 
 /** Told of filters of one receiver that are too many for one topic; the newest, which are left out. */
 export type OnCrowded = (receiver: Receiver, topic: string, excess: readonly Subscription[]) => void;
@@ -142,8 +139,13 @@ export class Routes implements Router {
 
   publish(publication: Publication, route: Route): number {
     this.stats.received++;
-    route.count.messages++;
-    route.count.bytes += publication.payloadEnd - publication.payloadStart;
+    const { count } = route;
+    count.messages++;
+    count.bytes += publication.payloadEnd - publication.payloadStart;
+    if (count.keeping) {
+      const { buffer, payloadStart, payloadEnd, origin, qos, retain } = publication;
+      count.keep(buffer, payloadStart, payloadEnd, origin, qos, retain);
+    }
     const targets = route.targets;
     const many = targets.length + route.groups.length > 1;
     const copied = (publication.retain || many) && publication.share();

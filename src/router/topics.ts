@@ -4,10 +4,16 @@
 // of its own is counted together. Rates are differences over a window that is remembered, not averages that somebody
 // would have to keep up to date.
 import type { Clock } from '../base/clock.ts';
-import type { TopicCount } from './router.ts';
+import type { Origin } from '../mqtt/message.ts';
+import type { Qos } from '../mqtt/packet.ts';
+import { type LastValue, LastValues } from './lastvalues.ts';
+import type { LastMessage, TopicCount } from './router.ts';
+
+/** Commands to the gateway itself hold passwords: they are neither kept nor passed on. */
+export const COMMANDS = '$CONTROL/';
 
 /** A count with a topic of usual length. */
-const COUNT_BYTES = 200;
+const COUNT_BYTES = 224;
 /** Topics with a count of their own. */
 export const COUNTED_TOPICS = 20_000;
 /** Longer topics are counted together. */
@@ -20,6 +26,9 @@ export const WINDOW_MS = 5000;
 const SILENT_WINDOWS = [12, 1] as const;
 /** Room for a tenth of all counts is worth having all routes found anew. */
 const WORTH = COUNTED_TOPICS / 10;
+
+/** A topic with fewer messages in a window is not part of a flood. */
+const QUIET_MESSAGES = 8;
 
 /** Messages on one topic as they are told. */
 export interface TopicRates {
@@ -35,6 +44,8 @@ export interface TopicRates {
 class Count implements TopicCount {
   messages = 0;
   bytes = 0;
+  keeping = false;
+  value: LastValue | null = null;
   /** What they were at the last turn and at the one before. */
   lastMessages = 0;
   lastBytes = 0;
@@ -42,9 +53,33 @@ class Count implements TopicCount {
   oldBytes = 0;
   silentWindows = 0;
   readonly topic: string;
+  private readonly all: TopicCounts;
 
-  constructor(topic: string) {
+  constructor(topic: string, all: TopicCounts) {
     this.topic = topic;
+    this.all = all;
+  }
+
+  keep(buffer: Uint8Array, start: number, end: number, origin: Origin, qos: Qos, retain: boolean): void {
+    const { values, paused } = this.all;
+    const value = (this.value ??= values.create());
+    if (value !== null) {
+      values.write(value, buffer, start, end, origin);
+      value.qos = qos;
+      value.retain = retain;
+      value.serial = this.messages;
+      // A quiet topic beside a flood keeps every message.
+      if (!values.flooded || this.messages - this.lastMessages < QUIET_MESSAGES) return;
+    }
+    this.keeping = false;
+    paused.push(this);
+  }
+
+  /** Drops its value, and says whether it keeps the next one. */
+  reset(keeping: boolean): void {
+    if (this.value !== null) this.all.values.release(this.value);
+    this.value = null;
+    this.keeping = keeping && !this.topic.startsWith(COMMANDS);
   }
 
   turn(): void {
@@ -67,21 +102,25 @@ class Count implements TopicCount {
 }
 
 export class TopicCounts {
+  readonly values: LastValues;
+  /** Counts that copy no value until the next refill(). */
+  readonly paused: Count[] = [];
   private readonly clock: Clock;
   private readonly counts = new Map<string, Count>();
-  private readonly rest = new Count('');
+  private readonly rest = new Count('', this);
   /** Topics were counted together because there was no room for them. */
   private crowded = false;
   private lastMs: number;
   private oldMs: number;
 
-  /** Memory of all counts: their topics are short. */
+  /** Memory of all counts, whose topics are short, and of their values. */
   get bytes(): number {
-    return this.counts.size * COUNT_BYTES;
+    return this.counts.size * COUNT_BYTES + this.values.bytes;
   }
 
   constructor(clock: Clock) {
     this.clock = clock;
+    this.values = new LastValues(clock, COUNTED_TOPICS);
     this.lastMs = clock.mono();
     this.oldMs = this.lastMs;
   }
@@ -95,7 +134,8 @@ export class TopicCounts {
       this.crowded = true;
       return this.rest;
     }
-    const made = new Count(topic);
+    const made = new Count(topic, this);
+    made.reset(this.values.limit > 0);
     this.counts.set(topic, made);
     return made;
   }
@@ -115,16 +155,46 @@ export class TopicCounts {
 
   private makeRoom(): boolean {
     this.crowded = false;
+    this.resume();
     const before = this.counts.size;
     for (const windows of SILENT_WINDOWS) {
       for (const count of this.counts.values()) {
         if (count.silentWindows < windows) continue;
         this.counts.delete(count.topic);
+        count.reset(false);
         this.rest.merge(count);
       }
       if (before - this.counts.size >= WORTH) return true;
     }
     return this.counts.size < before;
+  }
+
+  /** Sets the memory for last values, 0 = none are kept. A change drops those there are. O(topics). */
+  keepValues(limitBytes: number): void {
+    if (limitBytes === this.values.limit) return;
+    this.values.limit = limitBytes;
+    this.paused.length = 0;
+    for (const count of this.counts.values()) count.reset(limitBytes > 0);
+  }
+
+  /** To be called every REFILL_MS. */
+  refill(): void {
+    this.values.refill();
+    this.resume();
+  }
+
+  private resume(): void {
+    for (const count of this.paused) count.keeping = true;
+    this.paused.length = 0;
+  }
+
+  /** The last message of a topic with at most `mostBytes` of its payload; null when none is kept. */
+  last(topic: string, mostBytes: number): LastMessage | null {
+    const count = this.counts.get(topic);
+    if (count === undefined || count.value === null) return null;
+    const { buffer, bytes, time, qos, retain, clientId, serial } = count.value;
+    const payload = buffer.slice(0, Math.min(bytes, mostBytes));
+    return { payload, bytes, time, qos, retain, clientId, newer: count.messages - serial };
   }
 
   /** Milliseconds that rates told now are over. */

@@ -79,7 +79,7 @@ export class Inbound {
     this.version = options.version;
     this.five = options.version === 5;
     this.names = new NamedTopics(options.core, options.identity, options.access, this.five);
-    this.run = new Run(this.names, this.five);
+    this.run = new Run(this.names, this.five, options.session.origin);
     this.maxQos = options.maxQos;
     this.publication = new Publication(options.session.origin, options.core.slab);
     this.mostHeld = heldCount(options.version, options.core.limits.maxAwaitingRel);

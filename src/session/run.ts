@@ -4,6 +4,7 @@
 // Allocates nothing.
 import type { Frame } from '../codec/codec.ts';
 import type { PublishScan } from '../codec/publish.ts';
+import type { Origin } from '../mqtt/message.ts';
 import type { KnownTopic, Route, TopicCount } from '../router/router.ts';
 import type { NamedTopics } from './named.ts';
 
@@ -18,6 +19,7 @@ export class Run {
   mixed = false;
   private readonly names: NamedTopics;
   private readonly five: boolean;
+  private readonly origin: Origin;
   /** Routes that had to be found. */
   private found = 0;
   private topic: KnownTopic | null = null;
@@ -26,7 +28,8 @@ export class Run {
   private messages = 0;
   private payloadBytes = 0;
 
-  constructor(names: NamedTopics, five: boolean) {
+  constructor(names: NamedTopics, five: boolean, origin: Origin) {
+    this.origin = origin;
     this.names = names;
     this.five = five;
   }
@@ -49,6 +52,7 @@ export class Run {
     let topicAt = scan.topicStart;
     let topicBytes = scan.topicEnd - topicAt;
     let at = frame.end;
+    let lastPayloadAt = scan.payloadStart;
     let count = 1;
     let longest = at - frame.packetStart;
     this.begin(topic, route, at - scan.payloadStart);
@@ -71,10 +75,14 @@ export class Run {
       let i = nameBytes - 1;
       if (nameBytes === topicBytes) while (i >= 0 && buffer[o + i] === buffer[topicAt + i]) i--;
       if (i >= 0) {
-        if (!this.turnTo(buffer, o, o + nameBytes, route)) break;
+        const counts = this.turnTo(buffer, o, o + nameBytes, route);
+        if (counts === null) break;
+        this.settle(buffer, lastPayloadAt, at);
+        this.counts = counts;
         topicBytes = nameBytes;
       }
       topicAt = o;
+      lastPayloadAt = payloadAt;
       this.messages++;
       this.payloadBytes += next - payloadAt;
       if (next - at > longest) longest = next - at;
@@ -83,7 +91,7 @@ export class Run {
     }
     this.count = count;
     this.longest = longest;
-    this.settle();
+    this.settle(buffer, lastPayloadAt, at);
     this.names.topic = this.topic;
     return at;
   }
@@ -97,29 +105,29 @@ export class Run {
     this.payloadBytes = payloadBytes;
   }
 
-  /** Goes on with another topic; false when it does not belong to the run. */
-  private turnTo(buffer: Buffer, start: number, end: number, route: Route | null): boolean {
+  /** Goes on with another topic and returns its count; null when it does not belong to the run. */
+  private turnTo(buffer: Buffer, start: number, end: number, route: Route | null): TopicCount | null {
     const { names, topic } = this;
     // What is denied goes on only with the same topic, and what a shared subscription divides too.
-    if (topic === null || route === null || route.groups.length > 0) return false;
+    if (topic === null || route === null || route.groups.length > 0) return null;
     const other = names.next(buffer, start, end, topic);
-    if (other === null) return false;
+    if (other === null) return null;
     // To find many routes is work for several turns, not for one run.
-    if (!names.hasRoute(other) && ++this.found > ROUTES_FOUND) return false;
+    if (!names.hasRoute(other) && ++this.found > ROUTES_FOUND) return null;
     const { targets, groups, count } = names.route(other);
-    if (targets !== route.targets || groups.length > 0) return false;
-    this.settle();
+    if (targets !== route.targets || groups.length > 0) return null;
     this.topic = other;
-    this.counts = count;
     this.mixed = true;
-    return true;
+    return count;
   }
 
-  private settle(): void {
+  /** Raises the count of the topic that ends here; its last payload is buffer[start, end). */
+  private settle(buffer: Buffer, start: number, end: number): void {
     const { counts } = this;
     if (counts === null) return;
     counts.messages += this.messages;
     counts.bytes += this.payloadBytes;
+    if (counts.keeping) counts.keep(buffer, start, end, this.origin, 0, false);
     this.messages = 0;
     this.payloadBytes = 0;
   }

@@ -112,6 +112,8 @@ export interface SessionLimits {
   readonly keptBudget: number;
   /** Filters of one client that may match one topic. */
   readonly maxMatching: number;
+  /** Bytes for the last message of each topic; none are kept without it. */
+  readonly lastValueBytes?: number;
   readonly outbox: OutboxLimits;
 }
 

@@ -111,7 +111,11 @@ describe('/reload', () => {
   ])('a reload that leaves something as it was says so in its code: %j', async (report, text) => {
     stage.config.result = { ok: true, report };
     const { status, json } = await ask(stage.server.port, 'POST', '/api/v4/reload');
-    expect([status, json.code, json.data]).toEqual([200, 209, report]);
+    expect([status, json.code, json.data]).toEqual([
+      200,
+      209,
+      { failed: report.failed, need_restart: report.needRestart },
+    ]);
     expect(json.message).toMatch(text);
   });
 

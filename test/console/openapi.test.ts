@@ -107,18 +107,28 @@ function filled(at: string): string {
     [/\/(?:mqtt|v4)\/bridges\//, 'far'],
     [/\/nng\/bridges\//, 'out'],
     [/\/clients\/\{id\}|\/subscriptions\//, 'c1'],
-    [/\/retained\//, 'x%2F1'],
+    [/\/(?:retained|values)\//, 'x%2F1'],
     [/\/configuration\//, 'basic'],
   ];
   return at.replace(/\{\w+\}/, names.find(([pattern]) => pattern.test(at))?.[1] ?? 'nobody');
 }
 
+/** Members that are not in snake_case, but for the fields of log lines and the names of mosquitto's rights. */
+function misnamed(value: unknown): string[] {
+  if (typeof value !== 'object' || value === null) return [];
+  return Object.entries(value).flatMap(([key, member]) => {
+    if (key === 'fields' || key.startsWith('publishClient')) return [];
+    return /[a-z][A-Z]/.test(key) ? [key] : misnamed(member);
+  });
+}
+
 describe('answers', () => {
-  it('have the shapes that are described', async () => {
+  it('have the shapes that are described, and names in one style', async () => {
     const wrong: string[] = [];
     const tell = async (method: string, at: string, target: string, body?: unknown): Promise<void> => {
       const { status, json } = await ask(method, target, body);
       wrong.push(...faultsOf(method, at, status, json));
+      if (!/openapi|dynamic_security/.test(at)) wrong.push(...misnamed(json).map((key) => `${at}: ${key}`));
     };
     const v4 = '/api/v4';
     const named = async (method: string, at: string, name: string, body?: unknown): Promise<void> =>

@@ -77,6 +77,13 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     await picture(page, 'overview-hour');
   }, 60_000);
 
+  test('charts of ten minutes have the past without a single live sample', async () => {
+    const page = await console('Overview');
+    await page.route('**/api/v4/events*', () => {});
+    await page.reload();
+    await page.getByRole('img', { name: /^Connections\. [^:]+: \d/ }).waitFor();
+  }, 60_000);
+
   test('events from before the restart are there, by kind and text', async () => {
     const page = await console('Events');
     await expect.poll(() => page.locator('.log-line', { hasText: 'ready' }).count()).toBe(2);
@@ -141,13 +148,13 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     expect(await faults(page)).toEqual([]);
   }, 60_000);
 
-  test('a topic shows its last message, which value has changed, and a number over time', async () => {
+  test('a topic shows its last message from before it was opened, which value has changed, and a number over time', async () => {
     const page = await console('Topics');
     const publish = (t: number): Promise<unknown> =>
-      client.publishAsync('hall/1', JSON.stringify({ t, name: 'north' }), { qos: 1, retain: true });
+      client.publishAsync('hall/1', JSON.stringify({ t, name: 'north' }), { qos: 1 });
     await publish(20);
     await page.getByRole('searchbox').fill('hall/1');
-    await page.getByRole('button', { name: /^1 / }).click();
+    await page.getByRole('button', { name: /^1 \{"t":20/ }).click();
     const values = page.getByRole('region', { name: 'Values' });
     await values.getByText('20', { exact: true }).waitFor();
     await publish(21);

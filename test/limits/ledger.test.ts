@@ -137,7 +137,13 @@ test.each(RETAINED)('retained messages %s are counted, and counted back', (_, co
     for (let i = 0; i < count; i++) {
       const made = publication(topicOf(i), bytes, propertiesOf());
       made.retain = true;
-      routes.publish(made, { topic: '', version: 0, targets: [], groups: [], count: { messages: 0, bytes: 0 } });
+      routes.publish(made, {
+        topic: '',
+        version: 0,
+        targets: [],
+        groups: [],
+        count: { messages: 0, bytes: 0, keeping: false, keep: () => {} },
+      });
     }
     return routes;
   });

@@ -55,7 +55,7 @@ async function setKeys(work: Work, { check, ...options }: SetOptions, pairs: rea
   }
   const path = `/config${query({ keep: keepWord(options) })}`;
   const { data } = await work.client.call('POST', path, { values, check: check === true });
-  const { needRestart } = rowOf(data);
+  const { need_restart: needRestart } = rowOf(data);
   const waits =
     Array.isArray(needRestart) && needRestart.length > 0 ? `, needs a restart: ${needRestart.join(' ')}` : '';
   say(work, data, check === true ? 'valid\n' : outcome(`set${waits}`, data));

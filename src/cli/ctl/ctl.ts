@@ -159,7 +159,7 @@ const UPSTREAM_COLUMNS: readonly Column[] = [
   column('OPEN', 'connections', true),
   column('SERVED', 'served', true),
   column('FAILS', 'fails', true),
-  column('ERROR', 'lastError'),
+  column('ERROR', 'last_error'),
 ];
 
 interface UpstreamOptions {
@@ -233,11 +233,14 @@ async function explain(
 function reloadText(report: Row): string {
   const list = (value: unknown): string => (Array.isArray(value) && value.length > 0 ? value.join(' ') : '-');
   return facts([
-    ['reloaded', list(report.failed) === '-' && list(report.needRestart) === '-' ? 'yes' : 'in part'],
+    ['reloaded', list(report.failed) === '-' && list(report.need_restart) === '-' ? 'yes' : 'in part'],
     ['changed', list(report.changed)],
-    ['users', `${report.usersAdded ?? 0} new, ${report.usersRemoved ?? 0} gone, ${report.usersChanged ?? 0} changed`],
-    ['disconnected', report.clientsDropped ?? 0],
-    ['need a restart', list(report.needRestart)],
+    [
+      'users',
+      `${report.users_added ?? 0} new, ${report.users_removed ?? 0} gone, ${report.users_changed ?? 0} changed`,
+    ],
+    ['disconnected', report.clients_dropped ?? 0],
+    ['need a restart', list(report.need_restart)],
     ['failed', list(report.failed)],
   ]);
 }

@@ -25,6 +25,7 @@ interface TopicOptions {
   readonly filter?: string;
   readonly prefix?: string;
   readonly search?: string;
+  readonly values?: boolean;
   readonly sort: string;
   readonly limit: number;
 }
@@ -32,11 +33,12 @@ interface TopicOptions {
 /** Rows may change their places from one page to the next: each topic is taken once. */
 async function list(client: CtlClient, options: TopicOptions): Promise<{ rows: Row[]; meta: Row }> {
   const { filter, prefix, search, sort, limit } = options;
+  const path = options.values === true ? '/values' : '/topics';
   const found = new Map<unknown, Row>();
   let meta: Row = {};
   for (let page = 1; page === 1 || found.size < limit; page++) {
     const paged = { page: String(page), limit: String(Math.max(1, Math.min(limit, PAGE_ROWS))) };
-    const reply = await client.call('GET', `/topics${query({ filter, prefix, search, sort, ...paged })}`);
+    const reply = await client.call('GET', `${path}${query({ filter, prefix, search, sort, ...paged })}`);
     meta = reply.meta;
     for (const row of rowsOf(reply.data)) found.set(row.topic, row);
     if (meta.hasnext !== true) break;
@@ -55,8 +57,10 @@ export function addTopicCommand(ctl: Command, add: Adder, wholeNumber: (text: st
     const { rows, meta } = await list(work.client, options);
     const others = rowOf(meta.others);
     const rest = Number(others.messages) > 0 ? sumLine('topics not counted one by one', others) : '';
-    say(work, rows, `${table(COLUMNS, rows)}${sumLine(`${String(meta.count)} topics`, rowOf(meta.sum))}${rest}`);
+    const columns = options.values === true ? [...COLUMNS, column('LAST VALUE', 'value')] : COLUMNS;
+    say(work, rows, `${table(columns, rows)}${sumLine(`${String(meta.count)} topics`, rowOf(meta.sum))}${rest}`);
   })
+    .option('--values', "with the beginning of each topic's last message")
     .option('--filter <filter>', 'topic filter; "$SYS/#" for the gateway\'s own')
     .option('--prefix <text>', 'how the topic begins')
     .option('--search <text>', 'part of the topic')

@@ -61,6 +61,10 @@ export const HTTP_SERVER = optional(
     ),
     limit_conn: int({ default: 32, restart: true, text: 'Largest number of connections. 0 = no limit.' }),
     max_body: size({ default: '1MB', restart: true, text: 'Largest request body. 0 = no limit.' }),
+    last_values: size({
+      default: '16MB',
+      text: 'Memory for the last message of each topic, which operators can see. 0 = keep none.',
+    }),
     tls: optional(needRestart(TLS_SERVER), { unknown: 'error', text: 'Serve HTTPS.' }),
     enable: flag({ default: true, restart: true, text: 'Whether the HTTP server runs.' }),
   },

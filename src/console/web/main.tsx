@@ -48,7 +48,7 @@
 //   pages/configuration.tsx    Configuration: every value that holds now beside its default, with its text
 //   pages/connectiontest.tsx   Test connection: what the gateway finds on its way to the other side of a bridge
 //   pages/events.tsx           Events: what happened before, over restarts: starts, changes and by whom, bridges
-//   pages/lastvalue.tsx        The last message of a topic while somebody looks: its payload
+//   pages/lastvalue.tsx        The last message of a topic: its payload
 //   pages/log.tsx              Log: the last lines and those that come, by level and text
 //   pages/login.tsx            Logging in by user and password, or with a token where the gateway takes tokens
 //   pages/messages.tsx         Messages: what is published on topic filters, live, with payloads as text, JSON, hex

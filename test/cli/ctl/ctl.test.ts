@@ -203,12 +203,12 @@ describe('upstreams', () => {
       {
         name: 'pool',
         servers: [
-          { server: 'one:1883', state: 'up', lastError: null, ...row },
-          { server: 'two:1883', lastError: 'ECONNREFUSED', ...down },
+          { server: 'one:1883', state: 'up', last_error: null, ...row },
+          { server: 'two:1883', last_error: 'ECONNREFUSED', ...down },
         ],
       },
       { name: 'empty', servers: [] },
-      { name: 'lab', servers: [{ server: 'lab:1', state: 'up', lastError: null, ...row }] },
+      { name: 'lab', servers: [{ server: 'lab:1', state: 'up', last_error: null, ...row }] },
     ],
     drain: (upstream, server, on) => {
       drained.push([upstream, server, on]);
@@ -234,7 +234,7 @@ describe('upstreams', () => {
     expect((await ctl('upstreams', 'lab')).trimEnd().split('\n')).toHaveLength(2);
     expect(JSON.parse(await ctl('upstreams', 'pool', '--json'))).toMatchObject([
       { upstream: 'pool', server: 'one:1883', connections: 12 },
-      { upstream: 'pool', server: 'two:1883', lastError: 'ECONNREFUSED' },
+      { upstream: 'pool', server: 'two:1883', last_error: 'ECONNREFUSED' },
     ]);
   });
 

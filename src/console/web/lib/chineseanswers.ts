@@ -27,6 +27,7 @@ export const ANSWERS: Readonly<Record<string, string>> = {
   'the body is larger than http_server.max_body': '请求体超过 http_server.max_body',
   'too many failed logins, try again later': '登录失败次数过多，请稍后再试',
   'the address is not a well-formed path': '地址不是有效的路径',
+  'no message of this topic is kept': '没有保存该主题的消息',
   'no such retained message': '没有这条保留消息',
   'no such user': '没有这个用户',
   'no such delayed message': '没有这条延迟消息',

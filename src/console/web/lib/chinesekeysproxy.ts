@@ -149,6 +149,8 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
   'How requests are authenticated.': '如何认证请求。',
   'Public key for verifying tokens, PEM.': '验证令牌的公钥，PEM。',
   'Largest request body. 0 = no limit.': '最大的请求体。0 = 不限。',
+  'Memory for the last message of each topic, which operators can see. 0 = keep none.':
+    '用于保存各主题最新消息的内存，操作员可以查看这些消息。0 = 不保存。',
   'Whether the HTTP server runs.': 'HTTP 服务器是否运行。',
   'Address and port.': '地址和端口。',
   'Authentication. basic: the credentials of http_server.': '认证。basic：http_server 的凭据。',

@@ -1,13 +1,15 @@
 // Figures of the past and what happened, as the charts draw them. Used by pages/overview.tsx and pages/events.tsx.
 import type { Mark } from '../ui/chart.tsx';
 import { call, fetchData, query } from './api.ts';
+import type { Series } from './rates.ts';
 
-/** What the charts can span; `live` is what this page has seen. */
+/** What the charts can span; `live` is ten minutes: what the gateway has kept, then what this page has seen. */
 export const RANGES = ['live', '1h', '6h', '24h', '7d', '30d'] as const;
 export type Range = (typeof RANGES)[number];
 
 const HOUR_MS = 3_600_000;
-const SPANS: Readonly<Record<Exclude<Range, 'live'>, { readonly ms: number; readonly stepMs: number }>> = {
+const SPANS: Readonly<Record<Range, { readonly ms: number; readonly stepMs: number }>> = {
+  live: { ms: HOUR_MS / 6, stepMs: 10_000 },
   '1h': { ms: HOUR_MS, stepMs: 10_000 },
   '6h': { ms: 6 * HOUR_MS, stepMs: 60_000 },
   '24h': { ms: 24 * HOUR_MS, stepMs: 60_000 },
@@ -17,7 +19,7 @@ const SPANS: Readonly<Record<Exclude<Range, 'live'>, { readonly ms: number; read
 
 /** How often a range is asked for again. */
 export function refreshMs(range: Range): number {
-  return range === 'live' ? 0 : Math.max(10_000, SPANS[range].stepMs / 2);
+  return Math.max(10_000, SPANS[range].stepMs / 2);
 }
 
 export interface History {
@@ -26,11 +28,37 @@ export interface History {
   readonly values: Readonly<Record<string, (number | null)[]>>;
 }
 
-export async function loadHistory(range: Exclude<Range, 'live'>): Promise<History> {
+export async function loadHistory(range: Range): Promise<History> {
   const { ms, stepMs } = SPANS[range];
-  const from = Date.now() - ms;
+  // By the gateway's clock, which may differ from the browser's.
+  const from = `-${ms / 60_000}m`;
   const { times, values } = await fetchData<History>(`/history${query({ from, step: stepMs })}`);
   return withGaps(times, values, stepMs);
+}
+
+/** The lines of charts over common times (seconds since the epoch). */
+export interface Lines {
+  readonly times: number[];
+  rate(name: string): (number | null)[];
+  gauge(name: string, factor?: number): (number | null)[];
+}
+
+/** What the gateway has kept, continued by the finer samples of `live` from its last gap on. */
+export function linesOf(past: History, live: Series | null): Lines {
+  // The first sample after a gap has no rate.
+  const first = (live?.rates('received').lastIndexOf(null) ?? -1) + 1;
+  const seen = live?.times().slice(first) ?? [];
+  const before = past.times.filter((time) => time < (seen[0] ?? Number.POSITIVE_INFINITY));
+  const kept = (name: string, factor: number): (number | null)[] =>
+    before.map((_, i) => {
+      const value = past.values[name]?.[i] ?? null;
+      return value === null ? null : value * factor;
+    });
+  return {
+    times: [...before, ...seen],
+    rate: (name) => [...kept(name, 1), ...(live?.rates(name).slice(first) ?? [])],
+    gauge: (name, factor = 1) => [...kept(name, factor), ...(live?.gauge(name, factor).slice(first) ?? [])],
+  };
 }
 
 /** Steps that are missing become gaps: the gateway was away. */

@@ -36,7 +36,7 @@ export interface Endpoint {
   readonly url: string;
   readonly state: string;
   readonly bound: string | null;
-  readonly lastError: string | null;
+  readonly last_error: string | null;
 }
 
 /** How an NNG bridge speaks; null for bridges to remote brokers. */
@@ -157,6 +157,8 @@ export interface Traffic {
   /** A second. */
   readonly messages_rate: number;
   readonly bytes_rate: number;
+  /** The beginning of one topic's last message, for operators. */
+  readonly value?: string | null;
 }
 
 export interface Topic extends Traffic {
@@ -206,7 +208,7 @@ export interface ProxyServer {
   readonly connections: number;
   readonly served: number;
   readonly fails: number;
-  readonly lastError: string | null;
+  readonly last_error: string | null;
 }
 export interface Upstream {
   readonly name: string;
@@ -216,7 +218,7 @@ export interface Upstream {
     readonly type: string;
     readonly source: string;
     readonly servers: number;
-    readonly ageMs: number | null;
+    readonly age_ms: number | null;
     readonly error: string | null;
   } | null;
   readonly servers: readonly ProxyServer[];

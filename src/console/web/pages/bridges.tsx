@@ -99,7 +99,7 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
         </>
       }
     >
-      {live.last_error !== null && !(live.endpoints ?? []).some((end) => end.lastError !== null) && (
+      {live.last_error !== null && !(live.endpoints ?? []).some((end) => end.last_error !== null) && (
         <p class="failed">{answerText(live.last_error)}</p>
       )}
       {testing && <ConnectionTest tested={{ type: bridge.type ?? 'mqtt', name: bridge.name, document: null }} />}

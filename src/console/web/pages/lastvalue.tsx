@@ -1,8 +1,9 @@
-// The last message of a topic while somebody looks: its payload, which values of its JSON have changed, and one number
-// of it over time. Part of topicdetail.tsx; nothing is kept by the gateway for it.
+// The last message of a topic: its payload, which values of its JSON have changed, and one number of it over time.
+// Part of topicdetail.tsx. Begins with the message that the gateway has kept and goes on with those that arrive.
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { escaped, fetchData } from '../lib/api.ts';
 import { asText, fromBase64 } from '../lib/bytes.ts';
-import { bytes, clock } from '../lib/format.ts';
+import { bytes, count, date } from '../lib/format.ts';
 import { type Leaf, leavesOf } from '../lib/jsonleaves.ts';
 import { Stream } from '../lib/live.ts';
 import type { LiveMessage } from '../lib/types.ts';
@@ -19,26 +20,39 @@ interface Seen {
   readonly leaves: readonly Leaf[];
 }
 
-function useTopic(topic: string): { readonly last: LiveMessage | null; readonly seen: readonly Seen[] } {
-  const [last, setLast] = useState<LiveMessage | null>(null);
+type Last = Omit<LiveMessage, 'from' | 'bridge' | 'content_type'> & {
+  readonly from: string | null;
+  readonly newer?: number;
+};
+
+function useTopic(topic: string, held: boolean): { readonly last: Last | null; readonly seen: readonly Seen[] } {
+  const [last, setLast] = useState<Last | null>(null);
   const seen = useRef<Seen[]>([]);
   useEffect(() => {
-    let newest: LiveMessage | null = null;
-    const stream = new Stream(`/api/v4/mqtt/messages?topic=${encodeURIComponent(topic)}&retained=true`, {
-      message: (message: LiveMessage) => {
-        newest = message;
-        const text = asText(fromBase64(message.payload_base64));
-        const leaves = text === null ? null : leavesOf(text);
-        if (leaves !== null) seen.current.push({ time: message.time, leaves });
-        if (seen.current.length > DRAWN) seen.current.shift();
-      },
-    } as Readonly<Record<string, (data: never) => void>>).start();
+    let newest: Last | null = null;
+    const take = (message: Last): void => {
+      newest = message;
+      const text = asText(fromBase64(message.payload_base64));
+      seen.current.push({ time: message.time, leaves: (text === null ? null : leavesOf(text)) ?? [] });
+      if (seen.current.length > DRAWN) seen.current.shift();
+    };
+    const catchUp = async (): Promise<void> => {
+      if (!held) return;
+      const before = newest;
+      // It may have been evicted since: the page then waits for the next message.
+      const kept = await fetchData<Last>(`/values/${escaped(topic)}`).catch(() => null);
+      if (kept !== null && newest === before && kept.time !== seen.current.at(-1)?.time) take(kept);
+    };
+    const handlers = { message: take, skipped: catchUp };
+    const stream = new Stream(`/api/v4/mqtt/messages?topic=${encodeURIComponent(topic)}`, handlers, (link) => {
+      if (link === 'open') void catchUp();
+    }).start();
     const timer = setInterval(() => newest !== null && setLast(newest), DRAW_MS);
     return () => {
       clearInterval(timer);
       stream.stop();
     };
-  }, [topic]);
+  }, [topic, held]);
   return { last, seen: seen.current };
 }
 
@@ -77,10 +91,11 @@ function Values({
   );
 }
 
-export function LastValue({ topic }: { readonly topic: string }) {
-  const { last, seen } = useTopic(topic);
+/** @param held the gateway holds a last message of the topic */
+export function LastValue({ topic, held }: { readonly topic: string; readonly held: boolean }) {
+  const { last, seen } = useTopic(topic, held);
   const [asked, setAsked] = useState<string | null>(null);
-  if (last === null) return <Empty>{t('No message since this topic was opened.')}</Empty>;
+  if (last === null) return <Empty>{t('Waiting for a message on this topic.')}</Empty>;
   const numbers = (seen.at(-1)?.leaves ?? []).filter(({ value }) => typeof value === 'number');
   const chosen = numbers.find(({ path }) => path === asked)?.path ?? numbers[0]?.path ?? null;
   const points = seen.map(({ time, leaves }) => {
@@ -91,12 +106,15 @@ export function LastValue({ topic }: { readonly topic: string }) {
     <>
       <Facts
         rows={[
-          [t('Received at'), clock(last.time, true)],
-          [t('From'), last.from],
+          [t('Received at'), date(last.time)],
+          [t('From'), last.from ?? '–'],
           ['QoS', `${last.qos}${last.retain ? ' RETAIN' : ''}`],
           [t('Size'), bytes(last.bytes)],
         ]}
       />
+      {(last.newer ?? 0) > 0 && (
+        <p class="note">{t('{n} newer messages arrived too fast to be kept.', { n: count(last.newer ?? 0) })}</p>
+      )}
       <Payload base64={last.payload_base64} total={last.bytes} />
       {(seen.at(-1)?.leaves.length ?? 0) > 0 && <Values seen={seen} chosen={chosen} onChoose={setAsked} />}
       {chosen !== null && points.length > 1 && (

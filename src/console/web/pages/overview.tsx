@@ -4,7 +4,7 @@
 import { useState } from 'preact/hooks';
 import { fetchData } from '../lib/api.ts';
 import { bytes, clock, count, duration, percent } from '../lib/format.ts';
-import { type History, loadHistory, loadMarks, RANGES, type Range, refreshMs } from '../lib/history.ts';
+import { type History, linesOf, loadHistory, loadMarks, RANGES, type Range, refreshMs } from '../lib/history.ts';
 import { bridges, type Happening, happenings, type Stats, series, stats, useLoaded } from '../lib/live.ts';
 import { hrefOf } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
@@ -84,34 +84,11 @@ function Tiles({ now }: { readonly now: Stats }) {
 const MARKS_MS = 30_000;
 const NO_HISTORY: History = { times: [], values: {} };
 
-/** Where a chart has its values from: what this page has seen, or what the gateway has kept. */
-function sourceOf(past: History | null): {
-  times: number[];
-  rate: (name: string) => (number | null)[];
-  gauge: (name: string, factor?: number) => (number | null)[];
-} {
-  if (past === null)
-    return {
-      times: series.times(),
-      rate: (name) => series.rates(name),
-      gauge: (name, factor = 1) => series.gauge(name, factor),
-    };
-  const values = (name: string, factor = 1): (number | null)[] =>
-    (past.values[name] ?? []).map((value) => (value === null ? null : value * factor));
-  return { times: past.times, rate: (name) => values(name), gauge: values };
-}
-
 function Charts({ now }: { readonly now: Stats | null }) {
   const [range, setRange] = useState<Range>('live');
-  const past = useLoaded(
-    () => (range === 'live' ? Promise.resolve(null) : loadHistory(range)),
-    range,
-    refreshMs(range),
-  );
+  const past = useLoaded(() => loadHistory(range), range, refreshMs(range));
   const marks = useLoaded(() => loadMarks(range), `marks ${range}`, MARKS_MS).value ?? [];
-  // While a range is being loaded there is nothing to draw.
-  const shown = range === 'live' ? null : (past.value ?? NO_HISTORY);
-  const { times, rate, gauge } = sourceOf(shown);
+  const { times, rate, gauge } = linesOf(past.value ?? NO_HISTORY, range === 'live' ? series : null);
   return (
     <>
       <div class="bar">

@@ -125,7 +125,7 @@ function Pool({ pool, onChanged }: { readonly pool: Upstream; readonly onChanged
                 <td class="number">{count(server.served)}</td>
                 <td class="number">{count(server.fails)}</td>
                 <td class="number">{server.weight}</td>
-                <td class="muted">{server.lastError ?? '–'}</td>
+                <td class="muted">{server.last_error ?? '–'}</td>
                 <td class="actions">
                   {can('operator') && server.state !== 'down' && (
                     <Button onClick={() => drain(server.server, server.state !== 'draining')}>

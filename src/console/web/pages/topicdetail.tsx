@@ -198,7 +198,7 @@ export function TopicDetail({
         {!wild && can('operator') && (
           <>
             <h3>{t('Last message')}</h3>
-            <LastValue key={topic} topic={topic} />
+            <LastValue key={topic} topic={topic} held={typeof node?.traffic?.value === 'string'} />
           </>
         )}
         {!wild && <h3>{t('Retained message')}</h3>}

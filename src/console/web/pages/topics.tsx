@@ -1,6 +1,6 @@
 // Topics: what is published, retained messages and subscriptions as one tree of levels, with the rates of every branch.
 import { useMemo, useState } from 'preact/hooks';
-import { ApiError, call, query } from '../lib/api.ts';
+import { ApiError, call, can, query } from '../lib/api.ts';
 import { bytes, count } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { addRetained, addSubscriber, addTraffic, emptyTree, nodeOf, sorted, type TopicNode } from '../lib/topictree.ts';
@@ -50,10 +50,11 @@ interface Published {
 /** The busiest topics; null where the broker engine does not count topic by topic. */
 async function loadTraffic(search: string, system: boolean): Promise<Published | null> {
   const asked = { search, sort: '-messages_rate', limit: LOADED };
+  const path = can('operator') ? '/values' : '/topics';
   try {
     const [plain, sys] = await Promise.all([
-      call<{ data: Topic[]; meta: TopicMeta }>('GET', `/topics${query(asked)}`),
-      system ? call<{ data: Topic[] }>('GET', `/topics${query({ ...asked, filter: '$SYS/#' })}`) : null,
+      call<{ data: Topic[]; meta: TopicMeta }>('GET', `${path}${query(asked)}`),
+      system ? call<{ data: Topic[] }>('GET', `${path}${query({ ...asked, filter: '$SYS/#' })}`) : null,
     ]);
     return { topics: [...plain.data, ...(sys?.data ?? [])], meta: plain.meta, time: Date.now() };
   } catch (error) {
@@ -138,6 +139,7 @@ function Branch({ node, view }: { readonly node: TopicNode; readonly view: View 
         <button type="button" class="branch-name" onClick={() => view.onChoose(node.topic)}>
           <code>{node.name === '' ? t('(empty level)') : node.name}</code>
           <Marks node={node} folded={inner && !isOpen} />
+          <span class="branch-value">{node.traffic?.value}</span>
           <Rates node={node} />
         </button>
       </div>

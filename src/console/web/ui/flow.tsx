@@ -151,8 +151,8 @@ function Ends({ bridge, addresses }: { readonly bridge: BridgeState; readonly ad
       {(bridge.endpoints ?? []).map((end) => (
         <div key={end.url} class="flow-end">
           <code>{end.bound ?? end.url}</code>
-          <span class={end.lastError === null ? 'muted' : 'bad-text'}>
-            {end.lastError === null ? t(end.state) : answerText(end.lastError)}
+          <span class={end.last_error === null ? 'muted' : 'bad-text'}>
+            {end.last_error === null ? t(end.state) : answerText(end.last_error)}
           </span>
         </div>
       ))}

@@ -1,0 +1,12 @@
+// Plain data of the code, named as the REST API names its members: `lastError` becomes `last_error`.
+// Only for objects whose keys the code has chosen; names that users give must be values.
+
+/** A JSON copy of `value` with the keys of all its objects in snake_case. O(size). */
+export function snakeKeys(value: object): unknown {
+  return JSON.parse(JSON.stringify(value), (_key, member: unknown) => {
+    if (typeof member !== 'object' || member === null || Array.isArray(member)) return member;
+    return Object.fromEntries(
+      Object.entries(member).map(([key, inner]) => [key.replace(/[A-Z]/g, '_$&').toLowerCase(), inner]),
+    );
+  });
+}
