@@ -21,7 +21,7 @@ NODES ?= 26 24 22
 
 sources := $(shell find src docs -type f 2>/dev/null) README.md scripts/build.ts tsconfig.json package.json package-lock.json
 
-.PHONY: help start build check test bench bench-check interop fuzz chaos docs drawings pictures dist deb trydeb trynode tryimage limits churn newcomer release reproduce site setup peers clean
+.PHONY: help start build check test bench bench-check bench-console interop fuzz chaos docs drawings pictures dist deb trydeb trynode tryimage limits churn newcomer release reproduce site setup peers clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*## ' Makefile | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 20
@@ -54,6 +54,9 @@ bench: setup peers build ## compare with mosquitto on this machine
 
 bench-check: setup build ## fail where this tree is slower than COMMIT=..., e.g. the last release
 	npx tsx test/bench/check.ts $(COMMIT) $(BENCH)
+
+bench-console: setup build ## answers and cost of the console with 10,000 clients, 20,000 topics and recording
+	npx tsx test/bench/console.ts $(BENCH)
 
 interop: setup peers ## NNG bridges against nngcat, nanocat and the nanomsg package; writes docs/interop.md
 	npx tsx test/interop/run.ts --write

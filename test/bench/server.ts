@@ -141,6 +141,16 @@ ${withPorts(more, { tls })}
     return (Number(fields[11]) + Number(fields[12])) / 100;
   }
 
+  /** Seconds of processor time of the event loop's thread alone. Linux only. */
+  loopSeconds(): number {
+    return Number.parseInt(readFileSync(`/proc/${this.child?.pid}/schedstat`, 'utf8'), 10) / 1e9;
+  }
+
+  /** Megabytes written to files and sockets so far. Linux only. */
+  writtenMb(): number {
+    return Number(/wchar: (\d+)/.exec(readFileSync(`/proc/${this.child?.pid}/io`, 'utf8'))?.[1]) / 2 ** 20;
+  }
+
   async stop(): Promise<void> {
     const child = this.child;
     if (child !== null && child.exitCode === null && child.signalCode === null) {
