@@ -291,5 +291,5 @@ const LOOP_BYTES = 32;
 /** Copies `bytes` from source[from..] to target[at..]; the ranges lie in different buffers. */
 export function copyBytes(source: Uint8Array, from: number, target: Uint8Array, at: number, bytes: number): void {
   if (bytes <= LOOP_BYTES) for (let i = 0; i < bytes; i++) target[at + i] = source[from + i];
-  else target.set(source.subarray(from, from + bytes), at);
+  else target.set(bytes === source.length ? source : source.subarray(from, from + bytes), at);
 }

@@ -55,7 +55,7 @@ export function checkFrame(version: Version, frame: Frame, from: Sender): void {
   const { type, flags } = frame;
   if (type === 0 || (type === AUTH && version < 5))
     throw new ProtocolError(MALFORMED_PACKET, `reserved packet type ${type}`);
-  if ((SENT_BY[from] & (1 << type)) === 0)
+  if (((from === 'client' ? SENT_BY.client : SENT_BY.server) & (1 << type)) === 0)
     throw new ProtocolError(PROTOCOL_ERROR, `packet type ${type} from a ${from}`);
   if (version < 5 && from === 'server' && type === DISCONNECT)
     throw new ProtocolError(PROTOCOL_ERROR, 'DISCONNECT from a server');

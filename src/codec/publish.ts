@@ -17,7 +17,7 @@ import { MALFORMED_PACKET } from '../mqtt/reason.ts';
 import { skipVarint, varintBytes, varintWithin, writeVarint } from '../mqtt/varint.ts';
 import type { Frame } from './codec.ts';
 import { decodeProperties, encodedPropertiesBytes, writeProperties } from './property.ts';
-import { readText } from './text.ts';
+import { readText, writeUtf8 } from './text.ts';
 
 /** Where the parts of one PUBLISH are; reused by its reader. */
 export interface PublishScan {
@@ -176,6 +176,27 @@ export interface PublishParts {
   payloadEnd: number;
 }
 
+const NO_BYTES = Buffer.alloc(0);
+
+/** Parts to be filled in for one PUBLISH after the other. */
+export function newParts(version: Version): PublishParts {
+  return {
+    version,
+    qos: 0,
+    dup: false,
+    retain: false,
+    packetId: 0,
+    topic: '',
+    topicUtf8: null,
+    topicBytes: 0,
+    properties: null,
+    propertyBytes: 0,
+    payload: NO_BYTES,
+    payloadStart: 0,
+    payloadEnd: 0,
+  };
+}
+
 /**
  * Writes a PUBLISH up to its payload, which is written by the caller or sent from where it lies; returns the offset
  * behind.
@@ -193,7 +214,7 @@ export function writePublishHead(target: Buffer, at: number, parts: PublishParts
   if (parts.topicUtf8 !== null) {
     copyBytes(parts.topicUtf8, 0, target, at, parts.topicBytes);
     at += parts.topicBytes;
-  } else if (parts.topicBytes > 0) at += target.write(parts.topic, at, parts.topicBytes, 'utf8');
+  } else if (parts.topicBytes > 0) at += writeUtf8(target, at, parts.topic);
   if (parts.qos > 0) {
     target[at++] = parts.packetId >> 8;
     target[at++] = parts.packetId & 255;

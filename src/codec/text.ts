@@ -14,6 +14,7 @@ export const TEXT_MAX_BYTES = 65_535;
  * 20).
  */
 const LOOP_BYTES = 64;
+const WRITE_LOOP_BYTES = 24;
 
 /**
  * The string in buffer[start, end), without its length field. U+FEFF stays where it is [MQTT-1.5.4-3].
@@ -51,10 +52,19 @@ export function textBytes(text: string): number {
  */
 export function writeText(buffer: Buffer, at: number, text: string): number {
   if (text.includes('\0')) throw new ProtocolError(MALFORMED_PACKET, 'string holds U+0000'); // [MQTT-1.5.4-2]
-  const bytes = buffer.write(text, at + 2, 'utf8');
+  const bytes = writeUtf8(buffer, at + 2, text);
   buffer[at] = bytes >> 8;
   buffer[at + 1] = bytes & 255;
   return at + 2 + bytes;
+}
+
+/** Writes `text` at `at`, where there is room for it, and returns its bytes. Short ASCII is copied by a loop. */
+export function writeUtf8(buffer: Buffer, at: number, text: string): number {
+  const { length } = text;
+  let i = 0;
+  if (length <= WRITE_LOOP_BYTES)
+    for (; i < length && text.charCodeAt(i) < 128; i++) buffer[at + i] = text.charCodeAt(i);
+  return i === length ? length : buffer.write(text, at, 'utf8');
 }
 
 /** Bytes that `data` takes with its length field. Throws ProtocolError 0x81 when it is too long for one. */

@@ -5,7 +5,7 @@ import type { Clock } from '../base/clock.ts';
 import type { Writer } from '../base/writer.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../codec/ack.ts';
 import { encodedPropertiesBytes } from '../codec/property.ts';
-import { type PublishParts, publishBytes, writePublish, writePublishHead } from '../codec/publish.ts';
+import { newParts, type PublishParts, publishBytes, writePublish, writePublishHead } from '../codec/publish.ts';
 import { type Message, Publication } from '../mqtt/message.ts';
 import { PUBLISH, PUBREL, type Qos, type Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
@@ -13,26 +13,6 @@ import { SUCCESS } from '../mqtt/reason.ts';
 import { AliasTable } from './alias.ts';
 import type { Peer, Target } from './delivery.ts';
 import type { Tally } from './tally.ts';
-
-const NO_BYTES = Buffer.alloc(0);
-
-function newParts(version: Version): PublishParts {
-  return {
-    version,
-    qos: 0,
-    dup: false,
-    retain: false,
-    packetId: 0,
-    topic: '',
-    topicUtf8: null,
-    topicBytes: 0,
-    properties: null,
-    propertyBytes: 0,
-    payload: NO_BYTES,
-    payloadStart: 0,
-    payloadEnd: 0,
-  };
-}
 
 export class Sender {
   readonly writer: Writer;

@@ -191,6 +191,8 @@ export class StreamConnection implements Connection {
     if (this.state === 'closed') return;
     this.by ??= 'us';
     this.state = 'ending';
+    // What was corked gets the same chance to leave as any other write.
+    while (this.socket.writableCorked > 0) this.socket.uncork();
     // The system refuses to reset a socket that is shutting down, and Node would then never close it.
     const can = reset && this.kind !== 'unix' && !this.carrier.destroyed && !this.socket.writableEnded;
     if (this.reader !== null) this.socket.removeListener('data', this.reader);

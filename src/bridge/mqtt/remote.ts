@@ -8,7 +8,14 @@ import { Writer } from '../../base/writer.ts';
 import { PacketCutter } from '../../codec/cutter.ts';
 import { checkFrame, decodePacket, encodePacket } from '../../codec/packet.ts';
 import { encodedPropertiesBytes } from '../../codec/property.ts';
-import { decodePublish, newScan, type PublishParts, publishBytes, writePublish } from '../../codec/publish.ts';
+import {
+  decodePublish,
+  newParts,
+  newScan,
+  type PublishParts,
+  publishBytes,
+  writePublish,
+} from '../../codec/publish.ts';
 import { Publication } from '../../mqtt/message.ts';
 import {
   type AckPacket,
@@ -49,7 +56,6 @@ const TICK_MS = 250;
 const ORIGIN = { kind: 'bridge', clientId: '', username: null, bridge: null } as const;
 /** The longest packet MQTT has, where there is no other limit. */
 const MAX_PACKET = 268_435_460;
-const NOTHING = Buffer.alloc(0);
 
 /**
  * refused: CONNACK said no. protocol: it broke the protocol. cut: closed by it or by the network. lost: anything else.
@@ -125,21 +131,7 @@ export class Remote implements OutLink {
     this.startedMs = parts.clock.mono();
     const { keepaliveMs: keepAliveMs, resendIntervalMs: progressMs, cancelTimeoutMs: answerMs } = options;
     this.pulse = new Pulse({ keepAliveMs, progressMs, answerMs }, this.startedMs);
-    this.out = {
-      version: options.protoVer,
-      qos: 0,
-      dup: false,
-      retain: false,
-      packetId: 0,
-      topic: '',
-      topicUtf8: null,
-      topicBytes: 0,
-      properties: null,
-      propertyBytes: 0,
-      payload: NOTHING,
-      payloadStart: 0,
-      payloadEnd: 0,
-    };
+    this.out = newParts(options.protoVer);
   }
 
   /** Largest packet that is taken from the remote, as it is told in CONNECT. */

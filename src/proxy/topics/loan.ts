@@ -8,6 +8,8 @@ export class Loan {
   kept = false;
   /** Nobody says what is kept: every chunk has a buffer of its own. */
   private own = false;
+  private reading = false;
+  private readonly gathering: { flush(): void }[] = [];
   private readonly buffers: ReadBuffers;
 
   constructor(buffers: ReadBuffers) {
@@ -19,16 +21,28 @@ export class Loan {
     this.own = true;
   }
 
+  /** Has `outlet` flushed when the present chunk is dealt with. False when there is none. */
+  gather(outlet: { flush(): void }): boolean {
+    if (this.reading) this.gathering.push(outlet);
+    return this.reading;
+  }
+
   /** Has `take` get what `source` sends. */
   read(source: Connection, take: (chunk: Buffer) => void): void {
     const lent = (chunk: Buffer): boolean => {
       this.kept = false;
-      take(chunk);
+      this.reading = true;
+      try {
+        take(chunk);
+      } finally {
+        this.reading = false;
+        while (this.gathering.length > 0) this.gathering.pop()?.flush();
+      }
       return this.kept;
     };
     if (!this.own && source.readInto?.(this.buffers, lent) === true) return;
     const { kind } = source;
     const copies = kind === 'memory' || kind === 'ws' || kind === 'wss';
-    source.onData(copies ? (chunk) => take(Buffer.from(chunk)) : take);
+    source.onData(copies ? (chunk) => lent(Buffer.from(chunk)) : lent);
   }
 }

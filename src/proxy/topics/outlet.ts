@@ -16,6 +16,7 @@ export class Outlet {
   sentBytes = 0;
   private pieces = 0;
   private full = false;
+  private corked = false;
   private readonly sink: Connection;
   private readonly loan: Loan;
   private readonly offers: boolean;
@@ -35,15 +36,31 @@ export class Outlet {
     this.offers = sink.offers === true;
   }
 
-  /** Sends bytes that stay as they are until they are taken. */
+  /**
+   * Sends bytes that stay as they are until they are taken. What one chunk leads to leaves in one system call, also
+   * where its packets go to several servers in turn.
+   */
   write(bytes: Buffer): void {
     const { sink } = this;
-    let rest = bytes;
     this.sentBytes += bytes.length;
-    if (this.offers && sink.queuedBytes === 0) {
-      if (sink.offer?.(bytes) === true) return;
-      rest = NOTHING;
+    if (this.corked) sink.offer?.(bytes);
+    else if (!this.offers || sink.queuedBytes > 0) this.wait(bytes);
+    else {
+      this.corked = true;
+      sink.cork();
+      sink.offer?.(bytes);
+      if (!this.loan.gather(this)) this.flush();
     }
+  }
+
+  flush(): void {
+    this.corked = false;
+    this.sink.uncork();
+    if (this.sink.queuedBytes > 0) this.wait(NOTHING);
+  }
+
+  private wait(rest: Buffer): void {
+    const { sink } = this;
     this.loan.kept = true;
     this.pieces++;
     sink.write(rest, this.taken);
