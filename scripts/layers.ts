@@ -30,8 +30,8 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   sp: { values: ['base', 'mqtt', 'codec'], seams: ['transport', 'store'] },
   router: { values: ['base', 'mqtt'], seams: ['delivery', 'store'] },
   session: { values: ['base', 'mqtt', 'codec'], seams: STAGES },
-  bridge: { values: ['base', 'mqtt', 'codec'], seams: STAGES },
-  proxy: { values: ['base', 'mqtt', 'codec'], seams: STAGES },
+  bridge: { values: ['base', 'mqtt', 'codec'], seams: [...STAGES, 'config'] },
+  proxy: { values: ['base', 'mqtt', 'codec'], seams: [...STAGES, 'config'] },
   rules: { values: ['base', 'mqtt', 'config'], seams: STAGES },
   broker: { values: ['base', 'mqtt', 'codec', 'session', 'router', 'delivery'], seams: BELOW },
   archive: { values: ['base', 'mqtt', 'store'], seams: STAGES },
@@ -40,8 +40,9 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   console: { values: ['base', 'mqtt'], seams: [...BELOW, 'console'] },
   gateway: { values: [...BELOW, 'webhook', 'tracing', 'console'], seams: [] },
   cli: { values: [...BELOW, 'console', 'gateway'], seams: [] },
+  compat: { values: ['base', 'mqtt', 'auth'], seams: [] },
   /** src/*.ts: main, index and the version. */
-  '': { values: [...BELOW, 'console', 'cli', 'gateway'], seams: [] },
+  '': { values: [...BELOW, 'console', 'cli', 'gateway', 'compat'], seams: [] },
 };
 
 /** Columns of a comment. */

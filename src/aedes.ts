@@ -4,9 +4,19 @@
 import { randomUUID } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
-import { errorText, GatewayError } from './base/errors.ts';
+import { errorText } from './base/errors.ts';
 import type { Log } from './base/log.ts';
 import type { ClientView } from './broker/broker.ts';
+import { AedesClient, refused } from './compat/client.ts';
+import {
+  type AedesPacket,
+  type AedesSubscription,
+  type AuthenticateError,
+  type BrokerOptions,
+  type ConnectRequest,
+  checkOptions,
+  HOOKS,
+} from './compat/compat.ts';
 import {
   createGateway,
   type DeliveredInstead,
@@ -20,90 +30,14 @@ import {
   type RefusalCode,
 } from './index.ts';
 
-/** A PUBLISH as aedes' hooks have it. */
-export interface AedesPacket {
-  readonly cmd: 'publish';
-  readonly topic: string;
-  readonly payload: Buffer;
-  readonly qos: Qos;
-  readonly retain: boolean;
-  readonly properties?: Properties;
-}
+export type { AedesPacket, AedesSubscription, AuthenticateError, ConnectRequest };
+export { AedesClient };
 
-export interface AedesSubscription {
-  readonly topic: string;
-  readonly qos: Qos;
-}
-
-export interface ConnectRequest {
-  readonly cmd: 'connect';
-  readonly clientId: string;
-  readonly username: string | undefined;
-  readonly password: Buffer | undefined;
-}
-
-export type AuthenticateError = Error & { returnCode?: number };
-
-/** The options of aedes that are known here, and the gateway's own configuration. */
-export interface AedesOptions {
+export interface AedesOptions extends BrokerOptions {
   /** A configuration of this gateway under the broker; its listeners are opened beside what `handle` serves. */
   readonly gateway?: GatewaySource;
-  readonly log?: Log;
-  readonly id?: string;
-  readonly maxTopicLevels?: number;
-  readonly concurrency?: number;
-  readonly heartbeatInterval?: number;
-  readonly queueLimit?: number;
-  readonly drainTimeout?: number;
-  readonly maxInflightInbound?: number;
-  preConnect?(client: AedesClient, packet: ConnectRequest, done: (error: Error | null, success: boolean) => void): void;
-  authenticate?(
-    client: AedesClient,
-    username: string | undefined,
-    password: Buffer | undefined,
-    done: (error: AuthenticateError | null, success: boolean | null) => void,
-  ): void;
-  authorizePublish?(client: AedesClient | null, packet: AedesPacket, done: (error?: Error | null) => void): void;
-  authorizeSubscribe?(
-    client: AedesClient,
-    subscription: AedesSubscription,
-    done: (error: Error | null, subscription?: AedesSubscription | null) => void,
-  ): void;
-  /** null or nothing: the message is not sent to this client. */
-  authorizeForward?(client: AedesClient, packet: AedesPacket): AedesPacket | null | undefined;
-  published?(packet: AedesPacket, client: AedesClient | null, done: (error?: Error | null) => void): void;
 }
 
-type Hook =
-  | 'preConnect'
-  | 'authenticate'
-  | 'authorizePublish'
-  | 'authorizeSubscribe'
-  | 'authorizeForward'
-  | 'published';
-const HOOKS: readonly Hook[] = [
-  'preConnect',
-  'authenticate',
-  'authorizePublish',
-  'authorizeSubscribe',
-  'authorizeForward',
-  'published',
-];
-
-/** Without effect: the gateway bounds this itself. */
-const NEEDLESS = new Set(['concurrency', 'heartbeatInterval', 'queueLimit', 'drainTimeout', 'maxInflightInbound']);
-const OPTIONS = new Set<string>([...HOOKS, ...NEEDLESS, ...['gateway', 'log', 'id', 'maxTopicLevels']]);
-/** What would be a silent change of behaviour. */
-const NOT_HERE: Readonly<Record<string, string>> = {
-  mq: 'several gateways share a broker with broker.engine = aedes and broker.redis',
-  persistence: 'messages and sessions are kept with persistence.path of the option gateway',
-  decodeProtocol: 'listeners of the option gateway read the PROXY protocol',
-  connectTimeout: 'a client has 10 seconds for its CONNECT; listeners of the option gateway have connect_timeout',
-  keepaliveLimit: 'mqtt of the option gateway has the keep-alive keys',
-  maxClientsIdLength: 'client ids may be as long as the specification allows',
-  trustProxy: 'listeners of the option gateway read the PROXY protocol',
-  trustedProxies: 'listeners of the option gateway read the PROXY protocol',
-};
 const EVENTS_NOT_HERE = new Set(['ping', 'ack']);
 /** Return codes of 3.1.1 (section 3.2.2.3) as those of MQTT 5. */
 const RETURN_CODES: ReadonlyMap<number | undefined, RefusalCode> = new Map<number | undefined, RefusalCode>([
@@ -112,57 +46,6 @@ const RETURN_CODES: ReadonlyMap<number | undefined, RefusalCode> = new Map<numbe
   [4, 0x86],
   [5, 0x87],
 ]);
-
-function refused(text: string): GatewayError {
-  return new GatewayError('CLI-USAGE', `tidegate/aedes: ${text}`);
-}
-
-/** A client as aedes' hooks and events have it. */
-export class AedesClient extends EventEmitter {
-  readonly id: string;
-  readonly username: string | null;
-  clean = true;
-  version = 4;
-  connecting = true;
-  connected = false;
-  closed = false;
-  /** The stream that was given to handle(); null while it is not known, and for clients of listeners. */
-  conn: Duplex | null = null;
-  readonly remoteAddress: string;
-  readonly broker: Aedes;
-  /** Why authorizePublish has ended it. */
-  fault: Error | null = null;
-
-  constructor(broker: Aedes, { clientId, username, remoteAddress }: HookClient) {
-    super();
-    this.broker = broker;
-    this.id = clientId;
-    this.username = username;
-    this.remoteAddress = remoteAddress;
-  }
-
-  /** Ends the connection; the session of a client that keeps one stays. */
-  close(done?: () => void): void {
-    this.broker.end(this.id);
-    if (done !== undefined) queueMicrotask(done);
-  }
-
-  publish(): never {
-    throw refused('client.publish() is not available: publish on a topic that the client subscribes to');
-  }
-
-  subscribe(): never {
-    throw refused('client.subscribe() is not available: topics.auto_subscribe of the option gateway does it');
-  }
-
-  unsubscribe(): never {
-    throw refused('client.unsubscribe() is not available');
-  }
-
-  emptyOutgoingQueue(): never {
-    throw refused('client.emptyOutgoingQueue() is not available');
-  }
-}
 
 /** Calls a function with a callback as its last argument once, whatever it does. */
 function answered<T>(call: (done: (value: T) => void) => void): Promise<T> {
@@ -189,6 +72,7 @@ export class Aedes extends EventEmitter {
   private readonly gateway: EmbeddedGateway;
   private readonly log: Log | undefined;
   private readonly byId = new Map<string, AedesClient>();
+  private readonly byConnection = new WeakMap<object, AedesClient>();
   private readonly streams = new Map<string, Duplex>();
   private readonly subscriptions: { topic: string; deliver: Deliver; end: () => void }[] = [];
   private streamCount = 0;
@@ -202,34 +86,32 @@ export class Aedes extends EventEmitter {
     this.gateway = createGateway(options.gateway ?? sourceOf(options), {
       log: options.log,
       hooks: {
-        authenticate: (client, username, password) => this.letIn(client, username, password),
+        authenticate: async (client, username, password) => {
+          const answer = await this.letIn(client, username, password);
+          return answer === true ? !this.clientOf(client).closed : answer;
+        },
         authorizePublish: (client, packet) => this.mayPublish(client, packet),
         authorizeSubscribe: (client, { topic, qos }) => this.maySubscribe(client, { topic, qos: qos as Qos }),
-        ...(options.authorizeForward === undefined
-          ? {}
-          : { deliver: (message, client) => this.forward(message, client) }),
+        // Always: a program may assign authorizeForward at any time.
+        deliver: (message, client) => this.authorizeForward === undefined || this.forward(message, client),
         published: (message, publisher) => this.tellPublished(message, publisher),
-        connected: (view) => this.came(view),
+        connected: (view, connection) => this.came(view, connection),
         disconnected: (view, reason) => this.went(view, reason),
         subscribed: ({ clientId, topicFilter }) =>
-          this.emit('subscribe', [{ topic: topicFilter }], this.clientOf(clientId)),
-        unsubscribed: ({ clientId, topicFilter }) => this.emit('unsubscribe', [topicFilter], this.clientOf(clientId)),
+          this.emit('subscribe', [{ topic: topicFilter }], this.named(clientId)),
+        unsubscribed: ({ clientId, topicFilter }) => this.emit('unsubscribe', [topicFilter], this.named(clientId)),
       },
     });
   }
 
   /** Rejects with GatewayError for an option that would be without effect unseen. */
   static async createBroker(options: AedesOptions = {}): Promise<Aedes> {
-    for (const name of Object.keys(options)) {
-      const why = NOT_HERE[name];
-      if (why !== undefined) throw refused(`the option ${name} is not available: ${why}`);
-      if (!OPTIONS.has(name)) throw refused(`the option ${name} is not known`);
-    }
+    checkOptions(options);
     const broker = new Aedes(options);
     await broker.gateway.start();
     broker.gateway.onRefused(({ clientId, reason }) => {
       if (broker.listenerCount('connectionError') > 0)
-        broker.emit('connectionError', broker.clientOf(clientId), new Error(reason));
+        broker.emit('connectionError', broker.named(clientId), new Error(reason));
     });
     return broker;
   }
@@ -301,16 +183,30 @@ export class Aedes extends EventEmitter {
   }
 
   /** Of AedesClient. */
-  end(clientId: string): void {
-    this.gateway.disconnect(clientId);
+  end(client: AedesClient): void {
+    if (client.connecting) client.closed = true;
+    if (this.byId.get(client.id) === client) this.gateway.disconnect(client.id);
   }
 
   // ---- hooks
 
-  private clientOf(clientId: string, known?: HookClient): AedesClient {
-    const found = this.byId.get(clientId);
-    if (found !== undefined) return found;
-    return new AedesClient(this, known ?? { clientId, username: null, remoteAddress: '', listener: '' });
+  /** The client that is connected under this id, else a stand-in. */
+  private named(clientId: string): AedesClient {
+    const unknown = { clientId, username: null, remoteAddress: '', listener: '', connection: null };
+    return this.byId.get(clientId) ?? this.clientOf(unknown);
+  }
+
+  /** By its connection, never by its id: another one with the same id may have other rights. */
+  private clientOf(hook: HookClient): AedesClient {
+    const { connection } = hook;
+    if (connection === null) return new AedesClient(this, hook);
+    let client = this.byConnection.get(connection);
+    if (client === undefined) {
+      client = new AedesClient(this, hook);
+      client.conn = this.streams.get(connection.remote) ?? null;
+      this.byConnection.set(connection, client);
+    }
+    return client;
   }
 
   private async letIn(
@@ -318,14 +214,14 @@ export class Aedes extends EventEmitter {
     username: string | null,
     password: Uint8Array | null,
   ): Promise<boolean | RefusalCode> {
-    const client = new AedesClient(this, hook);
+    const client = this.clientOf(hook);
     const name = username ?? undefined;
     const secret = password === null ? undefined : Buffer.from(password);
     const { preConnect, authenticate } = this;
     if (preConnect !== undefined) {
       const packet: ConnectRequest = { cmd: 'connect', clientId: hook.clientId, username: name, password: secret };
       const taken = await answered<boolean>((done) =>
-        preConnect(client, packet, (error, success) => done(error === null && success === true)),
+        preConnect(client, packet, (error, success) => done(!error && success === true)),
       );
       if (!taken) return false;
     }
@@ -345,8 +241,8 @@ export class Aedes extends EventEmitter {
     const { authorizePublish } = this;
     if (authorizePublish === undefined) return true;
     const packet = readOnly({ cmd: 'publish', topic, qos: qos as Qos, retain });
-    const client = this.clientOf(hook.clientId, hook);
-    const closes = (error: unknown): void => this.expel(hook.clientId, error);
+    const client = this.clientOf(hook);
+    const closes = (error: unknown): void => this.expel(client, error);
     try {
       return now<boolean>((done) =>
         authorizePublish(client, packet, (error) => {
@@ -362,17 +258,15 @@ export class Aedes extends EventEmitter {
   }
 
   /** aedes closes the connection of a client whose PUBLISH is refused; an absent client's will is only not sent. */
-  private expel(clientId: string, error: unknown): void {
-    const client = this.byId.get(clientId);
-    if (client === undefined) return;
+  private expel(client: AedesClient, error: unknown): void {
     client.fault = error instanceof Error ? error : new Error(errorText(error));
-    queueMicrotask(() => this.end(clientId));
+    queueMicrotask(() => this.end(client));
   }
 
   private maySubscribe(hook: HookClient, subscription: AedesSubscription): boolean | Promise<boolean> {
     const { authorizeSubscribe } = this;
     if (authorizeSubscribe === undefined) return true;
-    const client = this.clientOf(hook.clientId, hook);
+    const client = this.clientOf(hook);
     return now<boolean>((done) =>
       authorizeSubscribe(client, { ...subscription }, (error, granted) => {
         if (error !== null && error !== undefined) done(false);
@@ -386,7 +280,7 @@ export class Aedes extends EventEmitter {
 
   private forward(message: PublishedMessage, hook: HookClient): boolean | DeliveredInstead {
     const packet = packetOf(message);
-    const answer = this.authorizeForward?.(this.clientOf(hook.clientId, hook), packet);
+    const answer = this.authorizeForward?.(this.clientOf(hook), packet);
     if (answer === null || answer === undefined) return false;
     if (answer.topic !== message.topic)
       throw refused('authorizeForward cannot change the topic: topics.rewrite of the configuration does it');
@@ -395,7 +289,7 @@ export class Aedes extends EventEmitter {
 
   private async tellPublished(message: PublishedMessage, { kind, clientId }: Publisher): Promise<void> {
     const packet = packetOf(message);
-    const client = kind === 'client' ? this.clientOf(clientId) : null;
+    const client = kind === 'client' ? this.named(clientId) : null;
     this.emit('publish', packet, client);
     const { published } = this;
     if (published === undefined) return;
@@ -403,11 +297,11 @@ export class Aedes extends EventEmitter {
     if (error !== null && error !== undefined) throw error;
   }
 
-  private came(view: ClientView): void {
-    const { clientId, username, remote, listener, version } = view;
-    const client = new AedesClient(this, { clientId, username, remoteAddress: remote, listener });
+  private came(view: ClientView, connection: HookClient['connection']): void {
+    const { clientId, username, listener, version, cleanStart } = view;
+    const client = this.clientOf({ clientId, username, remoteAddress: '', listener, connection });
     client.version = version;
-    client.conn = this.streams.get(remote) ?? null;
+    client.clean = cleanStart;
     client.connecting = false;
     client.connected = true;
     this.byId.set(clientId, client);
@@ -417,7 +311,7 @@ export class Aedes extends EventEmitter {
   }
 
   private went({ clientId }: ClientView, reason: string): void {
-    const client = this.clientOf(clientId);
+    const client = this.named(clientId);
     this.byId.delete(clientId);
     client.connected = false;
     client.closed = true;
@@ -474,7 +368,8 @@ function sourceOf({ maxTopicLevels }: AedesOptions): GatewaySource {
   return {
     tree: {
       listeners: { tcp: { enable: false } },
-      auth: { allow_anonymous: true },
+      // aedes judges a retained message once, when it is published.
+      auth: { allow_anonymous: true, check_retain_source: false },
       mqtt: { ...(maxTopicLevels === undefined ? {} : { max_topic_levels: maxTopicLevels }) },
     },
   };

@@ -65,6 +65,13 @@ export interface Credentials {
   readonly version: 3 | 4 | 5;
   /** Whether the connection has gone: nobody needs the answer any more. */
   readonly gone?: () => boolean;
+  readonly connection?: ConnectionKey;
+}
+
+/** Stands for one connection by its identity as an object, and keeps nothing of it alive. */
+export interface ConnectionKey {
+  /** With the port, as in the list of clients. */
+  readonly remote: string;
 }
 
 /** Who a client is once it is in. Authorizers see only this. */
@@ -78,6 +85,8 @@ export interface Identity extends Arrival {
   readonly validUntil?: number;
   /** Only its names are known (a store of an earlier format): rules that ask for listener, address or claims deny. */
   readonly partial?: boolean;
+  /** Absent for a client that is known from the store only. */
+  readonly connection?: ConnectionKey;
 }
 
 export type AuthResult =

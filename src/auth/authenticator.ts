@@ -90,6 +90,7 @@ function accept(credentials: Credentials, realm: Realm, username: string | null,
       via,
       claims: null,
       internal: false,
+      connection: credentials.connection,
     },
   };
 }
@@ -220,11 +221,11 @@ export class ChainAuthenticator implements Authenticator {
    */
   private async confirm(result: AuthResult, credentials: Credentials, realm: Realm, hook: Hooks): Promise<AuthResult> {
     if (!result.accepted || result.identity.via === 'hook') return result;
-    const { clientId, username, remoteAddress, listener, via } = result.identity;
+    const { username, remoteAddress, via } = result.identity;
     // Nobody has checked a name that is let in without a source: guesses at the hook's passwords are limited like
     // others.
     if (this.limits.locked(remoteAddress, username)) return refuse('locked');
-    const judged = await hook.authenticate({ clientId, username, remoteAddress, listener }, credentials.password);
+    const judged = await hook.authenticate(result.identity, credentials.password);
     if (judged !== 'allowed') {
       const { reasonCode, why } = refusalOf(judged);
       if (judged === 'refused') this.limits.failed(remoteAddress, username);

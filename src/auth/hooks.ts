@@ -12,6 +12,7 @@ import type {
   Access,
   Authenticator,
   Authorizer,
+  ConnectionKey,
   Credentials,
   DenyAction,
   EnhancedExchange,
@@ -31,6 +32,18 @@ export interface HookClient {
   readonly remoteAddress: string;
   /** Name of the listener, e.g. "tcp" or "tcp.second". */
   readonly listener: string;
+  /**
+   * The same object in every call about one connection, its will included: the key of a WeakMap for what `authenticate`
+   * has found out. null for the publisher of a retained message and for a client known from the store only.
+   */
+  readonly connection: ConnectionKey | null;
+}
+
+type Known = Pick<Identity, 'clientId' | 'username' | 'remoteAddress' | 'listener' | 'connection'>;
+
+/** Never an Identity itself: what a program changes in what it is given must not change rights. */
+export function hookClient({ clientId, username, remoteAddress, listener, connection }: Known): HookClient {
+  return Object.freeze({ clientId, username, remoteAddress, listener, connection: connection ?? null });
 }
 
 /** The answer of a hook that decides: only true allows. */
@@ -98,16 +111,15 @@ export class Hooks implements Source {
 
   /** Decides on a client that no other source knows. */
   async check(credentials: Credentials): Promise<Answer> {
-    const { clientId, username, remoteAddress, listener, password } = credentials;
-    const judged = await this.authenticate({ clientId, username, remoteAddress, listener }, password);
+    const judged = await this.authenticate(credentials, credentials.password);
     return judged === 'allowed' ? { kind: 'accept', via: 'hook' } : { kind: 'refuse', ...refusalOf(judged) };
   }
 
   /** Whether a client may come in that has been let in by others, or is known to nobody. */
-  authenticate(client: HookClient, password: Uint8Array | null): Judgement | Promise<Judgement> {
+  authenticate(client: Known, password: Uint8Array | null): Judgement | Promise<Judgement> {
     // The hook may keep it; the bytes that came are used again.
     const copy = password === null || password.length === 0 ? null : Buffer.from(password);
-    return this.judge('authenticate', () => this.given.authenticate?.(client, client.username, copy));
+    return this.judge('authenticate', () => this.given.authenticate?.(hookClient(client), client.username, copy));
   }
 
   mayPublish(identity: Identity, topic: string, qos: number, retain: boolean): Verdict {
@@ -163,17 +175,14 @@ export class Hooks implements Source {
 
   private async confirm(step: EnhancedStep, credentials: Credentials): Promise<EnhancedStep> {
     if (step.kind !== 'accept') return step;
-    const { clientId, remoteAddress, listener } = credentials;
-    const judged = await this.authenticate({ clientId, username: step.username, remoteAddress, listener }, null);
+    const judged = await this.authenticate({ ...credentials, username: step.username }, null);
     return judged === 'allowed' ? step : { kind: 'refuse', ...refusalOf(judged) };
   }
 
-  /** Never an Identity itself: what a program changes in what it is given must not change rights. */
   private clientOf(identity: Identity): HookClient {
     let client = this.clients.get(identity);
     if (client === undefined) {
-      const { clientId, username, remoteAddress, listener } = identity;
-      client = Object.freeze({ clientId, username, remoteAddress, listener });
+      client = hookClient(identity);
       this.clients.set(identity, client);
     }
     return client;

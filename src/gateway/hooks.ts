@@ -2,9 +2,9 @@
 // gateway.ts and index.ts. Those that decide are asked by auth/hooks.ts. Here nobody waits for an answer; what goes
 // wrong in one is counted and logged.
 import type { Identity } from '../auth/auth.ts';
-import { type AuthHooks, type HookClient, type HookDeps, Hooks } from '../auth/hooks.ts';
+import { type AuthHooks, type HookClient, type HookDeps, Hooks, hookClient } from '../auth/hooks.ts';
 import { GatewayError } from '../base/errors.ts';
-import type { Broker, BrokerEvent, ClientView, LocalReceiver } from '../broker/broker.ts';
+import type { BrokerEvent, ClientView, Engine, LocalReceiver } from '../broker/broker.ts';
 import type { Alter, Altered } from '../delivery/delivery.ts';
 import type { Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
@@ -48,7 +48,7 @@ export interface GatewayHooks extends AuthHooks {
   published?(message: PublishedMessage, publisher: Publisher): unknown;
   subscribed?(subscription: { readonly clientId: string; readonly topicFilter: string }): unknown;
   unsubscribed?(subscription: { readonly clientId: string; readonly topicFilter: string }): unknown;
-  connected?(client: ClientView): unknown;
+  connected?(client: ClientView, connection: HookClient['connection']): unknown;
   disconnected?(client: ClientView, reason: string): unknown;
 }
 
@@ -95,10 +95,10 @@ export class ProgramHooks {
   }
 
   /** From here on the program is told. */
-  start(broker: Pick<Broker, 'attach' | 'onEvent'>): void {
+  start(broker: Pick<Engine, 'attach' | 'onEvent' | 'identity'>): void {
     const { published, subscribed, unsubscribed, connected, disconnected } = this.given;
     if (subscribed || unsubscribed || connected || disconnected)
-      this.end.push(broker.onEvent((event) => this.happened(event)));
+      this.end.push(broker.onEvent((event) => this.happened(event, broker)));
     if (published === undefined) return;
     const client = broker.attach({ clientId: 'hooks', username: null, kind: 'api', bridge: null, trusted: true });
     const receiver: LocalReceiver = {
@@ -117,8 +117,7 @@ export class ProgramHooks {
     const { deliver } = this.given;
     if (deliver === undefined) return null;
     return (identity) => {
-      const { clientId, username, remoteAddress, listener } = identity;
-      const client: HookClient = Object.freeze({ clientId, username, remoteAddress, listener });
+      const client = hookClient(identity);
       return (publication, qos, retain) => {
         const message = { ...messageOf(publication), qos, retain };
         const answer = this.auth.ask('deliver', () => deliver(message, client));
@@ -137,18 +136,19 @@ export class ProgramHooks {
     queueMicrotask(() => this.auth.notify(hook, call));
   }
 
-  private happened(event: BrokerEvent): void {
+  private happened(event: BrokerEvent, broker: Pick<Engine, 'identity'>): void {
     const { given } = this;
     const { kind } = event;
     if (kind === 'refused' || kind === 'dropped' || given[kind] === undefined) return;
-    this.later(kind, () => tell(given, event));
+    const connection = kind === 'connected' ? broker.identity(event.client.clientId)?.connection : null;
+    this.later(kind, () => tell(given, event, connection ?? null));
   }
 }
 
-function tell(given: GatewayHooks, event: BrokerEvent): unknown {
+function tell(given: GatewayHooks, event: BrokerEvent, connection: HookClient['connection']): unknown {
   switch (event.kind) {
     case 'connected':
-      return given.connected?.(event.client);
+      return given.connected?.(event.client, connection);
     case 'disconnected':
       return given.disconnected?.(event.client, event.reason);
     case 'subscribed':

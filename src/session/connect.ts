@@ -171,6 +171,6 @@ export function credentialsOf(
   gone: () => boolean,
 ): Credentials {
   const { clientId, username, password, version } = packet;
-  const { remoteAddress, tls } = connection;
-  return { clientId, username, password, remoteAddress, listener, tls, version, gone };
+  const { remote, remoteAddress, tls } = connection;
+  return { clientId, username, password, remoteAddress, listener, tls, version, gone, connection: { remote } };
 }

@@ -146,5 +146,6 @@ function identityOf(credentials: Credentials, username: string, realm: string): 
     via: 'users',
     claims: null,
     internal: false,
+    connection: credentials.connection,
   };
 }

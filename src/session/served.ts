@@ -250,10 +250,10 @@ export class Served {
 
   /** For authenticating again: a password is not asked for. */
   private credentials(): Credentials {
-    const { clientId, username } = this.session.identity;
-    const { connection, listener } = this.client;
-    const { remoteAddress, tls } = connection;
-    return { clientId, username, password: null, remoteAddress, listener: listener.name, tls, version: 5 };
+    const { clientId, username, connection } = this.session.identity;
+    const { listener } = this.client;
+    const { remoteAddress, tls } = this.client.connection;
+    return { clientId, username, password: null, remoteAddress, listener: listener.name, tls, version: 5, connection };
   }
 
   private leave({ properties, reasonCode }: DisconnectPacket): void {

@@ -146,6 +146,35 @@ describe.each(BROKERS)('a program over %s', (name, create) => {
     expect(await connect(port, { username: 'mallory', password: 'x' })).toBe(5);
   }, 20_000);
 
+  test('finds in every hook what it noted on the client at its login, and obeys hooks that are assigned later', async () => {
+    type Noted = { branch?: string; conn: { remoteAddress: string } };
+    const broker = Object.assign(await create({}), {
+      authenticate(client: Noted, _: string, password: Buffer, done: (error: null, ok: boolean) => void) {
+        client.branch = password.toString();
+        done(null, client.conn.remoteAddress === '127.0.0.1');
+      },
+      authorizePublish: (client: Noted, { topic }: { topic: string }, done: (error?: Error) => void) =>
+        done(topic.startsWith(`${client.branch}/`) ? undefined : new Error('not your branch')),
+      authorizeForward: (client: Noted, packet: { topic: string }) =>
+        packet.topic.endsWith(`/${client.branch}`) ? packet : null,
+    });
+    const ready: unknown[] = [];
+    broker.on('clientReady', (client: Noted) => ready.push(client.branch));
+    const port = await serve(broker);
+    const will = { topic: 'a/will/b', payload: Buffer.from('gone') };
+    const writer = await clientOf(port, { username: 'u', password: 'a', will });
+    await writer.publishAsync('a/kept/b', 'x', { qos: 1, retain: true });
+    const reader = await clientOf(port, { username: 'u', password: 'b' });
+    const seen: string[] = [];
+    reader.on('message', (topic) => seen.push(topic));
+    await reader.subscribeAsync('a/#');
+    await expect.poll(() => seen).toEqual(['a/kept/b']);
+    for (const topic of ['a/other', 'a/b']) await writer.publishAsync(topic, 'x', { qos: 1 });
+    writer.stream.destroy();
+    await expect.poll(() => seen).toEqual(['a/kept/b', 'a/b', 'a/will/b']);
+    expect(ready).toEqual(['a', 'b']);
+  });
+
   test('decides on publishes, subscriptions and what is forwarded to whom', async () => {
     const port = await serve(await branches(create));
     const boss = await clientOf(port, { clientId: 'boss' });

@@ -64,7 +64,7 @@ describe('authenticate', () => {
     const { asked, hook } = noting(true);
     const control = await hooked({ authenticate: hook }, { passwordFile: folder.put('pw', line7('ann', 'p')) });
     expect(await login(control, 'bob', 'secret')).toBe('ok');
-    const client = { clientId: 'c', username: 'bob', remoteAddress: '127.0.0.1', listener: 'tcp' };
+    const client = { clientId: 'c', username: 'bob', remoteAddress: '127.0.0.1', listener: 'tcp', connection: null };
     expect(asked).toEqual([[client, 'bob', Buffer.from('secret')]]);
   });
 
@@ -205,7 +205,7 @@ describe('authorizePublish and authorizeSubscribe', () => {
     const { authorizer } = control.access('tcp');
     expect(authorizer.publish(identity('ann'), 'a/b', 2, true)).toBe(true);
     expect(authorizer.subscribe(identity('ann'), 'a/#', 1)).toBe(false);
-    const client = { clientId: 'c', username: 'ann', remoteAddress: '127.0.0.1', listener: 'tcp' };
+    const client = { clientId: 'c', username: 'ann', remoteAddress: '127.0.0.1', listener: 'tcp', connection: null };
     expect(pub.asked).toEqual([[client, { topic: 'a/b', qos: 2, retain: true }]]);
     expect(sub.asked).toEqual([[client, { topic: 'a/#', qos: 1 }]]);
   });
@@ -343,9 +343,13 @@ describe('hooks of a program', () => {
     const given = { authenticate: () => true };
     const taken = checkHooks(given);
     given.authenticate = () => false;
-    expect(taken?.authenticate?.({ clientId: '', username: null, remoteAddress: '', listener: '' }, null, null)).toBe(
-      true,
-    );
+    expect(
+      taken?.authenticate?.(
+        { clientId: '', username: null, remoteAddress: '', connection: null, listener: '' },
+        null,
+        null,
+      ),
+    ).toBe(true);
   });
 
   it('cost nothing when there are none: access is that of the sources itself', async () => {
