@@ -56,143 +56,54 @@
 //   nng/spool.ts         What NNG bridges keep for peers that are not there
 //   nng/taps.ts          Who wants the messages that come in through NNG bridges, by the name of the bridge
 //   nng/transform.ts     Payloads in another form: base64 text for peers that cannot take bytes
-import type { Qos } from '../mqtt/packet.ts';
-import type { Overflow, PipeView } from '../sp/sp.ts';
+
+import type * as keys from '../config/config.ts';
+import type { PipeView } from '../sp/sp.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
 import type { MqttBridgeOptions } from './mqtt/options.ts';
 
 export type { MqttBridgeOptions } from './mqtt/options.ts';
 
+// The options are the keys of config/schema/nng.ts, which says what each means.
 /** Whose rules hold where sources disagree: the documentation, or what NanoMQ of that version does. */
-export type Compat = 'documented' | '0.25.5' | '0.25.6';
-
+export type Compat = keys.NngCompat;
 /** What happens to a payload on its way: as it is, base64 text, or a JSON envelope (bridge/nng/transform.ts). */
-export type PayloadForm = 'raw' | 'base64' | 'json';
-
+export type PayloadForm = keys.ForwardRule['payload'];
 /** topic: topic part, delimiter, payload. payload: the payload alone. */
-export type FrameForm = 'topic' | 'payload';
+export type FrameForm = keys.ForwardRule['frame'];
 /** What happens to the 26 bytes of a trace header in front of a payload (bridge/trace.ts). */
-export type TraceForm = 'strip' | 'keep' | 'add';
+export type TraceForm = keys.ForwardRule['trace'];
 
+/** Keys of a rule that have their default where they are left out. */
+type Shaping = 'payload' | 'frame' | 'trace' | 'rateLimit';
 /** One entry of `forwards`: MQTT to NNG. */
-export interface ForwardOptions {
-  readonly enable: boolean;
-  /** A Topic Filter, never shared. */
-  readonly localTopic: string;
-  /** "" = the topic of the message. May hold {1} ... (what the wildcards matched, in order) and {topic}. */
-  readonly remoteTopic: string;
-  /** Never empty. */
-  readonly nngDelimiter: string;
-  readonly qos: Qos;
-  /**
-   * any: live messages, RETAIN or not; live: only those without RETAIN; retained: any, and the stored ones when the
-   * bridge starts.
-   */
-  readonly retain: 'any' | 'live' | 'retained';
-  /** mqtt: not what other bridges brought in. */
-  readonly from: 'any' | 'mqtt';
-  readonly payload?: PayloadForm;
-  /** Absent: topic. */
-  readonly frame?: FrameForm;
-  /** Absent: keep. */
-  readonly trace?: TraceForm;
-  /** Messages a second, 0 or absent = no limit. */
-  readonly rateLimit?: number;
-}
-
+export type ForwardOptions = keys.Given<keys.ForwardRule, Shaping>;
 /** One entry of `subscription`: NNG to MQTT. */
-export interface SubscriptionOptions {
-  readonly enable: boolean;
-  /** As written, a trailing delimiter included. */
-  readonly remoteTopic: string;
-  /** Never empty. */
-  readonly nngDelimiter: string;
-  /** "" = the extracted topic. May hold {topic}, {suffix} and {json:field}. */
-  readonly localTopic: string;
-  readonly qos: Qos;
-  readonly retain: boolean;
-  readonly match: 'prefix' | 'level' | 'exact';
-  readonly payload?: PayloadForm;
-  /** Absent: topic. */
-  readonly frame?: FrameForm;
-  /** Absent: keep. */
-  readonly trace?: TraceForm;
-  /** Where a field of localTopic is missing; absent or "" = the frame is dropped and counted. */
-  readonly fallbackTopic?: string;
-  /** Messages a second, 0 or absent = no limit. */
-  readonly rateLimit?: number;
-}
+export type SubscriptionOptions = keys.Given<keys.SubscriptionRule, Shaping | 'fallbackTopic'>;
+/** One entry of `requests`: MQTT requests that an SP peer answers. */
+export type RequestOptions = keys.Given<keys.RequestRule>;
 
-interface CommonOptions {
-  readonly name: string;
-  readonly enable: boolean;
-  readonly urls: readonly string[];
-  readonly mode: 'listen' | 'dial';
-  /** null = nng-<name>-<random>. */
-  readonly clientId: string | null;
-  readonly driver: 'native' | 'nanomsg';
-  readonly compat: Compat;
-  readonly recvMaxSize: number;
-  readonly reconnectMaxMs: number;
-  readonly ipcMode: string | null;
-  readonly ipcGroup: string | null;
+/** A preset has done its work when the configuration is read. */
+type Own<Config> = keys.Given<Omit<Config, 'preset' | 'forwards' | 'subscription' | keyof Secured>> & Secured;
+interface Secured {
   readonly tlsServer: TlsServerOptions | null;
   readonly tlsClient: TlsClientOptions | null;
 }
-/** What bridges have that send: MQTT to NNG. */
-export interface SendingOptions {
-  /** Bytes a peer. */
-  readonly sendBuffer: number;
-  readonly overflow: Overflow;
-  /** Bytes of frames (of rules with QoS above 0) that are kept while no peer is there; 0 = none. */
-  readonly spool: number;
+export interface SendingOptions extends Pick<keys.NngPubConfig, 'sendBuffer' | 'overflow' | 'spool'> {
   readonly forwards: readonly ForwardOptions[];
 }
-/** What bridges have that receive: NNG to MQTT. */
 export interface ReceivingOptions {
   readonly subscription: readonly SubscriptionOptions[];
 }
 /** pub: every peer gets every frame. push: each frame goes to one peer that is ready for it. */
-export interface PubBridgeOptions extends CommonOptions, SendingOptions {
-  readonly type: 'pub' | 'push';
-}
-export interface SubBridgeOptions extends CommonOptions, ReceivingOptions {
-  readonly type: 'sub' | 'pull';
-}
+export type PubBridgeOptions = Own<keys.NngPubConfig> & SendingOptions;
+export type SubBridgeOptions = Own<keys.NngSubConfig> & ReceivingOptions;
 /** Both ways with one peer. */
-export interface PairBridgeOptions extends CommonOptions, SendingOptions, ReceivingOptions {
-  readonly type: 'pair';
-  readonly protocol: 'pair0' | 'pair1';
-}
-/** One entry of `requests`: MQTT requests that an SP peer answers. */
-export interface RequestOptions {
-  readonly enable: boolean;
-  /** A Topic Filter, never shared. */
-  readonly localTopic: string;
-  readonly remoteTopic: string;
-  /** Never empty. */
-  readonly nngDelimiter: string;
-  readonly frame: FrameForm;
-  readonly timeoutMs: number;
-  /** Where a request without Response Topic is answered: a template; "" = such a request is dropped and counted. */
-  readonly responseTopic: string;
-  /** Of the reply. */
-  readonly qos: Qos;
-}
+export type PairBridgeOptions = Own<keys.NngPairConfig> & SendingOptions & ReceivingOptions;
 /** req: MQTT clients ask, SP peers answer. */
-export interface ReqBridgeOptions extends CommonOptions {
-  readonly type: 'req';
-  /** Bytes of requests without an answer. */
-  readonly sendBuffer: number;
-  readonly requests: readonly RequestOptions[];
-}
+export type ReqBridgeOptions = Own<keys.NngReqConfig>;
 /** rep: SP peers ask for retained values, or publish. */
-export interface RepBridgeOptions extends CommonOptions {
-  readonly type: 'rep';
-  /** Topic Filters: what may be asked for and published to. */
-  readonly topics: readonly string[];
-  readonly publish: boolean;
-}
+export type RepBridgeOptions = Own<keys.NngRepConfig>;
 export type SendingBridgeOptions = PubBridgeOptions | PairBridgeOptions;
 export type ReceivingBridgeOptions = SubBridgeOptions | PairBridgeOptions;
 export type NngBridgeOptions =

@@ -123,8 +123,24 @@ import type { QuotaConfig, TopicsConfig, ValidationConfig } from './topics.ts';
 import type { Tree } from './tree.ts';
 
 export type { AuthConfig } from './auth.ts';
+export type {
+  ForwardRule,
+  MqttBridgeConfig,
+  MqttForwardRule,
+  MqttSubscriptionRule,
+  NngCompat,
+  NngPairConfig,
+  NngPubConfig,
+  NngRepConfig,
+  NngReqConfig,
+  NngSubConfig,
+  RequestRule,
+  SubscriptionRule,
+} from './bridges.ts';
 export type { ListenerConfig } from './listeners.ts';
 export type { Position, Problem } from './problem.ts';
+export type { ProxyConfig, UpstreamConfig } from './proxy.ts';
+export type { Given } from './schema/effective.ts';
 export type { QuotaConfig, TopicsConfig, ValidationConfig } from './topics.ts';
 export type { Tree, TreeValue } from './tree.ts';
 

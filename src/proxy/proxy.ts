@@ -79,8 +79,7 @@
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
-import type { AddressTest } from '../base/networks.ts';
-import type { TlsVariable } from '../base/tlsvariables.ts';
+import type { Given, ProxyConfig, UpstreamConfig } from '../config/config.ts';
 import type {
   Connection,
   DatagramSocket,
@@ -92,252 +91,28 @@ import type {
   TlsServerOptions,
 } from '../transport/transport.ts';
 
-/** What a condition of a route looks at. */
-export type FactName =
-  | 'clientid'
-  | 'username'
-  | 'version'
-  | 'sni'
-  | 'listener'
-  | 'remote_addr'
-  | 'cert_cn'
-  | 'tls_version'
-  | TlsVariable;
-
+// The options are the keys of config/schema/proxy.ts and upstreams.ts, which say what each means.
+export type ProxyOptions = Given<Omit<ProxyConfig, 'bind'>>;
+export type RouteOptions = ProxyOptions['routes'][number];
 /** A field that is missing fits == and =~ never, != and !~ always. */
-export interface ConditionOptions {
-  readonly field: FactName;
-  readonly op: '==' | '!=' | '=~' | '!~' | '=~*' | '!~*';
-  readonly value: string;
-  /** For the linear engine; null for == and !=. */
-  readonly pattern: RegExp | null;
-  /** Whether an address is in the network that `value` names; left out or null: it names none. */
-  readonly network?: AddressTest | null;
-}
-
-/** A share of the clients; the shares of a list follow each other. */
-export interface ShareOptions {
-  /** Hundredths of a percent; -1 = all that are left. */
-  readonly percent: number;
-  readonly upstream: string;
-}
-
-export interface RouteOptions {
-  /** All have to fit. */
-  readonly match: readonly ConditionOptions[];
-  /** Name of an upstream, or "local"; null where `split` decides. */
-  readonly upstream: string | null;
-  readonly split: readonly ShareOptions[];
-}
-
-export interface MapOptions {
-  /** Template that is looked up. */
-  readonly source: string;
-  readonly ignoreCase: boolean;
-  /** "*.suffix", ".suffix" and "prefix.*" are masks. */
-  readonly hostnames: boolean;
-  readonly values: readonly {
-    readonly key: string;
-    readonly pattern: RegExp | null;
-    /** Of a key that is a network; left out or null: it is none. */
-    readonly network?: { readonly bits: number; readonly has: AddressTest } | null;
-    readonly upstream: string;
-  }[];
-  /** null = what is not in the table is left to split and default. */
-  readonly default: string | null;
-}
-
-/** What happens to messages of clients whose packets are read. Topics are those the client writes. */
-export interface FilterOptions {
-  /** Template; "" = none. */
-  readonly prefix: string;
-  readonly publish: { readonly allow: readonly string[]; readonly deny: readonly string[] };
-  readonly subscribe: { readonly allow: readonly string[]; readonly deny: readonly string[] };
-  readonly denied: 'ignore' | 'disconnect';
-  /** 0 = no limit. */
-  readonly messagesPerSecond: number;
-  /** Values are templates. */
-  readonly userProperties: readonly (readonly [string, string])[];
-}
-
-/** Topics that belong to another upstream than that of the route; the first filter that fits decides. */
-export interface TopicRuleOptions {
-  readonly filter: string;
-  readonly upstream: string;
-  /** Template of the client id there; null = the same as for the route's upstream. */
-  readonly clientId: string | null;
-}
-
-export interface TopicRoutingOptions {
-  /** What becomes of the topics of a server that is lost: the client is closed, they are refused, or they wait. */
-  readonly lost: 'close' | 'refuse' | 'wait';
-  /** Sessions with servers that one client may have. */
-  readonly maxSessions: number;
-  /** Largest packet, to either side. */
-  readonly maxPacketBytes: number;
-  /** What is held for one client, and for all clients of the proxy. */
-  readonly maxHeldBytes: number;
-  readonly memoryBytes: number;
-}
-
-/** Another certificate, for clients that ask for this name. */
-export interface TlsNameOptions {
-  readonly name: string;
-  readonly keyfile: string;
-  readonly certfile: string;
-  readonly keyPassword: string | null;
-}
-
-/** MQTT over WebSocket in front of a proxy. */
-export interface WebOptions {
-  /** Paths that are served; null = any. */
-  readonly paths: readonly string[] | null;
-  /** Values of the Origin header that browsers may come with; null = any. */
-  readonly origins: readonly string[] | null;
-  readonly maxMessageBytes: number;
-}
-
+export type ConditionOptions = RouteOptions['match'][number];
+export type FactName = ConditionOptions['field'];
+/** `percent` is in hundredths; -1 = all clients that are left. */
+export type ShareOptions = ProxyOptions['split'][number];
+export type MapOptions = NonNullable<ProxyOptions['map']>;
+export type FilterOptions = NonNullable<ProxyOptions['filter']>;
+export type TopicRuleOptions = ProxyOptions['topics'][number];
+export type TopicRoutingOptions = ProxyOptions['topicRouting'];
+export type TlsNameOptions = ProxyOptions['tlsNames'][number];
+export type WebOptions = NonNullable<ProxyOptions['web']>;
 /** undefined = leave the field, null = remove it, text = a template. */
-export interface SetOptions {
-  readonly clientId: string | null | undefined;
-  readonly username: string | null | undefined;
-  readonly password: string | null | undefined;
-}
+export type SetOptions = ProxyOptions['set'];
+export type AccessLogOptions = NonNullable<ProxyOptions['accessLog']>;
 
-export interface AccessLogOptions {
-  readonly file: string;
-  /** text, json, a template, or the keys of a JSON object. */
-  readonly format: string | readonly string[];
-  readonly rotation: { readonly size: number; readonly count: number };
-}
-
-export interface ProxyOptions {
-  readonly name: string;
-  readonly enable: boolean;
-  readonly host: string;
-  readonly port: number;
-  /** Addresses besides the first; none with udp. */
-  readonly otherBinds: readonly { readonly host: string; readonly port: number }[];
-  /** udp: datagrams, one session for each address and port of a client; nothing is read of them. */
-  readonly protocol: 'tcp' | 'udp' | 'ws' | 'wss';
-  readonly udpTimeoutMs: number;
-  /** null = no WebSocket. */
-  readonly web: WebOptions | null;
-  readonly tls: TlsServerOptions | null;
-  readonly tlsNames: readonly TlsNameOptions[];
-  readonly useIdentityAsUsername: boolean;
-  readonly proxyProtocol: boolean;
-  /** Addresses and networks whose header is believed; empty = any. */
-  readonly proxyProtocolFrom: readonly string[];
-  readonly preread: boolean;
-  readonly nonMqtt: 'close' | 'pass';
-  readonly prereadMaxBytes: number;
-  readonly prereadTimeoutMs: number;
-  readonly connectTimeoutMs: number;
-  /** null = 1.5 times the keep alive and 10 s; 0 = never. */
-  readonly idleTimeoutMs: number | null;
-  readonly halfClose: boolean;
-  /** 0 = no limit, for both. */
-  readonly nextUpstream: { readonly tries: number; readonly timeoutMs: number };
-  readonly reject: 'close' | 'connack';
-  readonly set: SetOptions;
-  readonly routes: readonly RouteOptions[];
-  readonly map: MapOptions | null;
-  readonly split: readonly ShareOptions[];
-  readonly splitKey: string;
-  /** Name of an upstream, "local", or null: what no route takes is refused. */
-  readonly default: string | null;
-  readonly maxConnections: number;
-  readonly limitConn: { readonly perIp: number; readonly perClientId: number; readonly perUsername: number };
-  readonly limitRate: {
-    readonly connectsPerSecond: number;
-    /** 0 = no limit, for both. */
-    readonly perIpPerSecond: number;
-    readonly perClientIdPerSecond: number;
-    readonly burst: number;
-    readonly banMs: number;
-  };
-  /** Each a list of conditions that all have to fit. */
-  readonly deny: readonly (readonly ConditionOptions[])[];
-  readonly allow: readonly (readonly ConditionOptions[])[];
-  /** Empty = a client has one server. */
-  readonly topics: readonly TopicRuleOptions[];
-  readonly topicRouting: TopicRoutingOptions;
-  /** null = bytes are passed on. */
-  readonly filter: FilterOptions | null;
-  readonly accessLog: AccessLogOptions | null;
-}
-
-export interface ServerOptions {
-  /** As written: consistent hashing takes it in this form. */
-  readonly addr: string;
-  /** A name or an address without brackets; "" for a Unix socket. */
-  readonly host: string;
-  readonly port: number;
-  /** Path of a Unix socket, else null. */
-  readonly path: string | null;
-  readonly weight: number;
-  readonly backup: boolean;
-  readonly down: boolean;
-  /** 0 = failures never count. */
-  readonly maxFails: number;
-  readonly failTimeoutMs: number;
-  readonly maxConns: number;
-}
-
-export interface HealthOptions {
-  readonly type: 'tcp' | 'mqtt';
-  readonly intervalMs: number;
-  readonly timeoutMs: number;
-  readonly fails: number;
-  readonly passes: number;
-  /** With type mqtt: a refusal is a good answer as well. */
-  readonly anyConnack: boolean;
-  readonly username: string | null;
-  readonly password: string | null;
-}
-
-/** Where a pool gets servers from while it runs, beside those that are configured. */
-export interface DiscoveryOptions {
-  readonly type: 'dns' | 'srv' | 'file' | 'http' | 'consul';
-  /** Of the host (dns), the SRV records (srv) or the service (consul). */
-  readonly name: string;
-  /** dns: port of every server. file, http: port of an address that has none; 0 = it must have one. */
-  readonly port: number;
-  /** Of the name server, as "host:port"; null = those of the system. */
-  readonly resolver: string | null;
-  readonly path: string;
-  /** http: the document. consul: its address. */
-  readonly url: string;
-  readonly token: string | null;
-  readonly tag: string | null;
-  readonly datacenter: string | null;
-  readonly tls: TlsClientOptions | null;
-  /** Label or metadata key that holds a server's weight. */
-  readonly weightLabel: string;
-  readonly refreshMs: number;
-  readonly timeoutMs: number;
-}
-
-export interface UpstreamOptions {
-  readonly name: string;
-  readonly balance: 'round_robin' | 'least_conn' | 'ip_hash' | 'hash' | 'consistent_hash' | 'random';
-  readonly hashKey: string;
-  /** null = balance alone decides. `key` is a template. */
-  readonly sticky: { readonly key: string; readonly expireMs: number; readonly size: number } | null;
-  readonly servers: readonly ServerOptions[];
-  /** null = only those servers. */
-  readonly discover: DiscoveryOptions | null;
-  readonly health: HealthOptions | null;
-  readonly tls: TlsClientOptions | null;
-  /** ws: MQTT over WebSocket; with TLS it is wss. */
-  readonly protocol: 'tcp' | 'ws';
-  /** Of the WebSocket request. */
-  readonly path: string;
-  readonly slowStartMs: number;
-  readonly dnsRefreshMs: number;
-  readonly sendProxyProtocol: 'off' | 'v1' | 'v2';
-}
+export type UpstreamOptions = Given<UpstreamConfig>;
+export type ServerOptions = UpstreamOptions['servers'][number];
+export type HealthOptions = NonNullable<UpstreamOptions['health']>;
+export type DiscoveryOptions = NonNullable<UpstreamOptions['discover']>;
 
 /** The built-in broker as the target of a route. */
 export const LOCAL = 'local';

@@ -9,7 +9,9 @@ const table = (values: Record<string, string>, fields: { ignoreCase?: boolean; h
     hostnames: true,
     default: 'default',
     values: Object.entries(values).map(([key, upstream]) =>
-      key.startsWith('~') ? { key, pattern: new RegExp(key.slice(1)), upstream } : { key, pattern: null, upstream },
+      key.startsWith('~')
+        ? { key, network: null, pattern: new RegExp(key.slice(1)), upstream }
+        : { key, network: null, pattern: null, upstream },
     ),
     ...fields,
   });

@@ -152,7 +152,7 @@ describe('a client', () => {
   });
 
   it('that is not allowed is refused before a server is asked', async () => {
-    const deny = [[{ field: 'clientid', op: '==', value: 'bad', pattern: null }]] as const;
+    const deny = [[{ field: 'clientid', op: '==', value: 'bad', network: null, pattern: null }]] as const;
     const { send, dialled, value } = await proxy({ deny, reject: 'connack' });
     expect((await send(connectBytes({ clientId: 'bad', version: 5 }))).all.toString('hex')).toBe('2003008700');
     expect(dialled).toEqual([]);
@@ -218,7 +218,7 @@ describe('a client', () => {
     const lab = upstreamOptions('lab', [B]);
     const routes = [
       {
-        match: [{ field: 'clientid', op: '==', value: 'dev-7', pattern: null }],
+        match: [{ field: 'clientid', op: '==', value: 'dev-7', network: null, pattern: null }],
         upstream: 'lab',
         split: [],
       },

@@ -10,7 +10,7 @@ import { load } from '../harness/configfiles.ts';
 import { facts, proxyOptions } from '../harness/proxyparts.ts';
 
 function condition(field: FactName, op: ConditionOptions['op'], value: string): ConditionOptions {
-  return { field, op, value, pattern: op.includes('~') ? new RegExp(value) : null };
+  return { field, op, value, network: null, pattern: op.includes('~') ? new RegExp(value) : null };
 }
 const to = (upstream: string, ...match: ConditionOptions[]) => ({ match, upstream, split: [] });
 const rules = (fields: Partial<ProxyOptions>) => makeRules(proxyOptions(fields), {});
@@ -82,7 +82,7 @@ proxy.p { bind = "127.0.0.1:1", default = c
       source: '${clientid}',
       ignoreCase: false,
       hostnames: false,
-      values: [{ key: 'm', pattern: null, upstream: 'mapped' }],
+      values: [{ key: 'm', network: null, pattern: null, upstream: 'mapped' }],
       default: null,
     };
     const all = {

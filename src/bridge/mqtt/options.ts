@@ -7,132 +7,30 @@ import type { Metrics } from '../../base/metrics.ts';
 import type { Turn } from '../../base/turn.ts';
 import type { BlockPool } from '../../base/writer.ts';
 import type { Broker } from '../../broker/broker.ts';
-import type { Qos, Version } from '../../mqtt/packet.ts';
+import type { Given, MqttBridgeConfig, MqttForwardRule, MqttSubscriptionRule } from '../../config/config.ts';
 import type { Connection, DialTarget, TlsClientOptions } from '../../transport/transport.ts';
-import type { TraceForm } from '../bridge.ts';
 import type { OutboxJournal } from './records.ts';
 import type { SessionJournal } from './session.ts';
 
 export type UserProperties = readonly (readonly [string, string])[];
 
+// The options are the keys of config/schema/remote.ts, which says what each means.
 /** One entry of `forwards`: local to remote. */
-export interface MqttForward {
-  /** A Topic Filter; "" matches nothing. */
-  readonly localTopic: string;
-  /** "" = keep the topic; wildcards stand for what those of localTopic matched. */
-  readonly remoteTopic: string;
-  /** null = as published. */
-  readonly qos: Qos | null;
-  /** What is sent has this at most; absent = 2. */
-  readonly maxQos?: Qos;
-  /** null = as published. */
-  readonly retain: boolean | null;
-  /** Retained messages that match are sent each time the bridge connects. */
-  readonly stored?: boolean;
-  /** Topic where a {json:} field of remoteTopic is missing; absent or "" = the message is dropped. */
-  readonly fallbackTopic?: string;
-  /** Absent = keep. */
-  readonly trace?: TraceForm;
-  readonly prefix: string;
-  readonly suffix: string;
-}
-
+export type MqttForward = Given<MqttForwardRule, 'maxQos' | 'stored' | 'fallbackTopic' | 'trace'>;
 /** One entry of `subscription`: remote to local. */
-export interface MqttSubscription {
-  readonly remoteTopic: string;
-  /** "" = keep the topic; wildcards stand for what those of remoteTopic matched. */
-  readonly localTopic: string;
-  readonly qos: Qos;
-  /** null = as received. */
-  readonly retain: boolean | null;
-  readonly retainAsPublished: boolean;
-  readonly retainHandling: 0 | 1 | 2;
-  readonly noLocal: boolean;
-  /** Topic where a {json:} field of localTopic is missing; absent or "" = the message is dropped. */
-  readonly fallbackTopic?: string;
-  /** Absent = keep. */
-  readonly trace?: TraceForm;
-  readonly prefix: string;
-  readonly suffix: string;
-}
+export type MqttSubscription = Given<MqttSubscriptionRule, 'fallbackTopic' | 'trace'>;
+export type MqttWillOptions = NonNullable<MqttBridgeConfig['will']>;
 
-export interface MqttWillOptions {
-  readonly topic: string;
-  readonly payload: string;
-  readonly qos: Qos;
-  readonly retain: boolean;
-  readonly payloadFormatIndicator: number;
-  readonly messageExpiryIntervalSeconds: number;
-  readonly willDelayIntervalSeconds: number;
-  readonly contentType: string | null;
-  readonly responseTopic: string | null;
-  readonly correlationData: string | null;
-  readonly userProperty: UserProperties;
-}
-
-export interface MqttBridgeOptions {
+export interface MqttBridgeOptions
+  extends Given<
+    Omit<MqttBridgeConfig, 'forwards' | 'subscription' | 'tls'>,
+    'notifications' | 'maxPacketSize' | 'alpn'
+  > {
   readonly type: 'mqtt';
-  readonly name: string;
-  readonly enable: boolean;
-  /** URL: mqtt-tcp://, tls+mqtt-tcp://, ws:// or wss://. */
-  readonly server: string;
-  /** Tried in turn after `server`. */
-  readonly hybridServers: readonly string[];
-  readonly protoVer: Version;
-  /** null = one of its own for each process. */
-  readonly clientId: string | null;
-  readonly username: string | null;
-  readonly password: string | null;
-  readonly keepaliveMs: number;
-  readonly backoffMaxMs: number;
-  readonly cleanStart: boolean;
-  /** Subscriptions of local clients are made at the remote broker too. */
-  readonly transparent: boolean;
-  /** Keep QoS 0 messages while the remote broker is away. */
-  readonly retryQos0: boolean;
-  readonly noLocalV4: boolean;
-  /** Messages leave with this bridge's mark (5.0), and what has it is not forwarded. */
-  readonly loopGuard: boolean;
-  readonly connProperties: {
-    readonly sessionExpiryIntervalSeconds: number;
-    readonly receiveMaximum: number;
-    readonly topicAliasMaximum: number;
-    /** 0 = no limit of its own. */
-    readonly maximumPacketSize: number;
-    readonly requestProblemInformation: boolean;
-    readonly requestResponseInformation: boolean;
-    readonly userProperty: UserProperties;
-  };
-  readonly will: MqttWillOptions | null;
-  /**
-   * Publishes its state here and, unless localOnly, at the remote broker; absent or null = not. Topic null = the usual
-   * one.
-   */
-  readonly notifications?: {
-    readonly topic: string | null;
-    readonly localOnly: boolean;
-    readonly remoteRetain: boolean;
-  } | null;
-  /** Bytes of the largest packet that is sent; absent or 0 = as the remote broker takes. */
-  readonly maxPacketSize?: number;
   /** null with a TLS server: the system's authorities, and verification. */
   readonly tls: TlsClientOptions | null;
-  /** Protocol names to ask for under TLS; absent or empty = none. */
-  readonly alpn?: readonly string[];
-  readonly tcp: { readonly bindInterface: string | null };
   readonly forwards: readonly MqttForward[];
   readonly subscription: readonly MqttSubscription[];
-  readonly subProperties: { readonly identifier: number | null; readonly userProperty: UserProperties };
-  /** Messages kept for the remote broker; 0 = no limit. */
-  readonly maxSendQueueLen: number;
-  /** Messages of QoS 1 and 2 that may be in flight; 0 = as many as the remote takes. */
-  readonly maxInflight: number;
-  /** Messages received and not yet accepted here; 0 = no limit. */
-  readonly maxRecvQueueLen: number;
-  /** Without an acknowledgement for so long the connection is probed. */
-  readonly resendIntervalMs: number;
-  /** Time for CONNACK and for the answer to a probe. */
-  readonly cancelTimeoutMs: number;
 }
 
 /** Waits between attempts; transport/backoff.ts fits. */

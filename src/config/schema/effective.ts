@@ -4,6 +4,7 @@
 // reconnectMaxMs); ignored keys are left out. Objects of a key that reads itself (a condition of a route) and names
 // that users choose stay as they are.
 import type { AddressTest } from '../../base/networks.ts';
+import type { Position } from '../problem.ts';
 import type { Checked, Fields, Ignored, Key, KeyDoc, Quantity } from './key.ts';
 
 /** Words of the file that are more than one word, or misspelt, and how code spells them. */
@@ -42,6 +43,15 @@ export type Effective<T> =
         : T extends ReadonlyMap<string, infer Value>
           ? ReadonlyMap<string, Effective<Value>>
           : { readonly [K in keyof T as NameOf<K, T[K]>]: Effective<T[K]> };
+
+/** Part of the configuration as a stage takes it: without the places in the file. `Optional` keys may be left out. */
+export type Given<T, Optional extends keyof T = never> = Unplaced<Omit<T, Optional> & Partial<Pick<T, Optional>>>;
+
+type Unplaced<T> = T extends Leaf
+  ? T
+  : T extends readonly (infer Item)[]
+    ? readonly Unplaced<Item>[]
+    : { readonly [K in keyof T as T[K] extends Position ? never : K]: Unplaced<T[K]> };
 
 type NameOf<K, V> = [V] extends [Ignored | null] ? never : K extends string ? `${Camel<K>}${Unit<V>}` : never;
 
