@@ -1,21 +1,12 @@
-// One peer of a native socket: greeting, frames in, frames out with a bounded queue for a peer that reads slowly. Made
+// One peer of a native socket: frames in (pipereader.ts), frames out with a bounded queue for a slow reader. Made
 // by native.ts for every connection of its endpoints. Knows no patterns: what a message means is the socket's matter
 // (protocols/). Fast path: a message goes straight into the writer's block. Only while the peer does not take what the
 // writer holds, messages wait in the queue, where they can still be dropped; so a reader that stopped finds the newest
 // `sendBuffer` bytes (or the oldest, by policy).
-import type { Timer } from '../base/clock.ts';
 import type { Flushable } from '../base/turn.ts';
 import { copyWords, WordView } from '../base/words.ts';
 import { copyBytes, Writer } from '../base/writer.ts';
-import {
-  encodeGreeting,
-  type FrameFault,
-  FrameReader,
-  GreetingReader,
-  IPC_HEADER_BYTES,
-  TCP_HEADER_BYTES,
-  writeFrameHeader,
-} from '../codec/sp.ts';
+import { IPC_HEADER_BYTES, TCP_HEADER_BYTES, writeFrameHeader } from '../codec/sp.ts';
 import type { CloseReason, Connection } from '../transport/transport.ts';
 import { CountingSink } from './countingsink.ts';
 import { FrameQueue } from './framequeue.ts';
@@ -23,11 +14,8 @@ import { appendFrames } from './frames.ts';
 import { MessageWriter } from './messagewriter.ts';
 import type { Peer, PipeView } from './pattern.ts';
 import type { Framing, PipeContext } from './pipeowner.ts';
+import { PipeReader } from './pipereader.ts';
 
-/** A peer that has not said who it is by then is closed (nng waits as long). */
-const GREETING_TIMEOUT_MS = 10_000;
-/** A peer that stops in the middle of a frame, without a byte in this time, is closed. */
-const FRAME_TIMEOUT_MS = 30_000;
 /**
  * What the writer and the transport hold for a peer before messages begin to wait: enough to keep any link busy between
  * two turns.
@@ -35,10 +23,6 @@ const FRAME_TIMEOUT_MS = 30_000;
 const WINDOW_BYTES = 262_144;
 /** And what one turn may bring beyond that to a peer that had taken everything, where it shows only afterwards. */
 const TURN_BYTES = 1_048_576;
-/** Hop counts that pair1 lets pass (nng: NNG_OPT_MAXTTL is 8). */
-const MAX_HOPS = 8;
-
-const ignore = (): void => {};
 
 export class Pipe implements Peer, Flushable {
   readonly id: number;
@@ -61,14 +45,9 @@ export class Pipe implements Peer, Flushable {
   /** For message framing; null for streams. */
   private readonly messages: MessageWriter | null;
   private readonly queue: FrameQueue;
-  private readonly greeting: GreetingReader;
-  private readonly reader: FrameReader;
+  private readonly reader: PipeReader;
   private readonly target = new WordView();
-  private greetingTimer: Timer | null = null;
-  /** Runs while a frame is under way. */
-  private frameTimer: Timer | null = null;
-  private chunks = 0;
-  private paused = false;
+  paused = false;
   /** Bytes of all messages that were ever sent here, and how many of them the transport has taken. */
   private sentBytes = 0;
   private takenBytes = 0;
@@ -98,22 +77,16 @@ export class Pipe implements Peer, Flushable {
     this.writer = whole ? null : new Writer(context.turn, context.pool, sink, () => this.roomMade());
     this.messages = whole ? new MessageWriter(connection, this.hopBytes, (bytes, e) => this.confirmed(bytes, e)) : null;
     this.queue = new FrameQueue(context.pool, framing === 'ipc' ? 1 : 0);
-    this.greeting = new GreetingReader(row.peer);
-    const { recvMaxSize } = context.options;
-    this.reader = new FrameReader(
-      framing === 'ipc',
-      recvMaxSize > 0 ? recvMaxSize + row.headerBytes : 0,
-      (bytes, start, end) => this.received(bytes, start, end),
-      // A protocol's own header has to be looked at in each message.
-      this.hopBytes > 0
-        ? null
-        : (bytes, start, length, stride, count) => this.receivedRun(bytes, start, length, stride, count),
-      context.claim,
-    );
+    this.reader = new PipeReader(this, framing, context);
   }
 
   get remote(): string {
     return this.connection.remote;
+  }
+
+  /** Whether what comes in is still handed on. */
+  get receiving(): boolean {
+    return this.state === 'up' && this.closing === '';
   }
 
   /** Bytes that wait here for this peer; what the kernel has taken does not count. */
@@ -129,19 +102,9 @@ export class Pipe implements Peer, Flushable {
 
   /** Greets and begins to read. */
   start(): void {
-    const { connection, context } = this;
+    const { connection } = this;
     connection.onClose((reason) => this.closed(reason));
-    if (this.framing === 'message') {
-      // The subprotocol has said it all: sp-websocket-mapping has no greeting.
-      connection.onData((chunk) => this.whole(chunk));
-      this.up();
-      return;
-    }
-    const { place } = context;
-    const take = (buffer: Buffer, bytes: number): void => this.chunk(buffer.subarray(0, bytes));
-    if (connection.fill?.({ place: () => place, take }) !== true) connection.onData((chunk) => this.chunk(chunk));
-    this.greetingTimer = context.clock.after(GREETING_TIMEOUT_MS, () => this.refuse('greeting-timeout'));
-    connection.write(encodeGreeting(context.row.number), ignore);
+    this.reader.start(connection);
   }
 
   /** Where the last message ends in all that was sent here: what settled() asks about. */
@@ -335,103 +298,13 @@ export class Pipe implements Peer, Flushable {
     queue.commit(total);
   }
 
-  private countDrops(count: number): void {
+  countDrops(count: number): void {
     this.dropped += count;
     this.context.owner.pipeDropped(count);
   }
 
-  private up(): void {
-    this.greetingTimer?.cancel();
-    this.greetingTimer = null;
-    this.state = 'up';
-    this.context.owner.pipeUp(this);
-  }
-
-  private chunk(chunk: Buffer): void {
-    let at = 0;
-    if (this.state === 'greeting') {
-      const had = this.greeting.have;
-      const result = this.greeting.push(chunk, 0);
-      if (result === 'more') return;
-      if (result !== 'ok') {
-        this.refuse(result);
-        return;
-      }
-      at = this.greeting.have - had;
-      this.up();
-    }
-    if (this.state !== 'up' || this.closing !== '') return;
-    const { turn } = this.context;
-    turn.enter();
-    const fault = this.reader.push(chunk, at);
-    turn.leave();
-    if (fault !== null) this.fault(fault);
-    else {
-      this.chunks++;
-      if (this.frameTimer === null && this.reader.midFrame) this.watchFrame();
-    }
-  }
-
-  /** Nobody may hold memory by a frame that never ends; who is not read is not blamed. */
-  private watchFrame(): void {
-    const seen = this.chunks;
-    this.frameTimer = this.context.clock.after(FRAME_TIMEOUT_MS, () => {
-      this.frameTimer = null;
-      if (this.state === 'closed' || !this.reader.midFrame) return;
-      if (this.chunks === seen && !this.paused) this.refuse('frame-timeout');
-      else this.watchFrame();
-    });
-  }
-
-  private whole(chunk: Buffer): void {
-    const { options, row, turn } = this.context;
-    if (this.state !== 'up' || this.closing !== '') return;
-    if (options.recvMaxSize > 0 && chunk.length > options.recvMaxSize + row.headerBytes) {
-      this.refuse('too-large', chunk.length);
-      return;
-    }
-    turn.enter();
-    this.received(chunk, 0, chunk.length);
-    turn.leave();
-  }
-
-  private fault(fault: FrameFault): void {
-    if (fault === 'too-large') this.refuse(fault, this.reader.refusedBytes - this.context.row.headerBytes);
-    else this.refuse(fault);
-  }
-
-  private received(bytes: Uint8Array, start: number, end: number): boolean {
-    if (this.hopBytes > 0) {
-      // nng closes for a header that is cut or whose upper bytes are set, and drops what has come too far.
-      if (end - start < 4 || bytes[start] !== 0 || bytes[start + 1] !== 0 || bytes[start + 2] !== 0) {
-        this.refuse('bad-frame');
-        return false;
-      }
-      const hops = bytes[start + 3];
-      start += 4;
-      if (hops > MAX_HOPS) {
-        this.countDrops(1);
-        return true;
-      }
-    }
-    this.messagesReceived++;
-    this.context.owner.pipeMessage(this, bytes, start, end);
-    return this.state === 'up' && this.closing === '';
-  }
-
-  private receivedRun(bytes: Uint8Array, start: number, length: number, stride: number, count: number): boolean {
-    if (this.context.owner.pipeRun(this, bytes, start, length, stride, count)) {
-      this.messagesReceived += count;
-      return this.state === 'up' && this.closing === '';
-    }
-    for (let i = 0, at = start; i < count; i++, at += stride) if (!this.received(bytes, at, at + length)) return false;
-    return true;
-  }
-
   private closed(reason: CloseReason): void {
     const lost = this.queue.frames;
-    this.greetingTimer?.cancel();
-    this.frameTimer?.cancel();
     this.reader.close();
     this.state = 'closed';
     this.writer?.close();

@@ -14,8 +14,9 @@
 //   nanomsg.ts               The SP driver `nanomsg`: the C library through the npm package of that name
 //   native.ts                The native SP driver: sockets in TypeScript over the gateway's own transports
 //   pattern.ts               What a Scalability Protocol is to a socket
-//   pipe.ts                  One peer of a native socket: greeting, frames in
+//   pipe.ts                  One peer of a native socket: frames in (pipereader.ts)
 //   pipeowner.ts             What stands between a pipe and its socket
+//   pipereader.ts            The receiving half of a pipe: the peer's greeting
 //   prefixes.ts              The prefixes a sub0 socket has asked for: which bodies its owner wants to see
 //   protocol.ts              The table of Scalability Protocols: each name and its file
 //   transports.ts            What SP sockets need of the transports: somebody else makes them

@@ -10,13 +10,13 @@ import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import { compact, isDeletion } from './compact.ts';
 import { type Event, GONE, release, STATE, sizeOf } from './event.ts';
 import { FrameWriter } from './frame.ts';
-import { type Link, openLink } from './link.ts';
+import type { Link } from './link.ts';
 import { Batch, OpenLog } from './log.ts';
-import { setAside } from './open.ts';
-import { type Found, Opening } from './opening.ts';
+import type { Found } from './opening.ts';
 import type { SqliteOptions } from './options.ts';
 import type { FromWriter } from './protocol.ts';
 import { StoreStats } from './stats.ts';
+import { WriterThread } from './thread.ts';
 import type { Noted } from './time.ts';
 
 /** A batch that nobody waits for closes after this; what may be elided has two such rounds. */
@@ -49,7 +49,7 @@ export class Committer {
   private readonly waits: boolean;
   private readonly complain: Log;
   private state: 'closed' | 'opening' | 'running' | 'failing' | 'closing' = 'closed';
-  private link: Link | null = null;
+  private readonly thread: WriterThread;
   private serial = 0;
   private readonly posted: Batch[] = [];
   private immediate = false;
@@ -59,7 +59,6 @@ export class Committer {
   private compactAt = 0;
   private full = false;
   private pendingBytes = 0;
-  private opening: Opening | null = null;
   private noteTimer: Timer | null = null;
   /** The last batch when the time was noted, and how often it was not since. */
   private notedSerial = 0;
@@ -76,6 +75,12 @@ export class Committer {
       () => this.state === 'failing',
     );
     this.complain = limitLog(options.log, () => options.clock.mono(), 10_000);
+    this.thread = new WriterThread(options, this.complain, {
+      message: (message) => this.message(message),
+      setAside: () => this.stats.damaged.value++,
+      refused: () => this.retryLater(),
+      died: () => this.takeBack(),
+    });
   }
 
   // ---- start and stop
@@ -84,18 +89,14 @@ export class Committer {
   async load(): Promise<Found> {
     if (this.state !== 'closed') throw new GatewayError('GW-STATE', 'the store is open');
     this.state = 'opening';
-    let found = await this.open(true);
-    if (found === null) {
-      const path = setAside(this.options.path, this.options.clock.now());
-      this.options.log('error', 'STO-DAMAGED', { path: this.options.path, setAside: path });
-      this.stats.damaged.value++;
-      found = await this.open(false);
-    }
-    if (found === null) throw new GatewayError('STORE-OPEN', `${this.options.path} cannot be created anew`);
+    const found = await this.thread.load().catch((error: unknown) => {
+      this.state = 'closed';
+      throw error;
+    });
     // Taking messages is the normal state and no news; not taking them is.
     this.accepting = true;
     this.stats.ok.value = 1;
-    if (this.link === null) {
+    if (this.thread.link === null) {
       // No file could be made yet.
       this.state = 'failing';
       this.retryLater();
@@ -105,45 +106,11 @@ export class Committer {
     return found;
   }
 
-  /** Starts a writer and reads everything. Null when the file is damaged and may be set aside. */
-  private async open(mayBeDamaged: boolean): Promise<Found | null> {
-    this.opening = new Opening();
-    const { answer } = this.opening;
-    this.start(true);
-    try {
-      const found = await answer;
-      if (found?.steadyMs === null) await this.dropLink();
-      if (found !== null) return found;
-      await this.dropLink();
-      if (mayBeDamaged && this.options.onCorrupt === 'start') return null;
-      throw new GatewayError('STORE-OPEN', `${this.options.path} is damaged`);
-    } catch (error) {
-      await this.dropLink();
-      this.state = 'closed';
-      throw error;
-    } finally {
-      this.opening = null;
-    }
-  }
-
-  private start(load: boolean): void {
-    this.link = openLink(this.options, load, {
-      onMessage: (message) => this.message(message),
-      onDeath: (reason) => this.died(reason),
-    });
-  }
-
-  private async dropLink(): Promise<void> {
-    const link = this.link;
-    this.link = null;
-    if (link !== null) await link.stop();
-  }
-
   /** Writes what is left and closes, within CLOSE_MS. */
   async close(): Promise<void> {
     if (this.state === 'closed' || this.state === 'closing') return;
     if (this.state === 'opening') {
-      this.opening?.fail(new GatewayError('GW-STATE', 'closed while it was opening'));
+      this.thread.abandon();
       return;
     }
     const failing = this.state === 'failing';
@@ -152,7 +119,7 @@ export class Committer {
     this.timer?.cancel();
     this.retryTimer?.cancel();
     this.noteTimer?.cancel();
-    const link = this.link;
+    const link = this.thread.link;
     if (link !== null) {
       const drained = new Promise<void>((resolve) => {
         this.drained = resolve;
@@ -167,7 +134,7 @@ export class Committer {
     this.posted.length = 0;
     for (const hold of lost) hold.unstored(QUOTA_EXCEEDED);
     if (this.log.length > 0) this.options.log('error', 'STO-LOST', { events: this.log.length });
-    await this.dropLink();
+    await this.thread.stop();
     this.state = 'closed';
   }
 
@@ -188,7 +155,7 @@ export class Committer {
     if (idle && ++this.unnoted < IDLE_NOTES) return;
     this.unnoted = 0;
     this.notedSerial = this.serial;
-    this.link?.post({ kind: 'note', note: this.noted() });
+    this.thread.link?.post({ kind: 'note', note: this.noted() });
   }
 
   // ---- batches
@@ -261,7 +228,7 @@ export class Committer {
   }
 
   private turn(): void {
-    const link = this.link;
+    const link = this.thread.link;
     if (this.state !== 'running' || link === null || !this.log.urgent) return;
     const underway = this.posted.length;
     if (underway === 0 || (underway < UNDERWAY && this.log.length >= BATCH_EVENTS)) this.post(link, false, Infinity);
@@ -277,7 +244,7 @@ export class Committer {
   private roundOver(): void {
     this.timer = null;
     this.log.round++;
-    const link = this.link;
+    const link = this.thread.link;
     if (this.state === 'running' && link !== null && this.posted.length < UNDERWAY)
       this.post(link, !this.waits, Infinity);
     if (this.state === 'failing' && this.log.length > this.compactAt) this.compactLog();
@@ -308,21 +275,9 @@ export class Committer {
 
   private message(message: FromWriter): void {
     switch (message.kind) {
-      case 'pack':
-        this.opening?.add(message.pack);
-        return;
-      case 'loaded':
-        this.opening?.loaded(message.steadyMs);
-        return;
-      case 'unwritten':
-        this.complain('error', 'STO-FAILED', { reason: message.text });
-        return;
       case 'opened':
         this.options.log('info', 'STO-OPEN', { path: this.options.path, driver: message.driver });
         if (this.state === 'failing') this.retry();
-        return;
-      case 'refused':
-        this.refused(message.text, message.damaged, message.full);
         return;
       case 'done':
         this.stats.committed(message.applyMs, message.commitMs);
@@ -343,22 +298,6 @@ export class Committer {
     }
   }
 
-  private refused(text: string, damaged: boolean, full: boolean): void {
-    if (this.opening === null) {
-      // A writer that was to take the place of another.
-      this.complain('error', 'STO-FAILED', { reason: text });
-      void this.dropLink().then(() => this.retryLater());
-      return;
-    }
-    if (full) {
-      this.complain('error', 'STO-FAILED', { reason: text });
-      this.opening.nothing();
-      return;
-    }
-    if (damaged && this.options.onCorrupt === 'start') this.opening.damaged();
-    else this.opening.fail(new GatewayError('STORE-OPEN', damaged ? `${text}, and on_corrupt is stop` : text));
-  }
-
   private committed(serial: number): void {
     const batch = this.posted[0];
     if (batch === undefined || batch.serial !== serial) return;
@@ -377,7 +316,7 @@ export class Committer {
     this.judge();
     for (const event of batch.events) release(event);
     for (const hold of batch.holds) hold.done(0);
-    if (this.state === 'closing' && this.link !== null) this.drain(this.link);
+    if (this.state === 'closing' && this.thread.link !== null) this.drain(this.thread.link);
     else this.turn();
   }
 
@@ -387,16 +326,6 @@ export class Committer {
     if (this.posted.length === 0) return;
     this.stats.failed.value++;
     this.complain('error', 'STO-FAILED', { code, reason: text });
-    this.takeBack();
-  }
-
-  private died(reason: string): void {
-    this.link = null;
-    if (this.opening !== null) {
-      this.opening.fail(new GatewayError('STORE-OPEN', `the writer thread failed: ${reason}`));
-      return;
-    }
-    this.complain('error', 'STO-FAILED', { reason: `the writer thread failed: ${reason}` });
     this.takeBack();
   }
 
@@ -429,9 +358,9 @@ export class Committer {
   /** Tries again: first what makes room, then the rest in pieces. */
   private retry(): void {
     if (this.state !== 'failing' || this.posted.length > 0) return;
-    const link = this.link;
+    const link = this.thread.link;
     if (link === null) {
-      this.start(false);
+      this.thread.start(false);
       return;
     }
     this.compactLog();
@@ -442,7 +371,7 @@ export class Committer {
 
   /** A batch went through while failing: the next piece, or the end of the trouble. */
   private recovering(): void {
-    const link = this.link;
+    const link = this.thread.link;
     if (link === null) return;
     if (!this.post(link, true, BATCH_EVENTS)) this.recovered();
   }

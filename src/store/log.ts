@@ -8,32 +8,23 @@
 // carried message are carried with it.
 import type { Hold, Message } from '../mqtt/message.ts';
 import { isDeletion } from './compact.ts';
+import { writeEvent } from './encode.ts';
 import {
   DONE,
   type Event,
   GONE,
-  INBOUND_DELETE,
   INBOUND_PUT,
   MESSAGE,
   OPEN,
   PATIENCE,
   POSTED,
   QUEUED,
-  RETAINED_DELETE,
-  RETAINED_PUT,
   SENT,
-  SESSION_DELETE,
-  SESSION_PUT,
   SPOOL_DELETE,
   SPOOL_PUT,
-  STATE,
-  SUBSCRIPTION_DELETE,
-  SUBSCRIPTION_PUT,
-  WILL_DELETE,
-  WILL_PUT,
 } from './event.ts';
-import { type FrameWriter, messageFlags, subscriptionOptions } from './frame.ts';
-import type { StoredMessage, StoredSession, StoredSubscription, StoredWill } from './store.ts';
+import type { FrameWriter } from './frame.ts';
+import type { StoredMessage } from './store.ts';
 
 /**
  * A batch on its way: its events and waiters are kept until the writer confirms, so that a failed one can be told
@@ -339,74 +330,4 @@ function stays(event: Event, index: number, serial: number, round: number, carry
   if (event.slot === null || !hopeful(event)) return false;
   const ordered = event.slot.mark !== serial || index > event.slot.markAt;
   return ordered && round - event.born < 2;
-}
-
-/** The layouts are drawn in frame.ts. */
-function writeEvent(frame: FrameWriter, event: Event): void {
-  frame.event(event.kind, event.slot === null ? 0 : event.slot.id);
-  switch (event.kind) {
-    case QUEUED: {
-      const stored = event.body as StoredMessage;
-      frame.f64(event.sequence);
-      frame.u8(messageFlags(stored.qos, stored.retain));
-      frame.u8(event.state);
-      frame.u32(event.packetId);
-      frame.numbers(stored.subscriptionIdentifiers);
-      frame.text(stored.share);
-      return;
-    }
-    case STATE:
-      frame.f64(event.sequence);
-      frame.u8(event.state);
-      frame.u32(event.packetId);
-      return;
-    case DONE:
-    case INBOUND_PUT:
-    case INBOUND_DELETE:
-      frame.f64(event.sequence);
-      return;
-    case SESSION_PUT: {
-      const session = event.body as StoredSession;
-      frame.text(session.clientId);
-      frame.text(session.username);
-      frame.f64(session.expiresAt);
-      frame.f64(session.expiryInterval);
-      frame.u8(session.version);
-      frame.arrival(session.arrival);
-      frame.f64(session.validUntil);
-      return;
-    }
-    case SUBSCRIPTION_PUT: {
-      const subscription = event.body as StoredSubscription;
-      frame.text(subscription.topicFilter);
-      frame.u8(subscriptionOptions(subscription));
-      frame.f64(subscription.subscriptionIdentifier);
-      return;
-    }
-    case SUBSCRIPTION_DELETE:
-    case RETAINED_DELETE:
-      frame.text(event.body as string);
-      return;
-    case RETAINED_PUT:
-      frame.message(event.body as Message);
-      frame.arrival((event.body as Message).origin.arrival ?? null);
-      return;
-    case WILL_PUT: {
-      const will = event.body as StoredWill;
-      frame.f64(will.dueAt);
-      frame.message(will.message);
-      return;
-    }
-    case SPOOL_PUT:
-    case SPOOL_DELETE:
-      frame.text(event.slot === null ? '' : event.slot.name);
-      frame.f64(event.sequence);
-      if (event.kind === SPOOL_PUT) frame.blob(event.body as Uint8Array);
-      return;
-    case SESSION_DELETE:
-    case WILL_DELETE:
-      return;
-    default:
-      throw new RangeError(`event ${event.kind} has no layout`);
-  }
 }

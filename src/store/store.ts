@@ -9,6 +9,7 @@
 //   commit.ts    From the open log to the disk: closes batches, hands them to the writer thread
 //   compact.ts   Keeps the open log small while the writer cannot write
 //   driver.ts    The one file that knows which SQLite there is: node:sqlite where the running Node has it
+//   encode.ts    An event as bytes for the writer thread; apply.ts is its counterpart there
 //   event.ts     What the journal is told
 //   frame.ts     The bytes that carry one batch of events to the writer thread: FrameWriter (main thread) packs
 //   header.ts    The first hundred bytes of a database file: whether they can be those of a store
@@ -26,6 +27,7 @@
 //   schema.ts    The tables of a store and how an older file becomes a current one
 //   sqlite.ts    The Journal over SQLite
 //   stats.ts     The figures of a durable store, declared once in the registry of base/metrics.ts: shown in /metrics
+//   thread.ts    The life of the writer thread: started, reading the file, refusing it, dead, stopped
 //   time.ts      The time that expiries are measured with, over restarts
 //   upkeep.ts    What the writer thread does besides writing: measures the files
 //   worker.ts    The writer thread: owns the database file, applies batches one after the other

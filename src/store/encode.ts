@@ -1,0 +1,75 @@
+// An event as bytes for the writer thread; apply.ts is its counterpart there. Called by log.ts when a batch closes.
+import type { Message } from '../mqtt/message.ts';
+import * as kinds from './event.ts';
+import { type FrameWriter, messageFlags, subscriptionOptions } from './frame.ts';
+import type { StoredMessage, StoredSession, StoredSubscription, StoredWill } from './store.ts';
+
+/** The layouts are drawn in frame.ts. */
+export function writeEvent(frame: FrameWriter, event: kinds.Event): void {
+  frame.event(event.kind, event.slot === null ? 0 : event.slot.id);
+  switch (event.kind) {
+    case kinds.QUEUED: {
+      const stored = event.body as StoredMessage;
+      frame.f64(event.sequence);
+      frame.u8(messageFlags(stored.qos, stored.retain));
+      frame.u8(event.state);
+      frame.u32(event.packetId);
+      frame.numbers(stored.subscriptionIdentifiers);
+      frame.text(stored.share);
+      return;
+    }
+    case kinds.STATE:
+      frame.f64(event.sequence);
+      frame.u8(event.state);
+      frame.u32(event.packetId);
+      return;
+    case kinds.DONE:
+    case kinds.INBOUND_PUT:
+    case kinds.INBOUND_DELETE:
+      frame.f64(event.sequence);
+      return;
+    case kinds.SESSION_PUT: {
+      const session = event.body as StoredSession;
+      frame.text(session.clientId);
+      frame.text(session.username);
+      frame.f64(session.expiresAt);
+      frame.f64(session.expiryInterval);
+      frame.u8(session.version);
+      frame.arrival(session.arrival);
+      frame.f64(session.validUntil);
+      return;
+    }
+    case kinds.SUBSCRIPTION_PUT: {
+      const subscription = event.body as StoredSubscription;
+      frame.text(subscription.topicFilter);
+      frame.u8(subscriptionOptions(subscription));
+      frame.f64(subscription.subscriptionIdentifier);
+      return;
+    }
+    case kinds.SUBSCRIPTION_DELETE:
+    case kinds.RETAINED_DELETE:
+      frame.text(event.body as string);
+      return;
+    case kinds.RETAINED_PUT:
+      frame.message(event.body as Message);
+      frame.arrival((event.body as Message).origin.arrival ?? null);
+      return;
+    case kinds.WILL_PUT: {
+      const will = event.body as StoredWill;
+      frame.f64(will.dueAt);
+      frame.message(will.message);
+      return;
+    }
+    case kinds.SPOOL_PUT:
+    case kinds.SPOOL_DELETE:
+      frame.text(event.slot === null ? '' : event.slot.name);
+      frame.f64(event.sequence);
+      if (event.kind === kinds.SPOOL_PUT) frame.blob(event.body as Uint8Array);
+      return;
+    case kinds.SESSION_DELETE:
+    case kinds.WILL_DELETE:
+      return;
+    default:
+      throw new RangeError(`event ${event.kind} has no layout`);
+  }
+}

@@ -1,0 +1,130 @@
+// The life of the writer thread: started, reading the file, refusing it, dead, stopped. Made by commit.ts, which gets
+// the answers that concern batches. Knows no event and no batch.
+import { GatewayError } from '../base/errors.ts';
+import type { Log } from '../base/log.ts';
+import { type Link, openLink } from './link.ts';
+import { setAside } from './open.ts';
+import { type Found, Opening } from './opening.ts';
+import type { SqliteOptions } from './options.ts';
+import type { FromWriter } from './protocol.ts';
+
+export interface ThreadUser {
+  message(message: FromWriter): void;
+  /** A damaged file was moved away. */
+  setAside(): void;
+  /** A thread that was to replace another could not open the file, and has stopped. */
+  refused(): void;
+  /** The thread ended unasked: what it had not confirmed may not be written. */
+  died(): void;
+}
+
+export class WriterThread {
+  /** null while there is no thread. */
+  link: Link | null = null;
+  private opening: Opening | null = null;
+  private readonly options: SqliteOptions;
+  private readonly complain: Log;
+  private readonly user: ThreadUser;
+
+  constructor(options: SqliteOptions, complain: Log, user: ThreadUser) {
+    this.options = options;
+    this.complain = complain;
+    this.user = user;
+  }
+
+  /** Opens the file and reads everything; a damaged one is set aside where that is allowed. Throws STORE-OPEN. */
+  async load(): Promise<Found> {
+    let found = await this.open(true);
+    if (found === null) {
+      const path = setAside(this.options.path, this.options.clock.now());
+      this.options.log('error', 'STO-DAMAGED', { path: this.options.path, setAside: path });
+      this.user.setAside();
+      found = await this.open(false);
+    }
+    if (found === null) throw new GatewayError('STORE-OPEN', `${this.options.path} cannot be created anew`);
+    return found;
+  }
+
+  /** Makes a load() that is under way fail. */
+  abandon(): void {
+    this.opening?.fail(new GatewayError('GW-STATE', 'closed while it was opening'));
+  }
+
+  /** Starts a writer and reads everything. Null when the file is damaged and may be set aside. */
+  private async open(mayBeDamaged: boolean): Promise<Found | null> {
+    this.opening = new Opening();
+    const { answer } = this.opening;
+    this.start(true);
+    try {
+      const found = await answer;
+      if (found?.steadyMs === null) await this.stop();
+      if (found !== null) return found;
+      await this.stop();
+      if (mayBeDamaged && this.options.onCorrupt === 'start') return null;
+      throw new GatewayError('STORE-OPEN', `${this.options.path} is damaged`);
+    } catch (error) {
+      await this.stop();
+      throw error;
+    } finally {
+      this.opening = null;
+    }
+  }
+
+  start(load: boolean): void {
+    this.link = openLink(this.options, load, {
+      onMessage: (message) => this.message(message),
+      onDeath: (reason) => this.died(reason),
+    });
+  }
+
+  async stop(): Promise<void> {
+    const link = this.link;
+    this.link = null;
+    if (link !== null) await link.stop();
+  }
+
+  private message(message: FromWriter): void {
+    switch (message.kind) {
+      case 'pack':
+        this.opening?.add(message.pack);
+        return;
+      case 'loaded':
+        this.opening?.loaded(message.steadyMs);
+        return;
+      case 'unwritten':
+        this.complain('error', 'STO-FAILED', { reason: message.text });
+        return;
+      case 'refused':
+        this.refused(message.text, message.damaged, message.full);
+        return;
+      default:
+        this.user.message(message);
+    }
+  }
+
+  private refused(text: string, damaged: boolean, full: boolean): void {
+    if (this.opening === null) {
+      // A writer that was to take the place of another.
+      this.complain('error', 'STO-FAILED', { reason: text });
+      void this.stop().then(() => this.user.refused());
+      return;
+    }
+    if (full) {
+      this.complain('error', 'STO-FAILED', { reason: text });
+      this.opening.nothing();
+      return;
+    }
+    if (damaged && this.options.onCorrupt === 'start') this.opening.damaged();
+    else this.opening.fail(new GatewayError('STORE-OPEN', damaged ? `${text}, and on_corrupt is stop` : text));
+  }
+
+  private died(reason: string): void {
+    this.link = null;
+    if (this.opening !== null) {
+      this.opening.fail(new GatewayError('STORE-OPEN', `the writer thread failed: ${reason}`));
+      return;
+    }
+    this.complain('error', 'STO-FAILED', { reason: `the writer thread failed: ${reason}` });
+    this.user.died();
+  }
+}
