@@ -29,7 +29,7 @@ import { Held } from '../session/held.ts';
 import { IntakeBuffer } from '../session/intake.ts';
 import { Pace } from '../session/pace.ts';
 import { type Core, newSessionStats, type SessionLimits } from '../session/session.ts';
-import { CONNECTION_BYTES, totalLimit } from '../session/weight.ts';
+import { connectionBytes, totalLimit } from '../session/weight.ts';
 import type { Journal } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
 import type {
@@ -94,6 +94,7 @@ export interface EngineSession {
 
 /** A connection, whichever engine serves it. */
 export interface EngineConnection {
+  readonly connection: Connection;
   start(): void;
   /** Closes what is silent or stuck for too long. */
   check(nowMs: number): void;
@@ -175,7 +176,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     }
     const served = this.serve(connection, listener);
     this.connections.add(served);
-    ledger.add('connections', CONNECTION_BYTES);
+    ledger.add('connections', connectionBytes(connection.kind));
     served.start();
   }
 
@@ -286,7 +287,8 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
 
   /** A connection has gone. */
   protected forget(connection: C): void {
-    if (this.connections.delete(connection)) this.core.ledger.add('connections', -CONNECTION_BYTES);
+    if (this.connections.delete(connection))
+      this.core.ledger.add('connections', -connectionBytes(connection.connection.kind));
   }
 
   protected emit(event: BrokerEvent): void {

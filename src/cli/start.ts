@@ -30,6 +30,8 @@ export interface RunnableGateway extends Service {
   reload(): Promise<unknown>;
   /** Whether the gateway goes on after an error that nothing has caught: one of a plugin. */
   survives?(error: unknown): boolean;
+  /** Bytes that it holds for its peers. */
+  readonly ledger?: { readonly total: number };
 }
 
 export interface GatewayParts {
@@ -49,7 +51,7 @@ export type MakeGateway = (loaded: Loaded, parts: GatewayParts) => RunnableGatew
 
 /** Gives memory back while there is little to do (gateway/tidy.ts). */
 export interface Tidier {
-  start(): void;
+  start(counted: () => number): void;
   stop(): void;
 }
 
@@ -200,7 +202,7 @@ export async function start(options: StartOptions, io: Io, parts: StartParts): P
     };
     await begin(gateway);
     if (!hasMuch) parts.fullSpeed?.(small);
-    await runUntil(stopped, parts.tidy);
+    await runUntil(stopped, gateway, parts.tidy);
     // Whatever hangs in the stop of a stage ends here: a supervisor waits for this process.
     const late = setTimeout(() => signals.force('stopping took too long'), 2 * STOP_DEADLINE_MS);
     await gateway.stop(STOP_DEADLINE_MS);
@@ -233,10 +235,10 @@ async function begin(gateway: RunnableGateway): Promise<void> {
 }
 
 /** Waits for the signal to stop, which may have come while it was still starting. */
-async function runUntil(stopped: Promise<string>, tidy?: Tidier): Promise<void> {
+async function runUntil(stopped: Promise<string>, gateway: RunnableGateway, tidy?: Tidier): Promise<void> {
   // Timers and listeners may all be unreferenced; the gateway runs until it is told to end.
   const alive = setInterval(() => {}, 0x7fffffff);
-  tidy?.start();
+  tidy?.start(() => gateway.ledger?.total ?? 0);
   await stopped;
   tidy?.stop();
   clearInterval(alive);

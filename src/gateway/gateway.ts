@@ -118,7 +118,7 @@ export class Gateway implements Service {
   private readonly pool = new BlockPool();
   private budget: { readonly config: Config; readonly bytes: number } | null = null;
   /** What everything costs that clients and peers make this process keep. */
-  private readonly ledger = new Ledger();
+  readonly ledger = new Ledger();
   /** Started, in order; stopped in reverse. */
   private readonly started: Part[] = [];
   private running: Running | null = null;

@@ -4,7 +4,6 @@
 // do, and a large heap only while there is nothing to do. Source: https://nodejs.org/docs/latest-v20.x/api/v8.html
 // (setFlagsFromString, getHeapStatistics).
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
 import type { Clock, Timer } from '../base/clock.ts';
 
 const LOOK_MS = 5000;
@@ -25,7 +24,7 @@ const LONGEST_PAUSE = 120;
 export interface TidyParts {
   readonly clock: Clock;
   /** Collects everything; null where this engine does not let itself be asked. */
-  readonly collect: (() => void) | null;
+  readonly collect: (() => Promise<void> | undefined) | null;
   readonly heap: () => { readonly total: number; readonly used: number };
   /** Microseconds of processor time that this process has used. */
   readonly cpuUs: () => number;
@@ -39,6 +38,8 @@ export class Tidy {
   private quiet = 0;
   /** Bytes of the heap after the last collection, or at the start. */
   private settled = 0;
+  /** The most that was counted since then. */
+  private mostCounted = 0;
   private pause = 0;
   private nextPause = FIRST_PAUSE;
 
@@ -46,12 +47,13 @@ export class Tidy {
     this.parts = parts;
   }
 
-  start(): void {
+  /** @param counted bytes that the gateway holds for its peers now (base/ledger.ts) */
+  start(counted: () => number = () => 0): void {
     const { clock, cpuUs, heap } = this.parts;
     this.cpuUs = cpuUs();
     this.lookedMs = clock.mono();
     this.settled = heap().total;
-    this.timer = clock.every(LOOK_MS, () => this.look());
+    this.timer = clock.every(LOOK_MS, () => void this.look(counted()));
   }
 
   stop(): void {
@@ -59,16 +61,23 @@ export class Tidy {
     this.timer = null;
   }
 
-  private look(): void {
+  private async look(counted: number): Promise<void> {
     const { collect, heap } = this.parts;
     const share = this.share();
     this.quiet = share < LITTLE ? this.quiet + 1 : 0;
     if (this.pause > 0) this.pause--;
+    // What peers have left behind is garbage that no growth of the heap betrays.
+    this.mostCounted = Math.max(this.mostCounted, counted);
+    const freed = this.mostCounted - counted;
     if (collect === null || this.quiet < QUIET_LOOKS || this.pause > 0) return;
     const before = heap();
-    if (before.total < Math.max(this.settled * WORTH, this.settled + WORTH_BYTES)) return;
-    if (before.used > SMALL_BYTES && share > NOTHING) return;
-    collect();
+    const gain = Math.max(freed, before.total - this.settled);
+    if (gain < Math.max(this.settled * (WORTH - 1), WORTH_BYTES)) return;
+    if (before.used - freed > SMALL_BYTES && share > NOTHING) return;
+    this.mostCounted = counted;
+    this.pause = FIRST_PAUSE;
+    const collecting = collect();
+    if (collecting !== undefined) await collecting;
     const after = heap();
     this.settled = after.total;
     const useless = after.total * WORTH > before.total;
@@ -100,15 +109,10 @@ export function fullSpeed(small: boolean): void {
 
 /** The parts of this process. */
 export function processParts(clock: Clock): TidyParts {
-  setFlagsFromString('--expose-gc');
-  let collect: (() => void) | undefined;
   return {
     clock,
-    // A context of its own costs half a megabyte until it is collected itself: made when it is wanted.
-    collect: () => {
-      collect ??= collector();
-      collect();
-    },
+    // Node's permission model forbids the inspector.
+    collect: process.features.inspector && !('permission' in process) ? collectAll : null,
     heap: () => {
       const { total_heap_size: total, used_heap_size: used } = getHeapStatistics();
       return { total, used };
@@ -120,14 +124,17 @@ export function processParts(clock: Clock): TidyParts {
   };
 }
 
-/** The engine's own collector, or nothing where it does not let itself be asked. */
-function collector(): () => void {
-  const found: unknown = runInNewContext('typeof gc === "function" ? gc : null');
-  return typeof found === 'function' ? () => collectAll(found as () => void) : () => {};
-}
-
-/** The second one shrinks the young generation and frees what finalizers of the first have let go. */
-function collectAll(gc: () => void): void {
-  gc();
-  gc();
+/**
+ * A collection as when memory is short. Unlike gc() it also shrinks the young generation, by up to 32 MB. The session
+ * is inside this process and opens no port.
+ */
+async function collectAll(): Promise<void> {
+  const { Session } = await import('node:inspector/promises');
+  const session = new Session();
+  session.connect();
+  try {
+    await session.post('HeapProfiler.collectGarbage');
+  } finally {
+    session.disconnect();
+  }
 }

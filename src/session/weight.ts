@@ -5,17 +5,24 @@ import type { Identity } from '../auth/auth.ts';
 import { BUFFER_BYTES, OBJECT_BYTES, textBytes } from '../base/ledger.ts';
 import type { Will } from '../mqtt/packet.ts';
 import { propertiesMemory } from '../mqtt/property.ts';
+import type { TransportKind } from '../transport/transport.ts';
 import type { SessionLimits } from './session.ts';
 import type { Session } from './state.ts';
 
 /** A session without a client: its record, outbox, lists and closures. */
-export const SESSION_BYTES = 3200;
+export const SESSION_BYTES = 1700;
 /** A connection: socket, client, reader and writer. */
-export const CONNECTION_BYTES = 9000;
+const CONNECTION_BYTES = 6500;
+/** What TLS adds to it, most of it in OpenSSL. */
+const TLS_BYTES = 30_000;
 /** A packet identifier of a QoS 2 message that is not released. */
 export const EXCHANGE_BYTES = 48;
 /** Longer names of a connection's last topic and aliases are counted. */
 export const LONG_CHARACTERS = 256;
+
+export function connectionBytes(kind: TransportKind): number {
+  return kind === 'tls' || kind === 'wss' ? CONNECTION_BYTES + TLS_BYTES : CONNECTION_BYTES;
+}
 
 export function willBytes(will: Will | null): number {
   if (will === null) return 0;

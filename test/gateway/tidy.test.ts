@@ -1,6 +1,6 @@
 // When memory is given back: never while there is much to do, and not again and again for nothing.
 import { expect, test } from 'vitest';
-import { Tidy } from '../../src/gateway/tidy.ts';
+import { processParts, Tidy } from '../../src/gateway/tidy.ts';
 import { FakeClock } from '../harness/clock.ts';
 
 const MB = 1024 * 1024;
@@ -12,6 +12,7 @@ class Engine {
   /** Of one processor. */
   busy = 0;
   collections = 0;
+  counted = 0;
   /** What a collection leaves. */
   least = 40 * MB;
   private cpuUs = 0;
@@ -22,10 +23,11 @@ class Engine {
       collect: () => {
         this.collections++;
         this.total = this.least;
+        return undefined;
       },
       heap: () => this,
       cpuUs: () => this.cpuUs,
-    }).start();
+    }).start(() => this.counted);
   }
 
   pass(seconds: number): void {
@@ -78,4 +80,21 @@ test('collections that are of no use become rare', () => {
   }
   expect(engine.collections).toBeGreaterThan(2);
   expect(engine.collections).toBeLessThan(20);
+});
+
+test('a crowd that has rested and then leaves is collected, though the heap has not grown since', () => {
+  const engine = new Engine();
+  Object.assign(engine, { total: 160 * MB, least: 130 * MB, used: 120 * MB, counted: 100 * MB });
+  engine.pass(600);
+  expect(engine.collections).toBe(1);
+  Object.assign(engine, { least: 40 * MB, counted: 0, busy: 0.1 });
+  engine.pass(600);
+  expect([engine.collections, engine.total]).toEqual([2, 40 * MB]);
+});
+
+test('the collector of this process frees what nothing refers to', async () => {
+  const garbage = new WeakRef({});
+  await new Promise((next) => setImmediate(next));
+  await processParts(new FakeClock()).collect?.();
+  expect(garbage.deref()).toBeUndefined();
 });
