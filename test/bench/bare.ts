@@ -1,9 +1,10 @@
 // The lower bound of this runtime: the least that a broker in TypeScript can do, with the gateway's own reading and writing
 // and nothing else. Run by run.ts, or by hand:
-//   npx tsx test/bench/bare.ts PORT
+//   npx tsx test/bench/bare.ts PORT [chained]
 // It answers CONNECT, SUBSCRIBE and PINGREQ, acknowledges QoS 1 and 2 and copies every PUBLISH to every subscriber: no
 // topics, no rights, no sessions, no limits. What lies between it and the gateway is what MQTT costs; what lies between
-// it and such a loop in C is the runtime.
+// it and such a loop in C is the runtime. `chained`, for one publisher and one subscriber: PUBACK waits for that of the
+// subscriber, as it must where a message for a durable session is to be acknowledged without a commit.
 import net from 'node:net';
 import { SHARE_BYTES } from '../../src/base/sharedbytes.ts';
 import { Slab } from '../../src/base/slab.ts';
@@ -21,6 +22,8 @@ const slab = new Slab(turn.source);
 const intake = new IntakeBuffer();
 const frame = newFrame();
 const subscribers: Peer[] = [];
+const chained = process.argv[3] === 'chained';
+let publisher: Peer | null = null;
 
 /** The 5.0 form of an answer has properties or a reason more. */
 const CONNACK = [Buffer.from([0x20, 2, 0, 0]), Buffer.from([0x20, 3, 0, 0, 0])];
@@ -29,6 +32,7 @@ const PINGRESP = Buffer.from([0xd0, 0]);
 class Peer {
   readonly writer: Writer;
   private readonly assembler = new Assembler(slab.spare);
+  private readonly source = turn.newSource();
   private five = 0;
   private packetId = 0;
 
@@ -64,7 +68,7 @@ class Peer {
     }
     at = this.packets(buffer, at, bytes, null);
     if (at < bytes) assembler.feed(buffer, at, bytes, frame, Number.POSITIVE_INFINITY);
-    turn.leave();
+    turn.leaveRead(this.source, bytes, performance.now());
   }
 
   private packets(buffer: Buffer, start: number, end: number, shared: Parameters<Writer['refer']>[0] | null): number {
@@ -103,6 +107,7 @@ class Peer {
       this.answer(Buffer.from([0x90, 3 + this.five, ...id, ...(this.five > 0 ? [0] : []), buffer[end - 1] & 3]));
       if (!subscribers.includes(this)) subscribers.push(this);
     } else if (type === 5) this.acknowledge(0x62, buffer, bodyStart);
+    else if (type === 4) publisher?.acknowledge(0x40, buffer, bodyStart);
     else if (type === 6) this.acknowledge(0x70, buffer, bodyStart);
     else if (type === 12) this.answer(PINGRESP);
   }
@@ -110,11 +115,12 @@ class Peer {
   private publish(buffer: Buffer, at: number, shared: Parameters<Writer['refer']>[0] | null): void {
     const { bodyStart, end } = frame;
     const idAt = bodyStart + 2 + ((buffer[bodyStart] << 8) | buffer[bodyStart + 1]);
-    this.acknowledge((frame.flags & 6) === 2 ? 0x40 : 0x50, buffer, idAt);
+    if (chained) publisher = this;
+    else this.acknowledge((frame.flags & 6) === 2 ? 0x40 : 0x50, buffer, idAt);
     const copied = shared === null ? end : idAt + 2;
     for (const peer of subscribers) {
       const { writer } = peer;
-      peer.packetId = peer.packetId === 65_535 ? 1 : peer.packetId + 1;
+      peer.packetId = chained ? buffer.readUInt16BE(idAt) : (peer.packetId % 65_535) + 1;
       writer.append(buffer, at, copied);
       const to = writer.at - copied + idAt;
       writer.block[to] = peer.packetId >> 8;

@@ -15,8 +15,8 @@ describe.skipIf(programPath('mosquitto') === null)('a crowd on a proxy with topi
     async (lost) => {
       const report = await topicCrowd({ seed: SEED, clients: CLIENTS, kills: KILLS, lost, messages: 6 });
       console.info(`lost = ${lost}, seed ${SEED}: ${JSON.stringify(report)}`);
-      expect(report).toMatchObject({ missing: [], unanswered: [] });
-      // Stopped with thousands of messages under way mosquitto doubles and reorders some itself: a long run is read beside the one without proxy.
+      expect(report).toMatchObject({ missing: [], unanswered: [], byProxy: [] });
+      // Stopped with thousands of messages under way mosquitto doubles and reorders some itself: `byProxy` is what it does not account for.
       if (CLIENTS <= FEW) expect(report).toMatchObject({ doubled: [], unordered: [] });
       expect(report.acknowledged).toBeGreaterThan(CLIENTS * 6);
     },

@@ -12,6 +12,7 @@ import { testGateway } from './gateway.ts';
 import { programPath } from './mosquitto.ts';
 import { freePort } from './port.ts';
 import { Random } from './random.ts';
+import { Witness } from './witness.ts';
 
 export interface CrowdOptions {
   readonly seed: number;
@@ -32,6 +33,8 @@ export interface CrowdReport {
   readonly missing: string[];
   readonly doubled: string[];
   readonly unordered: string[];
+  /** Copies and disorder, either way, that the servers' own bytes do not account for. */
+  readonly byProxy: string[];
   readonly doubledCount: number;
   readonly unorderedCount: number;
   /** Above QoS 0, neither acknowledged nor refused. */
@@ -105,6 +108,8 @@ class Crowd {
   private readonly members: Member[] = [];
   private readonly acknowledged: string[] = [];
   private readonly unordered: string[] = [];
+  readonly witness = new Witness();
+  private readonly byProxy: string[] = [];
   private sent = 0;
   private readonly open = new Set<string>();
   private received = 0;
@@ -176,6 +181,11 @@ class Crowd {
     this.received++;
     const last = member.last.get(topic) ?? -1;
     if (before === 0 && number < last) this.unordered.push(`${member.name} got ${key} after ${last}`);
+    const { fromServers } = this.witness;
+    const message = `${member.name} ${key}`;
+    if (before === 0 && number < last && !fromServers.passedOver(`${member.name} ${topic}`, number))
+      this.byProxy.push(`late: ${message}`);
+    if (before >= (fromServers.copies.get(message) ?? 0)) this.byProxy.push(`copy ${before + 1}: ${message}`);
     if (number > last) member.last.set(topic, number);
     this.check();
   }
@@ -216,7 +226,12 @@ class Crowd {
         .filter(([key, count]) => count > 1 && isOnce(Number(key.split(/[/ ]/)[3]), member.qos))
         .map(([key, count]) => `${member.name} got ${key} ${count} times`),
     );
+    const { copies, overtaken } = this.witness.toServers;
+    for (const [message, count] of copies)
+      if (count > 1 && !message.includes('/1 ')) this.byProxy.push(`published twice: ${message}`);
+    for (const message of overtaken) this.byProxy.push(`published late: ${message}`);
     return {
+      byProxy: this.options.lost === null ? [] : this.byProxy.slice(0, 10),
       sent: this.sent,
       acknowledged: this.acknowledged.length,
       received: this.received,
@@ -265,20 +280,22 @@ export async function topicCrowd(options: CrowdOptions): Promise<CrowdReport> {
   for (let i = 0; i < UPSTREAMS.length; i++) servers.push(new Server(await freePort()));
   for (const server of servers) await server.start();
   const port = await freePort();
+  const crowd = new Crowd(options);
+  const ports = await Promise.all(servers.map((server) => crowd.witness.before(server.port)));
   const pools = UPSTREAMS.map(
-    (name, i) => `upstreams.${name} { servers = [ { addr = "127.0.0.1:${servers[i].port}", max_fails = 0 } ] }`,
+    (name, i) => `upstreams.${name} { servers = [ { addr = "127.0.0.1:${ports[i]}", max_fails = 0 } ] }`,
   );
   const gateway = await testGateway(
     `listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\nauth.allow_anonymous = true\n${pools.join('\n')}
      proxy.front { bind = "127.0.0.1:${port}", default = main, topics = [ ${RULES} ], topic_routing { lost = ${options.lost ?? 'close'} } }`,
   );
-  const crowd = new Crowd(options);
   try {
     const [first] = servers;
     return await (options.lost === null ? crowd.run(first.port, [first, first, first]) : crowd.run(port, servers));
   } finally {
     await crowd.end();
     await gateway.stop();
+    crowd.witness.close();
     for (const server of servers) await server.remove();
   }
 }
