@@ -14,17 +14,21 @@
 //   aedes/engine.ts      The second engine behind the seam broker/broker.ts: aedes 1.x serves the clients
 //   aedes/front.ts       What stands between a connection and aedes: reads CONNECT itself, bounded in bytes and time
 //   aedes/guard.ts       Finds where packets begin and end in a stream of bytes
-//   aedes/incoming.ts    QoS 2 from clients of the engine aedes
+//   aedes/inbox.ts       QoS 1 and 2 from one connection of a shared broker
+//   aedes/incoming.ts    QoS 2 to aedes without Redis
 //   aedes/instep.ts      Whether this gateway is in step with the others that share its broker
 //   aedes/metrics.ts     The metrics that only a broker on aedes with Redis has, each once
+//   aedes/outbox.ts      QoS 1 and 2 to one connection of a stored session of a shared broker
 //   aedes/overrides.ts   What of aedes and its persistence is replaced, and what is heard of it
 //   aedes/packets.ts     Messages of the gateway as packets of aedes
 //   aedes/parts.ts       What is used of the packages behind engine = aedes, and how they are loaded
 //   aedes/publishing.ts  What becomes of a message that a client of aedes publishes, or that another gateway tells of
-//   aedes/redis.ts       The three connections to Redis through which gateways form one broker
+//   aedes/queues.ts      Queues and open exchanges of sessions in Redis: scripts.ts as typed calls
+//   aedes/redis.ts       The three connections to Redis through which gateways form one broker: subscriptions
 //   aedes/relay.ts       What becomes of a message at QoS 1 and 2, and of one for other gateways
 //   aedes/rights.ts      What clients of the engine aedes may do: asked by aedes for each PUBLISH, will
 //   aedes/router.ts      The router of the engine aedes
+//   aedes/scripts.ts     What Redis runs for sessions, as Lua
 //   aedes/session.ts     One session of the engine aedes as the router sees it: its subscriptions
 //   aedes/sessions.ts    All sessions of the engine aedes: who is let in, takes over, leaves
 //   aedes/sharing.ts     What a gateway does because others share its broker through Redis: it takes what is retained

@@ -1,9 +1,11 @@
 // The long form of the chaos test: `npx tsx test/chaos/run.ts [--rounds 300] [--seed N] [--faults kill,stop] [--report FILE]`, or `make chaos`.
+// --engine native or --engine aedes (two gateways over Redis) runs only that one.
 // --source DIR builds the gateway of another checkout, --go-on does not end with the first broken promise: to compare.
 // Exit code 1 when a promise was broken; the line before says which, and the seed that brings the same faults again.
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
-import { Chaos, FAULTS, type Fault } from '../harness/chaos.ts';
+import { Chaos, type ChaosOptions, FAULTS, type Outcome } from '../harness/chaos.ts';
+import { REDIS_FAULTS, RedisChaos } from '../harness/chaosredis.ts';
 import { gatewayProgram } from '../harness/killgateway.ts';
 
 const { values } = parseArgs({
@@ -11,15 +13,14 @@ const { values } = parseArgs({
     rounds: { type: 'string', default: '300' },
     seed: { type: 'string', default: String(Date.now() % 1_000_000) },
     settle: { type: 'string', default: '10' },
-    faults: { type: 'string', default: FAULTS.join(',') },
+    faults: { type: 'string' },
+    engine: { type: 'string' },
     report: { type: 'string' },
     source: { type: 'string' },
     'go-on': { type: 'boolean', default: false },
   },
 });
 const seed = Number(values.seed);
-const wanted = values.faults.split(',');
-const faults: Fault[] = FAULTS.filter((fault) => wanted.includes(fault));
 const settleEvery = Number(values.settle);
 const program = await gatewayProgram(values.source);
 const tell = (line: object): void => {
@@ -27,8 +28,15 @@ const tell = (line: object): void => {
   process.stdout.write(`${text}\n`);
   if (values.report !== undefined) appendFileSync(values.report, `${text}\n`);
 };
-try {
-  const chaos = new Chaos({
+/** Runs the rounds of one engine, if it is asked for and has any of the faults that are. */
+async function run<F extends string>(
+  engine: string,
+  all: readonly F[],
+  Harness: new (options: ChaosOptions<F>) => { run(): Promise<Outcome> },
+): Promise<void> {
+  const faults = all.filter((fault) => values.faults?.split(',').includes(fault) ?? true);
+  if ((values.engine ?? engine) !== engine || faults.length === 0) return;
+  const outcome = await new Harness({
     program,
     seed,
     rounds: Number(values.rounds),
@@ -36,12 +44,17 @@ try {
     faults,
     goOn: values['go-on'],
     told: (round, fault, tally) => {
-      if (round % settleEvery === 0) tell({ seed, round, fault, ...tally });
+      if (round % settleEvery === 0) tell({ engine, seed, round, fault, ...tally });
     },
-  });
-  const outcome = await chaos.run();
-  tell({ seed, ...outcome });
-  process.exitCode = outcome.faults.length > 0 ? 1 : 0;
+  }).run();
+  tell({ engine, seed, ...outcome });
+  process.exitCode ||= outcome.faults.length > 0 ? 1 : 0;
+}
+
+try {
+  await run('native', FAULTS, Chaos);
+  await run('aedes', REDIS_FAULTS, RedisChaos);
+  if (process.exitCode === undefined) throw new Error('no such engine or faults');
 } finally {
   program.remove();
 }

@@ -2,8 +2,10 @@
 // A fault of its own each round: kill, orderly stop, flapping link, stalls on either side, reload, jumping clock, full store.
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Chaos, FAULTS } from '../harness/chaos.ts';
+import { REDIS_FAULTS, RedisChaos } from '../harness/chaosredis.ts';
 import { gatewayProgram, type Program } from '../harness/killgateway.ts';
 import { programPath } from '../harness/mosquitto.ts';
+import { noRedis } from '../harness/redis.ts';
 
 const SEED = Number(process.env.CHAOS_SEED ?? Date.now() % 1_000_000);
 
@@ -24,4 +26,19 @@ test.skipIf(programPath('mosquitto') === null)(
     expect(tally.acknowledged).toBeGreaterThan(0);
   },
   120_000,
+);
+
+const missing = noRedis();
+
+test.skipIf(missing !== null)(
+  `two gateways over Redis keep their promises under every fault (${missing ?? `seed ${SEED}`})`,
+  async () => {
+    const rounds = REDIS_FAULTS.length;
+    const chaos = new RedisChaos({ program, seed: SEED, rounds, settleEvery: 4, faults: REDIS_FAULTS });
+    const { tally, faults } = await chaos.run();
+    expect(faults).toEqual([]);
+    expect(tally).toMatchObject({ rounds, lost: 0, duplicatesQos2: 0, outOfOrder: 0 });
+    expect(tally.acknowledged).toBeGreaterThan(0);
+  },
+  180_000,
 );

@@ -1,25 +1,26 @@
 // A gateway with all its paths under mixed traffic, and what can go wrong with it, round after round: what it has promised is checked every
 // few rounds. Called by test/e2e/chaos.test.ts (a few rounds) and test/chaos/run.ts (as many as asked for). The seed decides which faults come.
 import { ChaosFar } from './chaosfar.ts';
-import { KillCrew, type Tally } from './killcrew.ts';
+import { KillCrew } from './killcrew.ts';
 import { KillGateway, type Program, type Surroundings } from './killgateway.ts';
 import { KillRemote } from './killremote.ts';
 import { type Rewritten, rewrittenClock } from './rewrittenclock.ts';
+import type { Tally } from './tally.ts';
 
 export const FAULTS = ['kill', 'stop', 'flap', 'stall', 'remote stall', 'reload', 'clock', 'full'] as const;
 export type Fault = (typeof FAULTS)[number];
 
-export interface ChaosOptions {
+export interface ChaosOptions<F = Fault> {
   readonly program: Program;
   readonly seed: number;
   readonly rounds: number;
   /** Rounds until everything is let arrive and is checked. */
   readonly settleEvery: number;
-  readonly faults: readonly Fault[];
+  readonly faults: readonly F[];
   /** All rounds are done, whatever is found. */
   readonly goOn?: boolean;
   /** Called after each round. */
-  readonly told?: (round: number, fault: Fault, tally: Tally) => void;
+  readonly told?: (round: number, fault: F, tally: Tally) => void;
 }
 
 export interface Outcome {
@@ -30,7 +31,7 @@ export interface Outcome {
 /** A day forward or back: whatever expires by the wall clock would. */
 const JUMP_MS = 86_400_000;
 
-function pseudoRandom(seed: number): () => number {
+export function pseudoRandom(seed: number): () => number {
   let x = seed * 2654435761 + 1;
   return () => {
     x = (Math.imul(x, 1664525) + 1013904223) >>> 0;

@@ -154,6 +154,11 @@ export class KillClient {
     if (on && this.online) this.pump();
   }
 
+  /** It has a connection, or is making one. */
+  get connected(): boolean {
+    return this.socket !== null;
+  }
+
   /** Every message it has begun is acknowledged to the end. */
   get settled(): boolean {
     return this.online && this.outgoing.length === 0;

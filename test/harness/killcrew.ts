@@ -12,20 +12,10 @@ import { KillClient, type KillClientOptions, type Received } from './killclient.
 import type { KillGateway } from './killgateway.ts';
 import type { KillRemote } from './killremote.ts';
 import { HELLO, RawSp } from './rawsp.ts';
+import { checkDelivery, newTally } from './tally.ts';
 
 const SETTLE_MS = 60_000;
 const PAD = 'x'.repeat(3000);
-
-export interface Tally {
-  rounds: number;
-  sent: number;
-  acknowledged: number;
-  delivered: number;
-  lost: number;
-  duplicatesQos2: number;
-  outOfOrder: number;
-  wrongRetained: number;
-}
 
 function publisher(
   clientId: string,
@@ -39,7 +29,7 @@ function publisher(
   return new KillClient({ clientId, version, publishes: { topic, body, qos, retain, window } });
 }
 
-function receiver(
+export function receiver(
   clientId: string,
   version: 4 | 5,
   topicFilter: string,
@@ -61,16 +51,7 @@ export interface Companion {
 }
 
 export class KillCrew {
-  readonly tally: Tally = {
-    rounds: 0,
-    sent: 0,
-    acknowledged: 0,
-    delivered: 0,
-    lost: 0,
-    duplicatesQos2: 0,
-    outOfOrder: 0,
-    wrongRetained: 0,
-  };
+  readonly tally = newTally();
   /** Everything that must not happen, in words. */
   readonly faults: string[] = [];
   private readonly gateway: KillGateway;
@@ -249,35 +230,7 @@ export class KillCrew {
   }
 
   private check(receivers: readonly KillClient[], p: KillClient, who: string): void {
-    const name = p.options.clientId;
-    const exact = p.options.publishes?.qos === 2 && receivers.every((r) => r.options.subscriptions?.[0].qos === 2);
-    const seen = new Map<number, number>();
-    for (const r of receivers) {
-      let highest = 0;
-      const own = new Set<number>();
-      for (const m of r.received) {
-        if (m.from !== name) continue;
-        seen.set(m.n, (seen.get(m.n) ?? 0) + 1);
-        if (own.has(m.n)) continue;
-        own.add(m.n);
-        // A repeated QoS 1 publish may go to the other member of a group: only QoS 2 has one order there.
-        if (m.n < highest && (receivers.length === 1 || exact)) {
-          this.tally.outOfOrder++;
-          this.fault(`${who}: ${name} ${m.n} came after ${highest}`);
-        }
-        highest = Math.max(highest, m.n);
-      }
-    }
-    for (let n = this.from(p); n <= p.last; n++) {
-      const times = seen.get(n) ?? 0;
-      if (times === 0) {
-        this.tally.lost++;
-        this.fault(`${who}: ${name} ${n} is lost${p.acknowledged.has(n) ? ' and was acknowledged' : ''}`);
-      } else if (times > 1 && exact) {
-        this.tally.duplicatesQos2++;
-        this.fault(`${who}: ${name} ${n} at QoS 2 came ${times} times`);
-      }
-    }
+    for (const text of checkDelivery(receivers, p, this.from(p), who, this.tally)) this.fault(text);
   }
 
   private uplinked(): boolean {

@@ -82,6 +82,7 @@ export class KillGateway {
   private readonly surroundings: Surroundings;
   private readonly file: string;
   private child: ChildProcess | null = null;
+  private listening: ChildProcess | null = null;
   private text = '';
   private reloads = 0;
 
@@ -120,12 +121,18 @@ export class KillGateway {
         const ready = /GW-READY.*?127\.0\.0\.1:(\d+)/.exec(this.text);
         if (ready === null) return;
         this.port = Number(ready[1]);
+        this.listening = child;
         resolve();
       };
       child.stdout?.setEncoding('utf8').on('data', take);
       child.stderr?.setEncoding('utf8').on('data', take);
       child.once('exit', (code) => reject(new Error(`the gateway ended with ${code}: ${this.text}`)));
     });
+  }
+
+  /** It runs and listens on `port`. */
+  get ready(): boolean {
+    return this.child !== null && this.child === this.listening;
   }
 
   signal(name: NodeJS.Signals): void {
@@ -137,6 +144,7 @@ export class KillGateway {
     const child = this.child;
     if (child === null) return;
     this.child = null;
+    if (child.exitCode !== null) throw new Error(`the gateway had ended with ${child.exitCode}: ${this.text}`);
     const ended = once(child, 'exit');
     child.kill('SIGKILL');
     await ended;

@@ -1,4 +1,4 @@
-// A Redis server of the test's own on a port the system chooses, nothing on disk. Tests that need one are skipped where it is missing.
+// A Redis server of the test's own on a port the system chooses. Tests that need one are skipped where it is missing.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -13,32 +13,39 @@ export function noRedis(): string | null {
 
 export interface TestRedis {
   readonly url: string;
-  /** The server is gone; start() brings it back at the same address, empty. */
+  /** The server is gone; start() brings it back at the same address, empty unless it is durable. */
   pause(): Promise<void>;
   stop(): Promise<void>;
   start(): Promise<void>;
+  /** Sends an inline command; resolves with the beginning of the raw reply. */
+  command(line: string): Promise<string>;
 }
 
-async function answers(port: number): Promise<boolean> {
+/** The beginning of the reply, '' when nobody listens. */
+function ask(port: number, line: string): Promise<string> {
   return new Promise((resolve) => {
-    const socket = connect(port, '127.0.0.1', () => socket.write('PING\r\n'));
-    socket.once('data', () => {
+    const socket = connect(port, '127.0.0.1', () => socket.write(`${line}\r\n`));
+    socket.once('data', (reply) => {
       socket.destroy();
-      resolve(true);
+      resolve(reply.toString());
     });
-    socket.once('error', () => setTimeout(() => resolve(false), 20));
+    socket.once('error', () => resolve(''));
   });
 }
 
-export async function startRedis(): Promise<TestRedis> {
+/** @param durable every write is on the disk before it is answered */
+export async function startRedis(durable = false): Promise<TestRedis> {
   const port = await freePort();
   const folder = mkdtempSync(path.join(os.tmpdir(), 'redis-'));
   let child: ChildProcess | null = null;
   const start = async (): Promise<void> => {
-    const args = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--appendonly', 'no', '--dir', folder];
+    const args = ['--port', String(port), '--bind', '127.0.0.1', '--save', '', '--dir', folder];
+    if (durable) args.push('--appendonly', 'yes', '--appendfsync', 'always', '--auto-aof-rewrite-min-size', '8mb');
     child = spawn('redis-server', args, { stdio: 'ignore' });
-    for (let tries = 0; !(await answers(port)); tries++)
-      if (tries > 250) throw new Error('redis-server does not answer');
+    for (let tries = 0; !(await ask(port, 'PING')).startsWith('+PONG'); tries++) {
+      if (tries > 1500) throw new Error('redis-server does not answer');
+      await new Promise((resolve) => setTimeout(resolve, 20));
+    }
   };
   const pause = async (): Promise<void> => {
     const one = child;
@@ -53,6 +60,7 @@ export async function startRedis(): Promise<TestRedis> {
     url: `redis://127.0.0.1:${port}`,
     start,
     pause,
+    command: (line) => ask(port, line),
     stop: async () => {
       await pause();
       rmSync(folder, { recursive: true, force: true });

@@ -8,6 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import type { Identity } from '../../auth/auth.ts';
 import type { Timer } from '../../base/clock.ts';
+import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
 import { SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
@@ -19,9 +20,9 @@ import type { ClientView, Engine, ListenerContext } from '../broker.ts';
 import { Front } from './front.ts';
 import { Incoming } from './incoming.ts';
 import { REDIS_METRICS } from './metrics.ts';
-import { listenTo, overrideBroker, overridePersistence } from './overrides.ts';
-import { Packets } from './packets.ts';
-import { type Aedes, loadAedes, MOST_LEVELS } from './parts.ts';
+import { listenTo, overrideBroker, overrideExchanges, overridePersistence } from './overrides.ts';
+import { Packets, tell } from './packets.ts';
+import { type Aedes, type AedesClient, loadAedes, MOST_LEVELS } from './parts.ts';
 import { Publishing } from './publishing.ts';
 import { Relay } from './relay.ts';
 import { AedesRights } from './rights.ts';
@@ -84,6 +85,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
       core: this.core,
       session,
       persistence: () => packets.aedes?.persistence ?? null,
+      queues: () => this.sharing?.store.queues ?? null,
       stopping: () => this.stopping,
     });
   }
@@ -110,18 +112,17 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     const open = overrideBroker(aedes, overriding);
     listenTo(aedes, overriding);
     await aedes.listen();
-    const incoming = new Incoming(aedes.persistence, (client) =>
-      (client.conn as Front).refuse('the shared broker is away'),
-    );
+    const refuse = (client: AedesClient): void => (client.conn as Front).refuse('its packet ids cannot be stored');
+    const incoming = sharing === null ? new Incoming(aedes.persistence, refuse) : null;
     overridePersistence(aedes.persistence, overriding);
+    if (sharing !== null) overrideExchanges(aedes);
     core.router.sharing = sharing !== null;
     const relay = new Relay({
       aedes,
       stats: core.delivery,
       limits: () => core.limits.outbox,
       session: (clientId) => sessions.get(clientId),
-      queueLength: (clientId) => sharing?.store.queueLength(clientId) ?? sessions.get(clientId)?.stored ?? 0,
-      shared: sharing !== null,
+      store: sharing?.store ?? null,
       inStep: () => sharing?.isInStep !== false,
       log,
       mono: () => clock.mono(),
@@ -171,6 +172,20 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
   override *clients(): Iterable<ClientView> {
     yield* super.clients();
     if (this.sharing !== null) yield* this.sharing.clients((clientId) => this.sessions.get(clientId) !== undefined);
+  }
+
+  /** A session that is only in Redis can be ended from any gateway. */
+  override kick(clientId: string, dropSession: boolean): boolean {
+    if (super.kick(clientId, dropSession)) return true;
+    const { aedes } = this.packets;
+    if (aedes === null || !dropSession || ![...this.clients()].some((view) => view.clientId === clientId)) return false;
+    this.sessions.endStored({ clientId, token: '' });
+    // To the others it has come here and left: they close its connection.
+    for (const event of ['new', 'disconnect'])
+      tell(aedes, `$SYS/${aedes.id}/${event}/clients`, Buffer.from(clientId)).catch((error: unknown) =>
+        this.refusals('error', 'BRK-SHARE', { error: errorText(error) }),
+      );
+    return true;
   }
 
   protected serve(connection: Connection, listener: ListenerContext): Front {
@@ -246,6 +261,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
       takeForeign: (packet) => this.publishing.takeForeign(packet),
       moved: (clientId) => {
         const session = sessions.get(clientId);
+        session?.front?.refuse('the client id connected to another gateway');
         if (session !== undefined) sessions.forget(session);
       },
       // What was published meanwhile is queued for kept sessions; their clients get it when they come again.

@@ -14,6 +14,8 @@ import type { SessionLimits } from '../../session/session.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
 import { Guard } from './guard.ts';
+import type { Inbox } from './inbox.ts';
+import type { Outbox } from './outbox.ts';
 import type { AedesSession } from './session.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -46,6 +48,9 @@ export class Front extends Duplex {
   identity: Identity | null = null;
   connect: ConnectPacket | null = null;
   session: AedesSession | null = null;
+  /** Of a shared broker; the outbox only for a kept session. */
+  inbox: Inbox | null = null;
+  outbox: Outbox | null = null;
   /** Resolves when what came before has been judged; null = nothing waits. */
   judging: Promise<void> | null = null;
   why = '';

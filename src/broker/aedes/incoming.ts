@@ -1,6 +1,6 @@
-// QoS 2 from clients of the engine aedes: an identifier is remembered only when its message is where it has to be.
+// QoS 2 to aedes without Redis: an identifier is remembered only when its message is where it has to be.
 // aedes stores the identifier first and takes the message for known when its publish failed, and answers PUBREL
-// whatever its store says; both lose messages when Redis comes back. Wraps the persistence of engine.ts. Sources: 3.1.1
+// whatever its store says; both can lose messages. Wraps the persistence of engine.ts. Sources: 3.1.1
 // section 4.3.3, aedes lib/handlers/publish.js and pubrel.js.
 import type { AedesClient, AedesPacket, Persistence } from './parts.ts';
 

@@ -35,6 +35,8 @@ export class InStep {
   private readonly parts: InStepParts;
   private readonly own = randomUUID();
   private attempts = 0;
+  /** With many sessions an attempt takes longer than RETRY_MS. */
+  private reading = false;
   private timer: Timer | null = null;
 
   constructor(parts: InStepParts) {
@@ -44,6 +46,8 @@ export class InStep {
   /** A connection has gone. */
   lost(): void {
     this.now = false;
+    // What an attempt has read so far may be out of date.
+    this.attempts++;
     this.timer ??= this.parts.clock.every(RETRY_MS, () => void this.catchUp());
   }
 
@@ -66,7 +70,8 @@ export class InStep {
    */
   async catchUp(): Promise<void> {
     const { ready, clients, subscriptions, tell, log } = this.parts;
-    if (this.now || !ready()) return;
+    if (this.now || this.reading || !ready()) return;
+    this.reading = true;
     const attempt = ++this.attempts;
     try {
       for (const clientId of await clients()) {
@@ -77,6 +82,8 @@ export class InStep {
       await tell(IN_STEP, `${this.own} ${attempt}`);
     } catch (error) {
       log('error', 'BRK-SHARE', { error: errorText(error) });
+    } finally {
+      this.reading = false;
     }
   }
 }

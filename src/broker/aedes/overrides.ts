@@ -103,6 +103,35 @@ export function overridePersistence(persistence: Persistence, { core, sessions, 
   persistence.createRetainedStreamCombi = (filters) => Readable.from(retainedPackets(core, filters));
 }
 
+/** For a shared broker: exchanges and queues belong to each connection's inbox and outbox. */
+export function overrideExchanges(aedes: Aedes): void {
+  const { persistence } = aedes;
+  // Repetitions are found by the inbox, when aedes publishes them.
+  const unknown = new Error('no such packet');
+  persistence.incomingGetPacket = (_, packet) =>
+    packet.cmd === 'publish' ? Promise.reject(unknown) : Promise.resolve(packet);
+  persistence.incomingStorePacket = async () => {};
+  persistence.incomingDelPacket = async ({ conn }, { messageId = 0 }) => {
+    const front = conn as Front;
+    // aedes would send PUBCOMP whatever the outcome.
+    await front.inbox?.release(messageId).catch((error: unknown) => front.refuse(errorText(error)));
+  };
+  persistence.outgoingStream = () => Readable.from([]);
+  persistence.outgoingUpdate = async ({ conn }, { messageId = 0 }) => (conn as Front).outbox?.received(messageId);
+  persistence.outgoingClearMessageId = async (client, { messageId = 0 }) =>
+    ((client as AedesClient).conn as Front).outbox?.completed(messageId);
+  aedes.on('clientReady', ({ conn }) => (conn as Front).outbox?.start());
+  aedes.on('client', (client) => {
+    const { outbox, session } = client.conn as Front;
+    if (outbox === null || session === null) return;
+    // aedes itself delivers only retained messages.
+    client.deliverQoS = (packet, done) => {
+      if (packet.qos > 0 && session.qosOf(packet.topic) > 0) outbox.offer(packet.topic, done);
+      else client.deliver0(packet, done);
+    };
+  });
+}
+
 async function* retainedPackets(core: Overriding['core'], filters: readonly string[]): AsyncIterable<object> {
   const sent = new Set<string>();
   for (const filter of filters) {

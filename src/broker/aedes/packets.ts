@@ -42,11 +42,22 @@ export class Packets {
 export function tell(aedes: Aedes, topic: string, payload: Buffer): Promise<void> {
   const brokerId = aedes.id;
   const brokerCounter = ++aedes.counter;
+  return broadcast(aedes, {
+    cmd: 'publish',
+    topic,
+    payload,
+    qos: 0,
+    retain: false,
+    dup: false,
+    brokerId,
+    brokerCounter,
+  });
+}
+
+/** Sends a packet to all gateways. Rejects when Redis does not take it. */
+export function broadcast(aedes: Aedes, packet: AedesPacket): Promise<void> {
   return new Promise((resolve, reject) => {
-    aedes.mq.emit(
-      { cmd: 'publish', topic, payload, qos: 0, retain: false, dup: false, brokerId, brokerCounter },
-      (error) => (error ? reject(error) : resolve()),
-    );
+    aedes.mq.emit(packet, (error) => (error ? reject(error) : resolve()));
   });
 }
 

@@ -53,13 +53,13 @@ export interface AedesClient {
 
 export interface Persistence {
   setup(broker: unknown): Promise<void>;
-  storeRetained(packet: AedesPacket): Promise<void>;
   createRetainedStream(filter: string): Readable;
   createRetainedStreamCombi(filters: string[]): Readable;
   addSubscriptions(client: { id: string }, subscriptions: AedesSubscription[]): Promise<unknown>;
   cleanSubscriptions(client: { id: string }): Promise<unknown>;
   subscriptionsByTopic(topic: string): Promise<AedesSubscription[]>;
   outgoingEnqueueCombi(subscriptions: AedesSubscription[], packet: AedesPacket): Promise<unknown>;
+  outgoingUpdate(client: AedesClient, packet: AedesPacket): Promise<unknown>;
   outgoingStream(client: { id: string }): Readable;
   putWill(client: { id: string }, packet: AedesPacket): Promise<unknown>;
   delWill(client: { id: string }): Promise<unknown>;
@@ -120,7 +120,7 @@ export interface Aedes {
   listen(): Promise<void>;
   handle(connection: Duplex): AedesClient;
   close(done: () => void): void;
-  on(event: 'client', handler: (client: AedesClient) => void): unknown;
+  on(event: 'client' | 'clientReady', handler: (client: AedesClient) => void): unknown;
   on(event: 'clientError' | 'connectionError', handler: (client: AedesClient, error: Error) => void): unknown;
   on(event: 'ack', handler: (packet: AedesPacket | undefined, client: AedesClient) => void): unknown;
   on(event: 'subscribe', handler: (subscriptions: AedesSubscription[], client: AedesClient) => void): unknown;
@@ -133,7 +133,8 @@ export interface Redis {
   readonly status: string;
   connect(): Promise<void>;
   disconnect(): void;
-  llen(key: string): Promise<number>;
+  ping(): Promise<unknown>;
+  defineCommand(name: string, script: { numberOfKeys: number; lua: string }): void;
   smembers(key: string): Promise<string[]>;
   on(event: 'error', handler: (error: Error) => void): unknown;
   on(event: 'ready' | 'close', handler: () => void): unknown;
@@ -142,6 +143,8 @@ export interface Redis {
 export interface RedisPackages {
   readonly persistence: (options: object) => Persistence;
   readonly emitter: (options: object) => Emitter;
+  /** MessagePack as both packages write it. */
+  readonly encode: (value: object) => Buffer;
   readonly redis: new (url: string, options: object) => Redis;
 }
 
@@ -175,6 +178,7 @@ export function loadRedis(): RedisPackages {
     return {
       persistence: from(persistence) as RedisPackages['persistence'],
       emitter: from('mqemitter-redis') as RedisPackages['emitter'],
+      encode: (createRequire(persistence)('msgpack-lite') as Pick<RedisPackages, 'encode'>).encode,
       redis: found as RedisPackages['redis'],
     };
   } catch (error) {

@@ -8,6 +8,7 @@ import type { Front } from './front.ts';
 import type { Incoming } from './incoming.ts';
 import { asBuffer, type Packets, tell } from './packets.ts';
 import type { Aedes, AedesClient, AedesPacket, Callback } from './parts.ts';
+import type { Ticket } from './queues.ts';
 import type { Relay } from './relay.ts';
 import type { AedesRouter, Later } from './router.ts';
 import { foreignOrigin } from './whose.ts';
@@ -16,7 +17,8 @@ import { foreignOrigin } from './whose.ts';
 export interface Started {
   readonly aedes: Aedes;
   readonly relay: Relay;
-  readonly incoming: Incoming;
+  /** null for a shared broker: each connection has an inbox there. */
+  readonly incoming: Incoming | null;
 }
 
 export class Publishing {
@@ -24,6 +26,7 @@ export class Publishing {
   private readonly packets: Packets;
   /** Whether a packet was taken or dropped when it was judged. */
   private readonly settled: (packet: AedesPacket) => boolean;
+  private readonly tickets = new WeakMap<Publication, Ticket>();
   private started: Started | null = null;
 
   constructor(
@@ -57,22 +60,34 @@ export class Publishing {
     }
     const settled = this.settled(packet);
     const front = from === null ? null : (from.conn as Front);
-    if (from !== null && packet.qos === 2 && !front?.destroyed) this.exactlyOnce(packet, from, settled, done);
+    // A will has no packet id.
+    if (from !== null && packet.qos === 2 && packet.messageId !== undefined)
+      this.exactlyOnce(packet, from, settled, done);
     else if (settled) done(null);
     else this.take(packet, front, done);
   }
 
   /** A message of a client: routed at once; `done` when its receivers in this process and the queues have it. */
-  take(packet: AedesPacket, front: Front | null, done: Callback, from: Front | null = front): void {
+  take(packet: AedesPacket, front: Front | null, done: Callback): void {
+    const ticket = packet.qos === 1 && packet.messageId !== undefined ? front?.inbox?.ticket(0) : null;
+    this.route(packet, front, ticket ?? null, front === null ? done : front.acknowledge(done));
+  }
+
+  private route(
+    packet: AedesPacket,
+    from: Front | null,
+    ticket: Ticket | null,
+    settle: (error: Error | null) => void,
+  ): void {
     const { stats } = this.core;
     const session = from?.session ?? null;
     stats.received++;
     stats.receivedBytes += packet.payload.length + packet.topic.length;
     if (session !== null) session.messagesIn++;
     const origin = session?.origin ?? foreignOrigin(packet);
-    const settle = front === null ? done : front.acknowledge((error) => done(error));
     this.core.turn.enter();
     const publication = publicationOf(packet, origin);
+    if (ticket !== null) this.tickets.set(publication, ticket);
     this.core.router.publish(publication, this.core.router.route(packet.topic));
     this.core.turn.leave();
     const { held } = publication;
@@ -96,11 +111,15 @@ export class Publishing {
   private exactlyOnce(packet: AedesPacket, client: AedesClient, settled: boolean, done: Callback): void {
     const front = client.conn as Front;
     const answer = front.acknowledge((error) => done(error));
-    const taken = new Promise<void>((resolve, reject) => {
-      if (settled) resolve();
-      else this.take(packet, null, (error) => (error ? reject(error) : resolve()), front);
-    });
-    const remembered = this.started?.incoming.published(client, packet, taken) ?? taken;
+    const take = (ticket: Ticket | null): Promise<void> =>
+      new Promise((resolve, reject) => {
+        this.route(packet, front, ticket, (error) => (error ? reject(error) : resolve()));
+      });
+    let remembered = Promise.resolve();
+    if (front.inbox === null) {
+      const taken = settled ? remembered : take(null);
+      remembered = this.started?.incoming?.published(client, packet, taken) ?? taken;
+    } else if (!settled) remembered = front.inbox.once(packet.messageId ?? 0, take);
     remembered.then(
       () => answer(null),
       (error: unknown) => answer(error instanceof Error ? error : new Error(errorText(error))),
@@ -113,6 +132,9 @@ export class Publishing {
     const { aedes, relay } = this.started;
     const away = this.packets.shared && foreign === null;
     if (publication.qos === 0 && later.length === 0 && !away) return;
+    const ticket = this.tickets.get(publication) ?? null;
+    // It will come again: were it queued now, it would arrive twice.
+    if (ticket !== null && publication.held?.refused === true) return;
     const message = publication.message();
     const packet = foreign ?? this.packets.of(publication);
     if (foreign === null) {
@@ -122,6 +144,7 @@ export class Publishing {
     }
     relay.push({
       packet,
+      ticket,
       message,
       later,
       hold: publication.qos > 0 && foreign === null ? publication.hold() : null,

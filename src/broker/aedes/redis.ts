@@ -1,4 +1,4 @@
-// The three connections to Redis through which gateways form one broker: queues and retained messages, publishing,
+// The three connections to Redis through which gateways form one broker: subscriptions, queues and publishing,
 // listening. Opened by sharing.ts before the broker starts. Commands fail at once while Redis is away: nothing piles up
 // in memory here.
 
@@ -7,11 +7,12 @@ import { type Log, limitLog } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import { REDIS_METRICS } from './metrics.ts';
 import { type Emitter, loadRedis, type Persistence, type Redis } from './parts.ts';
+import { Queues } from './queues.ts';
 
 const CONNECT_MS = 5000;
 const COMMAND_MS = 5000;
 const RECONNECT_MOST_MS = 5000;
-/** Queues and retained messages, publishing, listening. */
+/** Subscriptions, queues and publishing, listening. */
 const CONNECTIONS = 3;
 
 /**
@@ -34,10 +35,22 @@ function guard(redis: Redis): void {
   commands.quit = async () => redis.disconnect();
 }
 
+/** A PING behind what the listening connection has yet to read; one for all callers of a turn of the loop. */
+function barrier(listening: Redis): () => Promise<unknown> {
+  let next: Promise<unknown> | null = null;
+  return () =>
+    (next ??= new Promise((resolve) => setImmediate(resolve)).then(() => {
+      next = null;
+      return listening.ping();
+    }));
+}
+
 export interface SharedStore {
   readonly persistence: Persistence;
   readonly emitter: Emitter;
-  queueLength(clientId: string): Promise<number>;
+  readonly queues: Queues;
+  /** Resolves when everything that gateways have sent each other before this call has arrived here. */
+  heardAll(): Promise<unknown>;
   /** Client ids with kept subscriptions, of all gateways. */
   clients(): Promise<string[]>;
   /** Whether all connections are up. */
@@ -102,20 +115,15 @@ export async function openShared(options: SharedOptions): Promise<SharedStore> {
     throw new GatewayError('BROKER-ENGINE', `Redis does not answer: ${errorText(error)}`, error);
   }
   options.metrics.read(REDIS_METRICS.connections, () => up);
-  const { keepSeconds } = options;
   const emitter = packages.emitter({ pubConn, subConn, matchEmptyLevels: true, concurrency: 0 });
   // Each connection's errors are told above.
   emitter.state?.on('error', () => {});
   return {
-    persistence: packages.persistence({
-      conn,
-      // As an index of Redis: all of it. Queues are bounded where they are filled (relay.ts).
-      maxSessionDelivery: -1,
-      packetTTL: () => keepSeconds,
-    }),
+    persistence: packages.persistence({ conn }),
     emitter,
-    // The key of aedes-persistence-redis for the queue of a session.
-    queueLength: (clientId) => conn.llen(`outgoing:${encodeURIComponent(clientId)}`),
+    // On the emitter's connection: messages with and without a queue keep their order.
+    queues: new Queues(pubConn, packages.encode, options.keepSeconds),
+    heardAll: barrier(subConn),
     // The key of aedes-persistence-redis for its clients.
     clients: () => conn.smembers('clients'),
     ready: () => up === CONNECTIONS,

@@ -7,7 +7,10 @@ import type { DeliveryStats, OutboxLimits } from '../../delivery/delivery.ts';
 import type { Hold, Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { IMPLEMENTATION_SPECIFIC_ERROR } from '../../mqtt/reason.ts';
+import { broadcast } from './packets.ts';
 import type { Aedes, AedesPacket, AedesSubscription } from './parts.ts';
+import type { Published } from './queues.ts';
+import type { SharedStore } from './redis.ts';
 import type { Later } from './router.ts';
 import type { AedesSession } from './session.ts';
 
@@ -16,37 +19,35 @@ export interface RelayParts {
   readonly stats: DeliveryStats;
   readonly limits: () => OutboxLimits;
   readonly session: (clientId: string) => AedesSession | undefined;
-  /** Messages in the stored queue of a session, wherever it was filled. */
-  readonly queueLength: (clientId: string) => number | Promise<number>;
-  /** Whether other gateways share the broker. */
-  readonly shared: boolean;
+  /** null unless other gateways share the broker. */
+  readonly store: SharedStore | null;
   /** Whether this one knows all there is to know of them. */
   readonly inStep: () => boolean;
   readonly log: Log;
   readonly mono: () => number;
 }
 
-export interface Entry {
-  readonly packet: AedesPacket;
+export interface Entry extends Published {
   readonly message: Message;
   readonly later: readonly Later[];
   readonly hold: Hold | null;
   /** It came from another gateway, which has queued it. */
   readonly foreign: boolean;
-  /** What is retained for its topic has changed. */
-  readonly retained: AedesPacket | null;
   /** Sessions whose queue was full. */
   full: Set<string> | null;
   state: 'working' | 'ready' | 'failed';
 }
 
 const NO_COUNTERS = [0, 0, 0] as const;
+const NO_RECEIVERS: ReadonlyMap<string, Qos> = new Map();
 
 export class Relay {
   /** Messages not told to other gateways because Redis was away. */
   unshared = 0;
   private entries: Entry[] = [];
   private first = 0;
+  /** Resolves when the last message has been handed to Redis. */
+  private turn: Promise<void> | null = null;
   private readonly parts: RelayParts;
   private readonly log: Log;
 
@@ -64,6 +65,7 @@ export class Relay {
       () => this.settle(entry, 'ready'),
       (error: unknown) => {
         this.log('error', 'BRK-SHARE', { error: errorText(error) });
+        if (entry.packet.qos === 0) this.unshared++;
         this.settle(entry, 'failed');
       },
     );
@@ -75,7 +77,7 @@ export class Relay {
     while (this.first < entries.length && entries[this.first].state !== 'working') {
       const next = entries[this.first++];
       this.parts.stats.queuedBytes -= next.message.bytes;
-      if (next.state === 'ready') this.deliver(next);
+      this.deliver(next);
       next.hold?.done(next.state === 'ready' ? 0 : IMPLEMENTATION_SPECIFIC_ERROR);
     }
     if (this.first === entries.length || this.first > 1024) {
@@ -86,73 +88,81 @@ export class Relay {
 
   private async work(entry: Entry): Promise<void> {
     if (entry.foreign) return;
-    const { aedes, shared, inStep } = this.parts;
-    const { packet, retained } = entry;
-    if (shared && packet.qos > 0 && !inStep()) throw new Error('not in step with the other gateways');
-    if (shared && retained !== null) await aedes.persistence.storeRetained(retained);
-    if (packet.qos > 0) await this.enqueue(entry);
-    if (!shared) return;
-    await new Promise<void>((resolve, reject) => {
-      aedes.mq.emit(packet, (error) => {
-        if (error === undefined || error === null) resolve();
-        else {
-          this.unshared++;
-          reject(error);
-        }
-      });
-    });
+    const { store } = this.parts;
+    if (store !== null) await this.share(entry, store);
+    else if (entry.packet.qos > 0) await this.enqueue(entry);
   }
 
-  /** One copy for each kept session, at the QoS it asked for. */
-  private async enqueue(entry: Entry): Promise<void> {
-    const { aedes } = this.parts;
+  /** Hands a message to Redis, behind those before it. */
+  private async share(entry: Entry, store: SharedStore): Promise<void> {
+    const { aedes, inStep } = this.parts;
     const { packet } = entry;
-    const found = await aedes.persistence.subscriptionsByTopic(packet.topic);
-    if (found.length === 0) return;
-    const best = new Map<string, AedesSubscription>();
-    for (const subscription of found) {
-      const { clientId } = subscription;
-      if (clientId === undefined) continue;
+    if (packet.qos > 0 && !inStep()) throw new Error('not in step with the other gateways');
+    // A subscription that another gateway has granted by now gets this message.
+    const found = packet.qos > 0 ? store.heardAll().then(() => this.receivers(packet)) : NO_RECEIVERS;
+    const turn = Promise.allSettled([found, this.turn]);
+    this.turn = turn.then(() => {});
+    const [receivers] = await turn;
+    if (receivers.status === 'rejected') throw receivers.reason;
+    if (packet.qos === 0 && entry.retained === null) await broadcast(aedes, packet);
+    else for (const clientId of await store.queues.publish(entry, receivers.value, this.limit)) this.overflow(clientId);
+  }
+
+  /** The kept sessions that get a message, by client id, each at the QoS it asked for. */
+  private async receivers(packet: AedesPacket): Promise<ReadonlyMap<string, Qos>> {
+    const best = new Map<string, Qos>();
+    for (const { clientId, topic, qos } of await this.parts.aedes.persistence.subscriptionsByTopic(packet.topic)) {
+      if (clientId === undefined || qos <= (best.get(clientId) ?? 0)) continue;
       // A filter that starts with a wildcard does not match $-topics [MQTT-4.7.2-1].
-      if (packet.topic.startsWith('$') && /^[+#]/.test(subscription.topic)) continue;
-      const before = best.get(clientId);
-      if (before === undefined || before.qos < subscription.qos) best.set(clientId, subscription);
-    }
-    const groups: AedesSubscription[][] = [[], [], []];
-    for (const [clientId, subscription] of best) {
+      if (packet.topic.startsWith('$') && /^[+#]/.test(topic)) continue;
       const session = this.parts.session(clientId);
       if (session?.bridge === true && packet.clientId === clientId) continue;
-      if (session !== undefined && !session.mayReceive(packet.topic)) continue;
-      if (!(await this.room(clientId, session))) {
+      if (session?.mayReceive(packet.topic) !== false) best.set(clientId, qos < packet.qos ? qos : packet.qos);
+    }
+    return best;
+  }
+
+  /** Into the queues in memory of a gateway that is alone. */
+  private async enqueue(entry: Entry): Promise<void> {
+    const { packet } = entry;
+    const { limit } = this;
+    const groups: AedesSubscription[][] = [[], [], []];
+    for (const [clientId, qos] of await this.receivers(packet)) {
+      const session = this.parts.session(clientId);
+      if (limit > 0 && (session?.stored ?? 0) >= limit) {
         (entry.full ??= new Set()).add(clientId);
+        this.overflow(clientId);
         continue;
       }
       if (session !== undefined) session.stored++;
-      groups[Math.min(subscription.qos, packet.qos)].push(subscription);
+      groups[qos].push({ clientId, topic: packet.topic, qos });
     }
     for (const qos of [1, 2] as const) {
       if (groups[qos].length === 0) continue;
-      await aedes.persistence.outgoingEnqueueCombi(groups[qos], this.copy(packet, qos));
+      await this.parts.aedes.persistence.outgoingEnqueueCombi(groups[qos], this.copy(packet, qos));
     }
   }
 
-  private room(clientId: string, session: AedesSession | undefined): boolean | Promise<boolean> {
+  /** Messages that one session may hold, those in flight included; 0 = no limit. */
+  private get limit(): number {
     const { queueLength, inflight } = this.parts.limits();
-    if (queueLength === 0) return true;
-    const judge = (length: number): boolean => {
-      if (length < queueLength + inflight) return true;
-      this.parts.stats.droppedQueueFull++;
-      session?.drop('queue-full');
-      return false;
-    };
-    const length = this.parts.queueLength(clientId);
-    return typeof length === 'number' ? judge(length) : length.then(judge);
+    return queueLength === 0 ? 0 : queueLength + inflight;
+  }
+
+  private overflow(clientId: string): void {
+    this.parts.stats.droppedQueueFull++;
+    this.parts.session(clientId)?.drop('queue-full');
   }
 
   private deliver(entry: Entry): void {
     const copies: (AedesPacket | null)[] = [null, null, null];
     for (const { session, qos } of entry.later) {
-      if (session.client === null || entry.full?.has(session.clientId)) continue;
+      if (this.parts.store !== null && session.kept) {
+        // Also after a failure: only the answer of Redis may have been lost.
+        session.queued(this.limit);
+        continue;
+      }
+      if (entry.state === 'failed' || session.client === null || entry.full?.has(session.clientId)) continue;
       copies[qos] ??= this.copy(entry.packet, qos);
       session.send(copies[qos]);
     }

@@ -42,6 +42,8 @@ export class AedesSession implements Receiver {
   /** It is a bridge by the bit in its CONNECT: its own messages do not come back. */
   bridge = false;
   announced = false;
+  /** Names its last connection here as the owner of the session in Redis. */
+  token = '';
   readonly subscriptions = new Map<string, SubscriptionRequest>();
   /** Messages in its stored queue, delivered and not acknowledged ones included, as far as this gateway knows. */
   stored = 0;
@@ -127,6 +129,12 @@ export class AedesSession implements Receiver {
     }
     this.inflight++;
     this.pass(client, packet);
+  }
+
+  /** Its queue in Redis, which holds `limit` messages (0 = any number), has been offered one more. */
+  queued(limit: number): void {
+    if (limit === 0 || this.stored < limit) this.stored++;
+    this.front?.outbox?.wake();
   }
 
   acknowledged(): void {

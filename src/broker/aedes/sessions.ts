@@ -1,20 +1,26 @@
 // All sessions of the engine aedes: who is let in, takes over, leaves, comes back or stays away too long. Built by
 // engine.ts. aedes keeps subscriptions and queues by client id alone; whose they are, and until when, is kept here.
+import { randomUUID } from 'node:crypto';
 import type { Access, Credentials, Identity } from '../../auth/auth.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
+import { CLIENT_IDENTIFIER_NOT_VALID } from '../../mqtt/reason.ts';
 import { foreignOwner } from '../../session/checks.ts';
 import { credentialsOf } from '../../session/connect.ts';
 import type { Core } from '../../session/session.ts';
 import type { Front } from './front.ts';
+import { Inbox } from './inbox.ts';
+import { Outbox } from './outbox.ts';
 import type { AedesClient, AedesPacket, Persistence } from './parts.ts';
+import type { Open, Owner, Queues } from './queues.ts';
 import { AedesSession, type SessionParts } from './session.ts';
 
 /** Return codes of CONNACK, 3.1.1 section 3.2.2.3. */
 const IDENTIFIER_REJECTED = 2;
 const SERVER_UNAVAILABLE = 3;
 const REFUSED = 5;
+const FOREIGN = 'the client id has a session of another user';
 
 /** Remembers no duplicates: the order of delivery is kept by relay.ts, and QoS 0 may overtake what is being stored. */
 const NO_DUPLICATES = new Proxy(Object.freeze(Object.create(null) as object), {
@@ -32,6 +38,8 @@ export interface SessionsParts {
   readonly session: SessionParts;
   /** null until the broker has started. */
   readonly persistence: () => Persistence | null;
+  /** null unless other gateways share the broker. */
+  readonly queues: () => Queues | null;
   readonly stopping: () => boolean;
 }
 
@@ -86,7 +94,11 @@ export class AedesSessions {
         return;
       }
       this.admit(client, front, packet, result.identity).then(
-        (why) => done(why === null ? null : refusal(SERVER_UNAVAILABLE, why), why === null),
+        (why) => {
+          if (why === FOREIGN) this.refused(front, credentials, why, CLIENT_IDENTIFIER_NOT_VALID);
+          const code = why === FOREIGN ? IDENTIFIER_REJECTED : SERVER_UNAVAILABLE;
+          done(why === null ? null : refusal(code, why), why === null);
+        },
         (error: unknown) => done(refusal(SERVER_UNAVAILABLE, errorText(error)), false),
       );
     };
@@ -127,8 +139,19 @@ export class AedesSessions {
     const foreign = session !== undefined && core.limits.sessionOwner === 'user' && !session.isFor(identity);
     if (session !== undefined && (packet.cleanStart || foreign)) {
       this.forget(session);
-      await this.discard(clientId);
+      await this.discard(session);
     }
+    const token = randomUUID();
+    const user = JSON.stringify([identity.username, identity.realm ?? '']);
+    const guarded = core.limits.sessionOwner === 'user';
+    const queues = this.parts.queues();
+    const open =
+      queues === null ? undefined : await queues.claim({ clientId, token }, user, guarded, packet.cleanStart);
+    if (open === null) return FOREIGN;
+    const older = sessions.get(clientId);
+    if (older !== undefined) older.token = token;
+    // One that was let in while this one waited.
+    older?.front?.refuse('the client id connected again');
     if (front.destroyed || this.parts.stopping()) return 'gone';
     session = sessions.get(clientId) ?? new AedesSession(clientId, identity, this.parts.session);
     sessions.set(clientId, session);
@@ -144,11 +167,20 @@ export class AedesSessions {
     session.willTopic = packet.will?.topicName ?? null;
     session.bridge = packet.bridge;
     session.inflight = 0;
+    session.token = token;
+    if (queues !== null && open !== undefined) this.resume(session, front, queues, open);
     front.identity = identity;
     front.session = session;
     client.duplicates = NO_DUPLICATES;
     core.router.invalidate();
     return null;
+  }
+
+  /** Goes on with the exchanges that Redis has of a session. */
+  private resume(session: AedesSession, front: Front, queues: Queues, open: Open): void {
+    const owner = session.kept ? { clientId: session.clientId, token: session.token } : null;
+    front.inbox = new Inbox(queues, owner, open.received);
+    if (owner !== null) front.outbox = new Outbox({ core: this.core, queues, owner, session, front }, open.sent);
   }
 
   /** aedes has let the client in. */
@@ -204,16 +236,22 @@ export class AedesSessions {
 
   end(session: AedesSession): void {
     this.forget(session);
-    this.discard(session.clientId).catch((error: unknown) => {
+    this.endStored(session);
+  }
+
+  /** Ends what is stored of a session. */
+  endStored(owner: Owner): void {
+    this.discard(owner).catch((error: unknown) => {
       this.core.log('error', 'GW-INTERNAL', { error: errorText(error) });
     });
   }
 
-  /** Drops subscriptions and queue that are kept for a client id. */
-  private async discard(clientId: string): Promise<void> {
+  /** Drops subscriptions and queue of a session, unless it has gone on at another gateway. */
+  private async discard(session: Owner): Promise<void> {
     const persistence = this.parts.persistence();
     if (persistence === null) return;
-    const client = { id: clientId };
+    if ((await this.parts.queues()?.end(session)) === false) return;
+    const client = { id: session.clientId };
     await persistence.cleanSubscriptions(client);
     for await (const packet of persistence.outgoingStream(client))
       await persistence.outgoingClearMessageId(client, packet as AedesPacket);

@@ -101,6 +101,10 @@ export class Sharing {
       const kept = packet as AedesPacket;
       if (isTopicName(kept.topic) && !kept.topic.startsWith('$SYS/')) this.parts.takeForeign(kept);
     }
+    // The persistence reads subscriptions before it listens for new ones: those made in between are missing.
+    this.inStep.lost();
+    await this.inStep.catchUp();
+    await this.store.heardAll();
   }
 
   /** Looks at the others no more. */

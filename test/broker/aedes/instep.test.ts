@@ -7,12 +7,13 @@ class Place {
   readonly clock = new FakeClock();
   up = true;
   returned = 0;
+  reading = Promise.resolve();
   readonly told: [string, string][] = [];
   readonly inStep = new InStep({
     clock: this.clock,
     log: () => {},
     ready: () => this.up,
-    clients: async () => ['kept'],
+    clients: () => this.reading.then(() => ['kept']),
     subscriptions: async () => [{ topic: 't', qos: 1 }],
     tell: async (topic, payload) => {
       this.told.push([topic, payload]);
@@ -54,4 +55,16 @@ test('an echo that does not come is asked for again, and one of before counts fo
   place.echo();
   expect(inStep.now).toBe(true);
   expect(clock.waiting).toBe(0);
+});
+
+test('catching up may take longer than the time between two attempts', async () => {
+  const place = new Place();
+  place.reading = new Promise((resolve) => place.clock.after(2500, resolve));
+  place.inStep.lost();
+  const first = place.inStep.catchUp();
+  place.reading = new Promise(() => {});
+  await place.clock.advanceAsync(2500);
+  await first;
+  place.echo();
+  expect(place.inStep.now).toBe(true);
 });

@@ -1,6 +1,7 @@
 // Several gateways as one broker through a real Redis: what is published at one reaches clients of all, queues and retained messages are
 // shared, and a Redis that goes away loses nothing that was acknowledged.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet.ts';
 import { noRedis, startRedis, type TestRedis } from '../../harness/redis.ts';
 import type { Room } from '../room.ts';
 import { openAedesRoom } from './room.ts';
@@ -106,7 +107,8 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     await client.subscribe('t', 1);
     await client.drop();
     const publisher = await place.client('p', V4);
-    for (let n = 0; n < count; n++) await publisher.published('t', `${n}`, 1);
+    for (let n = 0; n < count; n++) publisher.publish('t', `${n}`, 1);
+    for (let n = 0; n < count; n++) expect(await publisher.next()).toMatchObject({ type: PUBACK });
     const again = await place.client('s', KEEP);
     for (let n = 0; n < count; n++) expect((await again.message()).payload).toBe(`${n}`);
     await place.stop();
@@ -122,6 +124,79 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     for (const payload of ['1', '2', '3']) await publisher.published('t', payload, 1);
     expect(small.metric('publish_dropped_total', { reason: 'queue_full' })).toBe(1);
     await small.stop();
+  });
+
+  const noKeys = (pattern: string): Promise<void> =>
+    expect.poll(() => redis.command(`KEYS ${pattern}`), { timeout: 15_000 }).toBe('*0\r\n');
+
+  test.each([
+    ['is a repetition in the same session', KEEP, ['1', 'end']],
+    ['is a new message after a clean start', V4, ['1', '2', 'end']],
+  ])('an unreleased packet id at another gateway %s', async (_, how, expected) => {
+    const subscriber = await a.client('s', KEEP);
+    await subscriber.subscribe('t', 1);
+    const first = await a.client('p', KEEP);
+    first.publish('t', '1', 2, { packetId: 7 });
+    expect(await first.next()).toMatchObject({ type: PUBREC });
+    const second = await b.client('p', how);
+    await second.published('t', '2', 2, { packetId: 7 });
+    await second.published('t', 'end', 2, { packetId: 7 });
+    for (const payload of expected) expect((await subscriber.message()).payload).toBe(payload);
+  });
+
+  test('a QoS 2 delivery resumes at each step with its packet id, and leaves no message in Redis', async () => {
+    await (await a.client('p', V4)).published('t', '1', 2, { retain: true });
+    const first = await a.client('s', KEEP);
+    await first.subscribe('t', 2);
+    const { packetId } = await first.message(false);
+    const second = await b.client('s', KEEP);
+    expect(await second.message(false)).toMatchObject({ packetId, dup: true, retain: true, payload: '1' });
+    second.ack(PUBREC, packetId);
+    expect(await second.next()).toMatchObject({ type: PUBREL, packetId });
+    await first.untilClosed();
+    const third = await a.client('s', KEEP);
+    expect(await third.next()).toMatchObject({ type: PUBREL, packetId });
+    third.ack(PUBCOMP, packetId);
+    await noKeys('tidegate:[mfq]*');
+  });
+
+  test('a kept session gets more retained messages than its queue holds', async () => {
+    const small = await openAedesRoom({ limits: { outbox: { queueLength: 2, inflight: 5 } } }, redis.url);
+    const client = await small.client('s', KEEP);
+    for (let n = 0; n < 150; n++) client.publish(`r/${n}`, 'x', 1, { retain: true });
+    for (let n = 0; n < 150; n++) await client.next();
+    await client.subscribe('r/#', 1);
+    const topics = new Set<string>();
+    for (let n = 0; n < 150; n++) topics.add((await client.message()).topic);
+    expect(topics.size).toBe(150);
+    await small.stop();
+  });
+
+  test('another user is refused a session at every gateway, until an operator ends it', async () => {
+    const client = await a.client('s', { ...KEEP, username: 'a' });
+    await client.subscribe('t', 1);
+    await (await a.client('p', V4)).published('t', '1', 1);
+    const late = await openAedesRoom({}, redis.url);
+    for (const cleanStart of [true, false])
+      await expect(late.client('s', { ...V4, username: 'b', cleanStart })).rejects.toThrow('CONNACK 2');
+    expect(late.broker.kick('s', true)).toBe(true);
+    await client.untilClosed();
+    await noKeys('*');
+    expect((await late.client('s', { ...KEEP, username: 'b' })).present).toBe(false);
+    await late.stop();
+  });
+
+  test('a full Redis refuses messages and lets queues drain', async () => {
+    const client = await a.client('s', KEEP);
+    await client.subscribe('t', 2);
+    await client.drop();
+    const publisher = await a.client('p', V4);
+    await publisher.published('t', '1', 2);
+    await redis.command('CONFIG SET maxmemory 1');
+    publisher.publish('t', '2', 2);
+    expect(await publisher.untilClosed()).toEqual([]);
+    expect((await (await b.client('s', KEEP)).message()).payload).toBe('1');
+    await noKeys('tidegate:[mq]*');
   });
 
   test('while Redis is away QoS 1 is not acknowledged; clients here still get QoS 0', async () => {

@@ -1,0 +1,137 @@
+// Queues and open exchanges of sessions in Redis: scripts.ts as typed calls. Made by redis.ts. They replace those of
+// aedes-persistence-redis, which takes several commands for one step and keeps one packet id for all receivers.
+// Calls reach Redis in their order. One that rejects may have been carried out all the same.
+import { randomUUID } from 'node:crypto';
+import type { Qos } from '../../mqtt/packet.ts';
+import type { AedesPacket, Redis } from './parts.ts';
+import { SCRIPTS } from './scripts.ts';
+
+/** Payload bytes after which take() stops. */
+const TAKE_BYTES = 1 << 20;
+const RETAIN = 4;
+
+/** A connection as the owner of a session. */
+export interface Owner {
+  readonly clientId: string;
+  /** Unique among all gateways. */
+  readonly token: string;
+}
+
+/** A QoS 1 or 2 message of a stored session on its way to Redis. */
+export interface Ticket {
+  readonly owner: Owner;
+  /** Counts the connection's messages from 1: none is stored after one that was not [MQTT-4.6.0-5]. */
+  readonly number: number;
+  /** Stored with the message; 0 at QoS 1. */
+  readonly packetId: number;
+  stored: boolean;
+}
+
+/** A message whose packet id is stored. */
+export interface Sent {
+  readonly packetId: number;
+  readonly qos: Qos;
+  readonly retain: boolean;
+  /** PUBREC has come. */
+  readonly released: boolean;
+  /** null once released or expired. */
+  readonly body: { readonly topic: string; readonly payload: Buffer } | null;
+}
+
+/** What is open in a session: packet ids that wait for the client's PUBREL, and messages in the order of sending. */
+export interface Open {
+  readonly received: readonly number[];
+  readonly sent: readonly Sent[];
+}
+
+export interface Published {
+  readonly packet: AedesPacket;
+  readonly ticket: Ticket | null;
+  /** What is retained for the topic from now on, nothing if its payload is empty; null: no change. */
+  readonly retained: AedesPacket | null;
+}
+
+type SentReply = [packetId: number, serial: number, flags: number, topic: Buffer | null, payload: Buffer];
+type Argument = string | number | Buffer;
+
+const NOBODY: Owner = { clientId: '', token: '' };
+
+function sentOf([packetId, , flags, topic, payload]: SentReply): Sent {
+  const body = topic === null ? null : { topic: topic.toString(), payload };
+  return { packetId, qos: (flags & 3) === 1 ? 1 : 2, retain: flags >= RETAIN, released: flags === 0, body };
+}
+
+export class Queues {
+  private readonly redis: Redis;
+  private readonly encode: (value: object) => Buffer;
+  private readonly keepSeconds: number;
+
+  /**
+   * @param encode MessagePack as the emitter and the persistence read it
+   * @param keepSeconds of queued messages, 0 = for ever
+   */
+  constructor(redis: Redis, encode: (value: object) => Buffer, keepSeconds: number) {
+    this.redis = redis;
+    this.encode = encode;
+    this.keepSeconds = keepSeconds;
+    for (const [name, lua] of Object.entries(SCRIPTS))
+      redis.defineCommand(`tidegate_${name}`, { numberOfKeys: 0, lua });
+  }
+
+  /** Takes a session over, or discards it (`clean`). null when it is `guarded` and belongs to another user. */
+  async claim(owner: Owner, user: string, guarded: boolean, clean: boolean): Promise<Open | null> {
+    const reply = await this.run<[Buffer[], SentReply[]] | null>('claim', owner, [user, +guarded, +clean]);
+    if (reply === null) return null;
+    return { received: reply[0].map(Number), sent: reply[1].sort((a, b) => a[1] - b[1]).map(sentOf) };
+  }
+
+  /** Discards a session; false when another connection has taken it over. The token '' stands for any. */
+  async end(owner: Owner): Promise<boolean> {
+    return (await this.run('end', owner, [])) === 1;
+  }
+
+  /**
+   * In one step: queues a message for `receivers` (QoS by client id), retains it, stores its packet id and sends it to
+   * all gateways. Returns the receivers that hold `limit` messages already (0 = no limit) and did not get it.
+   */
+  async publish(published: Published, receivers: ReadonlyMap<string, Qos>, limit: number): Promise<string[]> {
+    const { packet, ticket, retained } = published;
+    const name = randomUUID();
+    const full = await this.run<Buffer[]>('publish', ticket?.owner ?? NOBODY, [
+      ...[ticket?.number ?? 0, ticket?.packetId ?? 0, name, packet.topic, receivers.size > 0 ? packet.payload : ''],
+      ...[this.keepSeconds, limit, +(retained !== null)],
+      retained === null || retained.payload.length === 0 ? '' : this.encode(retained),
+      // The envelope of mqemitter-redis.
+      this.encode({ id: name, msg: packet }),
+      ...[...receivers].flat(),
+    ]);
+    if (ticket !== null) ticket.stored = true;
+    return full.map(String);
+  }
+
+  /** Queues a retained message ahead of everything that waits. */
+  prepend(owner: Owner, topic: string, payload: Buffer, qos: number): Promise<unknown> {
+    return this.run('prepend', owner, [qos + RETAIN, randomUUID(), topic, payload, this.keepSeconds]);
+  }
+
+  /** Moves at most `count` messages into flight; `left` still wait. */
+  async take(owner: Owner, count: number): Promise<{ left: number; taken: Sent[] }> {
+    const [left, taken] = await this.run<[number, SentReply[]]>('take', owner, [count, TAKE_BYTES]);
+    return { left, taken: taken.map(sentOf) };
+  }
+
+  /** Lets go of a message in flight; `keepId` after PUBREC. */
+  acknowledge(owner: Owner, packetId: number, keepId: boolean): Promise<unknown> {
+    return this.run('acknowledge', owner, [packetId, +keepId]);
+  }
+
+  /** Forgets a packet id of the client. */
+  release(owner: Owner, packetId: number): Promise<unknown> {
+    return this.run('release', owner, [packetId]);
+  }
+
+  private run<T>(name: keyof typeof SCRIPTS, { clientId, token }: Owner, more: readonly Argument[]): Promise<T> {
+    const commands = this.redis as unknown as Record<string, (values: Argument[]) => Promise<T>>;
+    return commands[`tidegate_${name}Buffer`]([clientId, token, ...more]);
+  }
+}
