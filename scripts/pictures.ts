@@ -119,6 +119,7 @@ async function picture(page: Page, name: string): Promise<void> {
 async function pages(http: string, shot: (page: Page, name: string) => Promise<void>, viewport = WIDE): Promise<void> {
   const browser = await chromium.launch({ executablePath: '/usr/bin/chromium', args: ['--no-sandbox'] });
   const page = await browser.newPage({ viewport, locale: 'en-US', colorScheme: 'light' });
+  page.setDefaultTimeout(120_000);
   await page.goto(`http://${http}/`);
   await page.getByLabel('User').fill('admin');
   await page.getByLabel('Password').fill('right-Pw');
@@ -132,6 +133,11 @@ async function pages(http: string, shot: (page: Page, name: string) => Promise<v
     const title = ((await link.textContent()) ?? '').trim();
     await link.click();
     await page.getByRole('heading', { level: 1, name: title, exact: true }).waitFor();
+    if (title === 'Topics')
+      await page
+        .getByRole('button', { name: /^temperature.*celsius/ })
+        .first()
+        .click();
     await page.waitForTimeout(4500);
     await shot(page, title.toLowerCase().replaceAll(' ', '-'));
     if (title === 'Bridges') await bridgeForm(page, shot);
@@ -166,7 +172,7 @@ if (phones !== undefined) {
   mkdirSync(phones, { recursive: true });
   await pages(
     near.http,
-    async (page, name) => void (await page.screenshot({ path: path.join(phones, `${name}.png`) })),
+    async (page, name) => void (await page.screenshot({ path: path.join(phones, `${name}.png`), fullPage: true })),
     NARROW,
   );
 }

@@ -1,36 +1,52 @@
 // The archive's file: opens it, sets a damaged one aside, keeps it within its bounds. Called by worker.ts, on the
 // thread of the archive. Knows the tables, not what the rows mean. Sources: https://www.sqlite.org/pragma.html,
 // /wal.html.
-import { closeSync, existsSync, mkdirSync, openSync, renameSync, rmSync } from 'node:fs';
+import { closeSync, existsSync, mkdirSync, openSync, renameSync, rmSync, statfsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type Database, openDatabase, SQLITE_CORRUPT, SQLITE_NOTADB, SqliteError } from '../store/driver.ts';
+import { BLOCK, countBlocks, NEWEST } from './blocks.ts';
 import type { ArchiveLimits } from './protocol.ts';
 
 /** 'TGar' as SQLite's application_id: no other database is taken for an archive. */
 const APPLICATION_ID = 0x54476172;
-const FORMAT = 1;
+const FORMAT = 2;
 
 const TABLES = `
 CREATE TABLE topic (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE);
 CREATE TABLE message (id INTEGER PRIMARY KEY, topic INTEGER NOT NULL, time INTEGER NOT NULL, flags INTEGER NOT NULL,
   payload BLOB NOT NULL, extra TEXT NOT NULL);
-CREATE INDEX message_topic ON message (topic, time);
 CREATE INDEX message_time ON message (time);
 CREATE TABLE figure (level INTEGER NOT NULL, time INTEGER NOT NULL, figures TEXT NOT NULL,
   PRIMARY KEY (level, time)) WITHOUT ROWID;
 CREATE TABLE event (id INTEGER PRIMARY KEY AUTOINCREMENT, time INTEGER NOT NULL, kind TEXT NOT NULL, level TEXT NOT NULL,
   text TEXT NOT NULL, fields TEXT NOT NULL);
 CREATE INDEX event_time ON event (time);
-PRAGMA application_id = ${APPLICATION_ID};
+PRAGMA application_id = ${APPLICATION_ID};`;
+
+/** What format 2 adds (blocks.ts). */
+const BLOCKS = `
+DROP INDEX IF EXISTS message_topic;
+CREATE INDEX message_block ON message (${BLOCK}, topic, time);
+CREATE TABLE block (number INTEGER PRIMARY KEY, oldest INTEGER NOT NULL, newest INTEGER NOT NULL,
+  messages INTEGER NOT NULL);
+CREATE TRIGGER message_deleted AFTER DELETE ON message BEGIN
+  UPDATE block SET messages = messages - 1 WHERE number = old.${BLOCK};
+  DELETE FROM block WHERE number = old.${BLOCK} AND messages = 0;
+END;
+${countBlocks(0)}
 PRAGMA user_version = ${FORMAT};`;
 
 /** Messages deleted at once: some milliseconds. */
 const PRUNE_ROWS = 2000;
+/** Of a message beside its payload and publisher, indexes included. */
+const ROW_BYTES = 40;
 /** Free pages given back at once. */
 const VACUUM_PAGES = 500;
 const CHECKPOINT_PAGES = 1000;
 /** With the longest fields these are about 6 MB. */
 const KEPT_EVENTS = 8000;
+/** Free space that recording leaves, a quarter of a small disk: more than the store needs to accept messages. */
+const RESERVE_BYTES = 64 << 20;
 
 /** A file that is not opened, with a text for people. */
 export class ArchiveRefused extends Error {}
@@ -81,9 +97,10 @@ function prepared(path: string, small: boolean): Database {
     db.exec(`PRAGMA wal_autocheckpoint = ${CHECKPOINT_PAGES}`);
     db.exec(`PRAGMA journal_size_limit = ${8 << 20}`);
     db.exec(`PRAGMA cache_size = -${small ? 1024 : 8192}`);
-    if (tables === 0) db.exec(`BEGIN IMMEDIATE;${TABLES}COMMIT;`);
+    if (tables === 0) db.exec(`BEGIN IMMEDIATE;${TABLES}${BLOCKS}COMMIT;`);
     else if (db.prepare('PRAGMA quick_check(1)', true).get([])?.[0] !== 'ok')
       throw new SqliteError(SQLITE_CORRUPT, 'the file is damaged');
+    else if (version < FORMAT) db.exec(`BEGIN IMMEDIATE;${BLOCKS}COMMIT;`);
     return db;
   } catch (error) {
     db.close();
@@ -95,10 +112,23 @@ function numberOf(db: Database, sql: string): number {
   return Number(db.prepare(sql, true).get([])?.[0] ?? 0);
 }
 
+/** Free bytes on the disk of `file` beyond the reserve; negative when it is short of it. */
+export function diskRoom(file: string): number {
+  try {
+    const { bavail, blocks, bsize } = statfsSync(dirname(file));
+    return bavail * bsize - Math.min(RESERVE_BYTES, (blocks * bsize) / 4);
+  } catch {
+    // Not every file system reports it; then only a failing write shows a full disk.
+    return Number.POSITIVE_INFINITY;
+  }
+}
+
 /** Keeps the file within its bounds, a little at a time. */
 export class Bounds {
   limits: ArchiveLimits;
   private readonly db: Database;
+  /** Bytes in use when the disk ran short; null while it has room. */
+  private ceiling: number | null = null;
 
   constructor(db: Database, limits: ArchiveLimits) {
     this.db = db;
@@ -112,14 +142,35 @@ export class Bounds {
     return pages * numberOf(db, 'PRAGMA page_size');
   }
 
+  /**
+   * Runs `write` within the caller's transaction. While the disk is `short`, the file does not grow: new messages
+   * replace the oldest. Throws when there are not enough of those.
+   */
+  add(short: boolean, write: () => void): void {
+    this.ceiling = short ? (this.ceiling ?? this.bytes()) : null;
+    const lastId = short ? numberOf(this.db, 'SELECT max(id) FROM message') : 0;
+    write();
+    while (this.ceiling !== null && this.bytes() > this.ceiling)
+      if (!this.deleteOldest(this.bytes() - this.ceiling, lastId)) throw new Error('the disk is nearly full');
+  }
+
+  /** Deletes about `bytes` of the messages up to `lastId`, at most one portion. False when there are none. */
+  private deleteOldest(bytes: number, lastId: number): boolean {
+    const { db } = this;
+    const sizes = `SELECT id, time, length(payload) + length(extra) + ${ROW_BYTES} AS size FROM message
+      WHERE +id <= ${lastId} ORDER BY time LIMIT ${Math.min(PRUNE_ROWS, Math.ceil(bytes / ROW_BYTES))}`;
+    const sums = `SELECT id, sum(size) OVER (ORDER BY time, id) - size AS earlier FROM (${sizes})`;
+    db.exec(`DELETE FROM message WHERE id IN (SELECT id FROM (${sums}) WHERE earlier < ${bytes})`);
+    return numberOf(db, 'SELECT changes()') > 0;
+  }
+
   /** Deletes what is too old or too much, at most one portion. True: there is more to delete. */
   prune(nowMs: number): boolean {
     const { db } = this;
     const { keepMs, maxBytes } = this.limits;
-    const oldest = `SELECT id FROM message ORDER BY time LIMIT ${PRUNE_ROWS}`;
     let more = false;
     if (maxBytes > 0 && this.bytes() > maxBytes) {
-      db.exec(`DELETE FROM message WHERE id IN (${oldest})`);
+      this.deleteOldest(this.bytes() - maxBytes, Number.MAX_SAFE_INTEGER);
       more = numberOf(db, 'SELECT EXISTS (SELECT 1 FROM message)') === 1 && this.bytes() > maxBytes;
     } else if (keepMs > 0) {
       const before = Math.floor(nowMs - keepMs);
@@ -136,6 +187,6 @@ export class Bounds {
 
   /** Names of topics without a message. */
   sweepTopics(): void {
-    this.db.exec('DELETE FROM topic WHERE NOT EXISTS (SELECT 1 FROM message WHERE message.topic = topic.id)');
+    this.db.exec(`DELETE FROM topic WHERE ${NEWEST} IS NULL`);
   }
 }

@@ -62,6 +62,7 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['STO-LOST', 'alarm'],
   ['ARC-DAMAGED', 'alarm'],
   ['ARC-FAILED', 'alarm'],
+  ['ARC-SHORT', 'alarm'],
   ['ARC-RECOVERED', 'alarm'],
   ['REC-MISSED', 'alarm'],
   ['RULE-ERROR', 'alarm'],

@@ -2,15 +2,18 @@
 // of numbers. Called by worker.ts, on the thread of the archive. Every answer is bounded in rows, bytes and rows
 // looked at.
 import { matches } from '../mqtt/topic.ts';
-import type { Database, Row, Statement } from '../store/driver.ts';
+import type { Database, Statement, Value } from '../store/driver.ts';
 import type { MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from './archive.ts';
+import { countBlocks, findPage, NEWEST, type Position } from './blocks.ts';
 import { numberIn } from './number.ts';
 import type { RecordBatch, Sizes } from './protocol.ts';
 
 /** Topic names kept with their ids. */
 const KNOWN_TOPICS = 50_000;
 /** With more topics than this, messages are read in the order of time and those of other topics are left out. */
-const FEW_TOPICS = 64;
+const FEW_TOPICS = 500;
+/** Rows written by one statement. */
+const INSERT_ROWS = 50;
 /** Rows read at once. */
 const READ_ROWS = 2000;
 /** Rows that one question looks at; what is left is told. */
@@ -19,21 +22,23 @@ const LOOKED_AT_ROWS = 200_000;
 const ANSWER_BYTES = 8 << 20;
 const SERIES_TOPICS = 10;
 
-/** Without payloads: those are read one by one, so that a page of large ones costs no memory. */
-const COLUMNS = 'message.time, topic.name, message.flags, message.id';
-const FROM = 'FROM message JOIN topic ON topic.id = message.topic';
-
 export class Recordings {
   private readonly db: Database;
   private readonly ids = new Map<string, number>();
   private readonly insert: Statement;
+  private readonly insertMany: Statement;
+  private readonly lastId: Statement;
   private readonly findTopic: Statement;
   private readonly addTopic: Statement;
   private readonly content: Statement;
 
   constructor(db: Database) {
     this.db = db;
-    this.insert = db.prepare('INSERT INTO message (topic, time, flags, payload, extra) VALUES (?, ?, ?, ?, ?)', false);
+    // OR FAIL needs no journal for the statement: the caller takes the whole transaction back.
+    const insert = 'INSERT OR FAIL INTO message (topic, time, flags, payload, extra) VALUES (?, ?, ?, ?, ?)';
+    this.insert = db.prepare(insert, false);
+    this.insertMany = db.prepare(insert + ', (?, ?, ?, ?, ?)'.repeat(INSERT_ROWS - 1), false);
+    this.lastId = db.prepare('SELECT max(id) FROM message', true);
     this.findTopic = db.prepare('SELECT id FROM topic WHERE name = ?', true);
     this.addTopic = db.prepare('INSERT INTO topic (name) VALUES (?) RETURNING id', true);
     this.content = db.prepare('SELECT payload, extra FROM message WHERE id = ?', true);
@@ -41,12 +46,16 @@ export class Recordings {
 
   /** Within a transaction of the caller. */
   write({ times, topics, flags, ends, payloads, extras }: RecordBatch): void {
-    let start = 0;
+    const lastId = Number(this.lastId.get([])?.[0] ?? 0);
+    const together = topics.length - (topics.length % INSERT_ROWS);
+    const values: Value[] = [];
     for (let i = 0; i < topics.length; i++) {
-      const payload = payloads.subarray(start, ends[i]);
-      this.insert.run([this.idOf(topics[i]), Math.floor(times[i]), flags[i], payload, extras[i]]);
-      start = ends[i];
+      const payload = payloads.subarray(i === 0 ? 0 : ends[i - 1], ends[i]);
+      values.push(this.idOf(topics[i]), Math.floor(times[i]), flags[i], payload, extras[i]);
+      if (i >= together) this.insert.run(values.splice(0));
+      else if ((i + 1) % INSERT_ROWS === 0) this.insertMany.run(values.splice(0));
     }
+    this.db.exec(countBlocks(lastId));
   }
 
   /** The ids may be wrong: a transaction was taken back, or names were deleted. */
@@ -56,17 +65,16 @@ export class Recordings {
 
   messages({ filter, from, to, limit, newestFirst, after }: MessageQuery): { rows: MessageRow[]; next: string | null } {
     const wanted = this.topicsOf(filter);
-    if (wanted?.size === 0) return { rows: [], next: null };
+    if (wanted?.length === 0) return { rows: [], next: null };
     const rows: MessageRow[] = [];
     let position = readPosition(after);
     let bytes = 0;
     for (let looked = 0; looked < LOOKED_AT_ROWS; ) {
-      const page = this.page(wanted, from, to, newestFirst, position, Math.min(READ_ROWS, limit * 4));
-      if (page.length === 0) return { rows, next: null };
+      const most = looked === 0 ? Math.min(READ_ROWS, limit + 1) : READ_ROWS;
+      const page = findPage(this.db, wanted, { from, to, newestFirst, position, limit: most });
       looked += page.length;
-      for (const row of page) {
-        const [time, topic, flags, id] = row as [number, string, number, number];
-        if (wanted !== null && !wanted.has(topic)) {
+      for (const [time, id, topic, flags] of page) {
+        if (wanted === null && filter !== '#' && !matches(filter, topic)) {
           position = { time, id };
           continue;
         }
@@ -77,18 +85,17 @@ export class Recordings {
         bytes += payload.length;
         rows.push({ time, topic, qos: flags & 3, retain: (flags & 4) !== 0, payload, extra });
       }
+      if (page.length < most) return { rows, next: null };
     }
     return { rows, next: writePosition(position) };
   }
 
   /** Topics that the filter takes, by name. */
   topics(filter: string, search: string, limit: number): { rows: TopicRow[]; more: boolean } {
-    const newest = this.db.prepare('SELECT max(time) FROM message WHERE topic = ?', true);
-    const needle = search.toLowerCase();
+    const newest = this.db.prepare(`SELECT ${NEWEST} FROM topic WHERE id = ?`, true);
     const rows: TopicRow[] = [];
     let more = false;
-    this.walkTopics((id, name) => {
-      if (!matches(filter, name) || !name.toLowerCase().includes(needle)) return true;
+    this.walkTopics(filter, search.toLowerCase(), (id, name) => {
       if (rows.length >= limit) {
         more = true;
         return false;
@@ -103,10 +110,7 @@ export class Recordings {
 
   series({ filter, field, from, to, points }: SeriesQuery): { topic: string; points: Point[]; cut: boolean }[] {
     const names: string[] = [];
-    this.walkTopics((_id, name) => {
-      if (matches(filter, name)) names.push(name);
-      return names.length < SERIES_TOPICS;
-    });
+    this.walkTopics(filter, '', (_id, name) => names.push(name) < SERIES_TOPICS);
     return names.map((topic) => ({ topic, ...this.line(topic, field, from, to, points) }));
   }
 
@@ -114,7 +118,7 @@ export class Recordings {
     const one = (sql: string): number | null => (this.db.prepare(sql, true).get([])?.[0] as number | null) ?? null;
     return {
       bytes,
-      messages: one('SELECT count(*) FROM message') ?? 0,
+      messages: one('SELECT sum(messages) FROM block') ?? 0,
       topics: one('SELECT count(*) FROM topic') ?? 0,
       oldest: one('SELECT min(time) FROM message'),
       newest: one('SELECT max(time) FROM message'),
@@ -132,30 +136,32 @@ export class Recordings {
     return id;
   }
 
-  /** The topics of a filter with wildcards, by name; null: all of them. */
-  private topicsOf(filter: string): ReadonlyMap<string, number> | null {
+  /** The ids of the topics of a filter; null where they are too many to ask for. */
+  private topicsOf(filter: string): number[] | null {
     if (filter === '#') return null;
-    const found = new Map<string, number>();
-    if (!/[+#]/.test(filter)) {
-      const id = this.findTopic.get([filter])?.[0];
-      if (typeof id === 'number') found.set(filter, id);
-      return found;
-    }
-    this.walkTopics((id, name) => {
-      if (matches(filter, name)) found.set(name, id);
-      return true;
-    });
-    return found;
+    const found: number[] = [];
+    this.walkTopics(filter, '', (id) => found.push(id) <= FEW_TOPICS);
+    return found.length > FEW_TOPICS ? null : found;
   }
 
-  /** In the order of names, until `visit` has had enough. */
-  private walkTopics(visit: (id: number, name: string) => boolean): void {
-    const page = this.db.prepare(`SELECT id, name FROM topic WHERE name > ? ORDER BY name LIMIT ${READ_ROWS}`, true);
-    for (let last = ''; ; ) {
-      const rows = page.all([last]) as [number, string][];
-      for (const [id, name] of rows) if (!visit(id, name)) return;
-      if (rows.length < READ_ROWS) return;
-      last = rows[rows.length - 1][1];
+  /** Topics of a filter that contain `needle` (lower case), in the order of names, until `visit` returns false. */
+  private walkTopics(filter: string, needle: string, visit: (id: number, name: string) => boolean): void {
+    // SQLite narrows the search: to the levels before the first wildcard ('0' follows '/'), to the last level, and by
+    // the needle where its lower() is enough. Every blob sorts after every text.
+    const [head, ...others] = filter.split(/\/?[+#]/);
+    const narrow = [
+      head === '' ? Uint8Array.of(0) : `${head}0`,
+      others.at(-1) ?? '',
+      /^[ -~]*$/.test(needle) ? needle : '',
+    ];
+    const sql = `SELECT id, name FROM topic WHERE name >= ? AND name < ? AND instr(name, ?) AND instr(lower(name), ?)
+      ORDER BY name LIMIT ${FEW_TOPICS + 2}`;
+    const page = this.db.prepare(sql, true);
+    for (let first: string | undefined = head; first !== undefined; ) {
+      const rows = page.all([first, ...narrow]) as [number, string][];
+      first = rows.length > FEW_TOPICS + 1 ? rows.pop()?.[1] : undefined;
+      for (const [id, name] of rows)
+        if (matches(filter, name) && name.toLowerCase().includes(needle) && !visit(id, name)) return;
     }
   }
 
@@ -165,27 +171,6 @@ export class Recordings {
     return { payload, extra };
   }
 
-  private page(
-    wanted: ReadonlyMap<string, number> | null,
-    from: number,
-    to: number,
-    newestFirst: boolean,
-    position: Position | null,
-    limit: number,
-  ): Row[] {
-    const order = newestFirst ? 'DESC' : 'ASC';
-    const behind = newestFirst ? '<' : '>';
-    const ids =
-      wanted === null || wanted.size > FEW_TOPICS ? '' : `AND message.topic IN (${[...wanted.values()].join()})`;
-    // Beside the row value, for which alone the index would not be used.
-    const edge = newestFirst ? 'message.time <= ?' : 'message.time >= ?';
-    const after = position === null ? '' : `AND ${edge} AND (message.time, message.id) ${behind} (?, ?)`;
-    const values = position === null ? [] : [position.time, position.time, position.id];
-    const sql = `SELECT ${COLUMNS} ${FROM} WHERE message.time BETWEEN ? AND ? ${ids} ${after}
-      ORDER BY message.time ${order}, message.id ${order} LIMIT ${limit}`;
-    return this.db.prepare(sql, true).all([Math.floor(from), Math.floor(to), ...values]);
-  }
-
   private line(
     topic: string,
     field: string,
@@ -193,17 +178,16 @@ export class Recordings {
     to: number,
     steps: number,
   ): { points: Point[]; cut: boolean } {
-    const wanted = new Map([[topic, this.idOf(topic)]]);
+    const wanted = [this.idOf(topic)];
     const width = Math.max(1, (to - from) / steps);
     const points = new Map<number, { count: number; min: number; max: number; sum: number; last: number }>();
     let position: Position | null = null;
     let looked = 0;
     for (; looked < LOOKED_AT_ROWS; ) {
-      const page = this.page(wanted, from, to, false, position, READ_ROWS);
+      const page = findPage(this.db, wanted, { from, to, newestFirst: false, position, limit: READ_ROWS });
       if (page.length === 0) break;
       looked += page.length;
-      for (const row of page) {
-        const [time, , , id] = row as [number, string, number, number];
+      for (const [time, id] of page) {
         position = { time, id };
         const value = numberIn(this.contentOf(id).payload, field);
         if (value === null) continue;
@@ -222,11 +206,6 @@ export class Recordings {
     });
     return { points: made, cut: looked >= LOOKED_AT_ROWS };
   }
-}
-
-interface Position {
-  readonly time: number;
-  readonly id: number;
 }
 
 function readPosition(text: string | null): Position | null {

@@ -46,6 +46,9 @@ export class ArchiveThread implements Archive {
   private readonly clock: Clock;
   private readonly log: Log;
   private readonly warn: Log;
+  private readonly hourly: Log;
+  /** The last batch of messages failed: that a few figures still fit is no recovery. */
+  private refusing = false;
   private worker: Worker | null = null;
   private again: Timer | null = null;
   private readonly waiting = new Map<number, Waiting>();
@@ -58,6 +61,7 @@ export class ArchiveThread implements Archive {
     this.clock = clock;
     this.log = log;
     this.warn = limitLog(log, () => clock.mono(), WARN_MS);
+    this.hourly = limitLog(log, () => clock.mono(), 60 * WARN_MS);
   }
 
   start(): void {
@@ -71,9 +75,12 @@ export class ArchiveThread implements Archive {
 
   async write(written: Written, transfer: ArrayBuffer[] = []): Promise<void> {
     try {
-      await this.send(false, (id) => ({ kind: 'write', id, written }), transfer);
-      this.recovered();
+      const short = await this.send(false, (id) => ({ kind: 'write', id, written }), transfer);
+      if (short === true) this.hourly('warn', 'ARC-SHORT', { file: this.options.path });
+      if (written.what === 'messages') this.refusing = false;
+      if (!this.refusing) this.recovered();
     } catch (error) {
+      if (written.what === 'messages') this.refusing = true;
       this.failed((error as Error).message);
       throw error;
     }

@@ -3,7 +3,7 @@
 // SQLite is told to whoever asked; the thread goes on.
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Database } from '../store/driver.ts';
-import { ArchiveRefused, Bounds, openArchive } from './file.ts';
+import { ArchiveRefused, Bounds, diskRoom, openArchive } from './file.ts';
 import { Past } from './past.ts';
 import type { FromThread, Questions, ThreadOptions, ToThread, Written } from './protocol.ts';
 import { Recordings } from './recordings.ts';
@@ -16,9 +16,11 @@ class Thread {
   private readonly bounds: Bounds;
   private readonly recordings: Recordings;
   private readonly past: Past;
+  private readonly path: string;
 
   constructor(db: Database, options: ThreadOptions) {
     this.db = db;
+    this.path = options.path;
     this.bounds = new Bounds(db, options);
     this.recordings = new Recordings(db);
     this.past = new Past(db);
@@ -40,10 +42,12 @@ class Thread {
     }
   }
 
-  private write(written: Written): null {
+  /** True when messages were written to a disk that is short of room. */
+  private write(written: Written): boolean {
+    const short = written.what === 'messages' && diskRoom(this.path) < written.batch.payloads.length;
     this.db.exec('BEGIN IMMEDIATE');
     try {
-      if (written.what === 'messages') this.recordings.write(written.batch);
+      if (written.what === 'messages') this.bounds.add(short, () => this.recordings.write(written.batch));
       else if (written.what === 'figures') this.past.writeFigures(written.rows);
       else this.past.writeEvents(written.rows);
       this.db.exec('COMMIT');
@@ -52,7 +56,7 @@ class Thread {
       this.quietly(() => this.db.exec('ROLLBACK'));
       throw error;
     }
-    return null;
+    return short;
   }
 
   private answer(name: keyof Questions, asked: unknown): unknown {

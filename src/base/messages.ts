@@ -52,6 +52,7 @@ export const MESSAGES = {
   'TLS-EXPIRES': 'a certificate of the configuration expires soon, or has expired',
   'ARC-DAMAGED': 'the file of recordings and history was damaged; it was set aside and a new one begun',
   'ARC-FAILED': 'recordings and history cannot be written',
+  'ARC-SHORT': 'the disk is nearly full: new recorded messages replace the oldest before record.max_size is reached',
   'ARC-RECOVERED': 'recordings and history are written again',
   'REC-MISSED': 'messages were not recorded because the disk did not take them in time',
   'WEB-UP': 'HTTP server is listening',

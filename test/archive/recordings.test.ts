@@ -115,7 +115,11 @@ test('messages are those that filter and time take, in order, however long the p
       (rows, wanted, from, span, newestFirst, limit) => {
         db.exec('DELETE FROM message; DELETE FROM topic');
         recordings.forget();
-        recordings.write(batchOf(rows));
+        for (let at = 0; at < rows.length; at += 3) {
+          // A row that matches nothing makes the next three straddle two blocks, whose times then overlap.
+          db.exec(`INSERT INTO message VALUES (${((at + 1) << 14) - 2}, 0, -1, 0, x'', '')`);
+          recordings.write(batchOf(rows.slice(at, at + 3)));
+        }
         const expected = rows
           .map((one, i) => ({ one, i }))
           .filter(({ one }) => one.time >= from && one.time <= from + span && matches(wanted, one.topic))
@@ -130,10 +134,14 @@ test('messages are those that filter and time take, in order, however long the p
 });
 
 test('a filter that takes more topics than are asked for by id finds the same', () => {
-  const rows = Array.from({ length: 300 }, (_, i) => ({ time: i, topic: `t/${i % 150}/${i % 2}`, payload: String(i) }));
+  const rows = Array.from({ length: 1300 }, (_, i) => ({
+    time: i,
+    topic: `t/${i % 1200}/${i % 2}`,
+    payload: String(i),
+  }));
   recordings.write(batchOf(rows));
   const expected = rows.filter(({ topic: name }) => name.endsWith('/1'));
-  expect(found('t/+/1', 0, 1000, false, 17)).toEqual(expected);
+  expect(found('t/+/1', 0, 2000, false, 170)).toEqual(expected);
 });
 
 test('a page reads only the payloads that it gives', () => {
@@ -197,6 +205,27 @@ test('beyond its size the oldest messages go, and names of topics without messag
   bounds.sweepTopics();
   recordings.forget();
   expect(recordings.topics('#', '', 10).rows.map(({ topic: name }) => name)).toEqual(['t/new']);
+});
+
+test('of large messages only as many go as the size requires', () => {
+  const payload = 'x'.repeat(100_000);
+  recordings.write(batchOf(Array.from({ length: 12 }, (_, time) => ({ time, topic: 't', payload }))));
+  const bounds = new Bounds(db, { keepMs: 0, maxBytes: 1_000_000 });
+  while (bounds.prune(0));
+  expect(recordings.sizes(0)).toMatchObject({ messages: 9, oldest: 3 });
+});
+
+test('a file of format 1 keeps its messages', () => {
+  const rows = [1, 2].map((time) => ({ time, topic: 'Ä/b', payload: 'x' }));
+  recordings.write(batchOf(rows));
+  db.exec(`DROP TRIGGER message_deleted; DROP TABLE block; DROP INDEX message_block;
+    CREATE INDEX message_topic ON message (topic, time); PRAGMA user_version = 1`);
+  db.close();
+  db = openArchive(file, false).db;
+  recordings = new Recordings(db);
+  expect(found('Ä/b', 0, 9, false, 9)).toEqual(rows);
+  for (const search of ['ä', 'B'])
+    expect(recordings.topics('#', search, 9).rows).toEqual([{ topic: 'Ä/b', newest: 2 }]);
 });
 
 test('messages older than they are to be kept go', () => {
