@@ -3,6 +3,7 @@
 // is counted and told, and never holds up a message.
 //
 // Map (made by `make docs`):
+//   blocks.ts      Finds recorded messages by topic
 //   file.ts        The archive's file: opens it, sets a damaged one aside, keeps it within its bounds
 //   happenings.ts  What happened, as a person wants to read it later: starts, reloads, changes and by whom, bridges
 //   number.ts      The number that a payload holds: the payload itself, or one field of its JSON

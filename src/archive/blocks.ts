@@ -56,5 +56,6 @@ export function findPage(db: Database, topics: readonly number[] | null, query: 
 }
 
 /** SQL for the newest time of the row of `topic` in the last block that has it, NULL when it has no message. */
-export const NEWEST = `(SELECT (SELECT max(time) FROM ${BY_BLOCK} WHERE ${BLOCK} = +number AND topic = topic.id) AS found
+export const NEWEST = `(SELECT
+  (SELECT max(time) FROM ${BY_BLOCK} WHERE ${BLOCK} = +number AND topic = topic.id) AS found
   FROM block WHERE found IS NOT NULL ORDER BY number DESC LIMIT 1)`;

@@ -49,7 +49,8 @@ export function checkEngine(root: CheckedRoot, persists: boolean, sink: Sink): v
     sink.doubt(
       broker,
       'redis',
-      'acknowledged means kept by this Redis (appendfsync always), for kept sessions; bridges and clean sessions may miss messages while Redis is away: docs/broker-engines.md',
+      'acknowledged means kept by this Redis (appendfsync always), for kept sessions; ' +
+        'bridges and clean sessions may miss messages while Redis is away: docs/broker-engines.md',
     );
   const cannot = (block: object, key: string, what: string): void =>
     sink.refuse(block, key, `engine = aedes ${what}; engine = native can`);

@@ -139,8 +139,12 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     first.publish('t', '1', 2, { packetId: 7 });
     expect(await first.next()).toMatchObject({ type: PUBREC });
     const second = await b.client('p', how);
-    await second.published('t', '2', 2, { packetId: 7 });
-    await second.published('t', 'end', 2, { packetId: 7 });
+    for (const payload of ['2', 'end']) {
+      second.publish('t', payload, 2, { packetId: 7 });
+      expect(await second.next()).toMatchObject({ type: PUBREC });
+      second.ack(PUBREL, 7);
+      expect(await second.next()).toMatchObject({ type: PUBCOMP });
+    }
     for (const payload of expected) expect((await subscriber.message()).payload).toBe(payload);
   });
 
