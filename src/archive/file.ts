@@ -89,7 +89,7 @@ function prepared(path: string, small: boolean): Database {
     if (version > FORMAT) throw new ArchiveRefused(`${path}: written by a newer version (format ${version})`);
     const tables = numberOf(db, 'SELECT count(*) FROM sqlite_schema');
     if (tables > 0 && numberOf(db, 'PRAGMA application_id') !== APPLICATION_ID)
-      throw new ArchiveRefused(`${path}: is no archive of this gateway`);
+      throw new ArchiveRefused(`${path}: is not a Tidegate archive`);
     if (tables === 0) db.exec('PRAGMA auto_vacuum = INCREMENTAL');
     db.exec('PRAGMA journal_mode = WAL');
     // A commit survives the process; the last ones before a power cut may be missing.

@@ -87,7 +87,7 @@ export class ArchiveThread implements Archive {
   }
 
   ask<N extends keyof Questions>(name: N, asked: Questions[N]['asked']): Promise<Questions[N]['answer']> {
-    if (this.asked >= MOST_ASKED) return Promise.reject(new Error('too many questions are waiting'));
+    if (this.asked >= MOST_ASKED) return Promise.reject(new Error('too many queries are pending'));
     return this.send(true, (id) => ({ kind: 'ask', id, name, asked }), []) as Promise<Questions[N]['answer']>;
   }
 
@@ -101,7 +101,7 @@ export class ArchiveThread implements Archive {
     const { worker } = this;
     this.worker = null;
     await worker?.terminate();
-    this.giveUp('the gateway stops');
+    this.giveUp('the gateway is stopping');
   }
 
   // ---- inside

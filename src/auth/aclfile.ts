@@ -96,7 +96,7 @@ export class AclFile {
       if (keyword === 'user') list = this.section(rest, i + 1);
       else if (keyword === 'topic') list.add(this.rule(rest, false, i + 1, text));
       else if (keyword === 'pattern') this.patterns.add(this.rule(rest, true, i + 1, text));
-      else throw lineError(this.path, i + 1, 'a line begins with user, topic, pattern, or # for a comment');
+      else throw lineError(this.path, i + 1, 'a line must begin with user, topic, pattern, or # for a comment');
     }
   }
 
@@ -118,7 +118,7 @@ export class AclFile {
     const filter = blank < 0 ? rest : rest.slice(blank).replace(/^ +/, '');
     const bits = ACCESS.get(access);
     if (filter === '') throw lineError(this.path, line, 'no topic');
-    if (bits === undefined) throw lineError(this.path, line, 'the access is none of read, write, readwrite, deny');
+    if (bits === undefined) throw lineError(this.path, line, 'the access must be one of read, write, readwrite, deny');
     if (!isRuleFilter(filter)) throw lineError(this.path, line, 'not a topic filter');
     if (pattern) this.warnOf(filter, line);
     return { bits, filter, pattern, line, text: trim(text) };
@@ -129,7 +129,7 @@ export class AclFile {
     const partial = levels.some((level) => level.length > 2 && (level.includes('%c') || level.includes('%u')));
     if (partial) this.warnings.push(`${this.path}:${line}: %c and %u count only as a whole level, here they are text`);
     else if (!levels.includes('%c') && !levels.includes('%u')) {
-      this.warnings.push(`${this.path}:${line}: a pattern without %c and %u holds for every client`);
+      this.warnings.push(`${this.path}:${line}: a pattern without %c and %u applies to every client`);
     }
   }
 

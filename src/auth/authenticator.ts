@@ -54,7 +54,7 @@ export class AuthCounters {
     this.metrics = metrics;
     this.accepted = metrics.cell({
       name: 'tidegate_auth_accepted_total',
-      text: 'connections let in',
+      text: 'connections accepted',
       type: 'counter',
       unit: 'connections',
     });

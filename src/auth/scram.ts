@@ -82,7 +82,7 @@ export function parseScramFile(file: TextFile): Map<string, ScramKeys> {
     const name = line.slice(0, colon);
     const keys = parseScram(line.slice(colon + 1));
     if (typeof keys === 'string') throw lineError(file.path, i + 1, keys);
-    if (users.has(name)) throw lineError(file.path, i + 1, 'the user is there already');
+    if (users.has(name)) throw lineError(file.path, i + 1, 'duplicate user');
     users.set(name, keys);
   }
   return users;

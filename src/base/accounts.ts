@@ -81,9 +81,11 @@ export const EMPTY_BOOK: Book = {
 
 /** What is wrong with the name of an account, group or role; null = nothing. */
 export function wrongName(name: string): string | null {
-  if (name === '' || name.length > LONGEST_NAME) return `a name has 1 to ${LONGEST_NAME} characters`;
+  if (name === '' || name.length > LONGEST_NAME) return `a name must have 1 to ${LONGEST_NAME} characters`;
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
-  return /[\u0000-\u001f\u007f]/.test(name) || /\p{Cs}/u.test(name) ? 'a name holds no control characters' : null;
+  return /[\u0000-\u001f\u007f]/.test(name) || /\p{Cs}/u.test(name)
+    ? 'a name must not contain control characters'
+    : null;
 }
 
 /** Highest priority first; equal ones stay in their order. */

@@ -95,7 +95,7 @@ class Reader {
       const right = readRight(acl);
       if (typeof right === 'string') throw new BookError(place, right);
       if (rights.some((one) => one.kind === right.kind && one.topic === right.topic))
-        this.warnings.push(`${place}: the same acltype and topic again; left out`);
+        this.warnings.push(`${place}: duplicate acltype and topic; skipped`);
       else rights.push(right);
     }
     if (rights.length > MOST_RIGHTS) throw new BookError(at, `more than ${MOST_RIGHTS} acls`);
@@ -108,7 +108,7 @@ class Reader {
       const name = one[key];
       if (typeof name !== 'string') throw new BookError(place, `${key} expected`);
       const priority = priorityOf(one, -1);
-      if (priority === null) throw new BookError(place, 'priority has to be a whole number');
+      if (priority === null) throw new BookError(place, 'priority must be a whole number');
       if (!known.has(name)) this.missing(place, `${key === 'rolename' ? 'role' : 'group'} ${name}`);
       else if (!uses.has(name)) uses.set(name, { name, priority });
     }
@@ -188,7 +188,7 @@ function nameOf(json: Json, key: string, at: string, known: ReadonlyMap<string, 
   if (typeof name !== 'string') throw new BookError(at, `${key} expected`);
   const wrong = wrongName(name);
   if (wrong !== null) throw new BookError(`${at}/${key}`, wrong);
-  if (known.has(name)) throw new BookError(`${at}/${key}`, 'the same name again');
+  if (known.has(name)) throw new BookError(`${at}/${key}`, 'duplicate name');
   return name;
 }
 

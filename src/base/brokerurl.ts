@@ -36,9 +36,9 @@ export function parseBrokerUrl(url: string): BrokerUrl | string {
   const [, six, name, digits, path = ''] = found;
   if (six !== undefined && !isIPv6(six)) return 'an IPv6 address expected between "[" and "]"';
   const port = digits === undefined ? defaultPort : Number(digits);
-  if (port < 1 || port > 65_535) return 'the port has to be 1 to 65535';
+  if (port < 1 || port > 65_535) return 'the port must be 1 to 65535';
   const isWeb = kind === 'ws' || kind === 'wss';
   if (!isWeb && path !== '' && path !== '/') return `nothing may follow the port of ${url.slice(0, cut)}://`;
-  if (isWeb && !URL.canParse(url)) return 'this host is not possible in a ws:// or wss:// URL';
+  if (isWeb && !URL.canParse(url)) return 'this host is not valid in a ws:// or wss:// URL';
   return { kind, host: six ?? name, port };
 }

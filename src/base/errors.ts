@@ -13,7 +13,6 @@ export const ERRORS = {
   'CLI-FAILED': { text: 'command failed', exit: 1 },
   'CFG-INVALID': { text: 'invalid configuration', exit: 78 },
   'CFG-READ': { text: 'configuration cannot be read', exit: 78 },
-  'CFG-NOT-BUILT': { text: 'feature not available in this version', exit: 78 },
   'TRANSPORT-BIND': { text: 'cannot listen', exit: 1 },
   'TRANSPORT-DIAL': { text: 'cannot connect', exit: 1 },
   'TRANSPORT-TLS': { text: 'TLS failure', exit: 1 },

@@ -28,9 +28,9 @@ export function declareBrokerMetrics(
   counter('publish_sent', 'Messages sent to clients', 'messages', () => delivery.sent);
   counter('publish_sent_bytes', 'Bytes of PUBLISH packets sent', 'bytes', () => delivery.sentBytes);
   counter('received_bytes', 'Bytes read from MQTT connections', 'bytes', () => stats.bytesIn);
-  counter('connections', 'Clients let in', 'connections', () => stats.connects);
+  counter('connections', 'Clients accepted', 'connections', () => stats.connects);
   counter('connections_refused', 'Connections refused before they became clients', 'connections', () => stats.refused);
-  counter('disconnects', 'Clients that have gone', 'connections', () => stats.disconnects);
+  counter('disconnects', 'Clients that disconnected', 'connections', () => stats.disconnects);
   counter(
     'takeovers',
     'Connections closed because another one had the same client id',
@@ -38,7 +38,7 @@ export function declareBrokerMetrics(
     () => stats.takeovers,
   );
   counter('protocol_errors', 'Connections closed for a protocol error', 'connections', () => stats.protocolErrors);
-  counter('sessions_expired', 'Sessions that ended by their expiry', 'sessions', () => stats.expiredSessions);
+  counter('sessions_expired', 'Sessions that expired', 'sessions', () => stats.expiredSessions);
   counter(
     'qos2_duplicates',
     'QoS 2 publishes received again and not delivered again',
@@ -51,7 +51,7 @@ export function declareBrokerMetrics(
     'messages',
     () => stats.tooLargePublish,
   );
-  const DENIED = 'Requests that rights do not allow';
+  const DENIED = 'Requests denied by access control';
   counter('denied', DENIED, 'messages', () => stats.deniedPublish, { action: 'publish' });
   counter('denied', DENIED, 'messages', () => stats.deniedSubscribe, { action: 'subscribe' });
   counter('denied', DENIED, 'messages', () => stats.deniedWill, { action: 'will' });
@@ -67,7 +67,7 @@ export function declareBrokerMetrics(
     ['store_full', () => delivery.refusedStore],
   ];
   for (const [reason, read] of reasons) counter('publish_dropped', DROPPED, 'messages', read, { reason });
-  const LIMITED = 'What clients asked for and was refused for lack of room, by what was full';
+  const LIMITED = 'Client requests refused because a limit was reached, by limit';
   for (const limit of [
     'sessions',
     'subscriptions',
@@ -80,7 +80,7 @@ export function declareBrokerMetrics(
     'quota',
   ] as const)
     counter('limited', LIMITED, 'items', () => core.caps.counts[limit], { limit });
-  const COUNTED = 'Memory that clients and peers make the gateway keep, by kind';
+  const COUNTED = 'Memory held for clients and peers, by kind';
   for (const kind of KINDS) {
     const spec = { name: 'tidegate_memory_counted_bytes', text: COUNTED, type: 'gauge', unit: 'bytes' } as const;
     metrics.read(spec, () => core.ledger.of(kind), { kind });
@@ -93,7 +93,7 @@ export function declareBrokerMetrics(
   );
   counter(
     'work_put_off',
-    'Times a client had used its share of the event loop and went on behind others',
+    'Times a client used up its share of the event loop and was postponed',
     'items',
     () => core.pace.putOff,
   );
@@ -113,15 +113,15 @@ export function declareBrokerMetrics(
   );
   counter(
     'publish_misplaced',
-    'Publishes without effect because no valid topic was left of theirs',
+    'Publishes discarded because the resulting topic was invalid',
     'messages',
     () => stats.misplacedPublish,
   );
-  const DELAYED = 'Delayed messages, by what has become of them';
+  const DELAYED = 'Delayed messages, by outcome';
   for (const outcome of ['accepted', 'refused', 'published', 'denied', 'expired', 'removed'] as const)
     counter('delayed', DELAYED, 'messages', () => core.delayed.counts[outcome], { outcome });
-  gauge('delayed_messages', 'Delayed messages that wait', 'messages', () => core.delayed.count);
-  gauge('delayed_bytes', 'Payload bytes of delayed messages that wait', 'bytes', () => core.delayed.bytes);
+  gauge('delayed_messages', 'Pending delayed messages', 'messages', () => core.delayed.count);
+  gauge('delayed_bytes', 'Payload bytes of pending delayed messages', 'bytes', () => core.delayed.bytes);
   gauge('exclusive_subscriptions', 'Exclusive subscriptions', 'items', () => core.exclusives.count);
   gauge('clients_connected', 'Clients connected now', 'connections', () => sessions().connected);
   gauge('sessions', 'Sessions, connected or not', 'sessions', () => sessions().total);
@@ -131,7 +131,7 @@ export function declareBrokerMetrics(
     'items',
     () => core.router.subscriptionCount + core.router.sharedCount,
   );
-  gauge('topics', 'Different topic filters that are subscribed', 'items', () => core.router.filterCount);
+  gauge('topics', 'Distinct subscribed topic filters', 'items', () => core.router.filterCount);
   gauge('retained_messages', 'Retained messages', 'messages', () => core.router.retainedCount);
   gauge('retained_bytes', 'Memory of retained messages', 'bytes', () => core.router.retainedBytes);
   gauge('queued_messages', 'Messages queued or in flight for sessions', 'messages', () => delivery.queuedMessages);

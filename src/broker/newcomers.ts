@@ -22,10 +22,10 @@ export class Newcomers {
     const most = connectionLimit(limits);
     if (most > 0 && (this.ledger.of('connections') >= most || this.ledger.isFull(0)))
       return 'no memory for more connections';
-    if (tooFast) return 'too many connections a second';
+    if (tooFast) return 'too many connections per second';
     const { maxPendingConnections } = limits;
     return maxPendingConnections > 0 && pending >= maxPendingConnections
-      ? 'too many connections that are not let in yet'
+      ? 'too many unauthenticated connections'
       : null;
   }
 

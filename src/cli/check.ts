@@ -4,7 +4,6 @@ import { accessSync, constants } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
 import type { Loaded } from '../config/config.ts';
-import { missingFeatures } from '../config/features.ts';
 import { loadConfig } from '../config/load.ts';
 import { fileError, formatProblem, type Problem } from '../config/problem.ts';
 import { ROOT } from '../config/schema/schema.ts';
@@ -42,12 +41,7 @@ export async function check(
   });
   await checkRules(loaded.config);
   await checkPolicies(loaded.config);
-  const warnings = [
-    ...loaded.warnings,
-    ...missingFeatures(loaded.config),
-    ...unreadable(loaded, place.cwd),
-    ...(await bridgeRights(loaded.config)),
-  ];
+  const warnings = [...loaded.warnings, ...unreadable(loaded, place.cwd), ...(await bridgeRights(loaded.config))];
   for (const warning of warnings) io.stderr.write(`${formatProblem(warning)} (warning)\n`);
   if (options.print) io.stdout.write(`${JSON.stringify(withUnits(ROOT, loaded.masked, true), null, 2)}\n`);
   else io.stdout.write(`${loaded.file ?? 'built-in defaults'}: ok${count(warnings.length)}\n`);

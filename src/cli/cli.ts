@@ -108,7 +108,7 @@ const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'doctor',
-    summary: 'check the machine for a configuration',
+    summary: 'check that this machine can run a configuration',
     load: async () => (await import('./doctor/doctor.ts')).registerDoctor,
   },
   {
@@ -128,7 +128,7 @@ const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'nng',
-    summary: 'publish to or subscribe at SP peers',
+    summary: 'exchange messages with NNG peers',
     load: async () => (await import('./nng/nng.ts')).registerNng,
   },
   {
@@ -138,7 +138,7 @@ const COMMANDS: readonly CommandRow[] = [
   },
   {
     name: 'ctl',
-    summary: 'look at a running gateway and change it',
+    summary: 'inspect and control a running gateway',
     load: async () => (await import('./ctl/ctl.ts')).registerCtl,
   },
   {

@@ -189,7 +189,7 @@ export function registerCompletion(whole: () => Promise<Command>) {
       .argument('<shell>', SHELLS.join(', '))
       .action(async (shell: string) => {
         const known = SHELLS.find((name) => name === shell);
-        if (known === undefined) program.error(`error: a shell is one of ${SHELLS.join(', ')}`);
+        if (known === undefined) program.error(`error: the shell must be one of ${SHELLS.join(', ')}`);
         else io.stdout.write(completionScript(known, await whole()));
       });
   };

@@ -73,9 +73,9 @@ function dialectOf({ to, output }: ConvertOptions, form: SourceForm): Dialect {
 function headOf({ form, dropped, refused, choices }: ConvertedTree): string {
   if (form === 'hocon' || form === 'toml') return '';
   const told = [...dropped, ...refused].map(formatProblem);
-  const lines = [`Taken over from ${CALLED[form]} by tidegate convert.`];
-  if (told.length > 0) lines.push('', 'Not the same as there:', ...told.map((line) => `- ${line}`));
-  if (choices.length > 0) lines.push('', 'Different by choice:', ...choices.map((line) => `- ${line}`));
+  const lines = [`Converted from ${CALLED[form]} by tidegate convert.`];
+  if (told.length > 0) lines.push('', 'Differences from the original:', ...told.map((line) => `- ${line}`));
+  if (choices.length > 0) lines.push('', 'Deliberate differences:', ...choices.map((line) => `- ${line}`));
   return `${lines.map((line) => `# ${line}`.trimEnd()).join('\n')}\n\n`;
 }
 
@@ -109,10 +109,10 @@ export function registerConvert(program: Command, context: Context): void {
     .command('convert')
     .description('convert between HOCON and TOML, import mosquitto.conf and nanomq.conf')
     .argument('<file>', 'the file to read')
-    .addOption(new Option('--to <dialect>', 'what to write').choices(['toml', 'hocon']))
-    .option('-o, --output <file>', 'write there instead of to standard output; .toml or .conf says what')
-    .option('--accept-weaker', 'leave out what cannot be carried over, though security is weaker without it')
-    .option('--nanomq-defaults', "take NanoMQ's defaults where a nanomq.conf says nothing: open on every address")
+    .addOption(new Option('--to <dialect>', 'output format').choices(['toml', 'hocon']))
+    .option('-o, --output <file>', 'output file (default: standard output); .toml or .conf selects the format')
+    .option('--accept-weaker', 'omit settings that cannot be converted, even if that weakens security')
+    .option('--nanomq-defaults', "use NanoMQ's defaults for keys that a nanomq.conf omits: listen on every address")
     .addHelpText('after', '\nExit codes: 0 written, 3 refused because security would be weaker, 78 not valid.')
     .action(
       (file: string, options: { to?: Dialect; output?: string; acceptWeaker?: boolean; nanomqDefaults?: boolean }) => {

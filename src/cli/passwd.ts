@@ -47,9 +47,9 @@ function failed(text: string, cause?: unknown): GatewayError {
 
 function checkUsage(options: PasswdOptions): void {
   const { create, force, batch, remove, upgrade, user, password, hash, iterations } = options;
-  if (Number(create) + Number(remove) + Number(upgrade) > 1) throw usage('-c, -D and -U exclude each other');
+  if (Number(create) + Number(remove) + Number(upgrade) > 1) throw usage('-c, -D and -U are mutually exclusive');
   if (remove && batch) throw usage('-D takes no password, so no -b');
-  if (force && !create) throw usage('--force goes with -c');
+  if (force && !create) throw usage('--force requires -c');
   if (upgrade !== (user === null)) throw usage(upgrade ? '-U takes only a file' : 'a user is missing');
   if (batch !== (password !== null))
     throw usage(batch ? '-b needs a password' : 'a password on the command line needs -b');
@@ -65,11 +65,11 @@ function checkUsage(options: PasswdOptions): void {
 
 /** What the file format cannot hold or MQTT cannot carry. */
 function checkName(user: string): void {
-  if (user === '' || user !== trim(user)) throw usage('a user name is not empty and has no blanks around it');
-  if (user.includes(':')) throw usage('a user name holds no colon');
-  if (user.startsWith('#')) throw usage('a user name does not begin with #, that is a comment in the file');
+  if (user === '' || user !== trim(user)) throw usage('a user name must not be empty, or begin or end with a space');
+  if (user.includes(':')) throw usage('a user name must not contain a colon');
+  if (user.startsWith('#')) throw usage('a user name must not begin with #, which starts a comment');
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
-  if (/[\u0000-\u001f\u007f-\u009f]/.test(user)) throw usage('a user name holds no control characters');
+  if (/[\u0000-\u001f\u007f-\u009f]/.test(user)) throw usage('a user name must not contain control characters');
   if (Buffer.byteLength(user) > LONGEST_NAME_BYTES) throw usage('the user name is too long');
 }
 
@@ -89,7 +89,7 @@ async function readContent(options: PasswdOptions): Promise<Content> {
   } catch (error) {
     const missing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
     if (!missing || !options.create) {
-      const hint = missing && options.user !== null && !options.remove ? ', -c makes it' : '';
+      const hint = missing && options.user !== null && !options.remove ? ', -c creates it' : '';
       throw failed(`${options.file}: ${systemErrorText(error)}${hint}`, error);
     }
     return { path: options.file, text: '', mode: NEW_MODE, owner: null };
@@ -97,7 +97,7 @@ async function readContent(options: PasswdOptions): Promise<Content> {
   try {
     const found = await handle.stat();
     if (!found.isFile()) throw failed(`${options.file}: not a regular file`);
-    if (options.create && !options.force) throw failed(`${options.file}: there already; --force replaces it`);
+    if (options.create && !options.force) throw failed(`${options.file}: already exists; --force replaces it`);
     const text = options.create ? '' : (await handle.readFile()).toString('latin1');
     const path = await realpath(options.file);
     return {
@@ -132,7 +132,7 @@ async function writeContent(content: Content, text: string, options: PasswdOptio
     } finally {
       await handle.close();
     }
-    if (!(await unchanged(content, options))) throw failed(`${options.file}: changed by somebody else meanwhile`);
+    if (!(await unchanged(content, options))) throw failed(`${options.file}: modified by another process`);
     await rename(temporary, content.path);
   } catch (error) {
     await unlink(temporary).catch(() => {});
@@ -210,8 +210,8 @@ function removeUser(text: string, user: string): string | null {
 }
 
 async function hashOf(options: PasswdOptions, password: Uint8Array): Promise<string> {
-  if (password.length === 0) throw failed('an empty password would let nobody in');
-  if (password.includes(0)) throw failed('a password holds no NUL character');
+  if (password.length === 0) throw failed('an empty password is not allowed');
+  if (password.includes(0)) throw failed('a password must not contain a NUL character');
   if (options.hash === 'pbkdf2') return makePbkdf2(password, options.iterations ?? DEFAULT_ITERATIONS);
   if (options.hash === 'scram-sha-256') {
     return (await makeScram(password, options.iterations ?? DEFAULT_SCRAM_ITERATIONS)).text;
@@ -250,7 +250,9 @@ function checkKind(content: Content, options: PasswdOptions): void {
   for (const line of content.text.split('\n')) {
     const field = entryOf(line)?.field ?? '';
     if (scram ? looksHashed(field) : field.startsWith(`${METHOD}$`)) {
-      throw failed(`${options.file}: holds ${scram ? 'password hashes' : 'SCRAM keys'}, these are files of their own`);
+      throw failed(
+        `${options.file}: holds ${scram ? 'password hashes' : 'SCRAM keys'}, and the two formats cannot share a file`,
+      );
     }
   }
 }
@@ -305,10 +307,10 @@ export function registerPasswd(program: Command, context: Context): void {
     .argument('<file>')
     .argument('[user]')
     .argument('[password]', 'only with -b')
-    .option('-c', 'make the file; it must not be there')
-    .option('--force', 'with -c: replace a file that is there')
+    .option('-c', 'create the file; it must not exist')
+    .option('--force', 'with -c: overwrite an existing file')
     .option('-b', 'take the password from the command line (others can see it there)')
-    .option('-D', 'take the user out of the file')
+    .option('-D', 'delete the user')
     .option('-U', 'hash the plain passwords of the file')
     .option('-H <hash>', 'pbkdf2 or argon2id; scram-sha-256 for a file of auth.scram_file', 'pbkdf2')
     .option('-I <iterations>', `of pbkdf2 (default: ${DEFAULT_ITERATIONS})`)

@@ -253,13 +253,13 @@ export function configOptions(command: Command): Command {
   return command
     .option('-c, --config <file>', 'configuration file (.conf, .hocon, .json or .toml)')
     .option('--set <key=value>', 'set one key, literally; may be repeated', collect, [])
-    .option('--nanomq-defaults', "take NanoMQ's defaults where a nanomq.conf says nothing: open on every address");
+    .option('--nanomq-defaults', "use NanoMQ's defaults for keys that a nanomq.conf omits: listen on every address");
 }
 
 /** Refuses `--set` words without a value: exit code 64. */
 export function checkSets(sets: readonly string[]): void {
   for (const set of sets)
-    if (set.indexOf('=') < 1) throw new GatewayError('CLI-USAGE', `--set wants key=value, not "${set}"`);
+    if (set.indexOf('=') < 1) throw new GatewayError('CLI-USAGE', `--set expects key=value, not "${set}"`);
 }
 
 export function registerStart(program: Command, context: Context): void {

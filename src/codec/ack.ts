@@ -45,7 +45,7 @@ export function decodeAck(buffer: Buffer, frame: Frame, version: Version): AckPa
   const packetId = ackPacketId(buffer, frame);
   const rest = frame.end - frame.bodyStart - 2;
   if (version < 5) {
-    if (rest > 0) throw new ProtocolError(MALFORMED_PACKET, 'acknowledgement with bytes too many');
+    if (rest > 0) throw new ProtocolError(MALFORMED_PACKET, 'acknowledgement with trailing bytes');
     return { type, packetId, reasonCode: 0, properties: null };
   }
   const reasonCode = rest > 0 ? buffer[frame.bodyStart + 2] : 0;
@@ -55,7 +55,7 @@ export function decodeAck(buffer: Buffer, frame: Frame, version: Version): AckPa
   }
   const properties = rest > 1 ? decodeProperties(buffer, frame.bodyStart + 3, frame.end, type) : null;
   if (properties !== null && properties.end !== frame.end) {
-    throw new ProtocolError(MALFORMED_PACKET, 'acknowledgement with bytes too many');
+    throw new ProtocolError(MALFORMED_PACKET, 'acknowledgement with trailing bytes');
   }
   return { type, packetId, reasonCode, properties: properties === null ? null : properties.properties };
 }

@@ -98,7 +98,7 @@ export function decodePacket(version: Version, buffer: Buffer, frame: Frame, fro
     case AUTH:
       return decodeAuth(buffer, frame);
     default:
-      throw new ProtocolError(PROTOCOL_ERROR, 'PUBLISH where none may be');
+      throw new ProtocolError(PROTOCOL_ERROR, 'PUBLISH is not allowed here');
   }
 }
 

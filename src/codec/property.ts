@@ -56,7 +56,7 @@ function tableById(): (PropertyRow | undefined)[] {
 export function decodeProperties(buffer: Buffer, at: number, end: number, packet: number): DecodedProperties {
   const reader = new Reader(buffer, at, end);
   const bytes = reader.varint('Property Length');
-  if (bytes > reader.left) throw new ProtocolError(MALFORMED_PACKET, 'properties reach past the packet');
+  if (bytes > reader.left) throw new ProtocolError(MALFORMED_PACKET, 'properties extend past the packet');
   reader.end = reader.at + bytes;
   return { properties: bytes === 0 ? null : decodeValues(reader, packet), end: reader.end };
 }
@@ -72,7 +72,7 @@ function decodeValues(reader: Reader, packet: number): Properties {
     const row = BY_ID[id];
     if (row === undefined) throw new ProtocolError(MALFORMED_PACKET, 'unknown property');
     if (((HOMES[id] >> packet) & 1) === 0)
-      throw new ProtocolError(MALFORMED_PACKET, `${row.key} may not be in this packet`);
+      throw new ProtocolError(MALFORMED_PACKET, `${row.key} is not allowed in this packet`);
     if (row.type === 'pair') {
       addPair(properties, reader, most);
       continue;
@@ -131,7 +131,7 @@ function refuse(row: PropertyRow, value: Value): void {
 function rowFor(key: string, packet: number): PropertyRow {
   const row = BY_KEY.get(key);
   if (row === undefined || ((HOMES[row.id] >> packet) & 1) === 0) {
-    throw new ProtocolError(PROTOCOL_ERROR, `property ${key} may not be in this packet`);
+    throw new ProtocolError(PROTOCOL_ERROR, `property ${key} is not allowed in this packet`);
   }
   return row;
 }

@@ -78,7 +78,7 @@ export function scanPublish(buffer: Uint8Array, frame: Frame, version: Version, 
     if (scan.packetId === 0) throw new ProtocolError(MALFORMED_PACKET, 'packet identifier 0'); // [MQTT-2.2.1-3]
     at += 2;
   } else {
-    if (at > end) throw new ProtocolError(MALFORMED_PACKET, 'topic reaches past the packet');
+    if (at > end) throw new ProtocolError(MALFORMED_PACKET, 'topic extends past the packet');
     scan.packetIdAt = 0;
     scan.packetId = 0;
   }
@@ -101,7 +101,7 @@ function skipProperties(buffer: Uint8Array, at: number, end: number): number {
   const length = varintWithin(buffer, at, end);
   if (length < 0) throw new ProtocolError(MALFORMED_PACKET, 'malformed Property Length');
   const behind = skipVarint(buffer, at) + length;
-  if (behind > end) throw new ProtocolError(MALFORMED_PACKET, 'properties reach past the packet');
+  if (behind > end) throw new ProtocolError(MALFORMED_PACKET, 'properties extend past the packet');
   return behind;
 }
 

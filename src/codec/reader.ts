@@ -24,7 +24,7 @@ export class Reader {
 
   /** Throws ProtocolError 0x81 unless `bytes` more are there. */
   private need(bytes: number, what: string): void {
-    if (this.end - this.at < bytes) throw new ProtocolError(MALFORMED_PACKET, `${what} reaches past the packet`);
+    if (this.end - this.at < bytes) throw new ProtocolError(MALFORMED_PACKET, `${what} extends past the packet`);
   }
 
   byte(what: string): number {
@@ -49,7 +49,7 @@ export class Reader {
   /** A Variable Byte Integer in its shortest form, at most four bytes [MQTT-1.5.5-1]. */
   varint(what: string): number {
     const value = varintWithin(this.buffer, this.at, this.end);
-    if (value === VARINT_CUT) throw new ProtocolError(MALFORMED_PACKET, `${what} reaches past the packet`);
+    if (value === VARINT_CUT) throw new ProtocolError(MALFORMED_PACKET, `${what} extends past the packet`);
     const behind = skipVarint(this.buffer, this.at);
     if (value === VARINT_TOO_LONG || behind - this.at > varintBytes(value))
       throw new ProtocolError(MALFORMED_PACKET, `${what} is not a valid variable byte integer`);

@@ -28,7 +28,7 @@ export function readText(buffer: Buffer, start: number, end: number): string {
     if (at === end) return start === end ? '' : buffer.toString('latin1', start, end);
   }
   if (!isText(buffer, start, end))
-    throw new ProtocolError(MALFORMED_PACKET, 'string is not well-formed UTF-8 or holds U+0000');
+    throw new ProtocolError(MALFORMED_PACKET, 'string is not well-formed UTF-8 or contains U+0000');
   return buffer.toString('utf8', start, end);
 }
 
@@ -42,7 +42,7 @@ export function isText(buffer: Buffer, start: number, end: number): boolean {
 export function textBytes(text: string): number {
   const bytes = Buffer.byteLength(text);
   if (bytes > TEXT_MAX_BYTES)
-    throw new ProtocolError(MALFORMED_PACKET, `string of ${bytes} bytes, the most is ${TEXT_MAX_BYTES}`);
+    throw new ProtocolError(MALFORMED_PACKET, `string of ${bytes} bytes, the maximum is ${TEXT_MAX_BYTES}`);
   return 2 + bytes;
 }
 
@@ -70,7 +70,7 @@ export function writeUtf8(buffer: Buffer, at: number, text: string): number {
 /** Bytes that `data` takes with its length field. Throws ProtocolError 0x81 when it is too long for one. */
 export function binaryBytes(data: Uint8Array): number {
   if (data.length > TEXT_MAX_BYTES) {
-    throw new ProtocolError(MALFORMED_PACKET, `binary data of ${data.length} bytes, the most is ${TEXT_MAX_BYTES}`);
+    throw new ProtocolError(MALFORMED_PACKET, `binary data of ${data.length} bytes, the maximum is ${TEXT_MAX_BYTES}`);
   }
   return 2 + data.length;
 }

@@ -14,7 +14,6 @@
 //   documents.ts            Bridges that come as JSON documents at run time (REST, `ctl bridge add`)
 //   dropins.ts              tidegate.d: files beside the main configuration file that are read after it
 //   engine.ts               What the engine aedes cannot do: a configuration that asks for it is refused where it asks
-//   features.ts             Configured features that this version does not run yet: one row each
 //   foreign.ts              Recognises configurations of other brokers: those that only `tidegate convert` reads
 //   keep.ts                 tidegate.d/50-console.conf as a tree
 //   listeners.ts            The effective configuration of listeners and of TLS, as config.ts hands it out

@@ -20,6 +20,6 @@ const CALLED: Readonly<Record<ForeignForm, string>> = {
 export function refuseForeign(text: string, file: string): void {
   const form = foreignForm(text);
   if (form === null) return;
-  const message = `${CALLED[form]}; \`tidegate convert ${file} -o tidegate.conf\` takes it over`;
+  const message = `${CALLED[form]}; \`tidegate convert ${file} -o tidegate.conf\` converts it`;
   throw new ConfigError([{ at: { file, line: 1, column: 1 }, key: 'syntax', message }]);
 }

@@ -33,7 +33,7 @@ const FILE_ERRORS: ReadonlyMap<string, string> = new Map([
   ['ENOTDIR', 'no such file'],
   ['EACCES', 'permission denied'],
   ['EISDIR', 'this is a folder'],
-  ['ELOOP', 'symbolic links in a circle'],
+  ['ELOOP', 'too many levels of symbolic links'],
 ]);
 
 /** Why a file could not be read, in words. */

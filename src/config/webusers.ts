@@ -14,18 +14,18 @@ const LONGEST = 512;
 
 /** What Basic credentials cannot carry (RFC 7617 section 2), or nobody can type. */
 function wrongName(name: string): string | null {
-  if (name === '' || name.length > LONGEST) return `a user name has 1 to ${LONGEST} characters`;
-  if (name.includes(':')) return 'a user name holds no colon';
+  if (name === '' || name.length > LONGEST) return `a user name must have 1 to ${LONGEST} characters`;
+  if (name.includes(':')) return 'a user name must not contain a colon';
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
-  return /[\u0000-\u001f\u007f]/.test(name) ? 'a user name holds no control characters' : null;
+  return /[\u0000-\u001f\u007f]/.test(name) ? 'a user name must not contain control characters' : null;
 }
 
 /** A damaged hash is never taken for a plain password. */
 function wrongPassword(password: string): string | null {
-  if (password === '') return 'an empty password lets nobody in';
+  if (password === '') return 'an empty password is not allowed';
   if (password.length > LONGEST) return `longer than ${LONGEST} characters`;
   const hash = looksHashed(password) ? parseHash(password) : null;
-  return typeof hash === 'string' ? `this is no complete hash: ${hash}` : null;
+  return typeof hash === 'string' ? `this is not a complete hash: ${hash}` : null;
 }
 
 /** The users that are let in, http_server.username first. */

@@ -56,7 +56,7 @@ const KINDS: readonly Kind[] = [
 ];
 
 const LIST_QUERY: readonly QueryParameter[] = [
-  { name: 'search', text: 'part of the name, upper or lower case', type: 'string' },
+  { name: 'search', text: 'part of the name, case-insensitive', type: 'string' },
   ...PAGE_QUERY,
 ];
 
@@ -108,7 +108,7 @@ function commandsOf(kind: Kind, name: string, document: JsonObject, isNew: boole
     keys[key] = value === null ? '' : list === undefined ? value : named(value, list);
   }
   if (disabled !== undefined && (!kind.keys.includes('disabled') || typeof disabled !== 'boolean'))
-    return fail('value', 'disabled has to be true or false', '/disabled');
+    return fail('value', 'disabled must be true or false', '/disabled');
   const commands: JsonObject[] = [
     { ...keys, command: `${isNew ? 'create' : 'modify'}${kind.command}`, [kind.key]: name },
   ];
@@ -118,7 +118,7 @@ function commandsOf(kind: Kind, name: string, document: JsonObject, isNew: boole
 }
 
 async function put(kind: Kind, accounts: AccountsControl, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body has to be an object');
+  if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const name = param(call, 'name');
   const isNew = kind.one(accounts, name) === undefined;
   const commands = commandsOf(kind, name, call.body, isNew);
@@ -132,7 +132,7 @@ async function remove(kind: Kind, accounts: AccountsControl, call: Call): Promis
 }
 
 async function setPassword(accounts: AccountsControl, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body has to be an object');
+  if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const { password, ...others } = call.body;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) return fail('value', `there is no ${unknown}`, `/${unknown}`);
@@ -142,7 +142,7 @@ async function setPassword(accounts: AccountsControl, call: Call): Promise<Answe
 }
 
 async function putDefaults(accounts: AccountsControl, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body has to be an object');
+  if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const { anonymous_group: group, ...access } = call.body;
   const commands: JsonObject[] = [];
   const acls = Object.entries(access).map(([acltype, allow]) => ({ acltype, allow }));
@@ -186,11 +186,11 @@ export function accountRoutes(options: ConsoleOptions): Route[] {
         'admin',
         LIST_QUERY,
       ),
-      get(one, 'one of them', served(find), 'admin'),
+      get(one, 'one entry by name', served(find), 'admin'),
       write(
         'PUT',
         one,
-        'adds it, or changes the keys that are given',
+        'creates it, or updates the given keys',
         'json',
         'admin',
         served((a, c) => put(kind, a, c)),
@@ -211,21 +211,21 @@ export function accountRoutes(options: ConsoleOptions): Route[] {
   const commands = `${file}/commands`;
   return [
     ...routes,
-    write('PUT', password, 'sets a password; connections of the user end', 'json', 'admin', served(setPassword)),
+    write('PUT', password, 'sets the password and disconnects the user', 'json', 'admin', served(setPassword)),
     get(
       defaults,
-      'what holds where no role says anything',
+      'default access, used when no role matches',
       served((accounts) => data(accounts.defaults())),
       'admin',
     ),
-    write('PUT', defaults, 'changes the keys that are given', 'json', 'admin', served(putDefaults)),
+    write('PUT', defaults, 'updates the given keys', 'json', 'admin', served(putDefaults)),
     get(
       file,
       'users, groups and roles as dynamic-security.json',
       served((a) => data(JSON.parse(a.text()) as Json)),
       'admin',
     ),
-    write('PUT', file, 'takes the place of all users, groups and roles', 'json', 'admin', served(replace)),
+    write('PUT', file, 'replaces all users, groups and roles', 'json', 'admin', served(replace)),
     write('POST', commands, "commands of mosquitto's dynamic security, as over MQTT", 'json', 'admin', served(run)),
   ];
 }

@@ -41,7 +41,7 @@ function certificateRow({ validFrom, validTo, ...rest }: CertificateView): JsonO
 
 function logLines({ logTail }: ConsoleOptions, call: Call): Answer {
   const asked = call.query.get('limit') ?? '200';
-  if (!/^\d{1,4}$/.test(asked)) return fail('query', `limit has to be a number up to ${MAX_LINES}`);
+  if (!/^\d{1,4}$/.test(asked)) return fail('query', `limit must be a number up to ${MAX_LINES}`);
   const lines = logTail?.recent(Math.min(MAX_LINES, Number(asked))) ?? [];
   return data(lines.map((line): Json => ({ ...line })));
 }
@@ -61,9 +61,9 @@ export function adminRoutes(options: ConsoleOptions, audit: Audit): Route[] {
           text: 'publish (default), subscribe, deliver, or connect: whether the client id is free for the user',
           type: 'string',
         },
-        { name: 'username', text: 'its user name, where the client is not connected', type: 'string' },
+        { name: 'username', text: 'its user name, if the client is not connected', type: 'string' },
         { name: 'address', text: 'its address', type: 'string' },
-        { name: 'listener', text: 'the listener it comes through', type: 'string' },
+        { name: 'listener', text: 'the listener it connects to', type: 'string' },
       ],
     ),
     get('/api/v4/store', 'the store: size, state, waiting commits', () => data(options.store?.() ?? { enable: false })),
@@ -71,7 +71,7 @@ export function adminRoutes(options: ConsoleOptions, audit: Audit): Route[] {
       data((options.certificates?.() ?? []).map(certificateRow)),
     ),
     get('/api/v4/log', 'the last log lines', (call) => logLines(options, call), 'admin', [
-      { name: 'limit', text: `lines, 200 unless told, at most ${MAX_LINES}`, type: 'integer' },
+      { name: 'limit', text: `lines, 200 by default, at most ${MAX_LINES}`, type: 'integer' },
     ]),
     get('/api/v4/audit', 'the last changes made through this API, newest first', () => data(audit.recent()), 'admin'),
   ];

@@ -119,7 +119,7 @@ function nanomqPage({ metrics }: ConsoleOptions, process: ProcessMetrics, highes
   for (const [name, family, text] of [
     ['connections', 'clients_connected', 'Connected clients'],
     ['sessions', 'sessions', 'Sessions'],
-    ['topics', 'topics', 'Different topic filters'],
+    ['topics', 'topics', 'Distinct topic filters'],
     ['subscribers', 'subscriptions', 'Subscriptions'],
   ] as const) {
     const value = total(metrics, family);
@@ -157,7 +157,7 @@ function index(routes: readonly Route[]): Answer {
 export function apiRoutes(options: ConsoleOptions, process: ProcessMetrics, all: () => readonly Route[]): Route[] {
   const highest = new Highest();
   return [
-    get('/api/v4', 'the calls there are', () => index(all())),
+    get('/api/v4', 'lists all calls', () => index(all())),
     get('/api/v4/brokers', 'version and uptime', () => brokers(options, process)),
     get('/api/v4/nodes', 'the one node: connections, memory, processor', () => nodes(options, process)),
     get('/api/v4/topic-tree', 'topic filters as a tree, level by level', () => topicTree(options)),

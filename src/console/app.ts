@@ -110,7 +110,7 @@ export class App {
     this.options = parts.options;
     this.streams = new OpenStreams(parts.options.clock);
     parts.options.metrics.read(
-      { name: 'tidegate_http_requests_running', text: 'Requests being worked on.', type: 'gauge', unit: 'items' },
+      { name: 'tidegate_http_requests_running', text: 'Requests in progress.', type: 'gauge', unit: 'items' },
       () => this.rooms.running,
     );
   }

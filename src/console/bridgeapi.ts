@@ -45,7 +45,7 @@ export function shown(view: BridgeView): JsonObject {
 export function wrongName(name: Json | undefined, pointer: string): Answer | null {
   if (name === undefined) return fail('missing', 'name', pointer);
   if (typeof name === 'string' && NAME.test(name)) return null;
-  return fail('value', 'name has to be letters, digits, _ . or -, at most 64', pointer);
+  return fail('value', 'name must be letters, digits, _ . or -, at most 64', pointer);
 }
 
 function isAnswer<T extends object>(value: T | Answer): value is Answer {
@@ -54,7 +54,7 @@ function isAnswer<T extends object>(value: T | Answer): value is Answer {
 
 async function create({ bridges }: ConsoleOptions, { kind, place }: BridgeKind, call: Call): Promise<Answer> {
   const document = call.body;
-  if (!isObject(document)) return fail('value', 'the body has to be an object');
+  if (!isObject(document)) return fail('value', 'the body must be an object');
   const where = place(document);
   if (isAnswer(where)) return where;
   const { name } = document;
@@ -69,7 +69,7 @@ async function create({ bridges }: ConsoleOptions, { kind, place }: BridgeKind, 
 
 async function replace({ bridges }: ConsoleOptions, view: BridgeView, call: Call, keep: boolean): Promise<Answer> {
   const document = call.body;
-  if (!isObject(document)) return fail('value', 'the body has to be an object');
+  if (!isObject(document)) return fail('value', 'the body must be an object');
   if (document.name !== undefined && document.name !== view.name) return fail('value', 'name cannot change', '/name');
   if (document.type !== undefined && document.type !== view.direction)
     return fail('value', 'type cannot change', '/type');
@@ -102,11 +102,19 @@ export function bridgeRoutes(options: ConsoleOptions, about: BridgeKind): Route[
   const read = on((view) => data(shown(view)));
   return [
     get(path, `${words}: configuration, state, counters`, list),
-    write('POST', path, 'creates one and starts it', 'json', 'admin', (call) => create(options, about, call), [KEEP]),
-    get(one, 'one of them', read, 'viewer', query),
-    write('PUT', one, 'replaces its configuration', 'json', 'admin', change, changing),
-    write('DELETE', one, 'stops and removes it', 'none', 'admin', remove, changing),
+    write('POST', path, 'creates and starts a bridge', 'json', 'admin', (call) => create(options, about, call), [KEEP]),
+    get(one, 'one entry by name', read, 'viewer', query),
+    write('PUT', one, 'replaces the configuration of a bridge', 'json', 'admin', change, changing),
+    write('DELETE', one, 'stops and removes a bridge', 'none', 'admin', remove, changing),
     write('POST', `${one}/enable`, 'starts it', 'none', 'operator', turn(true), changing),
-    write('POST', `${one}/disable`, 'stops it and keeps it', 'none', 'operator', turn(false), changing),
+    write(
+      'POST',
+      `${one}/disable`,
+      'stops a bridge and keeps its configuration',
+      'none',
+      'operator',
+      turn(false),
+      changing,
+    ),
   ];
 }

@@ -15,9 +15,9 @@ const CLIENT_QUERY: readonly QueryParameter[] = [
   { name: 'clean_start', text: 'true or false', type: 'boolean' },
   { name: 'proto_name', text: 'MQTT or MQIsdp', type: 'string' },
   { name: 'proto_ver', text: '3, 4 or 5', type: 'integer' },
-  { name: 'search', text: 'part of the client id, user name or address, upper or lower case', type: 'string' },
+  { name: 'search', text: 'part of the client id, user name or address, case-insensitive', type: 'string' },
   { name: 'listener', text: 'this listener only', type: 'string' },
-  { name: 'sort', text: 'a number or text of the rows, - before it for the highest first', type: 'string' },
+  { name: 'sort', text: 'field to sort by; prefix - for descending order', type: 'string' },
   ...PAGE_QUERY,
 ];
 
@@ -48,7 +48,7 @@ function readOrder(sort: string | undefined): Order | null | Answer {
   if (sort === undefined) return null;
   const down = sort.startsWith('-');
   const by = ORDERS.get(down ? sort.slice(1) : sort);
-  if (by === undefined) return fail('query', `sort has to be one of ${[...ORDERS.keys()].join(', ')}`);
+  if (by === undefined) return fail('query', `sort must be one of ${[...ORDERS.keys()].join(', ')}`);
   const sign = down ? -1 : 1;
   return (a, b) => {
     const x = by(a);
@@ -163,7 +163,7 @@ function oneClient(options: ConsoleOptions, call: Call): Answer {
 function kick(options: ConsoleOptions, call: Call): Answer {
   const dropSession = call.query.get('session');
   if (dropSession !== undefined && dropSession !== '1' && dropSession !== '0' && dropSession !== 'true') {
-    return fail('query', 'session has to be 0 or 1');
+    return fail('query', 'session must be 0 or 1');
   }
   const gone = options.broker.kick(param(call, 'id'), dropSession === '1' || dropSession === 'true');
   return gone ? done() : fail('client');
@@ -187,7 +187,7 @@ async function listSubscriptions(options: ConsoleOptions, call: Call, clientId: 
   const topic = call.query.get('topic');
   const search = call.query.get('search')?.toLowerCase();
   const taken = call.query.get('matches');
-  if (taken !== undefined && !isTopicName(taken)) return fail('query', `${taken} is no topic`);
+  if (taken !== undefined && !isTopicName(taken)) return fail('query', `${taken} is not a topic`);
   const { rows, meta } = await collect(
     options.broker.subscriptions(clientId),
     ({ topicFilter }) =>
@@ -203,8 +203,8 @@ async function listSubscriptions(options: ConsoleOptions, call: Call, clientId: 
 const SUBSCRIPTION_QUERY: readonly QueryParameter[] = [
   { name: 'clientid', text: 'of this client only', type: 'string' },
   { name: 'topic', text: 'this topic filter only', type: 'string' },
-  { name: 'search', text: 'part of the topic filter, upper or lower case', type: 'string' },
-  { name: 'matches', text: 'filters that take this topic, shared ones too', type: 'string' },
+  { name: 'search', text: 'part of the topic filter, case-insensitive', type: 'string' },
+  { name: 'matches', text: 'filters that match this topic, shared ones too', type: 'string' },
   ...PAGE_QUERY,
 ];
 
@@ -215,7 +215,7 @@ export function clientRoutes(options: ConsoleOptions): Route[] {
     write(
       'DELETE',
       '/api/v4/clients/{id}',
-      'ends a connection; MQTT 5.0 clients are told reason 0x98',
+      'ends a connection; MQTT 5.0 clients receive reason 0x98',
       'none',
       'operator',
       (c) => kick(options, c),

@@ -217,7 +217,7 @@ async function reload({ config }: ConsoleOptions, call: Call): Promise<Answer> {
   if (typeof keep === 'object') return keep;
   if (call.body === null) return reloaded(await config.reload());
   const document = isObject(call.body) ? call.body.data : undefined;
-  if (!isObject(document)) return fail('value', 'data has to be an object', '/data');
+  if (!isObject(document)) return fail('value', 'data must be an object', '/data');
   const values = new Map<string, string | number | boolean>();
   for (const [name, value] of Object.entries(document)) {
     const pointer = `/data/${name}`;
@@ -240,7 +240,7 @@ export function configurationRoutes(options: ConsoleOptions): Route[] {
     get('/api/v4/configuration', 'the configuration in the shape of NanoMQ, without secrets', () =>
       configuration(options),
     ),
-    get('/api/v4/configuration/{section}', 'one section of it', (call) => oneSection(options, call)),
+    get('/api/v4/configuration/{section}', 'one section of the configuration', (call) => oneSection(options, call)),
     get('/api/v4/config', 'the effective configuration with the keys of the file, without secrets', () =>
       data(options.config.view()),
     ),

@@ -31,11 +31,11 @@ function remove({ broker }: ConsoleOptions, call: Call): Answer {
 
 export function delayedRoutes(options: ConsoleOptions): Route[] {
   return [
-    get('/api/v4/delayed', 'messages that are published later', (call) => list(options, call), 'viewer', [
-      { name: 'search', text: 'part of the topic, upper or lower case', type: 'string' },
+    get('/api/v4/delayed', 'pending delayed messages', (call) => list(options, call), 'viewer', [
+      { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },
       ...PAGE_QUERY,
     ]),
-    write('DELETE', '/api/v4/delayed/{id}', 'takes a delayed message back', 'none', 'operator', (call) =>
+    write('DELETE', '/api/v4/delayed/{id}', 'cancels a delayed message', 'none', 'operator', (call) =>
       remove(options, call),
     ),
   ];

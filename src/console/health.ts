@@ -41,7 +41,7 @@ export function healthRoutes(options: ConsoleOptions): Route[] {
       'the gateway serves: started, listeners open, the store takes messages, bridges up',
       (call) => readiness(options, call),
       'public',
-      [{ name: 'bridges', text: 'false: bridges are not looked at', type: 'boolean' }],
+      [{ name: 'bridges', text: 'false: ignore the state of bridges', type: 'boolean' }],
     ),
   ];
 }

@@ -190,7 +190,7 @@ export class HttpServer implements Service {
     if (isOpen(settings) && !isLoopback(settings.host)) {
       throw new GatewayError(
         'CFG-INVALID',
-        `http_server: ${settings.host} is reachable from other machines, so username and password are needed`,
+        `http_server: ${settings.host} is reachable from other machines, so username and password are required`,
       );
     }
     if (settings.authType === 'jwt' && settings.jwt === null) {

@@ -5,14 +5,14 @@ import type { Call, QueryParameter } from './route.ts';
 
 export const KEEP: QueryParameter = {
   name: 'keep',
-  text: 'true: written to tidegate.d too, so that it holds after a restart (admin)',
+  text: 'true: written to tidegate.d too, so that it survives a restart (admin)',
   type: 'boolean',
 };
 
 /** What the caller wants, or why that cannot be. */
 export function keepOf(call: Call): boolean | Answer {
   const text = call.query.get('keep') ?? 'false';
-  if (text !== 'true' && text !== 'false') return fail('query', 'keep has to be true or false');
+  if (text !== 'true' && text !== 'false') return fail('query', 'keep must be true or false');
   if (text === 'false') return false;
-  return call.caller.role === 'admin' ? true : fail('role', 'only an admin keeps changes');
+  return call.caller.role === 'admin' ? true : fail('role', 'only an admin can keep changes');
 }

@@ -6,7 +6,7 @@ import type { Histogram, Metrics } from '../base/metrics.ts';
 
 const SPEC = {
   name: 'tidegate_publish_latency_seconds',
-  text: 'Time from reading a piece of a connection to having written what it led to, everything in between included. One in 64 is measured',
+  text: 'Time from reading a chunk of input to writing all output it caused. One in 64 is measured',
   type: 'histogram',
   unit: 'seconds',
 } as const;

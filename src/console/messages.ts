@@ -130,7 +130,7 @@ function readFilters(query: ReadonlyMap<string, string>): string[] | Answer {
   if (filters.length === 0) return fail('missing', 'the query parameter topic');
   if (filters.length > MAX_FILTERS) return fail('query', `more than ${MAX_FILTERS} topic filters`);
   const wrong = filters.find((filter) => !isTopicFilter(filter) || isShared(filter));
-  return wrong === undefined ? filters : fail('query', `${wrong} is no topic filter`);
+  return wrong === undefined ? filters : fail('query', `${wrong} is not a topic filter`);
 }
 
 export function messageRoutes({ broker, clock }: ConsoleOptions): Route[] {
@@ -139,7 +139,7 @@ export function messageRoutes({ broker, clock }: ConsoleOptions): Route[] {
     const filters = readFilters(call.query);
     if ('status' in filters) return filters;
     const retained = call.query.get('retained') ?? 'false';
-    if (retained !== 'true' && retained !== 'false') return fail('query', 'retained has to be true or false');
+    if (retained !== 'true' && retained !== 'false') return fail('query', 'retained must be true or false');
     if (open >= MAX_STREAMS) return fail('readers');
     const { username } = call.caller;
     return {
@@ -162,7 +162,7 @@ export function messageRoutes({ broker, clock }: ConsoleOptions): Route[] {
   return [
     get('/api/v4/mqtt/messages', 'server-sent messages of topic filters, live', stream, 'operator', [
       { name: 'topic', text: 'one topic filter', type: 'string' },
-      { name: 'topics', text: `topic filters with commas, at most ${MAX_FILTERS}`, type: 'string' },
+      { name: 'topics', text: `comma-separated topic filters, at most ${MAX_FILTERS}`, type: 'string' },
       { name: 'retained', text: 'true: the retained messages come first', type: 'boolean' },
     ]),
   ];

@@ -61,12 +61,12 @@ function one({ bridges }: ConsoleOptions, call: Call): Answer {
 
 /** The block in {"<name>": {...}}. */
 function blockIn(body: Json, name: string): { document: JsonObject; pointer: string } | Answer {
-  if (!isObject(body)) return fail('value', 'the body has to be an object');
+  if (!isObject(body)) return fail('value', 'the body must be an object');
   const document = Object.hasOwn(body, name) ? body[name] : undefined;
   if (document === undefined) return fail('missing', `the key ${name}`, '');
-  if (Object.keys(body).length > 1) return fail('value', `only the key ${name} may be there`);
+  if (Object.keys(body).length > 1) return fail('value', `only the key ${name} is allowed`);
   const pointer = `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`;
-  return isObject(document) ? { document, pointer } : fail('value', `${name} has to be an object`, pointer);
+  return isObject(document) ? { document, pointer } : fail('value', `${name} must be an object`, pointer);
 }
 
 /** The outcome, pointers being those of the block. */
@@ -158,15 +158,21 @@ export function mqttBridgeRoutes(options: ConsoleOptions): Route[] {
 function nanomqRoutes(options: ConsoleOptions): Route[] {
   return [
     get('/api/v4/bridges', 'bridges to remote brokers', () => list(options)),
-    get('/api/v4/bridges/{name}', 'one of them, or none', (call) => one(options, call)),
-    write('POST', '/api/v4/bridges', 'creates one and starts it', 'json', 'admin', (c) => create(options, c), [KEEP]),
-    write('DELETE', '/api/v4/bridges/{name}', 'stops and removes it', 'none', 'admin', (c) => remove(options, c), [
-      KEEP,
-    ]),
+    get('/api/v4/bridges/{name}', 'one bridge, if it exists', (call) => one(options, call)),
+    write('POST', '/api/v4/bridges', 'creates and starts a bridge', 'json', 'admin', (c) => create(options, c), [KEEP]),
+    write(
+      'DELETE',
+      '/api/v4/bridges/{name}',
+      'stops and removes a bridge',
+      'none',
+      'admin',
+      (c) => remove(options, c),
+      [KEEP],
+    ),
     write(
       'PUT',
       '/api/v4/bridges/{name}',
-      'replaces its configuration',
+      'replaces the configuration of a bridge',
       'json',
       'admin',
       (call) => replace(options, call),
@@ -175,7 +181,7 @@ function nanomqRoutes(options: ConsoleOptions): Route[] {
     write(
       'POST',
       '/api/v4/bridges/switch/{name}',
-      'enables or disables it',
+      'enables or disables a bridge',
       'json',
       'operator',
       (call) => switchBridge(options, call),

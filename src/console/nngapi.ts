@@ -9,11 +9,11 @@ import { type Call, param, type QueryParameter, type Route, write } from './rout
 import { fromBase64, payloadFields } from './text.ts';
 
 const TYPE_QUERY: readonly QueryParameter[] = [
-  { name: 'type', text: 'pub, sub, push, pull or pair, where several have a bridge of this name', type: 'string' },
+  { name: 'type', text: 'pub, sub, push, pull or pair, if the name is ambiguous', type: 'string' },
 ];
 
 const DIRECTIONS: readonly NngDirection[] = ['pub', 'sub', 'push', 'pull', 'pair', 'req', 'rep'];
-const TYPES = 'type has to be pub, sub, push, pull, pair, req or rep';
+const TYPES = 'type must be pub, sub, push, pull, pair, req or rep';
 
 function directionOf(type: Json | undefined): NngDirection | undefined {
   return DIRECTIONS.find((direction) => direction === type);
@@ -40,7 +40,7 @@ function inputBytes(document: JsonObject, name: string): Uint8Array | Answer {
   const text = document[name];
   const base64 = document[`${name}_base64`];
   if (text !== undefined) {
-    return typeof text === 'string' ? Buffer.from(text) : fail('value', `${name} has to be text`, `/${name}`);
+    return typeof text === 'string' ? Buffer.from(text) : fail('value', `${name} must be text`, `/${name}`);
   }
   if (base64 === undefined) return fail('missing', name, `/${name}`);
   const bytes = typeof base64 === 'string' ? fromBase64(base64) : null;
@@ -48,7 +48,7 @@ function inputBytes(document: JsonObject, name: string): Uint8Array | Answer {
 }
 
 function readTrial(document: Json): Trial | Answer {
-  if (!isObject(document)) return fail('value', 'the body has to be an object');
+  if (!isObject(document)) return fail('value', 'the body must be an object');
   const { rule, topic, qos = 0, retain = false, traceparent } = document;
   const type = directionOf(document.type);
   if (type === undefined) return fail('value', TYPES, '/type');
@@ -61,10 +61,10 @@ function readTrial(document: Json): Trial | Answer {
     return { direction: 'sub', rule, frame, topic: '', payload: none, qos: 0, retain: false, properties: null };
   }
   if (typeof topic !== 'string' || topic === '') return fail('missing', 'topic', '/topic');
-  if (typeof retain !== 'boolean') return fail('value', 'retain has to be true or false', '/retain');
-  if (qos !== 0 && qos !== 1 && qos !== 2) return fail('value', 'qos has to be 0, 1 or 2', '/qos');
+  if (typeof retain !== 'boolean') return fail('value', 'retain must be true or false', '/retain');
+  if (qos !== 0 && qos !== 1 && qos !== 2) return fail('value', 'qos must be 0, 1 or 2', '/qos');
   if (traceparent !== undefined && typeof traceparent !== 'string')
-    return fail('value', 'traceparent has to be text', '/traceparent');
+    return fail('value', 'traceparent must be text', '/traceparent');
   const properties: Properties | null =
     traceparent === undefined ? null : { userProperties: [['traceparent', traceparent]] };
   const given = document.payload !== undefined || document.payload_base64 !== undefined;

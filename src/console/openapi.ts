@@ -20,11 +20,11 @@ function failuresOf(route: Route): readonly number[] {
 
 const STATUS_TEXTS: ReadonlyMap<number, string> = new Map([
   [400, 'a value, the body or a query parameter is wrong'],
-  [401, 'credentials are needed, or wrong'],
+  [401, 'credentials are missing or wrong'],
   [403, 'the role does not allow it, or the request comes from a page of another origin'],
-  [404, 'there is none of this name'],
-  [408, 'the body did not come in time'],
-  [409, 'there is one of this name'],
+  [404, 'not found'],
+  [408, 'the body did not arrive in time'],
+  [409, 'this name already exists'],
   [413, 'the body is too large'],
   [429, 'too many failed logins'],
   [500, 'the call failed inside the gateway'],

@@ -15,7 +15,7 @@ const STRIDE = 2000;
 
 export const PAGE_QUERY: readonly QueryParameter[] = [
   { name: 'page', text: 'which page, from 1', type: 'integer' },
-  { name: 'limit', text: `rows in a page, ${DEFAULT_LIMIT} unless told, at most ${MAX_LIMIT}`, type: 'integer' },
+  { name: 'limit', text: `rows in a page, ${DEFAULT_LIMIT} by default, at most ${MAX_LIMIT}`, type: 'integer' },
 ];
 
 export interface PageRequest {
@@ -33,9 +33,9 @@ function whole(text: string | undefined, fallback: number, max: number): number 
 /** Reads `page` and `limit`; an answer when they are wrong. */
 export function readPage(query: ReadonlyMap<string, string>): PageRequest | Answer {
   const page = whole(query.get('page'), 1, MAX_PAGE);
-  if (page === null) return fail('query', `page has to be a number from 1 to ${MAX_PAGE}`);
+  if (page === null) return fail('query', `page must be a number from 1 to ${MAX_PAGE}`);
   const limit = whole(query.get('limit'), DEFAULT_LIMIT, MAX_LIMIT);
-  if (limit === null) return fail('query', `limit has to be a number from 1 to ${MAX_LIMIT}`);
+  if (limit === null) return fail('query', `limit must be a number from 1 to ${MAX_LIMIT}`);
   return { page, limit };
 }
 

@@ -50,7 +50,7 @@ function history(past: PastControl, nowMs: number, call: Call): Promise<Answer> 
   if (typeof stepMs !== 'number') return stepMs;
   const names = call.query.get('figures')?.split(',', MOST_FIGURES + 1) ?? FIGURES;
   if (names.length > MOST_FIGURES || !names.every((name) => FIGURE_NAME.test(name)))
-    return fail('query', `figures must be at most ${MOST_FIGURES} names with commas`);
+    return fail('query', `figures must be at most ${MOST_FIGURES} comma-separated names`);
   return asked(async () => {
     const { times, values } = await past.figures(names, range.from, range.to, stepMs);
     return data({ times, values });
@@ -98,15 +98,15 @@ const HISTORY_QUERY: readonly QueryParameter[] = [
     text: 'shortest step in milliseconds; 10 s are kept for an hour, 1 min for a day, 10 min for 30 days',
     type: 'integer',
   },
-  { name: 'figures', text: `names with commas; ${FIGURES.join(', ')} unless given`, type: 'string' },
+  { name: 'figures', text: `comma-separated names; ${FIGURES.join(', ')} by default`, type: 'string' },
 ];
 
 const EVENTS_QUERY: readonly QueryParameter[] = [
   ...rangeQuery(EVENTS_SINCE),
-  { name: 'kinds', text: `any of ${EVENT_KINDS.join(', ')}, with commas; all unless given`, type: 'string' },
-  { name: 'search', text: 'part of the text or its fields, upper or lower case', type: 'string' },
-  { name: 'limit', text: `at most this many, ${DEFAULT_EVENTS} unless given, at most ${MOST_EVENTS}`, type: 'integer' },
-  { name: 'before', text: 'only older ones than the event of this id: meta.next of the page before', type: 'integer' },
+  { name: 'kinds', text: `any of ${EVENT_KINDS.join(', ')}, with commas; all by default`, type: 'string' },
+  { name: 'search', text: 'part of the text or its fields, case-insensitive', type: 'string' },
+  { name: 'limit', text: `at most this many, ${DEFAULT_EVENTS} by default, at most ${MOST_EVENTS}`, type: 'integer' },
+  { name: 'before', text: 'only events older than this id: meta.next of the previous page', type: 'integer' },
   { name: 'format', text: 'jsonl or csv: all of them as a file', type: 'string' },
 ];
 

@@ -12,7 +12,7 @@ const TYPES: readonly (NngDirection | 'mqtt')[] = ['mqtt', 'pub', 'sub', 'push',
 /** Which bridge the body is about, or what is wrong with it. */
 function refOf({ type, name = 'test' }: JsonObject): BridgeRef | Answer {
   const known = TYPES.find((one) => one === type);
-  if (known === undefined) return fail('value', `type has to be one of ${TYPES.join(', ')}`, '/type');
+  if (known === undefined) return fail('value', `type must be one of ${TYPES.join(', ')}`, '/type');
   const wrong = wrongName(name, '/name');
   if (wrong !== null) return wrong;
   return known === 'mqtt'
@@ -29,13 +29,13 @@ function stepRow({ certificate, ...step }: ProbeStep): Json {
 
 async function probe({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
   const { body } = call;
-  if (!isObject(body)) return fail('value', 'the body has to be an object');
+  if (!isObject(body)) return fail('value', 'the body must be an object');
   const ref = refOf(body);
   if ('status' in ref) return ref;
   const { document = null, publish_to: publishTo = null } = body;
-  if (document !== null && !isObject(document)) return fail('value', 'document has to be an object', '/document');
+  if (document !== null && !isObject(document)) return fail('value', 'document must be an object', '/document');
   if (publishTo !== null && (typeof publishTo !== 'string' || !isTopicName(publishTo)))
-    return fail('value', 'publish_to has to be a topic name', '/publish_to');
+    return fail('value', 'publish_to must be a topic name', '/publish_to');
   const block = document === null ? null : { ...wantedBlock(document, true, bridges.get(ref) ?? null), enable: true };
   const result = await bridges.probe({ ref, document: block, publishTo });
   if (result.ok) return data(result.steps.map(stepRow));
@@ -45,6 +45,6 @@ async function probe({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
 }
 
 export function probeRoutes(options: ConsoleOptions): Route[] {
-  const text = 'tests the connection of a bridge: name, connection, TLS, what the other side says';
+  const text = 'tests the connection of a bridge: name, connection, TLS, handshake';
   return [write('POST', '/api/v4/test_connection', text, 'json', 'admin', (call) => probe(options, call))];
 }

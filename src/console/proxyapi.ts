@@ -5,7 +5,7 @@ import type { ConsoleOptions } from './console.ts';
 import { type Call, get, param, type Route, write } from './route.ts';
 
 function drain({ proxy }: ConsoleOptions, call: Call): Answer {
-  if (!isObject(call.body)) return fail('value', 'the body has to be an object');
+  if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const { server, drain: on } = call.body;
   if (typeof server !== 'string' || server === '') return fail('missing', 'server, as it is configured', '/server');
   if (typeof on !== 'boolean') return fail('missing', 'drain, true or false', '/drain');
@@ -22,7 +22,7 @@ export function proxyRoutes(options: ConsoleOptions): Route[] {
     write(
       'POST',
       '/api/v4/proxy/upstreams/{name}/drain',
-      'takes a server out of its pool or puts it back; its connections go on',
+      'takes a server out of its pool or puts it back; its connections stay open',
       'json',
       'operator',
       (call) => drain(options, call),

@@ -39,7 +39,7 @@ function bad(detail: string, pointer: string): { readonly problem: Answer } {
 function topicProblem(topic: string): string | null {
   if (topic === '') return 'topic is empty';
   if (topic.includes('\0')) return 'topic holds U+0000';
-  if (topic.includes('#') || topic.includes('+')) return 'topic holds a wildcard';
+  if (topic.includes('#') || topic.includes('+')) return 'topic contains a wildcard';
   if (Buffer.byteLength(topic) > MAX_TOPIC_BYTES) return 'topic is longer than 65535 bytes';
   return null;
 }
@@ -49,11 +49,11 @@ function readTopics(document: JsonObject): Read<string[]> {
   if (topic === undefined && topics === undefined) return { problem: fail('missing', 'topic', '/topic') };
   const found: string[] = [];
   if (topic !== undefined) {
-    if (typeof topic !== 'string') return bad('topic has to be text', '/topic');
+    if (typeof topic !== 'string') return bad('topic must be text', '/topic');
     found.push(topic);
   }
   if (topics !== undefined) {
-    if (typeof topics !== 'string') return bad('topics has to be text: names with commas between them', '/topics');
+    if (typeof topics !== 'string') return bad('topics must be text: comma-separated names', '/topics');
     found.push(...topics.split(',', MAX_TOPICS + 1));
   }
   if (found.length > MAX_TOPICS) return bad(`more than ${MAX_TOPICS} topics`, '/topics');
@@ -69,9 +69,9 @@ function readTopics(document: JsonObject): Read<string[]> {
 function readPayload(document: JsonObject): Read<Uint8Array> {
   const { payload, encoding = 'plain', decoding = 'plain' } = document;
   if (payload === undefined) return { problem: fail('missing', 'payload', '/payload') };
-  if (typeof payload !== 'string') return bad('payload has to be text', '/payload');
-  if (encoding !== 'plain' && encoding !== 'base64') return bad('encoding has to be plain or base64', '/encoding');
-  if (decoding !== 'plain' && decoding !== 'base64') return bad('decoding has to be plain or base64', '/decoding');
+  if (typeof payload !== 'string') return bad('payload must be text', '/payload');
+  if (encoding !== 'plain' && encoding !== 'base64') return bad('encoding must be plain or base64', '/encoding');
+  if (decoding !== 'plain' && decoding !== 'base64') return bad('decoding must be plain or base64', '/decoding');
   if (decoding === 'base64') {
     const bytes = fromBase64(payload);
     return bytes === null ? bad('payload is not base64', '/payload') : { value: bytes };
@@ -81,10 +81,10 @@ function readPayload(document: JsonObject): Read<Uint8Array> {
 }
 
 function readUserProperties(value: Json): Read<[string, string][]> {
-  if (!isObject(value)) return bad('user_properties has to be an object', '/properties/user_properties');
+  if (!isObject(value)) return bad('user_properties must be an object', '/properties/user_properties');
   const pairs: [string, string][] = [];
   for (const [key, text] of Object.entries(value)) {
-    if (typeof text !== 'string') return bad(`user property ${key} has to be text`, '/properties/user_properties');
+    if (typeof text !== 'string') return bad(`user property ${key} must be text`, '/properties/user_properties');
     pairs.push([key, text]);
   }
   return { value: pairs };
@@ -92,31 +92,31 @@ function readUserProperties(value: Json): Read<[string, string][]> {
 
 function readProperties(value: Json | undefined): Read<Properties | null> {
   if (value === undefined || value === null) return { value: null };
-  if (!isObject(value)) return bad('properties has to be an object', '/properties');
+  if (!isObject(value)) return bad('properties must be an object', '/properties');
   const found: Properties = {};
   for (const [key, entry] of Object.entries(value)) {
     const at = `/properties/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`;
     switch (key) {
       case 'payload_format_indicator':
-        if (entry !== 0 && entry !== 1) return bad(`${key} has to be 0 or 1`, at);
+        if (entry !== 0 && entry !== 1) return bad(`${key} must be 0 or 1`, at);
         found.payloadFormatIndicator = entry;
         break;
       case 'message_expiry_interval':
         if (typeof entry !== 'number' || !Number.isInteger(entry) || entry < 0 || entry > 0xffffffff) {
-          return bad(`${key} has to be a number of seconds`, at);
+          return bad(`${key} must be a number of seconds`, at);
         }
         found.messageExpiryInterval = entry;
         break;
       case 'response_topic':
-        if (typeof entry !== 'string' || topicProblem(entry) !== null) return bad(`${key} has to be a topic`, at);
+        if (typeof entry !== 'string' || topicProblem(entry) !== null) return bad(`${key} must be a topic`, at);
         found.responseTopic = entry;
         break;
       case 'correlation_data':
-        if (typeof entry !== 'string') return bad(`${key} has to be text`, at);
+        if (typeof entry !== 'string') return bad(`${key} must be text`, at);
         found.correlationData = Buffer.from(entry);
         break;
       case 'content_type':
-        if (typeof entry !== 'string') return bad(`${key} has to be text`, at);
+        if (typeof entry !== 'string') return bad(`${key} must be text`, at);
         found.contentType = entry;
         break;
       case 'user_properties': {
@@ -138,18 +138,18 @@ function readProperties(value: Json | undefined): Read<Properties | null> {
 const KEYS = new Set(['topic', 'topics', 'payload', 'qos', 'retain', 'clientid', 'encoding', 'decoding', 'properties']);
 
 function readRequest(document: Json): Read<PublishRequest> {
-  if (!isObject(document)) return bad('the body has to be an object', '');
+  if (!isObject(document)) return bad('the body must be an object', '');
   for (const key of Object.keys(document)) if (!KEYS.has(key)) return bad(`unknown key ${key}`, `/${key}`);
   const topics = readTopics(document);
   if ('problem' in topics) return topics;
   const payload = readPayload(document);
   if ('problem' in payload) return payload;
   const { qos = 0, retain = false, clientid = CLIENT_ID } = document;
-  if (qos !== 0 && qos !== 1 && qos !== 2) return bad('qos has to be 0, 1 or 2', '/qos');
+  if (qos !== 0 && qos !== 1 && qos !== 2) return bad('qos must be 0, 1 or 2', '/qos');
   if (typeof retain !== 'boolean' && retain !== 0 && retain !== 1)
-    return bad('retain has to be true or false', '/retain');
+    return bad('retain must be true or false', '/retain');
   if (typeof clientid !== 'string' || clientid === '' || clientid.length > MAX_TOPIC_BYTES) {
-    return bad('clientid has to be text', '/clientid');
+    return bad('clientid must be text', '/clientid');
   }
   const properties = readProperties(document.properties);
   if ('problem' in properties) return properties;
@@ -186,7 +186,7 @@ function outcomeAnswer(outcome: PublishOutcome): Answer | null {
     case 'invalid-topic':
       return fail('value', 'topic is not a Topic Name', '/topic');
     case 'refused':
-      return fail('unavailable', 'the gateway takes no such message now (store full, or above a limit)');
+      return fail('unavailable', 'the gateway cannot accept this message now (store full, or above a limit)');
   }
 }
 
@@ -228,7 +228,7 @@ async function publishOne({ broker, clock }: ConsoleOptions, call: Call): Promis
 
 /** One code for each entry, in order; the call itself succeeds. */
 async function publishBatch({ broker, clock }: ConsoleOptions, call: Call): Promise<Answer> {
-  if (!Array.isArray(call.body)) return fail('value', 'the body has to be an array');
+  if (!Array.isArray(call.body)) return fail('value', 'the body must be an array');
   const entries: readonly Json[] = call.body;
   if (entries.length > MAX_BATCH) return fail('value', `more than ${MAX_BATCH} messages`);
   const results: Json[] = [];

@@ -180,7 +180,7 @@ function stop(control: RecordingControl, call: Call): Answer {
   return /^\d{1,15}$/.test(id) && control.stopReplay(Number(id)) ? done() : fail('replay');
 }
 
-const TOPIC: QueryParameter = { name: 'topic', text: 'topic filter, # unless given', type: 'string' };
+const TOPIC: QueryParameter = { name: 'topic', text: 'topic filter, # by default', type: 'string' };
 
 export function recordingRoutes({ past, clock }: ConsoleOptions): Route[] {
   const control = past?.()?.recording ?? null;
@@ -193,14 +193,14 @@ export function recordingRoutes({ past, clock }: ConsoleOptions): Route[] {
     get(path, 'what is recorded, and how much there is', using(status)),
     get(`${path}/topics`, 'topics with recorded messages', using(topics), 'operator', [
       TOPIC,
-      { name: 'search', text: 'part of the topic, upper or lower case', type: 'string' },
+      { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },
     ]),
     get(`${path}/messages`, 'recorded messages', using(messages), 'operator', [
       TOPIC,
       ...rangeQuery(),
-      { name: 'limit', text: `rows, ${DEFAULT_MESSAGES} unless given, at most ${MOST_MESSAGES}`, type: 'integer' },
+      { name: 'limit', text: `rows, ${DEFAULT_MESSAGES} by default, at most ${MOST_MESSAGES}`, type: 'integer' },
       { name: 'order', text: 'desc (newest first, the default) or asc', type: 'string' },
-      { name: 'after', text: 'meta.next of the page before', type: 'string' },
+      { name: 'after', text: 'meta.next of the previous page', type: 'string' },
     ]),
     get(
       `${path}/series`,
@@ -215,7 +215,7 @@ export function recordingRoutes({ past, clock }: ConsoleOptions): Route[] {
           text: 'path into JSON payloads such as data.temperature; absent: the payload is a number',
           type: 'string',
         },
-        { name: 'points', text: `steps, ${DEFAULT_POINTS} unless given, at most ${MOST_POINTS}`, type: 'integer' },
+        { name: 'points', text: `steps, ${DEFAULT_POINTS} by default, at most ${MOST_POINTS}`, type: 'integer' },
       ],
     ),
     get(`${path}/export`, 'recorded messages as a file, oldest first', using(exported), 'operator', [
@@ -225,7 +225,7 @@ export function recordingRoutes({ past, clock }: ConsoleOptions): Route[] {
     ]),
     get(
       `${path}/replays`,
-      'replays that run or have ended',
+      'running and finished replays',
       using((one) => data(one.replays().map(replayRow))),
     ),
     write('POST', `${path}/replays`, 'publishes recorded messages again', 'json', 'operator', using(replay)),

@@ -64,8 +64,8 @@ function clear(options: ConsoleOptions, call: Call): Answer {
 export function retainedRoutes(options: ConsoleOptions): Route[] {
   return [
     get('/api/v4/retained', 'retained messages', (call) => list(options, call), 'viewer', [
-      { name: 'filter', text: 'topic filter, # unless told', type: 'string' },
-      { name: 'search', text: 'part of the topic, upper or lower case', type: 'string' },
+      { name: 'filter', text: 'topic filter, # by default', type: 'string' },
+      { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },
       ...PAGE_QUERY,
     ]),
     get('/api/v4/retained/{topic}', 'one retained message with its payload', (call) => {

@@ -27,7 +27,7 @@ function wanted(document: JsonObject): JsonObject {
 }
 
 async function put(rules: RuleControl, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body has to be an object');
+  if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const name = param(call, 'name');
   const wrong = wrongName(name, '/name');
   if (wrong !== null) return wrong;
@@ -47,8 +47,8 @@ type Sample = Parameters<RuleControl['test']>[0]['sample'];
 function sampleOf(document: JsonObject): Sample | Answer {
   const { topic, payload = '', payload_base64: base64, qos = 0, retain = false, clientid = '', username } = document;
   if (typeof topic !== 'string' || topic === '') return fail('missing', 'topic', '/topic');
-  if (qos !== 0 && qos !== 1 && qos !== 2) return fail('value', 'qos has to be 0, 1 or 2', '/qos');
-  if (typeof payload !== 'string') return fail('value', 'payload has to be text', '/payload');
+  if (qos !== 0 && qos !== 1 && qos !== 2) return fail('value', 'qos must be 0, 1 or 2', '/qos');
+  if (typeof payload !== 'string') return fail('value', 'payload must be text', '/payload');
   const bytes = base64 === undefined ? Buffer.from(payload) : typeof base64 === 'string' ? fromBase64(base64) : null;
   if (bytes === null) return fail('value', 'payload_base64 is not base64', '/payload_base64');
   return {
@@ -71,7 +71,7 @@ function triedFields(result: Tried): JsonObject {
 
 /** What a rule would do with a message, or with the next ones that come; nothing is published. */
 async function test(rules: RuleControl, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body has to be an object');
+  if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const { rule, live } = call.body;
   if (typeof rule !== 'string' && !isObject(rule)) return fail('missing', 'rule, its name or a document', '/rule');
   const document = typeof rule === 'string' ? rule : wanted(rule);
@@ -85,9 +85,9 @@ async function test(rules: RuleControl, call: Call): Promise<Answer> {
 async function watch(rules: RuleControl, rule: string | JsonObject, live: Json): Promise<Answer> {
   const { seconds = 5, count = 10 } = isObject(live) ? live : {};
   if (typeof seconds !== 'number' || !(seconds > 0 && seconds <= MOST_SECONDS))
-    return fail('value', `seconds has to be at most ${MOST_SECONDS}`, '/live/seconds');
+    return fail('value', `seconds must be at most ${MOST_SECONDS}`, '/live/seconds');
   if (typeof count !== 'number' || !Number.isInteger(count) || count < 1 || count > MOST_MESSAGES)
-    return fail('value', `count has to be 1 to ${MOST_MESSAGES}`, '/live/count');
+    return fail('value', `count must be 1 to ${MOST_MESSAGES}`, '/live/count');
   const tried = await rules.watch(rule, seconds * 1000, count);
   if (!tried.ok) return refused(tried.problems);
   return data(
@@ -104,7 +104,7 @@ function refused(problems: readonly { readonly pointer: string; readonly message
 }
 
 export function ruleRoutes({ rules }: ConsoleOptions): Route[] {
-  if (rules === undefined) return [get('/api/v4/rules', 'rules, where the gateway has some', () => fail('rules'))];
+  if (rules === undefined) return [get('/api/v4/rules', 'lists the rules', () => fail('rules'))];
   const one = '/api/v4/rules/{name}';
   const find = (call: Call): Answer => {
     const view = rules.list().find((rule) => rule.name === param(call, 'name'));
@@ -121,8 +121,8 @@ export function ruleRoutes({ rules }: ConsoleOptions): Route[] {
   return [
     get('/api/v4/rules', 'rules: configuration, counters, last errors', () => data(rules.list().map(shown))),
     { ...trial, quiet: true },
-    get(one, 'one of them', find),
-    write('PUT', one, 'adds it or takes its place', 'json', 'admin', (call) => put(rules, call), [KEEP]),
+    get(one, 'one entry by name', find),
+    write('PUT', one, 'adds or replaces a rule', 'json', 'admin', (call) => put(rules, call), [KEEP]),
     write('DELETE', one, 'removes it', 'none', 'admin', (call) => remove(rules, call), [KEEP]),
   ];
 }

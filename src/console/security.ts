@@ -18,5 +18,5 @@ export function securityRoutes(options: ConsoleOptions): Route[] {
       acl_file: view.aclFile,
       rules: view.rules,
     }));
-  return [get('/api/v4/access', 'who may come in through which listener', () => data(rows()), 'admin')];
+  return [get('/api/v4/access', 'listeners and their authentication', () => data(rows()), 'admin')];
 }

@@ -17,7 +17,7 @@ function opened({ token, session }: { token: string; session: LoginSession }, se
 
 async function login(access: WebAccess, audit: Audit, call: Call): Promise<Answer> {
   const { asking, body } = call;
-  if (!isObject(body)) return fail('value', 'the body has to be an object');
+  if (!isObject(body)) return fail('value', 'the body must be an object');
   const { username, password, token } = body;
   if (typeof token === 'string') {
     const owner = await access.fromToken(asking, token);

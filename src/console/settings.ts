@@ -23,7 +23,7 @@ function readValues(document: JsonObject): Values | Answer {
   const read: Values = new Map();
   for (const [key, value] of entries) {
     const pointer = `/values/${key}`;
-    if (!KEY.test(key)) return fail('value', 'this is no key', pointer);
+    if (!KEY.test(key)) return fail('value', 'unknown key', pointer);
     if (typeof value !== 'string' && typeof value !== 'number' && typeof value !== 'boolean') {
       return fail('value', 'only single values can be set', pointer);
     }
@@ -34,9 +34,9 @@ function readValues(document: JsonObject): Values | Answer {
 }
 
 async function set({ config }: ConsoleOptions, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body has to be an object');
+  if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const { check = false } = call.body;
-  if (typeof check !== 'boolean') return fail('value', 'check has to be true or false', '/check');
+  if (typeof check !== 'boolean') return fail('value', 'check must be true or false', '/check');
   const values = readValues(call.body);
   if ('status' in values) return values;
   const keep = keepOf(call);

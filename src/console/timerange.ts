@@ -10,10 +10,10 @@ export function rangeQuery(since = '-1h'): QueryParameter[] {
   return [
     {
       name: 'from',
-      text: `earliest time: milliseconds since the epoch, ISO 8601, or before now as in -10m, -2h, -7d; ${since} unless given`,
+      text: `earliest time: milliseconds since the epoch, ISO 8601, or before now as in -10m, -2h, -7d; ${since} by default`,
       type: 'string',
     },
-    { name: 'to', text: 'latest time, written as from is; now unless given', type: 'string' },
+    { name: 'to', text: 'latest time, in the same format as from; now by default', type: 'string' },
   ];
 }
 

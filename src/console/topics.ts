@@ -34,7 +34,7 @@ function readOrder(sort = 'topic'): Order | Answer {
   const name = sign < 0 ? sort.slice(1) : sort;
   if (name === 'topic') return (a, b) => sign * byTopic(a, b);
   const by = NUMBERS.get(name);
-  if (by === undefined) return fail('query', `sort has to be one of topic, ${[...NUMBERS.keys()].join(', ')}`);
+  if (by === undefined) return fail('query', `sort must be one of topic, ${[...NUMBERS.keys()].join(', ')}`);
   return (a, b) => sign * (by(a) - by(b));
 }
 
@@ -46,7 +46,7 @@ function readTest(query: ReadonlyMap<string, string>): ((view: TopicView) => boo
   const prefix = query.get('prefix') ?? '';
   const search = query.get('search')?.toLowerCase() ?? '';
   const filter = query.get('filter') ?? '#';
-  if (!isTopicFilter(filter)) return fail('query', `${filter} is no topic filter`);
+  if (!isTopicFilter(filter)) return fail('query', `${filter} is not a topic filter`);
   const hidden = filter === '#' && !prefix.startsWith('$');
   return ({ topic }) => {
     if (hidden && topic.startsWith('$')) return false;
@@ -136,12 +136,12 @@ async function list(options: ConsoleOptions, call: Call, values: boolean): Promi
 }
 
 const QUERY: readonly QueryParameter[] = [
-  { name: 'filter', text: 'topic filter, # unless told', type: 'string' },
-  { name: 'prefix', text: 'topics that begin with it', type: 'string' },
-  { name: 'search', text: 'part of the topic, upper or lower case', type: 'string' },
+  { name: 'filter', text: 'topic filter, # by default', type: 'string' },
+  { name: 'prefix', text: 'topic prefix', type: 'string' },
+  { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },
   {
     name: 'sort',
-    text: 'topic, messages, bytes, messages_rate or bytes_rate, - before it for the highest first',
+    text: 'topic, messages, bytes, messages_rate or bytes_rate; prefix - for descending order',
     type: 'string',
   },
   ...PAGE_QUERY,

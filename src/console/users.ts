@@ -30,7 +30,7 @@ function leavesAdmin({ settings }: ConsoleOptions, name: string, role: Role | nu
 /** The user a path names: changed here only where http_server.users has it. */
 function named(options: ConsoleOptions, call: Call): { name: string; user: WebUser | undefined } | Answer {
   const name = param(call, 'name');
-  if (!NAME.test(name)) return fail('value', 'a name has letters, digits, _ and -, at most 64');
+  if (!NAME.test(name)) return fail('value', 'a name must consist of at most 64 letters, digits, _ and -');
   if (options.config.current().httpServer?.username === name)
     return fail('denied', 'the user of http_server.username is changed in the configuration');
   return { name, user: options.settings().users.find(({ username }) => username === name) };
@@ -51,12 +51,12 @@ async function put(options: ConsoleOptions, call: Call): Promise<Answer> {
   const found = named(options, call);
   if ('status' in found) return found;
   const { name, user } = found;
-  if (!isObject(call.body)) return fail('value', 'the body has to be an object');
+  if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const { role: asked, password, ...others } = call.body;
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) return fail('value', `there is no ${unknown}`, `/${unknown}`);
   const role = asked === undefined ? (user?.role ?? 'viewer') : ROLES.find((known) => known === asked);
-  if (role === undefined) return fail('value', `role has to be ${ROLES.join(', ')}`, '/role');
+  if (role === undefined) return fail('value', `role must be ${ROLES.join(', ')}`, '/role');
   if (user === undefined && password === undefined) return fail('missing', 'password', '/password');
   if (!leavesAdmin(options, name, role)) return fail('value', 'there would be no admin', '/role');
   const key = `http_server.users.${name}`;
@@ -84,6 +84,6 @@ export function userRoutes(options: ConsoleOptions): Route[] {
   return [
     get('/api/v4/users', 'users of console and API with their roles', () => list(options), 'admin'),
     write('PUT', one, 'adds a user or changes role and password', 'json', 'admin', (c) => put(options, c), [KEEP]),
-    write('DELETE', one, 'lets a user in no more', 'none', 'admin', (c) => remove(options, c), [KEEP]),
+    write('DELETE', one, 'removes a user', 'none', 'admin', (c) => remove(options, c), [KEEP]),
   ];
 }

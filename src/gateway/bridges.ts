@@ -48,7 +48,7 @@ function pathOf(type: BridgeType, name: string): string[] {
 /** Tests of connections at once. */
 const MOST_PROBES = 4;
 
-const REMAINS = 'other files define this bridge, and a file can take nothing away: it is kept disabled';
+const REMAINS = 'other files define this bridge, so it cannot be removed: it is kept disabled';
 
 const key = (type: BridgeType | null, name: string): string => `${type}:${name}`;
 

@@ -67,7 +67,7 @@ function look({ key, value, own }: Named, cwd: string, nowMs: number): Certifica
     // Folders of hashed names are the system's matter.
     if (!isText && statSync(path).isDirectory()) return null;
     const texts = (isText ? value : readFileSync(path, 'latin1')).match(PEM) ?? [];
-    if (texts.length === 0) return { ...base, error: 'holds no certificate' };
+    if (texts.length === 0) return { ...base, error: 'contains no certificate' };
     const all = texts.slice(0, MAX_CERTIFICATES).map((text) => certificateFacts(new X509Certificate(text)));
     const sorted = [...all].sort((a, b) => a.validTo - b.validTo);
     // A chain is as good as its weakest part; of authorities one that is over is not missed.

@@ -52,8 +52,6 @@ import { Taps } from '../bridge/nng/taps.ts';
 import type { Supervisor } from '../bridge/supervisor.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, Loaded, LogConfig } from '../config/config.ts';
-import { missingFeatures } from '../config/features.ts';
-import { formatProblem } from '../config/problem.ts';
 import type { ChangeResult } from '../console/console.ts';
 import type { Policies } from '../policy/policy.ts';
 import { nativeDriver } from '../sp/native.ts';
@@ -141,7 +139,7 @@ export class Gateway implements Service {
     this.current = new RunningConfig(loaded, {
       log: this.log,
       metrics: this.metrics,
-      load: (set, kept) => this.runnable(parts.load(set, kept)),
+      load: (set, kept) => parts.load(set, kept),
       relog: (settings) => {
         parts.relog(settings);
         if (this.tail !== null) this.tail.level = settings.level;
@@ -192,14 +190,13 @@ export class Gateway implements Service {
 
   /** Throws when a part that cannot be done without fails: an address in use, a file that cannot be read. */
   async start(): Promise<void> {
-    if (this.state !== 'new') throw new GatewayError('GW-STATE', 'the gateway has been started before');
+    if (this.state !== 'new') throw new GatewayError('GW-STATE', 'the gateway was already started');
     this.state = 'starting';
     const { loaded, config } = this.current;
     const { log, onDemand } = this;
     const { clock } = this.parts;
     const startedMs = clock.mono();
     log('info', 'GW-START', { version, pid: process.pid, file: loaded.file });
-    this.runnable(loaded);
     await checkRules(config);
     const policies = await buildPolicies(config, this.metrics);
     const deps = { log, metrics: this.metrics, clock };
@@ -279,16 +276,6 @@ export class Gateway implements Service {
   private runs(): Running {
     if (this.running === null) throw new GatewayError('GW-STATE', 'the gateway is not running');
     return this.running;
-  }
-
-  /** Throws CFG-NOT-BUILT for what cannot run here. */
-  private runnable(loaded: Loaded): Loaded {
-    const missing = missingFeatures(loaded.config);
-    for (const feature of missing.filter((f) => f.warnOnly))
-      this.log('warn', 'CFG-WARNING', { at: formatProblem(feature) });
-    const fatal = missing.filter((f) => !f.warnOnly);
-    if (fatal.length > 0) throw new GatewayError('CFG-NOT-BUILT', fatal.map(formatProblem).join('\n'));
-    return loaded;
   }
 
   /**

@@ -75,7 +75,7 @@ export function checkHooks(given: unknown): GatewayHooks | null {
   if (plain !== Object.prototype && plain !== null) throw wrong('a plain object of functions is required');
   const set: [string, unknown][] = [];
   for (const [name, value] of Object.entries(given)) {
-    if (!Object.hasOwn(NAMES, name)) throw wrong(`no hook is called ${JSON.stringify(name)}`);
+    if (!Object.hasOwn(NAMES, name)) throw wrong(`there is no hook named ${JSON.stringify(name)}`);
     if (value === undefined) continue;
     if (typeof value !== 'function') throw wrong(`${name} is not a function`);
     set.push([name, value]);

@@ -30,8 +30,7 @@ export type LoadKept = (set: readonly string[], kept?: string) => Loaded;
 /** Makes a plan from what the file says now and from what files give without it. */
 export type Planner = (kept: BlockNode, load: LoadKept) => Plan | ChangeResult;
 
-const OVERRULED =
-  'the environment, --set or a later file of tidegate.d says otherwise: it would not hold after a restart';
+const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
 const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
 
 export class KeptFile {

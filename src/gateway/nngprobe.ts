@@ -125,7 +125,7 @@ async function greetingStep(socket: Socket, options: NngBridgeOptions, steps: St
   socket.destroy();
   const pointer = keysOf(options).place;
   if (bytes.length < GREETING_BYTES) {
-    const text = 'the peer does not say which protocol it speaks: it may be no SP peer, or take no more';
+    const text = 'the peer does not say which protocol it speaks: it may not be an SP peer, or may be full';
     steps.add({ step: 'sp', outcome: 'failed', text, pointer });
   } else if (bytes[0] !== 0 || bytes[1] !== 0x53 || bytes[2] !== 0x50) {
     steps.add({ step: 'sp', outcome: 'failed', text: 'no SP peer answers here', pointer });
@@ -133,7 +133,7 @@ async function greetingStep(socket: Socket, options: NngBridgeOptions, steps: St
     const number = bytes.readUInt16BE(4);
     const about = nameOf(number);
     const fits = number === wanted;
-    const text = fits ? 'the peer fits' : `a peer for ${own} has to be ${nameOf(wanted)}`;
+    const text = fits ? 'the peer is compatible' : `a peer for ${own} must be ${nameOf(wanted)}`;
     steps.add({ step: 'sp', outcome: fits ? 'ok' : 'failed', about, text, ...(fits ? {} : { pointer }) });
   }
 }

@@ -141,7 +141,7 @@ export async function probeMqttBridge(options: MqttBridgeOptions, publishTo: str
   const steps = new Steps();
   const target = remoteTarget(options.server, options);
   if (target === null) {
-    steps.add({ step: 'resolve', outcome: 'failed', text: 'not a server that can be dialled', pointer: '/server' });
+    steps.add({ step: 'resolve', outcome: 'failed', text: 'not a valid server address', pointer: '/server' });
     return steps.list;
   }
   const place = placeOf(target);
@@ -214,7 +214,7 @@ function tellAnswers(
     const { outcome, text } = publishText(answers.publish, protoVer);
     steps.add({ step: 'publish', outcome, about: publishTo, text });
   } else if (forwards.length > 0) {
-    const text = 'not tested: a test message has to be sent for it';
+    const text = 'not tested: a test message must be sent for it';
     steps.add({ step: 'publish', outcome: 'skipped', text });
   }
 }

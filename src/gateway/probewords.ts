@@ -49,7 +49,7 @@ export function tlsTrouble(code: string, certificate: CertificateFacts | null, w
 const REASONS: ReadonlyMap<number, Finding> = new Map([
   [0x80, { text: 'refused without a reason', pointer: '/server' }],
   [0x81, { text: 'the broker cannot read CONNECT', pointer: '/proto_ver' }],
-  [0x82, { text: 'the broker finds CONNECT against the protocol', pointer: '/proto_ver' }],
+  [0x82, { text: 'the broker reports a protocol error in CONNECT', pointer: '/proto_ver' }],
   [0x84, { text: 'the broker does not speak this MQTT version', pointer: '/proto_ver' }],
   [0x85, { text: 'the broker does not accept this client id', pointer: '/clientid' }],
   [0x86, { text: 'wrong user name or password', pointer: '/username' }],
@@ -57,12 +57,12 @@ const REASONS: ReadonlyMap<number, Finding> = new Map([
   [0x88, { text: 'the broker is not available', pointer: '/server' }],
   [0x89, { text: 'the broker is busy', pointer: '/server' }],
   [0x8a, { text: 'this client is banned', pointer: '/clientid' }],
-  [0x8c, { text: 'the broker wants another authentication method', pointer: '/username' }],
+  [0x8c, { text: 'the broker requires another authentication method', pointer: '/username' }],
   [0x95, { text: 'CONNECT is too large for the broker', pointer: '/server' }],
   [0x97, { text: 'a quota of the broker is exceeded', pointer: '/server' }],
   [0x9c, { text: 'the broker asks to use another server', pointer: '/server' }],
   [0x9d, { text: 'the broker has moved to another server', pointer: '/server' }],
-  [0x9f, { text: 'too many connections a second for the broker', pointer: '/server' }],
+  [0x9f, { text: 'too many connections per second for the broker', pointer: '/server' }],
 ]);
 /** Return codes of 3.1 and 3.1.1 as those of 5.0. */
 const RETURN_CODES: ReadonlyMap<number, number> = new Map([

@@ -25,7 +25,7 @@ export interface PayloadRuleOptions {
 
 const CHECKS = {
   name: 'tidegate_payload_checks_total',
-  text: 'Messages checked by a rule of validation, by what was done with them',
+  text: 'Messages checked by a rule of validation, by outcome',
   type: 'counter',
   unit: 'messages',
 } as const;

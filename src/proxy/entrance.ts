@@ -21,8 +21,8 @@ import { Exchanges } from './topics/exchanges.ts';
 const SWEEP_MS = 500;
 /** A lack of descriptors that comes back after this long is another one. */
 const QUIET_MS = 60_000;
-const TOO_MANY = 'too many connections of this address';
-const TOO_OFTEN = 'too many connects of this address';
+const TOO_MANY = 'too many connections from this address';
+const TOO_OFTEN = 'too many connects from this address';
 
 export interface EntranceContext {
   readonly parts: ProxyParts;

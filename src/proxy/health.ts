@@ -177,7 +177,7 @@ function judge(got: Buffer, anyConnack: boolean): string | null | 'more' {
   try {
     const frame = newFrame();
     if (readFrame(got, 0, got.length, frame, LONGEST_ANSWER) === 0) return 'more';
-    if (frame.type !== CONNACK) return 'answered with something else than CONNACK';
+    if (frame.type !== CONNACK) return 'answered with something other than CONNACK';
     const { reasonCode } = decodeConnack(got, frame, 4);
     return reasonCode === 0 || anyConnack ? null : `CONNACK with return code ${reasonCode}`;
   } catch (error) {

@@ -15,7 +15,7 @@ export const PROXY_METRICS = {
   refused: counter('refused', 'Connections that reached no server, by status of the access log', 'connections'),
   closed: counter('closed', 'Sessions that have ended, by reason', 'connections'),
   bytes: counter('bytes', 'Bytes of clients: in, and out to them', 'bytes'),
-  rewritten: counter('rewritten', 'CONNECT packets that were sent on with other fields', 'packets'),
+  rewritten: counter('rewritten', 'CONNECT packets that were rewritten', 'packets'),
   connack: counter('connack', 'Answers of servers to CONNECT, by reason code', 'packets'),
   filtered: counter('filtered', 'Packets that a filter has stopped, by kind', 'packets'),
   topicSessions: gauge(
@@ -25,10 +25,10 @@ export const PROXY_METRICS = {
   ),
   topicLost: counter(
     'topic_sessions_lost',
-    'Sessions with servers that ended while their client was there',
+    'Sessions with servers that ended while their client was connected',
     'connections',
   ),
-  topicRefused: counter('topic_refused', 'PUBLISH and SUBSCRIBE packets that no server was given', 'packets'),
+  topicRefused: counter('topic_refused', 'PUBLISH and SUBSCRIBE packets not forwarded to any server', 'packets'),
   topicForeign: counter(
     'topic_foreign',
     'Messages of a server on topics of another upstream, not passed on',

@@ -202,7 +202,7 @@ export class Relay {
 
   private send(upstream: string | null, load: Load): void {
     if (upstream === null) {
-      this.refuse(403, 'no route fits', null, 0);
+      this.refuse(403, 'no route matches', null, 0);
       return;
     }
     if (upstream === LOCAL) {

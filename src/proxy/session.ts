@@ -106,7 +106,7 @@ export class Session implements Counts {
     const silentMs = nowMs - this.seenMs;
     if (splice.ending && silentMs >= ENDING_MS) {
       splice.destroy();
-      this.parts.onOver(200, 'the other side takes nothing more');
+      this.parts.onOver(200, 'the other side has stopped reading');
     } else if (this.idleMs > 0 && silentMs >= this.idleMs) {
       void splice.stop();
       this.parts.onOver(200, 'idle');

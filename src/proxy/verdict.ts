@@ -149,20 +149,20 @@ function admit(
   }
   if (!isAllowed(rules, facts)) return NOT_ALLOWED;
   if (!limits.connects.take(limitRate.connectsPerSecond, nowMs))
-    return refuse(503, 'too many connects a second', CONNECTION_RATE_EXCEEDED);
+    return refuse(503, 'too many connects per second', CONNECTION_RATE_EXCEEDED);
   const perId = { perSecond: limitRate.perClientIdPerSecond, burst: limitRate.burst, banMs: limitRate.banMs };
   if (facts.clientId !== '' && !limits.ratesOfIds.take(facts.clientId, perId, nowMs))
-    return refuse(503, 'too many connects of this client id', CONNECTION_RATE_EXCEEDED);
+    return refuse(503, 'too many connects from this client id', CONNECTION_RATE_EXCEEDED);
   if (!counted.takeClientId(facts.clientId, limitConn.perClientId))
-    return refuse(503, 'too many connections of this client id', QUOTA_EXCEEDED);
+    return refuse(503, 'too many connections from this client id', QUOTA_EXCEEDED);
   if (!counted.takeUsername(facts.username, limitConn.perUsername))
-    return refuse(503, 'too many connections of this username', QUOTA_EXCEEDED);
+    return refuse(503, 'too many connections from this username', QUOTA_EXCEEDED);
   return null;
 }
 
 function pass(layout: ConnectLayout, rules: Rules, facts: Facts): Refusal | Passage {
   const upstream = chooseUpstream(rules, facts);
-  if (upstream === null) return refuse(403, 'no route fits', NOT_AUTHORIZED);
+  if (upstream === null) return refuse(403, 'no route matches', NOT_AUTHORIZED);
   const original = layout.bytes.subarray(0, layout.end);
   let connect = original;
   let clientId: string | null = null;

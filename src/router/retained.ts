@@ -1,4 +1,4 @@
-// Retained messages by topic, in a trie of their own: a filter finds them without looking at the others.
+// Retained messages and their expiry. They have their own trie, so a filter finds them without a full scan.
 // Used by routes.ts; messages found are pulled one at a time, so a hundred thousand of them do not stall the loop.
 // Sources: MQTT 5.0 section 3.3.1.3, message expiry in 3.3.2.3.3.
 import { ownText } from '../base/brief.ts';

@@ -6,7 +6,7 @@
 // Map (made by `make docs`):
 //   known.ts         Topic Names by their bytes: one that has been seen is found without text, checks
 //   lastvalues.ts    The last message of each counted topic, retained or not, for console and REST API
-//   retained.ts      Retained messages by topic, in a trie of their own
+//   retained.ts      Retained messages and their expiry
 //   routecache.ts    Routes found so far, by topic: bounded in number and in memory
 //   routes.ts        The router: subscriptions, the routes found from them, retained messages
 //   shared.ts        Shared subscriptions (MQTT 5.0 section 4.8.2): each message goes to exactly one member of a group

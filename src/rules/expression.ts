@@ -120,7 +120,7 @@ export class Expressions {
       }
       if (op === 'id') names.add(String(args));
       if (op === 'id' && args === PAYLOAD) whole = true;
-      if (op === 'map' && hasPrototypeKey(args)) problem = '__proto__ is no key of an object that is written out';
+      if (op === 'map' && hasPrototypeKey(args)) problem = '__proto__ is not allowed as a key of an object literal';
       if (op !== 'rcall') {
         visit(args, depth);
         return;
@@ -143,7 +143,7 @@ export class Expressions {
   private linear(node: SyntaxNode, given: readonly unknown[]): string | null {
     const [pattern] = given;
     if (given.length !== 1 || !isNode(pattern) || pattern.op !== 'value' || typeof pattern.args !== 'string')
-      return 'matches() takes one pattern that is written out';
+      return 'matches() takes one literal pattern';
     const compiled = compilePattern(pattern.args, false);
     if (typeof compiled === 'string') return compiled;
     this.patterns.set(pattern.args, compiled);

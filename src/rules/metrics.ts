@@ -4,19 +4,19 @@ import type { MetricSpec } from '../base/metrics.ts';
 export const RULE_METRICS = {
   matched: {
     name: 'tidegate_rule_matched_total',
-    text: 'Messages that a rule has looked at',
+    text: 'Messages evaluated by a rule',
     type: 'counter',
     unit: 'messages',
   },
   passed: {
     name: 'tidegate_rule_passed_total',
-    text: 'Messages that a rule has sent on',
+    text: 'Messages forwarded by a rule',
     type: 'counter',
     unit: 'messages',
   },
   dropped: {
     name: 'tidegate_rule_dropped_total',
-    text: 'Messages that a rule has not sent on, by reason',
+    text: 'Messages not forwarded by a rule, by reason',
     type: 'counter',
     unit: 'messages',
   },

@@ -131,7 +131,7 @@ export class Transform {
       const value = where.evaluate(this.scope);
       if (value === true) return 'passed';
       if (value === false) return 'filtered';
-      this.error = `where: the value is no bool but ${kindOf(value)}`;
+      this.error = `where: the value must be a bool, not ${kindOf(value)}`;
     } catch (error) {
       if (this.rule.options.lenient) return 'filtered';
       this.error = `where: ${textOf(error)}`;
@@ -246,7 +246,7 @@ function propertiesOf(properties: Properties | null): unknown {
 /** The fields of an object as JSON texts, after those that are there already. */
 function spreadOf(value: unknown, before: Map<string, string> | null): Map<string, string> {
   if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Uint8Array)
-    throw new Error(`the value is no object but ${kindOf(value)}`);
+    throw new Error(`the value must be an object, not ${kindOf(value)}`);
   const fields = before ?? new Map<string, string>();
   const entries: Iterable<readonly [unknown, unknown]> = value instanceof Map ? value : Object.entries(value);
   for (const [key, item] of entries) fields.set(String(key), writeJson(item));

@@ -73,7 +73,7 @@ export function watchRule(
 export function tryRule(rule: CompiledRule, sample: RuleSample, now: () => number): RuleTrial {
   const { topic, payload, retain } = sample;
   const source = rule.sources.find((one) => one.takes(topic) || one.bridge !== null);
-  if (source === undefined) return { outcome: 'filtered', reason: 'the topic matches nothing of from' };
+  if (source === undefined) return { outcome: 'filtered', reason: 'the topic matches no filter in from' };
   const transform = new Transform(rule, now);
   const input = { topic, buffer: payload, payloadStart: 0, payloadEnd: payload.length, retain, properties: null };
   const outcome = transform.run(source, input, sample.qos, sample.clientId, sample.username);

@@ -60,7 +60,7 @@ export function checkLimits(
  */
 export function checkPrefix(limits: SessionLimits, clientId: string): Refusal | null {
   if (clientId.startsWith(limits.clientIdPrefix)) return null;
-  return { reasonCode: NOT_AUTHORIZED, why: 'the client id begins with something else' };
+  return { reasonCode: NOT_AUTHORIZED, why: 'the client id lacks the required prefix' };
 }
 
 /**

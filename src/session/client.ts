@@ -129,7 +129,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     if (this.writer.closed) return;
     if (packet.length <= this.maximumPacketSize) this.writer.append(packet, 0, packet.length);
     else if (this.state === 'open')
-      this.disconnect(IMPLEMENTATION_SPECIFIC_ERROR, 'the answer is larger than the client takes');
+      this.disconnect(IMPLEMENTATION_SPECIFIC_ERROR, 'the answer is larger than the client accepts');
   }
 
   private get maximumPacketSize(): number {

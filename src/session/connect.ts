@@ -145,7 +145,7 @@ function encodeAnswer(admission: Admission): Outcome {
     authenticationData: admission.authenticationData,
   });
   if (admission.connack.length <= admission.maximumPacketSize) return null;
-  const why = 'the CONNACK is larger than the client takes'; // [MQTT-3.1.2-24]
+  const why = 'the CONNACK is larger than the client accepts'; // [MQTT-3.1.2-24]
   return { reasonCode: PACKET_TOO_LARGE, why, silent: true };
 }
 

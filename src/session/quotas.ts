@@ -21,7 +21,7 @@ export function takeTurn(core: Core, scopes: readonly Usage[]): Refusal | Promis
     if (ms === 0 || (scope.action === 'delay' && ms <= LONGEST_WAIT_MS)) continue;
     scope.count('connects', 'refused');
     for (const taken of scopes.slice(0, i + 1)) taken.giveBackConnect();
-    return { reasonCode: CONNECTION_RATE_EXCEEDED, why: 'too many connections a second' };
+    return { reasonCode: CONNECTION_RATE_EXCEEDED, why: 'too many connections per second' };
   }
   if (waitMs === 0) return null;
   for (const scope of scopes) scope.count('connects', 'delayed');

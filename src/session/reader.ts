@@ -215,7 +215,7 @@ export class Reader implements Intake {
     const limit = bytes > 0 ? inputLimit(limits, this.inbound !== null) : 0;
     if (limit > 0 && (ledger.of('input') + bytes > limit || ledger.isFull(bytes))) {
       this.core.caps.refused('memory', '');
-      throw new ProtocolError(QUOTA_EXCEEDED, 'no memory for one more packet that comes in pieces');
+      throw new ProtocolError(QUOTA_EXCEEDED, 'no memory for one more partial packet');
     }
     ledger.add('input', bytes);
   }

@@ -174,7 +174,7 @@ export class Served {
       default:
         // Type 0, a second CONNECT [MQTT-3.1.0-2], and packets that only a server sends.
         checkFrame(version, frame, 'client');
-        throw new ProtocolError(PROTOCOL_ERROR, `packet type ${frame.type} where none may be`);
+        throw new ProtocolError(PROTOCOL_ERROR, `packet type ${frame.type} is not allowed here`);
     }
   }
 

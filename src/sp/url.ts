@@ -40,7 +40,7 @@ export function parseSpUrl(url: string): SpUrl {
       const address = hostPort(url, slash < 0 ? rest : rest.slice(0, slash), scheme === 'ws' ? 80 : 443);
       const path = slash < 0 ? '/' : rest.slice(slash);
       for (const c of path)
-        if (c <= ' ' || c > '~' || c === '#') throw wrong(url, 'the path holds a character that must be %-escaped');
+        if (c <= ' ' || c > '~' || c === '#') throw wrong(url, 'the path contains a character that must be %-escaped');
       return { scheme, ...address, path };
     }
     case 'ipc':
@@ -65,7 +65,7 @@ function ipcPath(url: string, rest: string): string {
     const hint = rest === '' ? 'ipc:///run/name.ipc' : `ipc:///absolute/path/${rest.split('/').at(-1)}`;
     throw wrong(url, `the path must be absolute: write three slashes, ${hint}`);
   }
-  if (rest.includes('\0')) throw wrong(url, 'the path holds a NUL');
+  if (rest.includes('\0')) throw wrong(url, 'the path contains a NUL');
   if (Buffer.byteLength(rest) > LONGEST_UNIX_NAME) throw wrong(url, 'the path is longer than 107 bytes');
   return rest;
 }
@@ -87,7 +87,7 @@ function hostPort(url: string, text: string, defaultPort = -1): { host: string; 
     throw wrong(url, 'an IPv6 address needs brackets, [::1]');
   if (host === '' || host.length > LONGEST_HOST) throw wrong(url, 'there is no host (write * for every address)');
   for (const c of host)
-    if (c <= ' ' || c > '~' || c === '/' || c === '@') throw wrong(url, 'the host holds a character that no name has');
+    if (c <= ' ' || c > '~' || c === '/' || c === '@') throw wrong(url, 'the host contains an invalid character');
   if (after === '' && defaultPort >= 0) return { host, port: defaultPort };
   const digits = after.slice(1);
   const port = Number(digits);

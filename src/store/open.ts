@@ -108,7 +108,7 @@ function prepare(path: string): boolean {
   const found = statSync(path);
   if (!found.isFile()) throw new OpenError(`${path} is not a file`);
   // SQLite takes nothing, and a few bytes, for an empty database and would write over them.
-  const damage = found.size < LEAST_BYTES ? `${found.size} bytes are no database` : plainDamage(path);
+  const damage = found.size < LEAST_BYTES ? `${found.size} bytes are not a database` : plainDamage(path);
   if (damage !== null) throw new OpenError(`${path} is damaged (${damage})`, undefined, true);
   return false;
 }

@@ -38,7 +38,7 @@ export class StoreStats {
     gauge('database_bytes', 'Size of the database file.', 'bytes', () => this.space.databaseBytes);
     gauge('free_bytes', 'Free pages inside the database file.', 'bytes', () => this.space.freeBytes);
     gauge('wal_bytes', 'Size of the write-ahead log.', 'bytes', () => this.space.walBytes);
-    gauge('pending_bytes', 'Messages told to the store and not yet committed.', 'bytes', pendingBytes);
+    gauge('pending_bytes', 'Messages passed to the store and not yet committed.', 'bytes', pendingBytes);
     gauge('batches_underway', 'Batches the writer thread has not confirmed yet.', 'items', underway);
     total(
       'written_bytes',
@@ -52,7 +52,7 @@ export class StoreStats {
       'items',
       () => this.space.checkpoints,
     );
-    total('events', 'Changes told to the store.', 'items', () => this.told);
+    total('events', 'Changes passed to the store.', 'items', () => this.told);
     total('elided', 'Messages acknowledged before they had to be written.', 'messages', () => this.elided);
     this.batches = counter('batches', 'Batches sent to the writer thread.');
     this.failed = counter('failed_batches', 'Batches that could not be written (they are tried again).');

@@ -41,7 +41,7 @@ export class WriterThread {
       this.user.setAside();
       found = await this.open(false);
     }
-    if (found === null) throw new GatewayError('STORE-OPEN', `${this.options.path} cannot be created anew`);
+    if (found === null) throw new GatewayError('STORE-OPEN', `${this.options.path} cannot be recreated`);
     return found;
   }
 

@@ -169,7 +169,7 @@ class Writer {
     if (place === null || opened === null || !place.lost) return;
     place.restore(opened.db, Date.now());
     this.ended = true;
-    throw new Error('the files of the store were removed while they were in use; they have been written anew');
+    throw new Error('the files of the store were removed while they were in use; they have been recreated');
   }
 
   private look(): void {

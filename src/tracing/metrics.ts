@@ -16,7 +16,7 @@ export const TRACING_METRICS = {
   },
   exported: {
     name: 'tidegate_tracing_exported_total',
-    text: 'Spans that the collector has taken',
+    text: 'Spans accepted by the collector',
     type: 'counter',
     unit: 'items',
   },
@@ -28,13 +28,13 @@ export const TRACING_METRICS = {
   },
   failures: {
     name: 'tidegate_tracing_failures_total',
-    text: 'Requests to the collector without success, repeated or not, by signal: traces, metrics',
+    text: 'Failed requests to the collector, including retries, by signal: traces, metrics',
     type: 'counter',
     unit: 'items',
   },
   queued: {
     name: 'tidegate_tracing_queued',
-    text: 'Spans that wait',
+    text: 'Queued spans',
     type: 'gauge',
     unit: 'items',
   },

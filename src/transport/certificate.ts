@@ -87,7 +87,7 @@ export function serverMaterial(options: TlsServerOptions): SecureContextOptions 
     return checked(psk.file, { ...versions, ciphers: options.ciphers ?? PSK_CIPHERS, secureOptions: PSK_OPTIONS });
   const verify = verifiesPeers(options);
   if (verify && cacertfile === null)
-    throw failure(options.certfile, 'client certificates are to be verified, but no cacertfile says by whom');
+    throw failure(options.certfile, 'verifying client certificates requires cacertfile');
   const cert = readCertificates(options.certfile);
   const key = readKey(options.keyfile, keyPassword);
   const ca = cacertfile === null ? undefined : readAuthorities(cacertfile);

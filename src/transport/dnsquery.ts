@@ -144,12 +144,12 @@ function overTcp(host: string, port: number, bytes: Buffer, fits: Fits, signal: 
     socket.on('data', (chunk: Buffer) => {
       received = Buffer.concat([received, chunk]);
       if (received.length < 2 || received.length < 2 + received.readUInt16BE(0)) {
-        if (received.length > MAX_TCP_BYTES + 2) end(new Error('too long an answer'));
+        if (received.length > MAX_TCP_BYTES + 2) end(new Error('the response is too long'));
         return;
       }
       const packet = decoded(received.subarray(2, 2 + received.readUInt16BE(0)));
       if (packet !== null && fits(packet)) end(null, packet);
-      else end(new Error('not the answer to the question'));
+      else end(new Error('the response does not match the query'));
     });
   });
 }

@@ -39,7 +39,7 @@ export function readPskFile(file: string): ReadonlyMap<string, Buffer> {
       identity === '' || Buffer.byteLength(identity) > LONGEST_IDENTITY_BYTES
         ? `an identity of 1 to ${LONGEST_IDENTITY_BYTES} bytes and a key expected, with a colon between them`
         : keys.has(identity)
-          ? 'the same identity again'
+          ? 'duplicate identity'
           : key;
     if (typeof wrong === 'string') throw new GatewayError('TRANSPORT-TLS', `${file}:${i + 1}: ${wrong}`);
     keys.set(identity, wrong);

@@ -137,7 +137,7 @@ function sameFile(a: Stats, b: Stats | null): boolean {
 async function staleSocket(path: string): Promise<Stats | null> {
   const found = lstatOrNull(path);
   if (found === null) return null;
-  if (!found.isSocket()) throw new GatewayError('TRANSPORT-BIND', `${path}: exists and is no socket`);
+  if (!found.isSocket()) throw new GatewayError('TRANSPORT-BIND', `${path}: exists and is not a socket`);
   const outcome = await probe(path);
   if (outcome === 'ECONNREFUSED') return found;
   if (outcome === 'ENOENT') return null;

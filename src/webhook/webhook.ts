@@ -47,7 +47,7 @@ export interface WebhookParts {
 export const WEBHOOK_METRICS = {
   sent: {
     name: 'tidegate_webhook_sent_total',
-    text: 'Webhook events that the service has taken',
+    text: 'Webhook events delivered',
     type: 'counter',
     unit: 'items',
   },
@@ -59,13 +59,13 @@ export const WEBHOOK_METRICS = {
   },
   failures: {
     name: 'tidegate_webhook_failures_total',
-    text: 'Webhook requests without success, repeated or not',
+    text: 'Failed webhook requests, including retries',
     type: 'counter',
     unit: 'items',
   },
   queued: {
     name: 'tidegate_webhook_queued',
-    text: 'Webhook events that wait',
+    text: 'Queued webhook events',
     type: 'gauge',
     unit: 'items',
   },

@@ -298,7 +298,7 @@ describe('a server that misbehaves', () => {
 describe('the keys of auth.ldap', () => {
   it.each([
     ['ldap.url = "http://a"', 'ldaps://host'],
-    ['ldap { bind_dn = "cn=a", bind_password = "" }', 'need each other'],
+    ['ldap { bind_dn = "cn=a", bind_password = "" }', 'must be set together'],
     ['ldap.require_groups = a', 'needs group_base_dn'],
     ['ldap.group_filter = "(cn=*)"', 'every group'],
     ['ldap.user_filter = "(a=b"', 'not an LDAP filter'],

@@ -163,7 +163,7 @@ export async function restLines(program: string, rounds: number): Promise<string
   const of = (rests: readonly Rest[], key: keyof Rest): string => median(rests.map((one) => one[key])).toFixed(0);
   const version = execFileSync(program, ['--version'], { encoding: 'utf8' }).trim();
   return [
-    `| start and rest, Node.js ${version} | until ready | processor time | at rest | of it its own | with 1,000 clients at rest |`,
+    `| start and rest, Node.js ${version} | until ready | processor time | at rest | private part | with 1,000 clients at rest |`,
     '|---|---|---|---|---|---|',
     ...SETUPS.map(
       ({ text }, i) =>

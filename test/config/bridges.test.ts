@@ -185,7 +185,7 @@ describe('bridges.nng', () => {
     [
       'two bridges on one address',
       `${pub('{ local_topic = a }')}\nbridges.nng.sub.s { enable = true, sub_url = "tcp://localhost:9900", subscription = [ { remote_topic = z } ] }`,
-      /has this address already/,
+      /already uses this address/,
     ],
   ];
   for (const [name, text, want] of doubted) {

@@ -81,7 +81,7 @@ describe('listeners', () => {
   test('names from certificates that no client is asked for let nobody in, and are warned about', () => {
     for (const key of ['use_identity_as_username', 'use_subject_as_username'])
       expect(warnings(`listeners.ssl { bind = "127.0.0.1:1", ${CERT}, ${key} = true }`).join('\n')).toContain(
-        `${key}: without verify_peer no client is asked for a certificate, so nobody gets in`,
+        `${key}: without verify_peer no client is asked for a certificate, so no client can connect`,
       );
   });
 
@@ -133,7 +133,7 @@ describe('listeners', () => {
       ['0.0.0.0', '127.0.0.1'],
       ['[::]', '[::1]'],
     ])
-      expect(problems(both(a, b))[0]).toContain('has this address already');
+      expect(problems(both(a, b))[0]).toContain('already uses this address');
   });
 
   test('WebSocket listeners take the path of bind, one of their own, any, or without one /mqtt and /', () => {
@@ -147,7 +147,7 @@ describe('listeners', () => {
 
   test('one address for two servers is refused, any free port is not', () => {
     expect(problems('listeners { tcp.a.bind = "127.0.0.1:1", tcp.b.bind = "127.0.0.1:1" }')).toEqual([
-      '1:24 listeners.tcp.b.bind: listeners.tcp.a has this address already'
+      '1:24 listeners.tcp.b.bind: listeners.tcp.a already uses this address'
         .replace('1:24', '1:41')
         .replace('tcp.a has', 'tcp.a.bind has'),
     ]);
@@ -155,7 +155,7 @@ describe('listeners', () => {
       'metrics.bind: listeners.tcp.a.bind has this address',
     );
     expect(problems('listeners.unix.a.path = "/a"\nlisteners.unix.b.path = "/a"')[0]).toContain(
-      'has this path already',
+      'already uses this path',
     );
     expect(config('listeners { tcp.a.bind = "127.0.0.1:0", tcp.b.bind = "127.0.0.1:0" }').listeners).toHaveLength(2);
   });
@@ -341,7 +341,7 @@ describe('http_server and metrics', () => {
 
   test('half of the credentials, a key that is missing for jwt, basic without users are refused', () => {
     expect(problems('http_server.username = u')[0]).toContain(
-      'http_server.password: username and password belong together',
+      'http_server.password: username and password must be set together',
     );
     expect(problems('http_server.auth_type = jwt')[0]).toContain('jwt.public.keyfile');
     expect(problems('metrics.auth = basic')[0]).toContain(

@@ -60,9 +60,9 @@ describe('lines of a mosquitto.conf', () => {
       ['max_queued_messages x', 'a number expected'],
       ['persistent_client_expiration 2x', 'h, d, w, m or y'],
       ['acl_file', 'has no value'],
-      ['bridge_cafile x', 'no connection stands before it'],
-      ['plugin_opt_x y', 'no plugin stands before it'],
-      ['log_type loud', 'no type of log lines'],
+      ['bridge_cafile x', 'no connection precedes it'],
+      ['plugin_opt_x y', 'no plugin precedes it'],
+      ['log_type loud', 'not a log type'],
       ['include_dir /nowhere', 'no such file'],
       [`${TLS}tls_version foo`, 'tlsv1.3, tlsv1.2'],
     ])
@@ -185,7 +185,7 @@ describe('listeners', () => {
   test('a name from certificates that nobody is asked for lets nobody in, and starts', () => {
     const text = `listener 8883\n${TLS}use_identity_as_username true\nuse_subject_as_username true`;
     expect(of(text).listeners[0]).toMatchObject({ identity: 'cn', tls: { verifyPeer: false } });
-    expect(told(text)).toContain('no client is asked for a certificate, so nobody gets in');
+    expect(told(text)).toContain('no client is asked for a certificate, so no client can connect');
   });
 
   test('certificates that nobody could have close the listener', () => {
@@ -459,9 +459,9 @@ describe('bridges', () => {
   test('that mosquitto does not start with are refused by line', () => {
     for (const [row, what] of [
       ['topic # out 3', 'QoS 0, 1 or 2'],
-      ['topic # sideways', 'no direction'],
+      ['topic # sideways', 'not a direction'],
       ['topic "" out 0 a ""', 'both prefixes'],
-      ['topic a out 0 l/+/ r/', 'no wildcards'],
+      ['topic a out 0 l/+/ r/', 'must not contain wildcards'],
       ['topic # out 0 l r', 'only character of their level'],
       ['address c.example\ntopic #', 'only once'],
     ])
@@ -474,13 +474,13 @@ describe('bridges', () => {
 describe('what is written', () => {
   test('begins with what is not the same, and reads back', () => {
     const { out, load } = converted('listener 1883 127.0.0.1\nallow_anonymous true\nmax_inflight_bytes 9');
-    expect(out).toMatch(/^# Taken over from a mosquitto\.conf/);
+    expect(out).toMatch(/^# Converted from a mosquitto\.conf/);
     expect(out).toContain('# - mosquitto.conf:3:1: max_inflight_bytes: not carried over');
     expect(load().warnings).toEqual([]);
   });
 
   test('is refused where check would refuse it', () => {
-    expect(wrong('listener 1884 127.0.0.1\nlistener 1884')).toContain('has this address already');
+    expect(wrong('listener 1884 127.0.0.1\nlistener 1884')).toContain('already uses this address');
   });
 
   test('is TOML where the name says so', () => {

@@ -1,6 +1,5 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is HOCON here
 import { describe, expect, test } from 'vitest';
-import { missingFeatures } from '../../src/config/features.ts';
 import { config, load, problems, warnings } from '../harness/configfiles.ts';
 
 /** As people keep it: blocks of everything, includes for users and rights. */
@@ -163,10 +162,6 @@ describe("a file of NanoMQ's", () => {
     for (const [line, key] of [...quiet, ...loud]) expect(lines[Number(line) - 1]).toContain(key.split('.').at(-1));
   });
 
-  test('is never refused for a feature that is missing', () => {
-    expect(missingFeatures(config(FILE, { files })).filter((f) => !f.warnOnly)).toEqual([]);
-  });
-
   test('does not start when the files with its users and rights are missing', () => {
     expect(problems(FILE)[0]).toContain('there is no file pwd.conf');
   });
@@ -178,12 +173,6 @@ describe("a file of NanoMQ's", () => {
   });
 });
 
-describe('features that are missing', () => {
-  test('are told with place and key', () => {
-    const of = (text: string) => missingFeatures(config(text)).map((f) => `${f.at.line} ${f.key} ${f.warnOnly}`);
-    expect(of('')).toEqual([]);
-    for (const feature of of('persistence.path = "x"\nwebhook.url = "http://h"'))
-      expect(feature).toMatch(/^\d \S+ (true|false)$/);
-    expect(load('persistence { path = "x", enable = false }').config.persistence.enable).toBe(false);
-  });
+test('persistence with a path can be turned off', () => {
+  expect(load('persistence { path = "x", enable = false }').config.persistence.enable).toBe(false);
 });

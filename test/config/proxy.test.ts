@@ -48,7 +48,7 @@ describe('proxy', () => {
       warnings(`${POOLS}proxy.p { bind = "${bind}", default = a, ${more} }`).filter((w) =>
         w.includes('proxy_protocol'),
       );
-    expect(doubts('0.0.0.0:1', 'proxy_protocol = true')[0]).toContain('whoever can connect may claim any address');
+    expect(doubts('0.0.0.0:1', 'proxy_protocol = true')[0]).toContain('anyone who can connect may claim any address');
     expect(doubts('127.0.0.1:1', 'proxy_protocol = true')).toEqual([]);
     expect(doubts('0.0.0.0:1', 'proxy_protocol = true, proxy_protocol_from = [ "10.0.0.1" ]')).toEqual([]);
     expect(doubts('127.0.0.1:1', 'proxy_protocol_from = [ "10.0.0.1" ]')[0]).toContain('has no effect');
@@ -66,7 +66,7 @@ describe('proxy', () => {
       ],
     ]);
     expect(config(bind('"127.0.0.1:1"')).proxy[0].otherBinds).toEqual([]);
-    expect(problems(bind('[ "127.0.0.1:7", "127.0.0.1:7" ]'))[0]).toContain('has this address already');
+    expect(problems(bind('[ "127.0.0.1:7", "127.0.0.1:7" ]'))[0]).toContain('already uses this address');
     expect(problems(bind('[ "127.0.0.1:7", "127.0.0.1/x" ]'))[0]).toContain('proxy.p.bind[1]');
     expect(problems(bind('[]'))[0]).toContain('at least one');
     expect(problems(bind('[ "127.0.0.1:1", "127.0.0.1:2" ], protocol = udp, preread = false'))[0]).toContain(
@@ -102,7 +102,7 @@ describe('proxy', () => {
   test('variables of certificates are known everywhere, and warned of where nobody is asked for one', () => {
     expect(routes('= "ssl_client_fingerprint_sha256 == ab"')[0].field).toBe('ssl_client_fingerprint_sha256');
     const set = proxy('default = a, set { clientid = "${ssl_client_serial}" }');
-    expect(warnings(set).join()).toContain('nobody is let in');
+    expect(warnings(set).join()).toContain('no client can connect');
     expect(problems(proxy('default = a, set { clientid = "${ssl_client_seriall}" }'))[0]).toContain('unknown variable');
   });
 
@@ -132,7 +132,7 @@ describe('proxy', () => {
     ],
     ['default = a, topics = [ { filter = x, upstream = b, clientid = "${nobody}" } ]', 'unknown variable'],
     ['default = a, preread = false, topics = [ { filter = x, upstream = b } ]', 'reads no packets'],
-    ['default = a, non_mqtt = pass, topics = [ { filter = x, upstream = b } ]', 'close is needed with topics'],
+    ['default = a, non_mqtt = pass, topics = [ { filter = x, upstream = b } ]', 'must be close with topics'],
     ['default = a, topic_routing.lost = wait', 'has no effect without topics'],
     [
       'default = a, topics = [ { filter = x, upstream = b } ], topic_routing { max_packet_bytes = 1MB, max_held_bytes = 1KB }',

@@ -435,7 +435,7 @@ describe('answers of the gateway', () => {
       '值不正确：mqtt.max_qos：应在 0 到 2 之间',
     );
     expect(inChinese('something nobody has translated')).toBe('something nobody has translated');
-    expect(inChinese(`${'x'.repeat(700)}: a value is wrong`)).toContain('a value is wrong');
+    expect(inChinese(`${'x'.repeat(700)}: a value is wrong`)).toContain('invalid value');
   });
 
   test('have the same gaps in both languages', () => {

@@ -347,7 +347,7 @@ describe('a change of users over MQTT', () => {
     const before = readFileSync(file);
     writeFileSync(file, '{}');
     const [{ error }] = await admin.run({ command: 'createClient', username: 'lost', password: 'p' });
-    expect(error).toContain('changed by somebody else');
+    expect(error).toContain('modified by another process');
     expect(gateway.gateway.accounts.control()?.user('lost')).toBeUndefined();
     writeFileSync(file, before);
     expect(await gateway.gateway.reload()).toMatchObject({ ok: true });

@@ -160,7 +160,7 @@ describe('type rep', () => {
     ['{"topic":1}', 'topic, a text, is required'],
     ['{broken', 'topic, a text, is required'],
     ['{"topic":"a/#/b"}', 'topic is not a topic filter'],
-    ['{"topic":"state/a","payload":"","qos":3}', 'qos has to be 0, 1 or 2, retain true or false'],
+    ['{"topic":"state/a","payload":"","qos":3}', 'qos must be 0, 1 or 2, retain true or false'],
   ])('%j is answered with what is wrong', async (body, error) => {
     gateway = await testGateway(CONF);
     expect(await request(await peer('rep', 'r'), body)).toEqual({ error });

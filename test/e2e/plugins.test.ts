@@ -110,7 +110,7 @@ describe('a plugin', () => {
     expect(await refused(linked, './link.mjs')).toContain('can be changed by others');
     expect(
       await refused((folder) => writeFileSync(path.join(folder, 'p.mjs'), 'export default { typo() {} };')),
-    ).toContain('no hook is called "typo"');
+    ).toContain('there is no hook named "typo"');
     expect(await refused((folder) => writeFileSync(path.join(folder, 'p.mjs'), 'throw new Error("broken")'))).toContain(
       'broken',
     );

@@ -305,7 +305,7 @@ describe('rules by REST and ctl', () => {
     );
     expect(await ctl('rule', 'test', 'r', '--topic', 's/k', '--payload', '{"t":0}')).toContain('where is false');
     expect(await ctl('rule', 'test', 'r', '--topic', 's/k', '--payload', 'x')).toContain('where: No such key: t');
-    expect(await ctl('rule', 'test', 'r', '--topic', 'other')).toContain('matches nothing of from');
+    expect(await ctl('rule', 'test', 'r', '--topic', 'other')).toContain('matches no filter in from');
     expect(status('r')).toMatchObject({ matched: 0 });
     expect(await ctl('rule', 'list')).toMatch(/RULE +STATE +MATCHED/);
   });

@@ -75,7 +75,7 @@ test('max_connect_rate closes connections above it before they say anything', as
       socket.on('close', () => ++closed === 2 && resolve());
     }
   });
-  expect(gateway.messages.some(({ fields }) => fields?.reason === 'too many connections a second')).toBe(true);
+  expect(gateway.messages.some(({ fields }) => fields?.reason === 'too many connections per second')).toBe(true);
   for (const socket of sockets) socket.destroy();
 });
 

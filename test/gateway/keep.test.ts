@@ -209,7 +209,7 @@ test('what is not valid is not kept and changes nothing', async () => {
 test('what a later file says otherwise is refused, because it would not hold', async () => {
   await given(MAIN, { 'tidegate.d/90-mine.conf': 'mqtt.max_mqueue_len = 5\nbridges.nng.pub.plant.enable = true' });
   const { status, body } = await ask('POST', '/config?keep=true', { values: { 'mqtt.max_mqueue_len': 77 } });
-  expect([status, body.message]).toEqual([400, expect.stringContaining('would not hold')]);
+  expect([status, body.message]).toEqual([400, expect.stringContaining('would not survive')]);
   expect((await ask('POST', '/nng/bridges/plant/disable?keep=true')).status).toBe(400);
   expect((await ask('GET', '/nng/bridges/plant')).body.data.enable).toBe(true);
   expect(existsSync(keptPath())).toBe(false);

@@ -205,7 +205,7 @@ bridges.nng.pub.out { enable = true, pub_url = "tcp://127.0.0.1:0", forwards = [
 
   it('is told of a peer of another protocol, of one that is no SP peer, and of an address that is taken', async () => {
     const wrong = await probeNng('pull', { pull_url: url, mode: 'dial', subscription: [{ remote_topic: 'a' }] });
-    expect(failed(wrong)).toMatchObject({ text: 'a peer for pull0 has to be push0', pointer: '/pull_url' });
+    expect(failed(wrong)).toMatchObject({ text: 'a peer for pull0 must be push0', pointer: '/pull_url' });
     const taken = await probeNng('pub', { pub_url: url, forwards: [{ local_topic: 'a' }] });
     expect(failed(taken)?.text).toContain('already in use');
     const free = await probeNng('pub', { pub_url: 'tcp://127.0.0.1:0', forwards: [{ local_topic: 'a' }] });

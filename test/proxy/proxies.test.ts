@@ -122,7 +122,7 @@ describe('a client', () => {
 
   it('that comes too often is refused by its address and by its id, for as long as the ban lasts', async () => {
     const rate = { connectsPerSecond: 0, perIpPerSecond: 0, perClientIdPerSecond: 0, burst: 2, banMs: 60_000 };
-    const often = 'too many connects of this address';
+    const often = 'too many connects from this address';
     const byAddress = await proxy({ limitRate: { ...rate, perIpPerSecond: 1 } });
     await memoryServer(byAddress.network, A.addr);
     await memoryServer(byAddress.network, B.addr);

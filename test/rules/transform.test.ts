@@ -98,7 +98,7 @@ describe('what no rule may say', () => {
     [{ where: 'process.exit(1)' }, 'where: Unknown variable: process'],
     [{ where: 'payload.constructor("return 1")()' }, "where: Unexpected character: '('"],
     [{ where: 'topic + 1 == ""' }, 'where: no such overload: string + int'],
-    [{ where: 'payload.s.matches(payload.p)' }, 'where: matches() takes one pattern that is written out'],
+    [{ where: 'payload.s.matches(payload.p)' }, 'where: matches() takes one literal pattern'],
     [
       { where: 'payload.s.matches("(a)\\\\1")' },
       expect.stringContaining('where: this pattern could take unbounded time'),
@@ -106,7 +106,7 @@ describe('what no rule may say', () => {
     [{ where: 'cel.bind(a, payload + payload, a == a)' }, 'where: cel.bind is not supported'],
     [{ where: 'x'.repeat(5000) }, 'where: longer than 4096 characters'],
     [{ where: `${'('.repeat(60)}true${')'.repeat(60)}` }, 'where: Exceeded maxDepth (48)'],
-    [{ set: [['a', '{"__proto__": payload}']] }, 'set.a: __proto__ is no key of an object that is written out'],
+    [{ set: [['a', '{"__proto__": payload}']] }, 'set.a: __proto__ is not allowed as a key of an object literal'],
     [{ changed: '1 +' }, 'changed: Unexpected token: EOF'],
     [{ from: [] }, 'from: names no topic filter'],
     [{ from: ['a/#/b'] }, 'from: "a/#/b" is not a topic filter'],

@@ -168,7 +168,7 @@ describe('listenUnix', () => {
 
   it('leaves a file that is no socket alone', async () => {
     writeFileSync(path, 'mine');
-    await expect(listener(new Door()).start()).rejects.toThrow('exists and is no socket');
+    await expect(listener(new Door()).start()).rejects.toThrow('exists and is not a socket');
     expect(readFileSync(path, 'utf8')).toBe('mine');
     expect(readdirSync(folder)).toEqual(['x.sock']);
   });

@@ -56,7 +56,7 @@ export class KeptText {
       if (error.code === 'ENOENT') return '';
       throw error;
     });
-    if (now !== this.mark) throw new Error('the file was changed by somebody else; reload the configuration first');
+    if (now !== this.mark) throw new Error('the file was modified by another process; reload the configuration first');
     const folder = path.dirname(this.path);
     await mkdir(folder, { mode: 0o700, recursive: true });
     const beside = path.join(folder, `.${path.basename(this.path)}.new`);

@@ -40,7 +40,7 @@ export class Servers {
     const { current, user } = this;
     const target = remoteTarget(current, user.options);
     if (target === null) {
-      user.undialled('error', `${current} is no server that can be dialled`);
+      user.undialled('error', `${current} is not a valid server address`);
       return;
     }
     const attempt = new AbortController();

@@ -60,7 +60,7 @@ export class NngAnswer {
   private request(body: Uint8Array, answer: Answer): void {
     this.counters.matched.value++;
     if (!isUtf8(body)) {
-      this.refuse(answer, 'the request is no UTF-8 text');
+      this.refuse(answer, 'the request is not UTF-8 text');
       return;
     }
     const text = Buffer.from(body).toString();
@@ -116,7 +116,7 @@ export class NngAnswer {
     if (!this.options.publish) this.refuse(answer, 'publishing is not allowed');
     else if (!isTopicName(topic) || !this.allows(topic)) this.refuse(answer, 'the topic is not allowed');
     else if ((qos !== 0 && qos !== 1 && qos !== 2) || typeof retain !== 'boolean')
-      this.refuse(answer, 'qos has to be 0, 1 or 2, retain true or false');
+      this.refuse(answer, 'qos must be 0, 1 or 2, retain true or false');
     else if (client !== null) this.send(client, topic, payload, qos, retain, answer);
   }
 

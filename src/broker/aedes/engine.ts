@@ -267,7 +267,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
       // What was published meanwhile is queued for kept sessions; their clients get it when they come again.
       caughtUp: () => {
         for (const session of [...sessions.all()])
-          if (!session.clean) session.front?.refuse('the shared broker was away');
+          if (!session.clean) session.front?.refuse('the shared broker was unreachable');
       },
     });
   }

@@ -30,7 +30,7 @@ export class Incoming {
     persistence.incomingGetPacket = (client, packet) => this.find(get, client, packet);
     // The identifier is stored by published(); a client that got no answer to the question before is closed by now.
     persistence.incomingStorePacket = async (client) => {
-      if (client.conn.destroyed) throw new Error('the shared broker is away');
+      if (client.conn.destroyed) throw new Error('the shared broker is unreachable');
     };
     persistence.incomingDelPacket = async (client, packet) => {
       try {

@@ -10,13 +10,13 @@ export const REDIS_METRICS = {
   },
   unshared: {
     name: 'tidegate_publish_unshared_total',
-    text: 'Messages that other gateways of the shared broker were not told: Redis was away',
+    text: 'Messages not relayed to the other gateways because Redis was unreachable',
     type: 'counter',
     unit: 'messages',
   },
   inStep: {
     name: 'tidegate_redis_in_step',
-    text: 'Whether the gateway knows all subscriptions of its shared broker again after Redis was away: 0 acknowledges nothing',
+    text: 'Whether subscriptions are in sync with Redis; while 0, nothing is acknowledged',
     type: 'gauge',
     unit: 'none',
   },

@@ -131,7 +131,7 @@ export class AedesRights {
     const { topic } = subscription;
     const { limits, stats } = this.core;
     if (session === null || identity === null) {
-      done(new Error('not let in'), null);
+      done(new Error('not authenticated'), null);
       return;
     }
     if (!isTopicFilter(topic) || exceedsLevels(topic, limits.maxTopicLevels)) {

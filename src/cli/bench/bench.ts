@@ -54,7 +54,7 @@ function whole(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (!/^\d+$/.test(text) || value < min || value > max)
-      throw new InvalidArgumentError(`It has to be a whole number from ${min} to ${max}.`);
+      throw new InvalidArgumentError(`It must be a whole number from ${min} to ${max}.`);
     return value;
   };
 }
@@ -62,7 +62,7 @@ function whole(min: number, max: number): (text: string) => number {
 function positive(text: string): number {
   const value = Number(text);
   if (!/^\d+(\.\d+)?$/.test(text) || value > 1e9)
-    throw new InvalidArgumentError('It has to be a number that is not negative.');
+    throw new InvalidArgumentError('It must be a number that is not negative.');
   return value;
 }
 
@@ -70,7 +70,7 @@ function qos(text: string): Qos {
   if (text === '0') return 0;
   if (text === '1') return 1;
   if (text === '2') return 2;
-  throw new InvalidArgumentError('It has to be 0, 1 or 2.');
+  throw new InvalidArgumentError('It must be 0, 1 or 2.');
 }
 
 const VERSIONS: Readonly<Record<string, Version>> = Object.assign(Object.create(null), {
@@ -87,7 +87,7 @@ const VERSIONS: Readonly<Record<string, Version>> = Object.assign(Object.create(
 
 function protocolVersion(text: string): Version {
   const version = VERSIONS[text];
-  if (version === undefined) throw new InvalidArgumentError('It has to be 31, 311 or 5.');
+  if (version === undefined) throw new InvalidArgumentError('It must be 31, 311 or 5.');
   return version;
 }
 
@@ -99,7 +99,7 @@ function spUrl(text: string): SpTarget {
   }
   if (text.startsWith('ipc://') && text.length > 6)
     return { address: { kind: 'unix', path: text.slice(6) }, ipc: true };
-  throw new InvalidArgumentError('It has to be tcp://host:port or ipc:///path.');
+  throw new InvalidArgumentError('It must be tcp://host:port or ipc:///path.');
 }
 
 /**
@@ -128,11 +128,11 @@ function loadOptions(options: BenchOptions): LoadOptions {
   const { publishTo, receiveFrom } = { publishTo: options.pubUrl ?? null, receiveFrom: options.subUrl ?? null };
   if (publishTo !== null && options.pubs !== 1) throw new GatewayError('CLI-USAGE', '--pub-url has one publisher');
   if (options.pair === true && publishTo === null && receiveFrom === null)
-    throw new GatewayError('CLI-USAGE', '--pair goes with --pub-url or --sub-url');
+    throw new GatewayError('CLI-USAGE', '--pair requires --pub-url or --sub-url');
   if (options.pair === true && receiveFrom !== null && options.subs !== 1)
     throw new GatewayError('CLI-USAGE', 'a pair0 socket has one peer: --subs 1');
   if (options.durable === true && receiveFrom !== null)
-    throw new GatewayError('CLI-USAGE', '--durable is for MQTT subscribers: SP knows no sessions');
+    throw new GatewayError('CLI-USAGE', '--durable is for MQTT subscribers: SP has no sessions');
   if (options.subs === 0 && options.qos === 0 && options.rate === 0) {
     throw new GatewayError('CLI-USAGE', 'without subscribers and acknowledgements a --rate is needed');
   }
@@ -189,7 +189,7 @@ export function resultTable(result: LoadResult, size: number): string {
     `messages   ${grouped(result.sent)} sent, ${grouped(result.received)} received, ${grouped(result.lost)} lost, ${grouped(result.disorder)} out of order`,
     `time       ${result.seconds.toFixed(2)} s measured, load generator used ${(result.loadCpu * 100).toFixed(0)} % of a core`,
   ];
-  if (result.stalled) lines.push('stalled: nothing came any more, the run was ended');
+  if (result.stalled) lines.push('stalled: messages stopped arriving, the run was aborted');
   return `${lines.join('\n')}\n`;
 }
 
@@ -240,34 +240,30 @@ export function registerBench(program: Command, context: Context): void {
     .option('--pubs <count>', 'publishers', whole(1, 10_000), 1)
     .option('--subs <count>', 'subscribers', whole(0, 10_000), 1)
     .option('--topics <count>', 'different topics', whole(1, 1_000_000), 1)
-    .option('-t, --topic <prefix>', 'start of every topic', 'bench/t')
+    .option('-t, --topic <prefix>', 'prefix of every topic', 'bench/t')
     .option('--filter <filter>', 'topic filter of the subscribers (default: all below the prefix)')
     .option('--apart', 'each publisher has its own topics and its own subscriber')
     .option('--user-property <name=value>', 'User Property of every message; may be repeated', userProperty)
     .option('-s, --size <bytes>', 'payload bytes', whole(MIN_PAYLOAD, 200_000_000), 64)
     .option('-q, --qos <qos>', 'QoS of publishers', qos, 0)
     .option('-Q, --sub-qos <qos>', 'QoS of subscriptions (default: the same)', qos)
-    .option('--durable', 'subscribers have sessions that are kept, and are stored where the broker stores')
-    .option('-n, --count <messages>', 'messages to send; without it the time decides', whole(0, 1e12), 0)
+    .option('--durable', 'subscribers use persistent sessions')
+    .option('-n, --count <messages>', 'number of messages to send (default: until the time is up)', whole(0, 1e12), 0)
     .option('-d, --seconds <seconds>', 'how long to send', positive, 5)
-    .option('--warmup <seconds>', 'time at the start that is not measured', positive)
-    .option('-r, --rate <per second>', 'messages a second in all; without it as fast as the window allows', positive, 0)
+    .option('--warmup <seconds>', 'warm-up time, not measured', positive)
+    .option('-r, --rate <per second>', 'total messages per second (default: as fast as the window allows)', positive, 0)
     .option(
       '-w, --window <messages>',
       'messages sent and not yet received (default: 10000, at QoS 1 and 2 1000, and no more than 2 MB)',
       whole(1, 10_000_000),
     )
     .option('--inflight <messages>', 'unacknowledged messages of one publisher at QoS 1 and 2', whole(1, 65_535), 100)
-    .option('--pub-url <url>', 'publish frames to an SP sub0 socket there instead of MQTT', spUrl)
-    .option('--sub-url <url>', 'receive frames from an SP pub0 socket there instead of MQTT', spUrl)
-    .option('--pair', 'the SP sockets are pair0, here and there')
-    .option(
-      '--prefix <text>',
-      'what stands before the payload of published frames; {topic} is a number below --topics',
-      'bench:',
-    )
-    .option('--stall <seconds>', 'end when nothing has come for so long', positive, 3)
-    .addOption(new Option('--check <which>', 'messages to look at').choices(['sample', 'all']).default('sample'))
+    .option('--pub-url <url>', 'publish frames to an SP sub0 socket at this URL instead of MQTT', spUrl)
+    .option('--sub-url <url>', 'receive frames from an SP pub0 socket at this URL instead of MQTT', spUrl)
+    .option('--pair', 'use pair0 sockets on both sides')
+    .option('--prefix <text>', 'prefix of published frames; {topic} is a number below --topics', 'bench:')
+    .option('--stall <seconds>', 'stop after this long without a message', positive, 3)
+    .addOption(new Option('--check <which>', 'which messages to verify').choices(['sample', 'all']).default('sample'))
     .option('--json', 'print the figures as one line of JSON')
     .action(async (options: BenchOptions) => {
       context.exit(await bench(loadOptions(options), options.json === true, context.io));

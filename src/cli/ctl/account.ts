@@ -114,23 +114,23 @@ function addUser(mqtt: Command, add: Adder): void {
   add<SetOptions>(
     user,
     'set <name>',
-    'add a user, or change what is given; the password is asked for or read from standard input',
+    'add or update a user; the password is prompted for or read from standard input',
     (work, options, [name]) => set(work, name, options),
   )
-    .option('--no-password', 'leave the password as it is; a new user cannot log in with one')
+    .option('--no-password', 'keep the current password; a new user gets none')
     .option('--clientid <id>', 'the only client id it may use; "" = any')
-    .option('--clientid-pattern <pattern>', 'the same with * for any text')
-    .option('--role <name[:priority]>', 'its roles, once for each; they take the place of those it has', collect)
-    .option('--group <name[:priority]>', 'its groups, in the same way', collect)
-    .option('--text <text>', 'a text for people');
-  add(user, 'password <name>', 'another password; connections of the user end', async (work, _, [name]) => {
+    .option('--clientid-pattern <pattern>', 'pattern of allowed client ids; * matches any text')
+    .option('--role <name[:priority]>', 'replace its roles; may be repeated', collect)
+    .option('--group <name[:priority]>', 'replace its groups; may be repeated', collect)
+    .option('--text <text>', 'description');
+  add(user, 'password <name>', 'change the password and disconnect the user', async (work, _, [name]) => {
     const password = (await askPassword(work.io)).toString();
     await work.client.call('PUT', `${path('users', name)}/password`, { password });
     say(work, { username: name }, 'done\n');
   });
   for (const [word, text] of [
-    ['enable', 'let a user in again'],
-    ['disable', 'let a user in no more and end its connections'],
+    ['enable', 'enable a user'],
+    ['disable', 'disable and disconnect a user'],
   ]) {
     add(user, `${word} <name>`, text, async (work, _, [name]) => {
       await command(work, { command: `${word}Client`, username: name });
@@ -149,7 +149,7 @@ function addRemove(parent: Command, add: Adder, kind: string, key: string): void
 
 function addGroup(mqtt: Command, add: Adder): void {
   const group = mqtt.command('group').description('one group');
-  add<SetOptions>(group, 'set <name>', 'add a group, or change what is given', async (work, options, [name]) => {
+  add<SetOptions>(group, 'set <name>', 'add or update a group', async (work, options, [name]) => {
     await work.client.call('PUT', path('groups', name), {
       textname: options.text,
       roles: uses(options.role, 'rolename'),
@@ -157,23 +157,23 @@ function addGroup(mqtt: Command, add: Adder): void {
     });
     say(work, { groupname: name }, 'done\n');
   })
-    .option('--role <name[:priority]>', 'its roles, once for each; they take the place of those it has', collect)
-    .option('--member <name[:priority]>', 'its users, in the same way', collect)
-    .option('--text <text>', 'a text for people');
+    .option('--role <name[:priority]>', 'replace its roles; may be repeated', collect)
+    .option('--member <name[:priority]>', 'replace its users; may be repeated', collect)
+    .option('--text <text>', 'description');
   addRemove(group, add, 'groups', 'groupname');
 }
 
 function addRole(mqtt: Command, add: Adder): void {
   const role = mqtt.command('role').description('one role');
-  add(role, 'show <name>', 'the entries of a role, in the order they are looked at', async (work, _, [name]) => {
+  add(role, 'show <name>', 'the entries of a role, in evaluation order', async (work, _, [name]) => {
     const { data } = await work.client.call('GET', path('roles', name));
     if (work.json) say(work, data, '');
     else show(work, rowsOf(rowOf(data).acls), ENTRIES);
   });
-  add<SetOptions>(role, 'set <name>', 'add a role, or change its text', async (work, { text }, [name]) => {
+  add<SetOptions>(role, 'set <name>', 'add a role, or change its description', async (work, { text }, [name]) => {
     await work.client.call('PUT', path('roles', name), { textname: text });
     say(work, { rolename: name }, 'done\n');
-  }).option('--text <text>', 'a text for people');
+  }).option('--text <text>', 'description');
   addRemove(role, add, 'roles', 'rolename');
   const acl = mqtt.command('acl').description('one entry of a role');
   const about = (verb: string): string => `${verb} <role> <type> <topic>`;
@@ -189,7 +189,7 @@ function addRole(mqtt: Command, add: Adder): void {
       await command(work, { command: 'addRoleACL', rolename, acltype, topic, allow, ...more });
       say(work, { rolename, acltype, topic, allow }, 'done\n');
     },
-  ).addOption(new Option('--priority <n>', 'a higher one is looked at first'));
+  ).addOption(new Option('--priority <n>', 'higher priorities are evaluated first'));
   add(acl, about('remove'), 'remove an entry', async (work, _, [rolename, acltype, topic]) => {
     await command(work, { command: 'removeRoleACL', rolename, acltype, topic });
     say(work, { rolename, acltype, topic, removed: true }, 'removed\n');
@@ -200,17 +200,17 @@ function addWhole(mqtt: Command, add: Adder): void {
   add(
     mqtt,
     'access [settings...]',
-    'what holds where no role says anything; publishClientSend=deny changes it',
+    'default access, used when no role matches; publishClientSend=deny changes it',
     access,
   );
-  add(mqtt, 'export', 'everything as dynamic-security.json, with the hashes of passwords', async (work) => {
+  add(mqtt, 'export', 'everything as dynamic-security.json, including password hashes', async (work) => {
     const { data } = await work.client.call('GET', '/mqtt/dynamic_security');
     work.io.stdout.write(`${JSON.stringify(data, null, 2)}\n`);
   });
   add(
     mqtt,
     'import <file>',
-    'take users, groups and roles from a dynamic-security.json, in the place of all there are',
+    'replace all users, groups and roles with those of a dynamic-security.json',
     async (work, _, [file]) => {
       await work.client.call('PUT', '/mqtt/dynamic_security', await documentOf(file, work.io));
       say(work, { imported: true }, 'imported\n');

@@ -73,7 +73,7 @@ async function addBridge(work: Work, options: BridgeOptions, file: string): Prom
 export function addBridgeCommands(ctl: Command, add: Adder, context: Context): void {
   const bridge = ctl.command('bridge').description('change bridges at run time');
   const which = (command: Command): Command =>
-    command.option('--type <type>', 'pub, sub, push, pull, pair or mqtt, where several have the name');
+    command.option('--type <type>', 'pub, sub, push, pull, pair or mqtt, if the name is ambiguous');
   const change = (command: Command): Command => which(command).option(...KEEP_OPTION);
   change(
     add<BridgeOptions>(
@@ -87,7 +87,7 @@ export function addBridgeCommands(ctl: Command, add: Adder, context: Context): v
     add<BridgeOptions>(
       bridge,
       'change <name> <file>',
-      'give a bridge another configuration, as `bridge show` has it',
+      'replace the configuration of a bridge; same format as `bridge show`',
       async (work, options, [name, file]) => {
         const body = await documentOf(file, work.io);
         const { data } = await callBridge(work, name, options, { method: 'PUT', body });
@@ -113,7 +113,7 @@ export function addBridgeCommands(ctl: Command, add: Adder, context: Context): v
   add<ConnectOptions>(
     bridge,
     'connect [name]',
-    'test the connection: name, TLS, what the other side says; exit 1 when it fails',
+    'test the connection: name, TLS, handshake; exit 1 when it fails',
     (work, options, [name]) => connectBridge(work, options, name, context),
   )
     .option('--file <file>', 'test this JSON document instead of the bridge; - reads standard input')

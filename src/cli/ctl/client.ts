@@ -108,7 +108,10 @@ async function localSocket(options: CtlOptions, env: Env): Promise<string | null
   if (open.length === 1) return open[0].path;
   if (open.length > 1) {
     const pids = open.map(({ pid }) => pid).join(', ');
-    throw new GatewayError('CLI-USAGE', `${open.length} gateways run here (processes ${pids}): --url or -c says which`);
+    throw new GatewayError(
+      'CLI-USAGE',
+      `${open.length} gateways run here (processes ${pids}): choose one with --url or -c`,
+    );
   }
   // One of another user answers over TCP, to whom may ask it there.
   return null;
@@ -121,7 +124,7 @@ async function resolve(options: CtlOptions, env: Env): Promise<Target> {
   const server = url === undefined ? configured(options, env) : null;
   const text = url ?? (server === null ? DEFAULT_URL : addressOf(server));
   if (!URL.canParse(text) || !/^https?:$/.test(new URL(text).protocol)) {
-    throw new GatewayError('CLI-USAGE', `--url wants http://host:port or https://host:port, not "${text}"`);
+    throw new GatewayError('CLI-USAGE', `--url expects http://host:port or https://host:port, not "${text}"`);
   }
   const base = new URL(text);
   const file = options.passwordFile ?? env.TIDEGATE_PASSWORD_FILE;

@@ -50,7 +50,7 @@ async function setKeys(work: Work, { check, ...options }: SetOptions, pairs: rea
   const values: Record<string, string> = Object.create(null);
   for (const pair of pairs) {
     const at = pair.indexOf('=');
-    if (at < 1) throw new GatewayError('CLI-USAGE', `set wants key=value, not "${pair}"`);
+    if (at < 1) throw new GatewayError('CLI-USAGE', `set expects key=value, not "${pair}"`);
     values[pair.slice(0, at)] = pair.slice(at + 1);
   }
   const path = `/config${query({ keep: keepWord(options) })}`;
@@ -108,11 +108,11 @@ function addSetting(ctl: Command, add: Adder): void {
   add(
     ctl,
     'config [key]',
-    'the configuration that holds, or a key or block of it; secrets are masked',
+    'the effective configuration, or a key or block of it; secrets are masked',
     (work, _, [key]) => showConfig(work, key),
   );
   add<SetOptions>(ctl, 'set <key=value...>', 'set keys until the next start; all or nothing', setKeys)
-    .option('--check', 'only tell whether they are valid')
+    .option('--check', 'only validate them')
     .option(...KEEP_OPTION);
 }
 
@@ -121,7 +121,7 @@ export function addConfigCommands(ctl: Command, add: Adder): void {
   addSetting(ctl, add);
   add<{ limit: string }>(ctl, 'log', 'the last log lines, the newest last', async (work, { limit }) => {
     show(work, rowsOf((await work.client.call('GET', `/log${query({ limit })}`)).data), LOG_COLUMNS);
-  }).option('--limit <lines>', 'lines at most', '200');
+  }).option('--limit <lines>', 'maximum number of lines', '200');
   add(ctl, 'audit', 'changes made through console and API, the newest first', async (work) => {
     show(work, rowsOf((await work.client.call('GET', '/audit')).data), AUDIT_COLUMNS);
   });
@@ -130,8 +130,8 @@ export function addConfigCommands(ctl: Command, add: Adder): void {
   })
     .option('--client <id>', 'of this client')
     .option('--topic <filter>', 'of this topic filter')
-    .option('--limit <rows>', 'rows at most', '100000');
-  add(ctl, 'access', 'who may come in through which listener', async (work) => {
+    .option('--limit <rows>', 'maximum number of rows', '100000');
+  add(ctl, 'access', 'listeners and their authentication', async (work) => {
     show(work, rowsOf((await work.client.call('GET', '/access')).data), ACCESS_COLUMNS);
   });
 }

@@ -171,7 +171,7 @@ interface UpstreamOptions {
 async function upstreams(work: Work, { drain, undrain }: UpstreamOptions, pool: string): Promise<void> {
   const server = drain ?? undrain;
   if (server !== undefined) {
-    if (pool === '') throw new GatewayError('CLI-USAGE', 'upstreams wants the name of the pool to drain a server of');
+    if (pool === '') throw new GatewayError('CLI-USAGE', 'draining a server requires the name of its pool');
     const body = { server, drain: drain !== undefined };
     await work.client.call('POST', `/proxy/upstreams/${encodeURIComponent(pool)}/drain`, body);
     say(work, { upstream: pool, ...body }, drain === undefined ? 'takes clients again\n' : 'drained\n');
@@ -179,7 +179,7 @@ async function upstreams(work: Work, { drain, undrain }: UpstreamOptions, pool: 
   }
   const pools = rowsOf((await work.client.call('GET', '/proxy/upstreams')).data);
   const wanted = pools.filter(({ name }) => pool === '' || name === pool);
-  if (pool !== '' && wanted.length === 0) throw new GatewayError('CLI-FAILED', `no upstream is called ${pool}`);
+  if (pool !== '' && wanted.length === 0) throw new GatewayError('CLI-FAILED', `there is no upstream named ${pool}`);
   const rows = wanted.flatMap(({ name, servers }) => rowsOf(servers).map((row): Row => ({ upstream: name, ...row })));
   show(work, rows, UPSTREAM_COLUMNS);
 }
@@ -247,7 +247,7 @@ function reloadText(report: Row): string {
 
 /** A whole number above 0, for --limit and --count. */
 function wholeNumber(text: string): number {
-  if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('It has to be a whole number.');
+  if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
   return Number(text);
 }
 
@@ -270,31 +270,31 @@ function adder(ctl: Command, context: Context, env: Env): Adder {
 }
 
 function addLists(ctl: Command, add: Adder): void {
-  add(ctl, 'status', 'is it running, and how', status);
+  add(ctl, 'status', 'show the status of the gateway', status);
   add<ListOptions>(ctl, 'clients', 'clients and sessions', clients)
     .option('--search <text>', 'part of the client id, user or address')
     .option('--state <state>', 'connected or disconnected')
-    .option('--limit <rows>', 'rows at most', wholeNumber, 100_000);
-  add<{ session?: boolean }>(ctl, 'kick <clientid>', 'end the connection of a client', (work, options, [id]) =>
+    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 100_000);
+  add<{ session?: boolean }>(ctl, 'kick <clientid>', 'disconnect a client', (work, options, [id]) =>
     kick(work, id, options.session === true),
   ).option('--session', 'end its session too');
   add(ctl, 'bridges', 'bridges and their state', bridges);
   add<UpstreamOptions>(ctl, 'upstreams [pool]', 'servers behind the proxy', (work, options, [pool]) =>
     upstreams(work, options, pool),
   )
-    .option('--drain <server>', 'give this server no new clients')
-    .option('--undrain <server>', 'give it clients again');
+    .option('--drain <server>', 'stop sending new clients to this server')
+    .option('--undrain <server>', 'resume sending clients to this server');
   addTopicCommand(ctl, add, wholeNumber);
   add<RetainedOptions>(ctl, 'retained', 'retained messages', retained)
     .option('--filter <filter>', 'topic filter')
     .option('--search <text>', 'part of the topic')
-    .option('--clear <topic>', 'clear this one instead')
-    .option('--limit <rows>', 'rows at most', wholeNumber, 100_000);
+    .option('--clear <topic>', 'clear the retained message of this topic')
+    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 100_000);
   add(ctl, 'quotas', 'quotas, and how often they were exceeded', quotas);
-  add<DelayedOptions>(ctl, 'delayed', 'messages that are published later', delayed)
+  add<DelayedOptions>(ctl, 'delayed', 'pending delayed messages', delayed)
     .option('--search <text>', 'part of the topic')
-    .option('--remove <id>', 'take this one back instead')
-    .option('--limit <rows>', 'rows at most', wholeNumber, 100_000);
+    .option('--remove <id>', 'cancel this message')
+    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 100_000);
 }
 
 /** Adds `ctl` and its subcommands to the program. */
@@ -306,12 +306,12 @@ export function registerCtl(
 ): void {
   const ctl = program
     .command('ctl')
-    .description('look at a running gateway and change it, over its REST API')
+    .description('inspect and control a running gateway through its REST API')
     .option('-c, --config <file>', 'take address and credentials from http_server of this configuration')
     .option('--set <key=value>', 'set one key of it, literally; may be repeated', collect, [])
     .option('--url <url>', 'address of the REST API (TIDEGATE_URL)')
     .option('--user <name>', 'user name (TIDEGATE_USER)')
-    .option('--password <password>', 'password; other users of this machine can see it, better --password-file')
+    .option('--password <password>', 'password; other users of this machine can see it, so prefer --password-file')
     .option('--password-file <file>', 'file with the password (TIDEGATE_PASSWORD_FILE, TIDEGATE_PASSWORD)')
     .option('--token <token>', 'bearer token instead of user and password (TIDEGATE_TOKEN)')
     .option('--cafile <file>', 'certificate authority of the gateway, for https')
@@ -327,7 +327,7 @@ export function registerCtl(
   addUserCommands(ctl, add);
   addEventsCommand(ctl, add, wholeNumber);
   addConfigCommands(ctl, add);
-  add(ctl, 'reload', 'read the configuration file again; exit 1 when not all of it is in force', async (work) => {
+  add(ctl, 'reload', 'reload the configuration; exit 1 if it is not fully applied', async (work) => {
     const { data, code } = await work.client.call('POST', '/reload', undefined, [NOT_ALL]);
     say(work, data, reloadText(rowOf(data)));
     if (code === NOT_ALL) context.exit(1);
@@ -335,15 +335,15 @@ export function registerCtl(
   add<ExplainOptions>(
     ctl,
     'explain [client] [action] [topic]',
-    'which rule lets a client publish, subscribe, get a topic or take its client id (connect); exit 1 when denied',
+    'show which rule allows or denies publish, subscribe, deliver or connect; exit 1 when denied',
     (work, options, words) => explain(work, options, words, context),
   )
-    .option('--clientid <id>', 'the client, instead of the first word')
-    .addOption(new Option('--action <action>', 'what it does (publish unless told)').choices(ACTIONS))
+    .option('--clientid <id>', 'client id, instead of the first argument')
+    .addOption(new Option('--action <action>', 'action to check (default: publish)').choices(ACTIONS))
     .option('--topic <topic>', 'topic, or topic filter for subscribe')
-    .option('--username <name>', 'its user name, where it is not connected')
+    .option('--username <name>', 'its user name, if it is not connected')
     .option('--address <address>', 'its address')
-    .option('--listener <name>', 'the listener it comes through');
+    .option('--listener <name>', 'the listener it connects to');
   add(ctl, 'store', 'the store: size and state', async (work) => {
     const { data } = await work.client.call('GET', '/store');
     say(work, data, facts(Object.entries(rowOf(data))));
@@ -352,6 +352,6 @@ export function registerCtl(
   add<{ count: number; topics: number }>(ctl, 'top', words, async (work, { count, topics }) => {
     await top(work.client, { json: work.json, tty: tty === true, count, topics }, work.io);
   })
-    .option('--topics <n>', 'so many topics at most', wholeNumber, 10)
-    .addOption(new Option('--count <n>', 'end after so many samples').argParser(wholeNumber).default(0, 'never'));
+    .option('--topics <n>', 'maximum number of topics', wholeNumber, 10)
+    .addOption(new Option('--count <n>', 'exit after this many samples').argParser(wholeNumber).default(0, 'never'));
 }

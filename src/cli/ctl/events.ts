@@ -47,8 +47,8 @@ async function events(work: Work, { from, to, kind, search, limit }: EventOption
 export function addEventsCommand(ctl: Command, add: Adder, wholeNumber: (text: string) => number): void {
   add<EventOptions>(ctl, 'events', 'what happened, over restarts: changes, bridges, alarms; newest first', events)
     .option('--from <time>', 'earliest time: -2h, -7d, ISO 8601 or milliseconds', '-30d')
-    .option('--to <time>', 'latest time, now unless given')
+    .option('--to <time>', 'latest time, now by default')
     .option('--kind <kinds>', 'gateway, configuration, bridge, alarm, login, clients; with commas')
     .option('--search <text>', 'part of the text or of a detail')
-    .option('--limit <rows>', 'rows at most', wholeNumber, 100);
+    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 100);
 }

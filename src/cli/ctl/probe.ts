@@ -36,7 +36,7 @@ export async function connectBridge(
   context: Context,
 ): Promise<void> {
   const { file, publish } = options;
-  if (name === '' && file === undefined) throw new GatewayError('CLI-USAGE', 'connect wants a name or --file');
+  if (name === '' && file === undefined) throw new GatewayError('CLI-USAGE', 'connect requires a name or --file');
   const whole = file === undefined ? null : rowOf(await documentOf(file, work.io));
   const { type: told, name: called, ...document } = whole ?? {};
   const known = options.type ?? told ?? (document.server === undefined ? undefined : 'mqtt');

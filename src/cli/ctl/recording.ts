@@ -119,7 +119,7 @@ function speedOf(text: string): number {
 function ranged(command: Command): Command {
   return command
     .option('--from <time>', 'earliest: -10m, -2h, -7d, ISO 8601 or milliseconds (default: -1h)')
-    .option('--to <time>', 'latest, written in the same way (default: now)');
+    .option('--to <time>', 'latest time, in the same format (default: now)');
 }
 
 /** Adds the subcommands of `recording`. */
@@ -139,7 +139,7 @@ export function addRecordingCommands(ctl: Command, add: Adder, wholeNumber: (tex
     ),
   )
     .option('--oldest', 'oldest first')
-    .option('--limit <rows>', 'rows at most', wholeNumber, 50);
+    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 50);
   ranged(
     add<RangeOptions & { format: string }>(
       recording,
@@ -153,12 +153,12 @@ export function addRecordingCommands(ctl: Command, add: Adder, wholeNumber: (tex
       replay(work, options, filter),
     ),
   )
-    .option('--prefix <prefix>', 'stands before each topic (default: replay/)')
+    .option('--prefix <prefix>', 'prefix for each topic (default: replay/)')
     .addOption(
       new Option('--speed <factor>', '10 is ten times as fast, 0 does not wait (default: 1)').argParser(speedOf),
     )
     .option('--retain', 'with the RETAIN flags of the recording');
-  add(recording, 'replays', 'replays that run or have ended', async (work) => {
+  add(recording, 'replays', 'running and finished replays', async (work) => {
     show(work, rowsOf((await work.client.call('GET', '/recording/replays')).data), REPLAYS);
   });
   add(recording, 'stop <id>', 'stop a replay', async (work, _, [id]) => {

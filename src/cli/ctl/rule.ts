@@ -68,7 +68,7 @@ async function test(work: Work, options: TestOptions, which: string): Promise<vo
     const shown = from === undefined ? [] : [['from', `${String(source.topic)} ${String(source.payload ?? '')}`]];
     return facts([...shown, ...Object.entries(fields)] as [string, unknown][]);
   });
-  say(work, data, told.length === 0 ? 'no message came\n' : told.join('\n'));
+  say(work, data, told.length === 0 ? 'no message arrived\n' : told.join('\n'));
 }
 
 /** Adds the subcommands of `rule`. */
@@ -82,7 +82,7 @@ export function addRuleCommands(ctl: Command, add: Adder): void {
   add<KeepOptions>(
     rule,
     'put <name> <file>',
-    'add a rule from a JSON document, or take its place; - reads standard input',
+    'add or replace a rule from a JSON document; - reads standard input',
     async (work, options, [name, file]) => {
       const { data } = await work.client.call('PUT', path(name, options), await documentOf(file, work.io));
       say(work, { name, changed: true, ...rowOf(data) }, outcome('in force', data));
@@ -101,6 +101,6 @@ export function addRuleCommands(ctl: Command, add: Adder): void {
     .option('--topic <topic>', 'topic of a sample')
     .option('--payload <text>', 'payload of the sample')
     .option('--qos <qos>', 'QoS of the sample')
-    .option('--live <seconds>', 'try it on the messages of the next seconds instead')
-    .option('--count <n>', 'messages at most (default: 10)');
+    .option('--live <seconds>', 'test it on live messages for this many seconds')
+    .option('--count <n>', 'maximum number of messages (default: 10)');
 }

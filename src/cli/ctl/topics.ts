@@ -62,14 +62,14 @@ export function addTopicCommand(ctl: Command, add: Adder, wholeNumber: (text: st
   })
     .option('--values', "with the beginning of each topic's last message")
     .option('--filter <filter>', 'topic filter; "$SYS/#" for the gateway\'s own')
-    .option('--prefix <text>', 'how the topic begins')
+    .option('--prefix <text>', 'topic prefix')
     .option('--search <text>', 'part of the topic')
     .option(
       '--sort <key>',
-      'topic, messages, bytes, messages_rate or bytes_rate, - before it for the highest first',
+      'topic, messages, bytes, messages_rate or bytes_rate; prefix - for descending order',
       '-messages_rate',
     )
-    .option('--limit <rows>', 'rows at most', wholeNumber, 50);
+    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 50);
 }
 
 /**

@@ -40,17 +40,19 @@ export function addUserCommands(ctl: Command, add: Adder): void {
   add<UserOptions>(
     user,
     'set <name>',
-    'add a user, or give one another password or role; the password is asked for or read from standard input',
+    'add a user, or change a password or role; the password is prompted for or read from standard input',
     async (work, options, [name]) => {
       const password = options.password === false ? undefined : (await askPassword(work.io)).toString();
       const { data } = await work.client.call('PUT', path(name, options), { role: options.role, password });
       say(work, { username: name, ...rowOf(data) }, outcome('done', data));
     },
   )
-    .addOption(new Option('--role <role>', 'a new one is viewer unless told').choices(['viewer', 'operator', 'admin']))
-    .option('--no-password', 'leave the password as it is')
+    .addOption(
+      new Option('--role <role>', 'role (default for a new user: viewer)').choices(['viewer', 'operator', 'admin']),
+    )
+    .option('--no-password', 'keep the current password')
     .option(...KEEP_OPTION);
-  add<KeepOptions>(user, 'remove <name>', 'let a user in no more', async (work, options, [name]) => {
+  add<KeepOptions>(user, 'remove <name>', 'remove a user', async (work, options, [name]) => {
     const { data } = await work.client.call('DELETE', path(name, options));
     say(work, { username: name, removed: true, ...rowOf(data) }, outcome('removed', data));
   }).option(...KEEP_OPTION);

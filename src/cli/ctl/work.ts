@@ -98,4 +98,4 @@ export type Adder = <Options extends OptionValues>(
   run: (work: Work, options: Options, args: readonly string[]) => Promise<void>,
 ) => Command;
 
-export const KEEP_OPTION = ['--keep', 'write it to tidegate.d, so that it holds after a restart'] as const;
+export const KEEP_OPTION = ['--keep', 'write it to tidegate.d, so that it survives a restart'] as const;

@@ -2,7 +2,6 @@
 // Called by cli.ts. Starts no gateway; one that runs is left alone. Exit codes: 0 nothing is wrong (warnings included),
 // 1 something is, 78 the configuration is not valid.
 import type { Command } from 'commander';
-import { missingFeatures } from '../../config/features.ts';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
 import { bridgeRights } from '../../gateway/bridgerights.ts';
@@ -40,8 +39,8 @@ export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, pla
   const gateways = await localGateways(env);
   const pids = gateways.map(({ pid }) => pid);
   const configuration = new Findings('configuration');
-  const warnings = [...loaded.warnings, ...missingFeatures(config), ...(await bridgeRights(config))];
-  for (const warning of warnings) configuration.warn(formatProblem(warning), 'the file and line say where');
+  const warnings = [...loaded.warnings, ...(await bridgeRights(config))];
+  for (const warning of warnings) configuration.warn(formatProblem(warning), 'see the file and line in the message');
   if (warnings.length === 0) configuration.ok(loaded.file ?? 'built-in defaults');
   const findings: Finding[] = [
     ...configuration.list,
@@ -75,14 +74,14 @@ function report(shown: readonly Finding[], all: readonly Finding[]): string {
 
 export function registerDoctor(program: Command, context: Context): void {
   configOptions(program.command('doctor'))
-    .description('check whether this machine fits a configuration, and what to do where it does not')
-    .option('--no-peers', 'connect to no bridge peers')
-    .option('--quiet', 'show only what is doubtful or wrong')
+    .description('check that this machine can run a configuration, and suggest fixes')
+    .option('--no-peers', 'do not connect to bridge peers')
+    .option('--quiet', 'show only warnings and errors')
     .option('--json', 'print JSON')
     .addHelpText(
       'after',
       '\nRun it as the user of the gateway: sudo -u tidegate tidegate doctor -c FILE\n' +
-        'Exit codes: 0 nothing is wrong, 1 something is, 78 the configuration is not valid.',
+        'Exit codes: 0 no errors, 1 errors found, 78 invalid configuration.',
     )
     .action(async (options: DoctorOptions & { set: string[] }) => {
       checkSets(options.set);

@@ -49,7 +49,11 @@ export function checkFiles(config: Config, cwd: string): Finding[] {
     const place = existing(folder);
     const error = may(place, constants.W_OK | constants.X_OK);
     if (error === null) found.ok(`${key}: ${folder} can be written`);
-    else found.fail(`${key}: ${place}: ${error}`, 'give the user of the gateway the folder: chown, or another path');
+    else
+      found.fail(
+        `${key}: ${place}: ${error}`,
+        'make the folder writable for the gateway user (chown), or choose another path',
+      );
   };
   if (persistence.enable) writable('persistence.path', resolve(cwd, dirname(persistence.path)));
   if (log.to.includes('file')) writable('log.dir', resolve(cwd, log.dir));
@@ -92,7 +96,7 @@ function readFiles({ listeners, auth, httpServer }: Config): ReadFile[] {
 export function checkDisk({ persistence }: Config, cwd: string): Finding[] {
   const found = new Findings('disk');
   if (!persistence.enable) {
-    found.warn('persistence is off: nothing survives a restart', 'set persistence.path, unless that is meant');
+    found.warn('persistence is off: nothing survives a restart', 'set persistence.path, unless this is intended');
     return found.list;
   }
   const folder = existing(resolve(cwd, dirname(persistence.path)));
@@ -101,7 +105,8 @@ export function checkDisk({ persistence }: Config, cwd: string): Finding[] {
   if (IN_MEMORY.has(type))
     found.warn(`${folder} is in memory: the store does not survive a power cut`, 'set persistence.path to a disk');
   const limit = persistence.maxSize;
-  if (free < 64 * 1024 * 1024) found.fail(`${sizeWords(free)} are free at ${folder}`, 'make room, or use another disk');
+  if (free < 64 * 1024 * 1024)
+    found.fail(`${sizeWords(free)} are free at ${folder}`, 'free some space, or use another disk');
   else if (limit > free)
     found.warn(
       `${sizeWords(free)} are free at ${folder}, persistence.max_size is ${sizeWords(limit)}`,

@@ -37,7 +37,7 @@ function mostConnections({ listeners }: Config): number | null {
 export function checkLimits(config: Config, limit: number | null = new Descriptors().limit): Finding[] {
   const found = new Findings('limits');
   const wanted = mostConnections(config);
-  if (limit === null) found.skip('the system does not tell how many files a process may open');
+  if (limit === null) found.skip('the limit of open files is unknown');
   else if (wanted !== null && wanted + OWN_DESCRIPTORS > limit)
     found.warn(
       `${limit} files may be open, max_connections of the listeners allow ${wanted} clients`,
@@ -80,13 +80,13 @@ export async function checkClock(ask: Ask = askSystem, nowMs: number = Date.now(
   }
   const answer = await ask('timedatectl', ['show', '--property=NTPSynchronized', '--value']);
   const synchronized = answer?.trim();
-  if (synchronized === 'yes') found.ok(`the clock is set by the network: ${shown} UTC`);
+  if (synchronized === 'yes') found.ok(`the clock is synchronised: ${shown} UTC`);
   else if (synchronized === 'no')
     found.warn(
-      `the clock is not set by the network: ${shown} UTC`,
+      `the clock is not synchronised: ${shown} UTC`,
       'timedatectl set-ntp true: certificates, tokens and logs need the right time',
     );
-  else found.ok(`the clock says ${shown} UTC (no timedatectl tells whether the network sets it)`);
+  else found.ok(`the clock says ${shown} UTC (without timedatectl, synchronisation is unknown)`);
   return found.list;
 }
 

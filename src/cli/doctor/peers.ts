@@ -58,11 +58,11 @@ export async function checkPeers(config: Config, running: boolean): Promise<Find
 const ADVICE: Readonly<Record<ProbeStep['step'], string>> = {
   resolve: 'correct the name, or the name server of this machine (`getent hosts NAME`)',
   connect: 'start the other side, correct host and port, or open the firewall',
-  tls: 'the certificate of the authority belongs into ca or cacertfile; the name into servername',
+  tls: 'set ca or cacertfile to the CA certificate, and servername to the name of the server',
   mqtt: 'correct user name, password, client id or version',
   subscribe: 'let the user of the bridge subscribe at the remote broker',
   publish: 'let the user of the bridge publish at the remote broker',
-  sp: 'the other side has to be the peer of this type of bridge',
+  sp: 'the other side must use the protocol that matches this bridge type',
   listen: 'choose another address',
 };
 

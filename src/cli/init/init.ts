@@ -36,7 +36,7 @@ export function init(options: InitOptions, io: Pick<Io, 'stdout' | 'stderr'>, cw
     writeFileSync(resolve(cwd, output), text, { mode: FILE_MODE, flag: options.force === true ? 'w' : 'wx' });
   } catch (error) {
     const there = error instanceof Error && 'code' in error && error.code === 'EEXIST';
-    const what = there ? 'there is such a file already; --force replaces it' : systemErrorText(error);
+    const what = there ? 'the file already exists; --force replaces it' : systemErrorText(error);
     throw new GatewayError('CLI-FAILED', `${output}: ${what}`, error);
   }
   const steps = next.map((line, i) => `  ${i + 1}. ${line.replaceAll('FILE', output)}\n`);
@@ -50,7 +50,7 @@ function draft(kind: DraftKind, server: string | undefined): { text: string; nex
   const { text, next } = DRAFTS[kind];
   if (server === undefined) return { text, next };
   if (!/^[a-z0-9+-]{2,20}:\/\/[^\s"\\]{1,300}$/.test(server))
-    throw usage(`--server wants a URL such as ${SERVER}, not "${server}"`);
+    throw usage(`--server expects a URL such as ${SERVER}, not "${server}"`);
   return { text: text.replace(SERVER, server), next };
 }
 
@@ -60,8 +60,8 @@ export function registerInit(program: Command, context: Context): void {
     .command('init')
     .description(`write a commented configuration to start from\n\nKinds:\n${kinds}`)
     .argument('<kind>', KINDS.join(', '))
-    .option('-o, --output <file>', 'write there instead of to standard output')
-    .option('--force', 'replace a file that is there')
+    .option('-o, --output <file>', 'output file (default: standard output)')
+    .option('--force', 'overwrite an existing file')
     .addOption(new Option('--server <url>', 'central: the remote broker').default(undefined, SERVER))
     .action((kind: string, options: Omit<InitOptions, 'kind'>) => {
       context.exit(init({ kind, ...options }, context.io, process.cwd()));

@@ -104,7 +104,7 @@ export async function openClient(
   const lost = new Promise<never>((_resolve, reject) => {
     client.on('error', (error) => {
       // Refusals and failures of the network have a code; what the decoder finds wrong has none.
-      why = 'code' in error ? systemErrorText(error) : `the answer is no MQTT (${error.message})`;
+      why = 'code' in error ? systemErrorText(error) : `the response is not MQTT (${error.message})`;
       // Refused by CONNACK or a protocol error: trying again would not help.
       if (state === 'connecting') reject(failure());
     });

@@ -87,7 +87,7 @@ export function whole(min: number, max: number): (text: string) => number {
   return (text) => {
     const value = Number(text);
     if (!/^\d{1,10}$/.test(text) || value < min || value > max)
-      throw new InvalidArgumentError(`It has to be from ${min} to ${max}.`);
+      throw new InvalidArgumentError(`It must be from ${min} to ${max}.`);
     return value;
   };
 }
@@ -95,7 +95,7 @@ export function whole(min: number, max: number): (text: string) => number {
 /** Seconds, with a fraction where it makes sense. */
 export function seconds(text: string): number {
   const value = Number(text);
-  if (!/^\d{1,9}(\.\d{1,9})?$/.test(text)) throw new InvalidArgumentError('It has to be a number of seconds.');
+  if (!/^\d{1,9}(\.\d{1,9})?$/.test(text)) throw new InvalidArgumentError('It must be a number of seconds.');
   return value;
 }
 
@@ -103,7 +103,7 @@ export function qos(text: string): Qos {
   if (text === '0') return 0;
   if (text === '1') return 1;
   if (text === '2') return 2;
-  throw new InvalidArgumentError('It has to be 0, 1 or 2.');
+  throw new InvalidArgumentError('It must be 0, 1 or 2.');
 }
 
 const VERSIONS: ReadonlyMap<string, 3 | 4 | 5> = new Map<string, 3 | 4 | 5>([
@@ -120,7 +120,7 @@ const VERSIONS: ReadonlyMap<string, 3 | 4 | 5> = new Map<string, 3 | 4 | 5>([
 
 function protocol(text: string): 3 | 4 | 5 {
   const version = VERSIONS.get(text);
-  if (version === undefined) throw new InvalidArgumentError('It has to be mqttv5, mqttv311 or mqttv31.');
+  if (version === undefined) throw new InvalidArgumentError('It must be mqttv5, mqttv311 or mqttv31.');
   return version;
 }
 
@@ -135,7 +135,7 @@ function tlsVersion(text: string): SecureVersion {
   if (text === 'tlsv1.3') return 'TLSv1.3';
   if (text === 'tlsv1.2') return 'TLSv1.2';
   if (text === 'tlsv1.1') return 'TLSv1.1';
-  throw new InvalidArgumentError('It has to be tlsv1.3, tlsv1.2 or tlsv1.1.');
+  throw new InvalidArgumentError('It must be tlsv1.3, tlsv1.2 or tlsv1.1.');
 }
 
 export function collect(value: string, list: string[]): string[] {
@@ -153,7 +153,7 @@ export function mqttOptions(command: Command): Command {
     .option('-u, --username <name>', 'user name')
     .option('-P, --password <password>', 'password (others on this machine can see it)')
     .option('-i, --id <id>', 'client id (default: a random one)')
-    .option('-I, --id-prefix <prefix>', 'client id: this and the process id')
+    .option('-I, --id-prefix <prefix>', 'client id prefix; the process id is appended')
     .option('-k, --keepalive <seconds>', 'keep alive', whole(0, 65_535), 60)
     .addOption(
       new Option('-V, --protocol <version>', 'mqttv5, mqttv311 or mqttv31; 5, 311 or 31')
@@ -178,7 +178,7 @@ export function mqttOptions(command: Command): Command {
     .option('--cert <file>', 'client certificate')
     .option('--key <file>', 'key of the client certificate')
     .option('--ciphers <list>', 'TLS ciphers in OpenSSL form')
-    .option('--tls-version <version>', 'tlsv1.3, tlsv1.2 or tlsv1.1, no older one', tlsVersion)
+    .option('--tls-version <version>', 'minimum version: tlsv1.3, tlsv1.2 or tlsv1.1', tlsVersion)
     .option('--tls-alpn <protocol>', 'ALPN protocol')
     .option('--insecure', 'do not check the name in the server certificate');
 }
@@ -256,7 +256,7 @@ function tlsSettings(flags: MqttFlags, url: UrlParts | null): TlsSettings | null
       throw usage('--cert and --key need --cafile, --capath or mqtts://');
     return null;
   }
-  if ((flags.cert === undefined) !== (flags.key === undefined)) throw usage('--cert and --key go together');
+  if ((flags.cert === undefined) !== (flags.key === undefined)) throw usage('--cert and --key must be used together');
   return {
     ca: caList(flags),
     cert: flags.cert === undefined ? undefined : readTlsFile(flags.cert),
@@ -288,9 +288,9 @@ function connectProperties(flags: MqttFlags, given: PropertySet | undefined): Pr
 }
 
 function clientId(flags: MqttFlags, name: string): string {
-  if (flags.id !== undefined && flags.idPrefix !== undefined) throw usage('-i and -I exclude each other');
+  if (flags.id !== undefined && flags.idPrefix !== undefined) throw usage('-i and -I are mutually exclusive');
   if (flags.id !== undefined) return flags.id;
-  if (flags.persistent === true) throw usage('-c needs -i: a session is found again by its client id');
+  if (flags.persistent === true) throw usage('-c needs -i: a session is identified by its client id');
   if (flags.idPrefix !== undefined) return `${flags.idPrefix}${process.pid}`;
   return `${name}-${process.pid}-${Math.random().toString(36).slice(2, 8)}`;
 }

@@ -53,7 +53,8 @@ function parseValue(name: string, kind: Exclude<Kind, 'pair'>, text: string): Pr
   if (kind === 'text') return text;
   if (kind === 'binary') return Buffer.from(text);
   const value = Number(text);
-  if (!/^\d+$/.test(text) || value > LARGEST[kind]) throw usage(`-D ${name} wants a number from 0 to ${LARGEST[kind]}`);
+  if (!/^\d+$/.test(text) || value > LARGEST[kind])
+    throw usage(`-D ${name} expects a number from 0 to ${LARGEST[kind]}`);
   return kind === 'flag' ? value === 1 : value;
 }
 
@@ -67,7 +68,7 @@ export function parseProperties(words: readonly string[]): Map<PropertyCommand, 
   };
   while (at < words.length) {
     const command = next('command');
-    if (!isCommand(command)) throw usage(`-D ${command}: the command is one of ${COMMANDS.join(', ')}`);
+    if (!isCommand(command)) throw usage(`-D ${command}: the command must be one of ${COMMANDS.join(', ')}`);
     const name = next('identifier');
     const row = PROPERTIES.get(name);
     if (row === undefined) throw usage(`-D ${command} ${name}: no such property`);

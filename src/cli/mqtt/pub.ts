@@ -88,7 +88,7 @@ async function* payloads(flags: PubFlags, io: Io): AsyncGenerator<Buffer> {
 
 function checked(flags: PubFlags, settings: ClientSettings): string {
   const topic = flags.topic ?? settings.urlTopic;
-  if (topic === null) throw usage('a topic is needed: -t TOPIC');
+  if (topic === null) throw usage('a topic is required: -t TOPIC');
   if (!isTopicName(topic)) throw usage(`-t ${topic}: not a topic name`);
   const ways = [
     flags.message !== undefined,
@@ -97,7 +97,8 @@ function checked(flags: PubFlags, settings: ClientSettings): string {
     flags.nullMessage === true,
   ];
   if (flags.file !== undefined && flags.stdinLine !== true) ways.push(true);
-  if (ways.filter((way) => way).length !== 1) throw usage('what to send is needed, once: -m, -f, -l, -n or -s');
+  if (ways.filter((way) => way).length !== 1)
+    throw usage('exactly one payload option is required: -m, -f, -l, -n or -s');
   return topic;
 }
 
@@ -168,12 +169,12 @@ export function registerPub(program: Command, context: Context): void {
     .option('-t, --topic <topic>', 'topic')
     .option('-m, --message <text>', 'payload')
     .option('-f, --file <file>', 'the contents of a file are the payload')
-    .option('-l, --stdin-line', 'each line of standard input is a message; a lost connection is made again')
+    .option('-l, --stdin-line', 'each line of standard input is a message; reconnects automatically')
     .option('-s, --stdin-file', 'all of standard input is the payload')
     .option('-n, --null-message', 'an empty payload')
     .option('-r, --retain', 'the message is retained')
-    .option('-M, --max-inflight <count>', 'messages that may wait for their acknowledgement', whole(1, 65_535), 20)
-    .option('--repeat <count>', 'send the message so often', whole(1, 1_000_000_000), 1)
+    .option('-M, --max-inflight <count>', 'maximum number of unacknowledged messages', whole(1, 65_535), 20)
+    .option('--repeat <count>', 'send the message this many times', whole(1, 1_000_000_000), 1)
     .option('--repeat-delay <seconds>', 'wait between repeated messages', seconds, 0)
     .action(async (flags: PubFlags) => {
       context.exit(await quietly(flags, pub(flags, context.io)));

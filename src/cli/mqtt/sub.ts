@@ -45,14 +45,14 @@ const TIMED_OUT = 1;
 function percent(text: string): number {
   const value = Number(text);
   if (!/^\d{1,3}(\.\d+)?$/.test(text) || value <= 0 || value > 100)
-    throw new InvalidArgumentError('It has to be above 0 and at most 100.');
+    throw new InvalidArgumentError('It must be above 0 and at most 100.');
   return value;
 }
 
 function filtersOf(flags: SubFlags, settings: ClientSettings): string[] {
   const filters = [...flags.topic];
   if (settings.urlTopic !== null) filters.push(settings.urlTopic);
-  if (filters.length === 0 && flags.unsubscribe.length === 0) throw usage('a topic filter is needed: -t FILTER');
+  if (filters.length === 0 && flags.unsubscribe.length === 0) throw usage('a topic filter is required: -t FILTER');
   for (const filter of [...filters, ...flags.unsubscribe, ...flags.filterOut]) {
     if (!isTopicFilter(filter)) throw usage(`${filter}: not a topic filter`);
   }
@@ -200,20 +200,20 @@ export function registerSub(program: Command, context: Context): void {
     .option('-t, --topic <filter>', 'topic filter; may be repeated', collect, [])
     .option('-T, --filter-out <filter>', 'do not print messages on these topics; may be repeated', collect, [])
     .option('-U, --unsubscribe <filter>', 'unsubscribe first; may be repeated', collect, [])
-    .option('-C, --count <messages>', 'end after so many messages', whole(1, 4_294_967_295))
-    .option('-W, --timeout <seconds>', 'end after so many seconds', whole(1, 2_000_000))
+    .option('-C, --count <messages>', 'exit after this many messages', whole(1, 4_294_967_295))
+    .option('-W, --timeout <seconds>', 'exit after this many seconds', whole(1, 2_000_000))
     .option('-v, --verbose', 'print the topic before the payload')
     .option(
       '-F, --format <format>',
       'output format: %t topic, %p payload, %x hex, %q %r %m %l, %j JSON, %I time, %P user properties ...',
     )
     .option('--pretty', 'JSON on several lines')
-    .option('-N, --no-end', 'no line end behind each message')
-    .option('-E, --exit-after-sub', 'end when the subscriptions are acknowledged')
+    .option('-N, --no-end', 'do not print a newline after each message')
+    .option('-E, --exit-after-sub', 'exit when the subscriptions are acknowledged')
     .option('-R, --no-stale', 'do not print retained messages')
-    .option('--retained-only', 'print retained messages only, end at the first other one')
-    .option('--remove-retained', 'clear the retained messages that come')
-    .option('--random-filter <percent>', 'print a part of the messages', percent, 100)
+    .option('--retained-only', 'print retained messages only, exit at the first live message')
+    .option('--remove-retained', 'clear each retained message received')
+    .option('--random-filter <percent>', 'print only this percentage of the messages', percent, 100)
     .action(async (flags: SubFlags) => {
       const parts: SubParts = { signals: process, tty: process.stdout.isTTY === true, now: Date.now };
       context.exit(await quietly(flags, sub(flags, context.io, parts)));

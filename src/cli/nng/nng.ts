@@ -131,7 +131,7 @@ export async function nngPair(options: NngPairOptions, io: Io): Promise<number> 
 function addSender(nng: Command, context: Context, name: 'pub' | 'push', text: string): void {
   withSending(withCommon(nng.command(name), `${name}0`))
     .description(text)
-    .option('--trace <keep|strip|add>', 'the trace header of the data: as it is, taken off or added (default: keep)')
+    .option('--trace <keep|strip|add>', 'keep, strip or add the trace header (default: keep)')
     .option('--hex', 'data is written in hexadecimal digits')
     .option('--raw', 'send the data alone, without topic and delimiter')
     .option('--count <n>', 'how often (default: once)')
@@ -155,13 +155,13 @@ function addReceiver(nng: Command, context: Context, name: 'sub' | 'pull', text:
   if (name === 'sub')
     command
       .option('--topic <prefix>', 'only messages that begin with this (may be repeated; default: all)', collect)
-      .option('--delimiter <text>', 'only messages where this follows the topic at once');
+      .option('--delimiter <text>', 'only messages with this delimiter right after the topic');
   command
     .option('--frame <topic|payload>', 'topic + delimiter + payload, or the payload alone (default: topic)')
-    .option('--trace <keep|strip>', 'leave a trace header in front of a payload or take it off (default: keep)')
+    .option('--trace <keep|strip>', 'keep or strip the trace header of a payload (default: keep)')
     .option('--hex', 'print hexadecimal digits')
     .option('--raw', 'print the bytes as they are, nothing added')
-    .option('--count <n>', 'end after so many messages (default: never)')
+    .option('--count <n>', 'exit after this many messages (default: never)')
     .action(async (flags: NngFlags) => {
       if (flags.trace === 'add') throw usage('--trace add is for commands that send');
       const options: NngSubOptions = {
@@ -180,9 +180,9 @@ export function registerNng(program: Command, context: Context): void {
   addSender(nng, context, 'pub', 'publish: each message is topic + delimiter + data');
   addReceiver(nng, context, 'sub', 'subscribe: prints each message');
   addSender(nng, context, 'push', 'send to one peer: each message is topic + delimiter + data');
-  addReceiver(nng, context, 'pull', 'take from a pipeline: prints each message');
-  addTalker(nng, context, 'pair', 'talk to one peer: sends, and prints each message that comes', ['pair0', 'pair1']);
-  addTalker(nng, context, 'bus', 'talk to every peer of a bus: sends, and prints each message that comes', ['bus0']);
+  addReceiver(nng, context, 'pull', 'receive from a pipeline: prints each message');
+  addTalker(nng, context, 'pair', 'talk to one peer: sends, and prints each message received', ['pair0', 'pair1']);
+  addTalker(nng, context, 'bus', 'talk to every peer of a bus: sends, and prints each message received', ['bus0']);
   registerRequests(nng, context);
 }
 
@@ -195,10 +195,13 @@ function addTalker(
 ): void {
   withSending(withCommon(nng.command(name), `${name}0`))
     .description(text)
-    .option('--trace <keep|strip|add>', 'trace headers: keep, take off what comes, add to data (default: keep)')
+    .option(
+      '--trace <keep|strip|add>',
+      'trace headers: keep, strip from received messages, or add to sent ones (default: keep)',
+    )
     .option('--hex', 'data is written and printed in hexadecimal digits')
     .option('--raw', 'send the data alone, print the bytes as they are')
-    .option('--count <n>', 'end after so many messages have come (default: never)')
+    .option('--count <n>', 'exit after receiving this many messages (default: never)')
     .action(async (flags: NngFlags) => {
       const options: NngPairOptions = {
         ...commonOf(flags, protocols),

@@ -148,7 +148,7 @@ export function commonOf(flags: NngFlags, allowed: readonly Protocol[]): NngComm
 function frameOf(flags: NngFlags): Frame {
   const frame = word<Frame>(flags.frame, '--frame', ['topic', 'payload']);
   if (frame === 'payload' && (flags.topic !== undefined || flags.delimiter !== undefined))
-    throw usage('--frame payload has no place for --topic and --delimiter');
+    throw usage('--frame payload cannot be combined with --topic and --delimiter');
   return frame;
 }
 
@@ -160,21 +160,21 @@ export function collect(value: string, before: string[] | undefined): string[] {
 /** Options that both commands have. */
 export function withCommon(command: Command, protocol: string): Command {
   return command
-    .option('--dial <url>', 'connect to this address, again whenever the link is lost (may be repeated)', collect)
+    .option('--dial <url>', 'connect to this address and reconnect automatically (may be repeated)', collect)
     .option('--listen <url>', 'wait for peers at this address (may be repeated)', collect)
     .option('--protocol <name>', 'SP protocol of the socket', protocol)
     .option('--timeout <duration>', 'give up after this time (bare numbers are seconds; default: never)')
     .option('--cafile <file>', 'TLS: certificates to trust')
     .option('--cert <file>', 'TLS: own certificate')
     .option('--key <file>', 'TLS: its key')
-    .option('--insecure', 'TLS: take any certificate');
+    .option('--insecure', 'TLS: accept any certificate');
 }
 
 /** Options of what is sent. */
 export function withSending(command: Command): Command {
   return command
-    .option('--topic <text>', 'what the message begins with', collect)
-    .option('--delimiter <text>', 'stands between topic and data (default: /)')
+    .option('--topic <text>', 'topic prefix of the message', collect)
+    .option('--delimiter <text>', 'separator between topic and data (default: /)')
     .option('--frame <topic|payload>', 'topic + delimiter + data, or the data alone (default: topic)')
     .option('--data <text>', 'the message; without it each line of standard input is one');
 }

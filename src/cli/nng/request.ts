@@ -100,10 +100,10 @@ function addAnswerer(nng: Command, context: Context, name: 'rep' | 'respond', pr
   withCommon(nng.command(name), protocol)
     .description(text)
     .option('--data <text>', 'the answer')
-    .option('--echo', 'answer each question with itself')
-    .option('--hex', 'data is written, questions are printed in hexadecimal digits')
-    .option('--raw', 'print questions as they are, nothing added')
-    .option('--count <n>', 'end after this number of questions (default: never)')
+    .option('--echo', 'echo each request')
+    .option('--hex', 'read data and print requests as hexadecimal digits')
+    .option('--raw', 'print requests as they are, nothing added')
+    .option('--count <n>', 'exit after this many requests (default: never)')
     .action(async (flags: NngFlags & { readonly echo?: true }) => {
       if ((flags.data === undefined) === (flags.echo === undefined)) throw usage('either --data or --echo is required');
       const options: NngAnswerOptions = {

@@ -23,11 +23,11 @@ const MOST_TOLD = 20;
 
 /** Why a peer was closed, in words (sp.ts has the reasons). */
 const REFUSALS: ReadonlyMap<string, string> = new Map([
-  ['wrong-protocol', 'the peer is an SP socket of a kind that does not go with this one'],
+  ['wrong-protocol', 'the peer uses an incompatible SP protocol'],
   ['bad-greeting', 'the peer does not speak SP'],
   ['greeting-timeout', 'the peer has sent no SP greeting'],
   ['too-large', 'the peer has sent a message that is too large'],
-  ['bad-frame', 'the peer has sent what is no SP frame'],
+  ['bad-frame', 'the peer sent an invalid SP frame'],
 ]);
 
 /** A socket with its endpoints, told apart from a script's point of view: peers there or not. */

@@ -100,7 +100,7 @@ class Reader {
       body.readUInt16BE(26),
     ];
     const at = 32 + source + user + topic;
-    if (at + payload > body.length) throw new Error('a message reaches past its chunk');
+    if (at + payload > body.length) throw new Error('a message extends past its chunk');
     const name = body.toString('utf8', 32 + source + user, at);
     const expiresAt = this.steady(body.readBigInt64LE(8));
     if (expiresAt === null || !isTopicName(name) || name.startsWith('$SYS/')) {
@@ -125,7 +125,7 @@ class Reader {
   private session(body: Buffer): void {
     const interval = body.readUInt32BE(8);
     const [id, user] = [body.readUInt16BE(14), body.readUInt16BE(18)];
-    if (24 + id + user > body.length) throw new Error('a session reaches past its chunk');
+    if (24 + id + user > body.length) throw new Error('a session extends past its chunk');
     const clientId = body.toString('utf8', 24, 24 + id);
     const ends = interval === NEVER ? Number.POSITIVE_INFINITY : this.steady(body.readBigInt64LE(0));
     if (ends === null) {
@@ -146,7 +146,7 @@ class Reader {
 
   private subscription(body: Buffer): void {
     const [id, topic] = [body.readUInt16BE(4), body.readUInt16BE(6)];
-    if (12 + id + topic > body.length) throw new Error('a subscription reaches past its chunk');
+    if (12 + id + topic > body.length) throw new Error('a subscription extends past its chunk');
     const topicFilter = body.toString('utf8', 12 + id, 12 + id + topic);
     const options = body[9];
     if (!isTopicFilter(topicFilter)) throw new Error('a subscription without a topic filter');
@@ -207,7 +207,7 @@ class Reader {
 
 function qosOf(value: number): Qos {
   if (value === 0 || value === 1 || value === 2) return value;
-  throw new Error('a QoS that is none');
+  throw new Error('invalid QoS');
 }
 
 /** Throws CLI-FAILED for a file that is not whole. */

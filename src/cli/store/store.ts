@@ -67,7 +67,7 @@ export function checkStore(path: string, out: Writable): boolean {
     }
     const restorer = new Restorer();
     for (const table of TABLES) readTable(inspected, table, restorer, () => {});
-    if (restorer.skipped > 0) problems.push(`${restorer.skipped} rows cannot be what they should be`);
+    if (restorer.skipped > 0) problems.push(`${restorer.skipped} rows are invalid`);
   } catch (error) {
     if (!(error instanceof SqliteError)) throw error;
     problems.push(error.message);
@@ -106,7 +106,7 @@ function readStore(path: string): { restored: Restored; faults: string[] } {
   try {
     const restorer = new Restorer();
     for (const table of TABLES) readTable(inspected, table, restorer, (text) => faults.push(text));
-    if (restorer.skipped > 0) faults.push(`${restorer.skipped} rows cannot be what they should be`);
+    if (restorer.skipped > 0) faults.push(`${restorer.skipped} rows are invalid`);
     return { restored: restorer.finish(), faults };
   } finally {
     inspected.close();
@@ -230,15 +230,15 @@ export function registerStore(program: Command, context: Context): void {
   store
     .command('check')
     .argument('<file>', 'the database (persistence.path)')
-    .description('is it whole, and what is in it; exit code 1 when it is damaged')
+    .description('verify a database and count its contents; exit code 1 when it is damaged')
     .action((file: string) => {
       if (!checkStore(file, io.stdout)) context.exit(1);
     });
   store
     .command('export')
     .argument('<file>', 'the database (persistence.path)')
-    .option('-o, --output <file>', 'write there instead of to standard output')
-    .description('write everything as JSON lines; of a damaged database what can be read (exit code 1 then)')
+    .option('-o, --output <file>', 'output file (default: standard output)')
+    .description('export as JSON lines; if the database is damaged, export what is readable and exit with 1')
     .action(async (file: string, options: { output?: string }) => {
       const { output } = options;
       const faults = output === undefined ? await exportStore(file, io.stdout) : await exportTo(file, output);
@@ -247,7 +247,7 @@ export function registerStore(program: Command, context: Context): void {
     });
   store
     .command('import')
-    .argument('<file>', 'the database (persistence.path), made when it is absent')
+    .argument('<file>', 'the database (persistence.path), created if missing')
     .argument(
       '[lines]',
       'a file of JSON lines instead of standard input, or the database of a mosquitto that is stopped',

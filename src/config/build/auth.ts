@@ -37,7 +37,7 @@ export function buildAuth(
     listeners.some((l) => l.passwordFile !== null);
   const allowAnonymous = auth.allow_anonymous ?? (!reachable && !hasUsers);
   if (allowAnonymous && auth.allow_anonymous !== null && reachable) {
-    sink.doubt(auth, 'allow_anonymous', 'anybody who reaches a listener that is not on loopback gets in');
+    sink.doubt(auth, 'allow_anonymous', 'anybody who reaches a listener that is not on loopback can connect');
   }
   const identity = listeners.some((l) => l.identity !== null || l.anonymous === true);
   if (!allowAnonymous && !hasUsers && !identity && listeners.length > 0) {
@@ -80,10 +80,10 @@ function buildRemoteKeys(jwt: JwtKeys, sink: Sink): RemoteKeysConfig | null {
   if (!/^https?:\/\/[^\s/]+/.test(address) || !URL.canParse(address)) {
     sink.refuse(jwt, key, 'an http:// or https:// URL expected');
   } else if (address.startsWith('http:') && !LOOPBACK.has(new URL(address).hostname)) {
-    sink.doubt(jwt, key, 'keys come over http: whoever is on the way can put their own in place and sign any token');
+    sink.doubt(jwt, key, 'keys come over http: an attacker on the network can replace them and sign any token');
   }
   if ((jwt.jwks_certfile === null) !== (jwt.jwks_certkeyfile === null)) {
-    sink.problem(sink.at(jwt), sink.path(jwt), 'jwks_certfile and jwks_certkeyfile need each other');
+    sink.problem(sink.at(jwt), sink.path(jwt), 'jwks_certfile and jwks_certkeyfile must be set together');
   }
   return { ...effectiveFields(REMOTE_KEYS, jwt), issuer };
 }
@@ -92,8 +92,8 @@ function checkLdap({ auth: { ldap } }: CheckedRoot, sink: Sink): void {
   if (ldap === null || !ldap.enable) return;
   const problem = (text: string): unknown => sink.problem(sink.at(ldap), sink.path(ldap), text);
   // With an empty password, a server may take the bind for an anonymous one.
-  if (!ldap.bind_dn !== !ldap.bind_password) problem('bind_dn and bind_password need each other');
-  if ((ldap.certfile === null) !== (ldap.keyfile === null)) problem('certfile and keyfile need each other');
+  if (!ldap.bind_dn !== !ldap.bind_password) problem('bind_dn and bind_password must be set together');
+  if ((ldap.certfile === null) !== (ldap.keyfile === null)) problem('certfile and keyfile must be set together');
   if (ldap.require_groups.length > 0 && ldap.group_base_dn === null) problem('require_groups needs group_base_dn');
   const exposed = (url: string): boolean => url.startsWith('ldap:') && !LOOPBACK.has(new URL(url).hostname);
   if (!ldap.start_tls && ldap.url.some(exposed))

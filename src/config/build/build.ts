@@ -116,13 +116,13 @@ function checkAddresses(config: Config, sink: Sink): void {
     claims.push({ key: 'metrics.bind', host: metrics.host, port: metrics.port, at: metrics.source });
   for (const [i, claim] of claims.entries()) {
     const other = claims.slice(0, i).find((earlier) => collide(earlier, claim));
-    if (other !== undefined) sink.problem(claim.at, claim.key, `${other.key} has this address already`);
+    if (other !== undefined) sink.problem(claim.at, claim.key, `${other.key} already uses this address`);
   }
   const paths = config.listeners.filter((l) => l.kind === 'unix');
   for (const [i, l] of paths.entries()) {
     const other = paths.slice(0, i).find((earlier) => earlier.path === l.path);
     if (other !== undefined)
-      sink.problem(l.source, `listeners.${l.name}.path`, `listeners.${other.name} has this path already`);
+      sink.problem(l.source, `listeners.${l.name}.path`, `listeners.${other.name} already uses this path`);
   }
   warnBridgeAddresses(config, claims, sink);
 }
@@ -155,7 +155,7 @@ function warnBridgeAddresses(config: Config, claims: readonly Claim[], sink: Sin
       if (/^(?:tcp|tls\+tcp|wss?):.*:0$/.test(point)) continue;
       const other = taken.get(point);
       if (other !== undefined)
-        sink.warn(bridge.source, `${name}.${bridge.type}_url`, `${other} has this address already`);
+        sink.warn(bridge.source, `${name}.${bridge.type}_url`, `${other} already uses this address`);
       taken.set(point, name);
     }
   }

@@ -39,9 +39,11 @@ export function buildPersistence(root: CheckedRoot, sink: Sink): PersistenceConf
     const path = `${sqlite.mounted_file_path.replace(/\/+$/, '')}/tidegate.db`;
     return { ...settings, enable: true, path, origin: 'sqlite', source: sink.at(sqlite) };
   }
-  if (given && sqlite?.enable) sink.warn(sink.at(sqlite), sink.path(sqlite), 'no effect beside the block persistence');
+  if (given && sqlite?.enable)
+    sink.warn(sink.at(sqlite), sink.path(sqlite), 'no effect when the persistence block is present');
   const enable = persistence.enable ?? persistence.path !== '';
-  if (enable && persistence.path === '') sink.refuse(persistence, 'path', 'is missing: where is the database to be?');
+  if (enable && persistence.path === '')
+    sink.refuse(persistence, 'path', 'is missing: the path of the database is required');
   const origin = given ? 'persistence' : 'default';
   return { ...settings, enable, origin, source: sink.at(persistence) };
 }
@@ -78,7 +80,7 @@ export function buildHttpServer(root: CheckedRoot, sink: Sink): HttpServerConfig
   const hasCredentials = users.some((user) => user.password !== '');
   if ((http.username === null) !== (http.password === null)) {
     const missing = http.username === null ? 'username' : 'password';
-    sink.refuse(http, missing, 'username and password belong together');
+    sink.refuse(http, missing, 'username and password must be set together');
   }
   const jwtPublicKeyfile = http.jwt?.public?.keyfile ?? null;
   if (http.auth_type === 'jwt' && jwtPublicKeyfile === null)

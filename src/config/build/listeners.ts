@@ -114,7 +114,7 @@ function proxyCertificate(block: TcpKeys | SslKeys, host: string, sink: Sink): b
   const key = 'proxy_protocol_certificate';
   if (!block.proxy_protocol) sink.refuse(block, key, 'needs proxy_protocol = true');
   if (block.proxy_protocol_from.length === 0 && !isLoopback(host))
-    sink.doubt(block, key, 'whoever can connect may claim any certificate; name the proxies in proxy_protocol_from');
+    sink.doubt(block, key, 'anyone who can connect may claim any certificate; name the proxies in proxy_protocol_from');
   return true;
 }
 
@@ -134,7 +134,7 @@ function pskServer(block: SslKeys, file: string, sink: Sink): TlsServerConfig {
 function checkIdentity(block: SslKeys, tls: SslKeys, sink: Sink): void {
   for (const key of ['use_identity_as_username', 'use_subject_as_username'] as const) {
     if (block[key] && !tls.verify_peer && tls.psk_file === null)
-      sink.doubt(block, key, 'without verify_peer no client is asked for a certificate, so nobody gets in');
+      sink.doubt(block, key, 'without verify_peer no client is asked for a certificate, so no client can connect');
   }
   if (block.use_identity_as_username && block.use_subject_as_username) {
     sink.refuse(block, 'use_subject_as_username', 'cannot be combined with use_identity_as_username');

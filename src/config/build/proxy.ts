@@ -110,7 +110,7 @@ function checkTargets(block: ProxyKeys, pools: readonly string[], sink: Sink): v
   for (const [, upstream] of block.map?.values ?? []) if (block.map !== null) target(block.map, 'values', upstream);
   if (block.default !== null) target(block, 'default', block.default);
   else if ((block.routes.length === 0 && block.map === null && block.split.length === 0) || !block.preread)
-    sink.refuse(block, 'default', 'is missing: where do clients go?');
+    sink.refuse(block, 'default', 'is missing: clients need an upstream');
 }
 
 /** Templates name no variable of the environment that is not set. */
@@ -125,7 +125,11 @@ function checkTemplates(block: ProxyKeys, hasEnv: HasEnv, sink: Sink): void {
     // A PROXY header tells the common name of a client without TLS of its own.
     const told = block.proxy_protocol && block.tls === null;
     if (typeof template === 'string' && needsCertificate(template, told) && !block.tls?.verify_peer)
-      sink.doubt(block.set, key, 'is made of client certificates, but tls.verify_peer asks for none: nobody is let in');
+      sink.doubt(
+        block.set,
+        key,
+        'is made of client certificates, but tls.verify_peer asks for none: no client can connect',
+      );
   }
 }
 
@@ -230,7 +234,7 @@ function checkTopics(block: ProxyKeys, pools: readonly string[], sink: Sink): vo
   }
   if (!block.preread) sink.refuse(block, 'topics', 'preread = false reads no packets');
   if (block.non_mqtt === 'pass')
-    sink.refuse(block, 'non_mqtt', 'bytes that are no MQTT have no topics: close is needed with topics');
+    sink.refuse(block, 'non_mqtt', 'must be close with topics: non-MQTT traffic has no topics');
   if (leadsTo(block).includes(LOCAL))
     sink.refuse(
       block,

@@ -70,7 +70,7 @@ export function proxyProtocolFrom(
     sink.doubt(
       block,
       'proxy_protocol',
-      'whoever can connect may claim any address; proxy_protocol_from names the load balancers to believe',
+      'anyone who can connect may claim any address; proxy_protocol_from names the load balancers to trust',
     );
   }
   return from;

@@ -37,7 +37,7 @@ export const BRIDGE: readonly Option[] = [
     since: '2.1',
   }),
   bridge.cosmetic('bridge_reload_type', 'words', 'a bridge that changes is connected again at once', { since: '2.1' }),
-  bridge.refused('bridge_require_ocsp', 'flag', 'a revoked certificate of the remote broker would be taken', {
+  bridge.refused('bridge_require_ocsp', 'flag', 'a revoked certificate of the remote broker would be accepted', {
     harmless: 'false',
   }),
   bridge.carried('bridge_session_expiry_interval', 'int', '', {
@@ -45,7 +45,7 @@ export const BRIDGE: readonly Option[] = [
     since: '2.1',
   }),
   bridge.cosmetic('bridge_tcp_keepalive', 'words', 'TCP keep-alive is on', { since: '2.1' }),
-  bridge.cosmetic('bridge_tcp_user_timeout', 'int', 'a silent remote broker is asked whether it is there', {
+  bridge.cosmetic('bridge_tcp_user_timeout', 'int', 'an idle connection is probed', {
     since: '2.1',
   }),
   bridge.carried('bridge_tls_use_os_certs', 'flag', 'TLS with the authorities of the system', {
@@ -53,7 +53,7 @@ export const BRIDGE: readonly Option[] = [
     aliases: ['bridge_use_system_ca'],
     since: '2.1',
   }),
-  bridge.changed('bridge_tls_version', 'text', 'the least version; below TLS 1.2 nothing is spoken', {
+  bridge.changed('bridge_tls_version', 'text', 'the minimum version; at least TLS 1.2', {
     to: 'ssl.min_version',
   }),
   bridge.carried('cleansession', 'flag', 'absent = the session is kept', { to: 'clean_start' }),

@@ -129,7 +129,7 @@ function placePersistence(global: Settings, root: BlockNode, at: Position, repor
   report.change(
     line.at ?? at,
     line.key,
-    `begins with an empty database: sessions and retained messages of ${old} are not read; \`tidegate store import\` takes them over`,
+    `begins with an empty database: sessions and retained messages of ${old} are not read; \`tidegate store import\` imports them`,
   );
 }
 
@@ -156,7 +156,7 @@ function placeLog(draft: Draft, root: BlockNode, report: Report): void {
   for (const { at: place, key, value } of logTypes) {
     const [word] = words(value);
     const named = LEVELS.get(word);
-    if (named === undefined) report.invalid(place, key, `${word} is no type of log lines`);
+    if (named === undefined) report.invalid(place, key, `${word} is not a log type`);
     else if (word === 'none') level = 'fatal';
     else if (SEVERITY.indexOf(named) < SEVERITY.indexOf(level)) level = named;
   }
@@ -168,9 +168,12 @@ function placeLog(draft: Draft, root: BlockNode, report: Report): void {
     else if (kind === 'stdout' || kind === 'stderr') addTarget(root, 'console', place);
     else if (kind === 'syslog' || kind === 'topic' || kind === 'dlt') {
       addTarget(root, 'console', place);
-      report.change(place, key, `${kind} is not there: log lines go to the console, which the service manager keeps`);
-    } else if (kind !== 'none')
-      report.invalid(place, key, `${[kind, ...rest].join(' ')} is no destination of log lines`);
+      report.change(
+        place,
+        key,
+        `${kind} is not supported: log lines go to the console, which the service manager keeps`,
+      );
+    } else if (kind !== 'none') report.invalid(place, key, `${[kind, ...rest].join(' ')} is not a log destination`);
   }
   put(root, 'log.level', silent ? 'fatal' : level, logTypes[0]?.at ?? at);
 }

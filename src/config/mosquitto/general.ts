@@ -18,7 +18,9 @@ export const GENERAL: readonly Option[] = [
     to: 'auth.password_file, with per_listener_settings listeners.*.password_file',
   }),
   security.carried('psk_file', 'text', 'of listeners with psk_hint', { to: 'listeners.*.psk_file' }),
-  structure.carried('per_listener_settings', 'flag', '', { to: 'where security stands: auth or the listeners' }),
+  structure.carried('per_listener_settings', 'flag', '', {
+    to: 'selects where security is configured: auth or the listeners',
+  }),
   structure.carried('include_dir', 'text', 'every *.conf of the folder, in the order of mosquitto 2.0.11'),
   global.lost(
     'allow_duplicate_messages',
@@ -66,12 +68,12 @@ export const GENERAL: readonly Option[] = [
     harmless: '0',
   }),
   global.carried('message_size_limit', 'int', '', { to: 'mqtt.max_payload_size', min: 0, max: MAX_PAYLOAD }),
-  global.changed('persistence', 'flag', 'the database is SQLite; `tidegate store import` takes mosquitto.db over', {
+  global.changed('persistence', 'flag', 'the database is SQLite; `tidegate store import` imports mosquitto.db', {
     to: 'persistence',
     aliases: ['retained_persistence'],
   }),
   global.cosmetic('persistence_file', 'text', 'the database is called tidegate.db'),
-  global.carried('persistence_location', 'text', 'alone it turns nothing on', { to: 'persistence.path' }),
+  global.carried('persistence_location', 'text', 'no effect by itself', { to: 'persistence.path' }),
   global.carried('persistent_client_expiration', 'words', '', { to: 'mqtt.max_session_expiry' }),
   global.cosmetic('pid_file', 'text', 'the service manager knows the process'),
   global.carried('queue_qos0_messages', 'flag', '', { to: 'mqtt.queue_qos0' }),
@@ -103,26 +105,26 @@ export const GENERAL: readonly Option[] = [
   plugin.refused(
     'plugin',
     'text',
-    'what it decides would not be asked; mosquitto_dynamic_security for all listeners is carried: its file becomes auth.dynamic_security',
+    'its checks would be skipped; mosquitto_dynamic_security for all listeners is carried: its file becomes auth.dynamic_security',
     {
       aliases: ['auth_plugin', 'global_plugin'],
     },
   ),
-  plugin.refused('plugin_load', 'words', 'what it decides would not be asked', { since: '2.1' }),
-  plugin.refused('plugin_use', 'text', 'what it decides would not be asked', { since: '2.1' }),
+  plugin.refused('plugin_load', 'words', 'its checks would be skipped', { since: '2.1' }),
+  plugin.refused('plugin_use', 'text', 'its checks would be skipped', { since: '2.1' }),
   plugin.refused('plugin_opt_*', 'text', 'goes with its plugin', { aliases: ['auth_opt_*'] }),
   plugin.cosmetic('auth_plugin_deny_special_chars', 'flag', 'names with + or # never pass rules that put them in'),
 
   global.carried(
     'log_dest',
     'words',
-    'stdout, stderr and file; none = level fatal; what else there is goes to the console',
+    'stdout, stderr and file; none = level fatal; other destinations go to the console',
     {
       to: 'log.to, log.dir, log.file',
     },
   ),
   global.cosmetic('log_facility', 'int', 'there is no syslog of its own: the service manager takes the console'),
-  global.cosmetic('log_timestamp', 'flag', 'every line has its time'),
+  global.cosmetic('log_timestamp', 'flag', 'every line has a timestamp'),
   global.cosmetic('log_timestamp_format', 'text', ''),
   global.carried('log_type', 'words', 'the least important of them is the level', { to: 'log.level' }),
 ];

@@ -13,7 +13,7 @@ export const LISTENER: readonly Option[] = [
   }),
   structure.carried('port', 'int', 'of the default listener', { to: 'bind', min: 1, max: 65535 }),
   structure.carried('bind_address', 'text', 'of the default listener', { to: 'bind' }),
-  listener.lost('accept_protocol_versions', 'words', 'MQTT 3.1, 3.1.1 and 5.0 are all taken', { since: '2.1' }),
+  listener.lost('accept_protocol_versions', 'words', 'MQTT 3.1, 3.1.1 and 5.0 are all accepted', { since: '2.1' }),
   listener.refused('bind_interface', 'text', 'the listener would be open on every interface; name the address instead'),
   listener.carried('cafile', 'text', '', { to: 'cacertfile' }),
   listener.carried('capath', 'text', 'a folder of hashed names, as openssl rehash makes it', { to: 'cacertfile' }),
@@ -51,7 +51,7 @@ export const LISTENER: readonly Option[] = [
   listener.refused(
     'proxy_protocol_v2_require_tls',
     'flag',
-    'clients that came to the proxy without TLS would be let in',
+    'clients that came to the proxy without TLS would be accepted',
     {
       harmless: 'false',
       since: '2.1',
@@ -63,7 +63,7 @@ export const LISTENER: readonly Option[] = [
   listener.refused('tls_engine', 'text', TLS_ENGINE),
   listener.refused('tls_engine_kpass_sha1', 'text', TLS_ENGINE),
   listener.refused('tls_keyform', 'text', TLS_ENGINE, { harmless: 'pem' }),
-  listener.changed('tls_version', 'text', 'the least version; below TLS 1.2 nothing is spoken', { to: 'min_version' }),
+  listener.changed('tls_version', 'text', 'the minimum version; at least TLS 1.2', { to: 'min_version' }),
   listener.carried('use_identity_as_username', 'flag', '', { to: 'use_identity_as_username' }),
   listener.carried('use_subject_as_username', 'flag', '', { to: 'use_subject_as_username' }),
   listener.carried('use_username_as_clientid', 'flag', '', { to: 'use_username_as_clientid' }),

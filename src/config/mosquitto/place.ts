@@ -87,7 +87,7 @@ function tellFirst({ settings, security, at }: ListenerDraft, others: number, re
   const keys = [...settings.keys(), ...security.settings.keys()].filter((key) => key !== 'port');
   const line = settings.line(keys[0] ?? '') ?? security.settings.line(keys[0] ?? '');
   const more = others > 0 ? ', beside the listeners below it' : '';
-  const message = `stands before any listener, so mosquitto opens port 1883 on every address${more}; so does this`;
+  const message = `comes before any listener, so mosquitto opens port 1883 on every address${more}; so does this`;
   report.change(line?.at ?? at, line?.key ?? 'listener', message);
 }
 
@@ -240,7 +240,7 @@ function placeTls({ settings, at }: ListenerDraft, block: BlockNode, isUnix: boo
   if (cert === undefined || key === undefined || isUnix) {
     const half = cert ?? key;
     if (half !== undefined) {
-      const message = 'certfile and keyfile belong together: with one of them mosquitto 2.0 speaks clear text';
+      const message = 'certfile and keyfile must be set together: with one of them mosquitto 2.0 speaks clear text';
       report.refuse(half.at, half.key, `${message}, and 2.1 does not start`);
     }
     tellClear(settings, report);
@@ -329,7 +329,7 @@ function placeIdentity(
     report.change(
       keyAt,
       key,
-      'without require_certificate no client is asked for a certificate, so nobody gets in: as in mosquitto',
+      'without require_certificate no client is asked for a certificate, so no client can connect: as in mosquitto',
     );
 }
 
@@ -350,7 +350,7 @@ export function placeVersion(
   const version = line.value.toLowerCase();
   if (version === 'tlsv1.3') put(block, path, 'tlsv1.3', line.at);
   else if (version === 'tlsv1.1' || version === 'tlsv1')
-    report.change(line.at, line.key, `${line.value} is not spoken: peers need TLS 1.2`);
+    report.change(line.at, line.key, `${line.value} is not supported: peers need TLS 1.2`);
   else if (version !== 'tlsv1.2') report.invalid(line.at, line.key, 'tlsv1.3, tlsv1.2 or tlsv1.1 expected');
 }
 

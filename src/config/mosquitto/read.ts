@@ -80,8 +80,9 @@ class FileReader {
     const guess = close === null ? '' : `; did you mean ${close}?`;
     const option = close === null ? undefined : optionNamed(close);
     const guards = option?.scope === 'security' || option?.verdict === 'refused' || close === 'require_certificate';
-    if (guards) this.report.refuse(at, key, `no option of mosquitto, which does not start with it${guess}`);
-    else this.report.change(at, key, `not carried over: no option of mosquitto, which does not start with it${guess}`);
+    if (guards) this.report.refuse(at, key, `not an option of mosquitto, which does not start with it${guess}`);
+    else
+      this.report.change(at, key, `not carried over: not an option of mosquitto, which does not start with it${guess}`);
   }
 
   private isValid(option: Option, line: Line): boolean {
@@ -194,11 +195,7 @@ class FileReader {
     this.draft.perListener = true;
     const { settings, plugins } = this.draft.security;
     if (plugins.length > 0 || [...settings.keys()].length > 0)
-      this.report.invalid(
-        at,
-        key,
-        'has to stand before all settings of security; mosquitto does not start with it here',
-      );
+      this.report.invalid(at, key, 'must come before all security settings; mosquitto does not start with it here');
   }
 
   private include({ at, key, value }: Line): void {
@@ -222,7 +219,7 @@ class FileReader {
   private ofBridge(option: Option, line: Line): void {
     const { bridge } = this;
     if (bridge === null) {
-      this.report.invalid(line.at, line.key, 'no connection stands before it in this file');
+      this.report.invalid(line.at, line.key, 'no connection precedes it in this file');
       return;
     }
     if (option.key === 'topic') bridge.topics.push(line);
@@ -238,7 +235,7 @@ class FileReader {
       return;
     }
     if (option.key === 'plugin_opt_*') {
-      if (this.plugin === null) this.report.invalid(at, key, 'no plugin stands before it');
+      if (this.plugin === null) this.report.invalid(at, key, 'no plugin precedes it');
       else this.plugin.options.set(key.replace(/^(?:plugin|auth)_opt_/, ''), line);
       return;
     }

@@ -67,7 +67,7 @@ function placePsk(settings: Settings, block: BlockNode, report: Report): boolean
   if (line === undefined) return false;
   const other = TLS_KEYS.find((key) => settings.has(key) && settings.flag(key) !== false);
   if (psk === undefined || identity === undefined)
-    report.invalid(line.at, line.key, 'bridge_psk and bridge_identity need each other');
+    report.invalid(line.at, line.key, 'bridge_psk and bridge_identity must be set together');
   else if (other !== undefined) report.invalid(line.at, line.key, `cannot be combined with ${other}`);
   else if (!/^(?:[0-9a-f]{2}){1,256}$/i.test(psk.value))
     report.invalid(psk.at, psk.key, 'an even number of hexadecimal digits expected');
@@ -234,11 +234,11 @@ function parseTopic({ at, key, value }: Line, report: Report): BridgeTopic | nul
   };
   const [pattern, way = 'out', level = '0', local = '', remote = ''] = topicWords(value);
   const direction = way.toLowerCase();
-  if (!['out', 'in', 'both'].includes(direction)) return wrong(`${way} is no direction: out, in or both`);
+  if (!['out', 'in', 'both'].includes(direction)) return wrong(`${way} is not a direction: out, in or both`);
   const qos = Number.parseInt(level, 10) || 0;
   if (qos < 0 || qos > 2) return wrong('QoS 0, 1 or 2 expected');
   if (pattern === '' && (local === '' || remote === '')) return wrong('an empty topic needs both prefixes');
-  for (const prefix of [local, remote]) if (/[#+]/.test(prefix)) return wrong('a prefix holds no wildcards');
+  for (const prefix of [local, remote]) if (/[#+]/.test(prefix)) return wrong('a prefix must not contain wildcards');
   for (const prefix of [local, remote]) {
     const bad = checkTopicFilter(prefix + pattern);
     if (bad !== null) return wrong(bad);

@@ -144,7 +144,7 @@ const PLACES: readonly (readonly [RegExp, Place])[] = [
 
 function placeLine(key: string, line: Line, root: BlockNode, report: Report): void {
   const place = PLACES.find(([pattern]) => pattern.test(key))?.[1];
-  if (place === undefined) report.change(line.at, key, 'not carried over: no key of NanoMQ that is known here');
+  if (place === undefined) report.change(line.at, key, 'not carried over: unknown NanoMQ key');
   else if (key.includes(FORBIDDEN_KEY)) report.invalid(line.at, key, 'this name cannot be used');
   else place(line, root, key, report);
 }

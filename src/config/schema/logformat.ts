@@ -60,7 +60,7 @@ export const LOG_FORMAT: Key<string | readonly string[]> = {
     const keys: string[] = [];
     for (const item of node.items) {
       const name = item.kind === 'scalar' ? item.text : '';
-      const problem = keys.includes(name) ? `${name} is there twice` : unknown(name);
+      const problem = keys.includes(name) ? `${name} appears twice` : unknown(name);
       if (problem !== null) return sink.problem(item.at, path, problem);
       keys.push(name);
     }

@@ -80,7 +80,7 @@ class Parser extends Scanner {
   parseRoot(): RawBlock {
     this.skipBlank();
     const block: RawBlock = { kind: 'block', fields: new Map(), at: this.here() };
-    if (this.peek() === '[') this.fail('the file has to be a block of keys, not a list');
+    if (this.peek() === '[') this.fail('the file must be a block of keys, not a list');
     if (this.peek() === '{') {
       this.pos++;
       this.parseFields(block, '}');
@@ -265,7 +265,7 @@ class Parser extends Scanner {
     text += this.matchRun();
     if (text === '') return null;
     if (this.atComment()) {
-      const message = 'a comment begins inside this value and cuts it; put the value into quotes';
+      const message = 'a comment begins inside this value and cuts it; put the value in quotes';
       this.reading.warnings.push({ at, key: formatPath(this.keys), message });
     }
     return { kind: 'scalar', value: plainValue(text), text, quoted: false, at };
@@ -295,7 +295,7 @@ class Parser extends Scanner {
   }
 
   private parseReference(at: Position): RawReference {
-    if (this.text[this.pos + 1] !== '{') this.fail('"$" has to be followed by "{"; put the value into quotes');
+    if (this.text[this.pos + 1] !== '{') this.fail('"$" must be followed by "{"; put the value in quotes');
     this.pos += 2;
     const optional = this.peek() === '?';
     if (optional) this.pos++;

@@ -210,7 +210,7 @@ function celOf(field: string): string {
   if (why !== undefined) throw new SqlError(`${name} is not supported: ${why}`);
   if (NOT_SUPPORTED.has(lower)) throw new SqlError(`${name.toUpperCase()} is not supported`);
   const cel = Object.hasOwn(FIELDS, lower) ? FIELDS[lower] : undefined;
-  if (cel === undefined) throw new SqlError(`${name} is no field: ${Object.keys(FIELDS).join(', ')}`);
+  if (cel === undefined) throw new SqlError(`${name} is not a field: ${Object.keys(FIELDS).join(', ')}`);
   if (path.length > 0 && lower !== 'payload') throw new SqlError(`${name} has no fields of its own`);
   return cel + path.map((part) => `[${JSON.stringify(part)}]`).join('');
 }

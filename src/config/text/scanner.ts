@@ -127,7 +127,7 @@ export class Scanner {
       value += this.parseEscape();
     }
     this.pos++;
-    if (LONE_SURROGATE.test(value)) this.failAt(at, 'this text holds half of a surrogate pair');
+    if (LONE_SURROGATE.test(value)) this.failAt(at, 'this string contains half of a surrogate pair');
     return value;
   }
 

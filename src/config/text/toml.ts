@@ -72,7 +72,7 @@ function convert(value: unknown, spot: Spot, depth: number): Node {
   }
   const text = String(value);
   if (/\p{Surrogate}/u.test(text)) {
-    throw new ConfigError([{ at, key: 'syntax', message: 'this text holds half of a surrogate pair' }]);
+    throw new ConfigError([{ at, key: 'syntax', message: 'this string contains half of a surrogate pair' }]);
   }
   return scalar(text, at);
 }

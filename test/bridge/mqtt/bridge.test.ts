@@ -118,7 +118,7 @@ describe('connecting', () => {
 
   test('a remote that is not trusted is an error that says so, and is tried again', async () => {
     const b = bench();
-    b.refusals.push(new GatewayError('TRANSPORT-TLS', 'ca.pem: holds no certificate'));
+    b.refusals.push(new GatewayError('TRANSPORT-TLS', 'ca.pem: contains no certificate'));
     await b.state('error');
     expect(b.bridge.status().lastError).toMatch(/^tls_verify_failed: /);
     await b.clock.advanceAsync(5000);

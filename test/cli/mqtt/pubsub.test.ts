@@ -221,7 +221,7 @@ describe('pub', () => {
     const { code, err } = await tide(['pub', '-h', '127.0.0.1', '-p', `${port}`, '-t', 'x', '-m', 'x']);
     server.close();
     expect(code).toBe(1);
-    expect(err).toContain(`127.0.0.1:${port}: the answer is no MQTT`);
+    expect(err).toContain(`127.0.0.1:${port}: the response is not MQTT`);
   });
 
   it('says nothing with --quiet', async () => {

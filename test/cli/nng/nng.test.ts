@@ -62,10 +62,7 @@ describe('nng pub', () => {
     await watch.until(() => watch.refused().length > 1);
     expect(await code).toBe(1);
     const lines = io.stderr.text().trim().split('\n');
-    expect(lines).toEqual([
-      expect.stringContaining('SP socket of a kind that does not go with this one'),
-      'tidegate: timed out',
-    ]);
+    expect(lines).toEqual([expect.stringContaining('incompatible SP protocol'), 'tidegate: timed out']);
   });
   test('ends with 1 when nobody comes in time', async () => {
     const { io, code } = run(['pub', '--listen', 'tcp://127.0.0.1:0', '--data', 'x', '--timeout', '1ms']);

@@ -167,7 +167,7 @@ function Console({ user, active }: { readonly user: Me; readonly active: boolean
           <span>{t('Documentation')}</span>
         </a>
       </nav>
-      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls has to be reached without a mouse */}
+      {/* biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls must be reached without a mouse */}
       <main ref={main} id="main" tabIndex={0}>
         {stale && <StaleBanner />}
         <h1>{current.title}</h1>
