@@ -60,7 +60,7 @@ bridges.nng.pair.ekuiper {
   # pair0, bare payloads, trace headers removed; messages wait (64 MB) while eKuiper is not running.
   preset   = ekuiper
   pair_url = "tcp://127.0.0.1:7081"
-  # The payloads have to be JSON objects.
+  # The payloads must be JSON objects.
   forwards     = [ { local_topic = "sensor/#" } ]
   subscription = [ { local_topic = "ekuiper/result" } ]
 }
