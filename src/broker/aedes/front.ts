@@ -133,6 +133,18 @@ export class Front extends Duplex {
 
   // ---- the Duplex that aedes sees
 
+  /**
+   * aedes reads once per 'readable' event and expects everything buffered; since Node.js 26 read() returns one chunk.
+   * read(readableLength) would raise the high-water mark.
+   */
+  override read(size?: number | null): Buffer | null {
+    const first: Buffer | null = super.read(size ?? undefined);
+    if (typeof size === 'number' || first === null || this.readableLength === 0) return first;
+    const chunks = [first];
+    while (this.readableLength > 0 && !this.destroyed) chunks.push(super.read());
+    return Buffer.concat(chunks);
+  }
+
   override _read(): void {
     if (this.full) this.heardMs = this.options.clock.mono();
     this.full = false;
