@@ -3,8 +3,8 @@ import type { Command } from 'commander';
 import { wholeProgram } from '../src/cli/cli.ts';
 import { cell, table } from './table.ts';
 
-/** Columns that fit the documentation site without scrolling. */
-const WIDTH = 96;
+/** Fixed, so that the page does not depend on the terminal. */
+const WIDTH = 80;
 
 function subcommands(command: Command): Command[] {
   return command
@@ -38,7 +38,7 @@ export async function cliMarkdown(): Promise<string> {
   const program = await wholeProgram();
   const index = subcommands(program).map((one) => [
     `[${one.name()}](#tidegate-${one.name()})`,
-    cell(one.description()),
+    cell(one.description().split('\n')[0]),
   ]);
   return `${[
     '# Command line reference',

@@ -135,7 +135,9 @@ describe('a reader that stops', () => {
     await settled(200);
     expect(room.pool.usedBytes).toBeLessThan(1 << 20);
     c.connection.resume();
-    for (let n = 0; n < pings; n++) expect((await c.next())?.type).toBe(PINGRESP);
+    let answered = 0;
+    while (answered < pings && (await c.next())?.type === PINGRESP) answered++;
+    expect(answered).toBe(pings);
   });
 });
 

@@ -147,12 +147,10 @@ describe('listeners', () => {
 
   test('one address for two servers is refused, any free port is not', () => {
     expect(problems('listeners { tcp.a.bind = "127.0.0.1:1", tcp.b.bind = "127.0.0.1:1" }')).toEqual([
-      '1:24 listeners.tcp.b.bind: listeners.tcp.a already uses this address'
-        .replace('1:24', '1:41')
-        .replace('tcp.a has', 'tcp.a.bind has'),
+      '1:41 listeners.tcp.b.bind: listeners.tcp.a.bind already uses this address',
     ]);
     expect(problems('listeners { tcp.a.bind = "0.0.0.0:1" }\nmetrics.bind = "127.0.0.1:1"')[0]).toContain(
-      'metrics.bind: listeners.tcp.a.bind has this address',
+      'metrics.bind: listeners.tcp.a.bind already uses this address',
     );
     expect(problems('listeners.unix.a.path = "/a"\nlisteners.unix.b.path = "/a"')[0]).toContain(
       'already uses this path',

@@ -178,7 +178,7 @@ describe('listeners', () => {
         ciphers: 'C:A:B',
       },
     });
-    expect(told(`listener 8883\n${TLS}tls_version tlsv1.1`)).toContain('tlsv1.1 is not spoken');
+    expect(told(`listener 8883\n${TLS}tls_version tlsv1.1`)).toContain('tlsv1.1 is not supported');
     expect(of(`listener 8883\n${TLS}protocol websockets`).listeners[0].kind).toBe('wss');
   });
 
@@ -340,7 +340,7 @@ sys_interval 0`;
       },
     );
     expect(of('log_dest none').log.level).toBe('fatal');
-    expect(told('log_dest syslog\nlog_dest topic')).toContain('1:1: log_dest: syslog is not there');
+    expect(told('log_dest syslog\nlog_dest topic')).toContain('1:1: log_dest: syslog is not supported');
   });
 });
 

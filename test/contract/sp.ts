@@ -70,7 +70,9 @@ export function spContract(contract: SpContract): void {
         sendText(from.socket, text);
         if (slowly) await to.watch.until(() => arrived(to).length > before + i);
       }
-      await to.watch.until(() => arrived(to).length >= before + texts.length);
+      // The cheap count first: this runs for each message.
+      const wanted = before + texts.length;
+      await to.watch.until(() => to.watch.bodies.length >= wanted && arrived(to).length >= wanted);
       return arrived(to).slice(before);
     };
     const able = (ability: Ability, name: string, run: () => Promise<void>): void => {

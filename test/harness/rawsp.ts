@@ -3,7 +3,7 @@ import { connect, type Socket } from 'node:net';
 
 export class RawSp {
   readonly socket: Socket;
-  bytes = Buffer.alloc(0);
+  private chunks: Buffer[] = [];
   ended = false;
   private waiting: { done: () => boolean; resolve: () => void }[] = [];
 
@@ -12,7 +12,7 @@ export class RawSp {
       typeof where === 'object' ? where : typeof where === 'number' ? connect(where, '127.0.0.1') : connect(where);
     this.socket.on('error', () => {});
     this.socket.on('data', (chunk: Buffer) => {
-      this.bytes = Buffer.concat([this.bytes, chunk]);
+      this.chunks.push(chunk);
       this.look();
     });
     const end = (): void => {
@@ -21,6 +21,16 @@ export class RawSp {
     };
     this.socket.on('end', end);
     this.socket.on('close', end);
+  }
+
+  /** Received and not yet taken; joined on demand, because joining for each chunk is quadratic. */
+  get bytes(): Buffer {
+    if (this.chunks.length !== 1) this.chunks = [Buffer.concat(this.chunks)];
+    return this.chunks[0];
+  }
+
+  set bytes(rest: Buffer) {
+    this.chunks = [rest];
   }
 
   write(hex: string): void {
