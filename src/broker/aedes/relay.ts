@@ -97,7 +97,7 @@ export class Relay {
   private async share(entry: Entry, store: SharedStore): Promise<void> {
     const { aedes, inStep } = this.parts;
     const { packet } = entry;
-    if (packet.qos > 0 && !inStep()) throw new Error('not in step with the other gateways');
+    if (packet.qos > 0 && !inStep()) throw new Error('out of sync with the other gateways');
     // A subscription that another gateway has granted by now gets this message.
     const found = packet.qos > 0 ? store.heardAll().then(() => this.receivers(packet)) : NO_RECEIVERS;
     const turn = Promise.allSettled([found, this.turn]);
