@@ -14,8 +14,11 @@
 //   replay.ts      Publishes recorded messages again, below a prefix, in their own time or faster
 //   sampler.ts     Figures of the gateway over time: looks at them every ten seconds
 //   thread.ts      The archive as the gateway has it: starts its thread, hands it what is to be written
+//   unwritten.ts   Rows on their way to the archive's file
 //   worker.ts      The thread of the archive: owns its file, writes what it is given and answers questions
 import type { Questions, Written } from './protocol.ts';
+
+export type { EventQuery } from './protocol.ts';
 
 /** Which recorded messages are wanted. Times are wall-clock milliseconds, both included. */
 export interface MessageQuery {
@@ -71,6 +74,28 @@ export interface EventRow {
   readonly level: string;
   readonly text: string;
   readonly fields: string;
+}
+
+export interface ReplayRequest {
+  readonly filter: string;
+  readonly from: number;
+  readonly to: number;
+  /** Stands before each topic, as it is. */
+  readonly prefix: string;
+  /** 1 = as recorded, 10 = ten times as fast; 0 = without waiting. */
+  readonly speed: number;
+  readonly retain: boolean;
+}
+
+export interface ReplayView extends ReplayRequest {
+  readonly id: number;
+  readonly state: 'running' | 'finished' | 'stopped' | 'failed';
+  readonly published: number;
+  /** Not published: the topic was too long or the broker refused it. */
+  readonly refused: number;
+  /** Time of the last message published; null before the first. */
+  readonly position: number | null;
+  readonly error: string | null;
 }
 
 export interface Archive {

@@ -8,6 +8,7 @@ import { MESSAGES, type MsgId } from '../base/messages.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { Archive, EventRow } from './archive.ts';
 import type { EventQuery, NewEvent } from './protocol.ts';
+import { Unwritten } from './unwritten.ts';
 
 export const EVENT_KINDS = ['gateway', 'configuration', 'bridge', 'alarm', 'login', 'clients'] as const;
 export type EventKind = (typeof EVENT_KINDS)[number];
@@ -102,12 +103,11 @@ export class Happenings {
   private readonly clock: Pick<Clock, 'now' | 'every'>;
   /** Oldest first: all of them while there is no archive. */
   private readonly rows: EventRow[] = [];
-  private readonly waiting: NewEvent[] = [];
+  private readonly waiting = new Unwritten<NewEvent>(MOST_ROWS);
   private archive: Archive | null = null;
   private timers: Timer[] = [];
   private lastId = 0;
   private minute = new Map<MsgId, number>();
-  private writing = false;
   private sums: Sums = { connected: 0, disconnected: 0, refused: 0, reasons: new Map() };
 
   constructor(clock: Pick<Clock, 'now' | 'every'>) {
@@ -187,7 +187,6 @@ export class Happenings {
     this.rows.push({ ...row, id: ++this.lastId });
     if (this.rows.length > MOST_ROWS) this.rows.shift();
     this.waiting.push(row);
-    if (this.waiting.length > MOST_ROWS) this.waiting.shift();
   }
 
   private nextMinute(): void {
@@ -208,17 +207,7 @@ export class Happenings {
   }
 
   private async flush(): Promise<void> {
-    const { archive, waiting } = this;
-    if (archive === null || waiting.length === 0 || this.writing) return;
-    const rows = waiting.splice(0);
-    this.writing = true;
-    try {
-      await archive.write({ what: 'events', rows });
-    } catch {
-      // The archive has logged it; they are tried again, the newest first to stay.
-      waiting.unshift(...rows.slice(-Math.max(0, MOST_ROWS - waiting.length)));
-    } finally {
-      this.writing = false;
-    }
+    const { archive } = this;
+    if (archive !== null) await this.waiting.flush((rows) => archive.write({ what: 'events', rows }));
   }
 }

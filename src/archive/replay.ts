@@ -6,33 +6,11 @@ import type { Broker, LocalClient } from '../broker/broker.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { isTopicName } from '../mqtt/topic.ts';
-import type { Archive, MessageQuery, MessageRow } from './archive.ts';
+import type { Archive, MessageQuery, MessageRow, ReplayRequest, ReplayView } from './archive.ts';
 
 const PAGE_ROWS = 500;
 /** Messages published without a break, so that others get their turn. */
 const BURST = 100;
-
-export interface ReplayRequest {
-  readonly filter: string;
-  readonly from: number;
-  readonly to: number;
-  /** Stands before each topic, as it is. */
-  readonly prefix: string;
-  /** 1 = as recorded, 10 = ten times as fast; 0 = without waiting. */
-  readonly speed: number;
-  readonly retain: boolean;
-}
-
-export interface ReplayView extends ReplayRequest {
-  readonly id: number;
-  readonly state: 'running' | 'finished' | 'stopped' | 'failed';
-  readonly published: number;
-  /** Not published: the topic was too long or the broker refused it. */
-  readonly refused: number;
-  /** Time of the last message published; null before the first. */
-  readonly position: number | null;
-  readonly error: string | null;
-}
 
 export class Replay {
   private readonly id: number;

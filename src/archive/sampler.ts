@@ -1,9 +1,11 @@
 // Figures of the gateway over time: looks at them every ten seconds, makes minutes and ten minutes of the looks, keeps
 // the last hour in memory and hands all of them to the archive. Built by gateway/archive.ts. Counters become rates
 // here, so that a restart makes a gap and not a fall.
+
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Archive } from './archive.ts';
 import type { FigureRow, Figures } from './protocol.ts';
+import { Unwritten } from './unwritten.ts';
 
 const LOOK_MS = 10_000;
 /** An hour. */
@@ -46,8 +48,7 @@ export class Sampler {
   private archive: Archive | null = null;
   private timer: Timer | null = null;
   private readonly hour: { readonly time: number; readonly values: Values }[] = [];
-  private readonly waiting: FigureRow[] = [];
-  private writing = false;
+  private readonly waiting = new Unwritten<FigureRow>(MOST_WAITING);
   private before: { readonly mono: number; readonly values: Values } | null = null;
   private readonly coarser = COARSER_SECONDS.map((seconds) => ({ seconds, step: 0, looks: [] as Values[] }));
 
@@ -119,7 +120,7 @@ export class Sampler {
     const values = rounded(this.rates(raw));
     this.hour.push({ time, values });
     if (this.hour.length > IN_MEMORY) this.hour.shift();
-    this.put({ level: LOOK_MS / 1000, time, values });
+    this.waiting.push({ level: LOOK_MS / 1000, time, values });
     for (const one of this.coarser) {
       const step = Math.floor(time / (one.seconds * 1000));
       if (step !== one.step && one.looks.length > 0) this.close(one);
@@ -132,13 +133,8 @@ export class Sampler {
   private close(one: { seconds: number; step: number; looks: Values[] }): void {
     if (one.looks.length === 0) return;
     const time = one.step * one.seconds * 1000;
-    this.put({ level: one.seconds, time, values: rounded(summed(one.looks)) });
+    this.waiting.push({ level: one.seconds, time, values: rounded(summed(one.looks)) });
     one.looks = [];
-  }
-
-  private put(row: FigureRow): void {
-    this.waiting.push(row);
-    if (this.waiting.length > MOST_WAITING) this.waiting.shift();
   }
 
   /** Gauges as they are, counters as their rise in a second. */
@@ -157,17 +153,7 @@ export class Sampler {
   }
 
   private async flush(): Promise<void> {
-    const { archive, waiting } = this;
-    if (archive === null || waiting.length === 0 || this.writing) return;
-    const rows = waiting.splice(0);
-    this.writing = true;
-    try {
-      await archive.write({ what: 'figures', rows });
-    } catch {
-      // The archive has logged it; the newest are tried again.
-      waiting.unshift(...rows.slice(-Math.max(0, MOST_WAITING - waiting.length)));
-    } finally {
-      this.writing = false;
-    }
+    const { archive } = this;
+    if (archive !== null) await this.waiting.flush((rows) => archive.write({ what: 'figures', rows }));
   }
 }

@@ -88,7 +88,7 @@ export type {
   Trial,
   TrialResult,
 } from './bridgecontrol.ts';
-export type { PastControl, RecordingControl, ReplayRequest, ReplayView } from './pastcontrol.ts';
+export type { PastControl, RecordingControl } from './pastcontrol.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | JsonObject;
 export interface JsonObject {

@@ -1,6 +1,16 @@
 // What is kept of the past as REST and console ask for it: figures, events, recorded messages and their replay. Types
 // alone, for console.ts; gateway/archive.ts does the work.
-import type { EventRow, MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from '../archive/archive.ts';
+import type {
+  EventQuery,
+  EventRow,
+  MessageQuery,
+  MessageRow,
+  Point,
+  ReplayRequest,
+  ReplayView,
+  SeriesQuery,
+  TopicRow,
+} from '../archive/archive.ts';
 
 /** What is kept of the past. Promises reject with a text for people where its file does not answer. */
 export interface PastControl {
@@ -14,15 +24,8 @@ export interface PastControl {
     readonly times: readonly number[];
     readonly values: Readonly<Record<string, readonly (number | null)[]>>;
   }>;
-  /** Newest first. `before`: only those before the one of this number, 0 = all. */
-  events(query: {
-    readonly from: number;
-    readonly to: number;
-    readonly kinds: readonly string[];
-    readonly search: string;
-    readonly limit: number;
-    readonly before: number;
-  }): Promise<{ readonly rows: readonly EventRow[]; readonly next: number | null }>;
+  /** Newest first. */
+  events(query: EventQuery): Promise<{ readonly rows: readonly EventRow[]; readonly next: number | null }>;
   /** null: there is no file to record to. */
   readonly recording: RecordingControl | null;
 }
@@ -59,23 +62,4 @@ export interface RecordingControl {
   replay(request: ReplayRequest, username: string): ReplayView | null;
   /** Whether there was one. */
   stopReplay(id: number): boolean;
-}
-
-/** Recorded messages that are published again. */
-export interface ReplayRequest {
-  readonly filter: string;
-  readonly from: number;
-  readonly to: number;
-  readonly prefix: string;
-  /** 1 = as recorded, 0 = without waiting. */
-  readonly speed: number;
-  readonly retain: boolean;
-}
-export interface ReplayView extends ReplayRequest {
-  readonly id: number;
-  readonly state: 'running' | 'finished' | 'stopped' | 'failed';
-  readonly published: number;
-  readonly refused: number;
-  readonly position: number | null;
-  readonly error: string | null;
 }

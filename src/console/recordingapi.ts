@@ -1,7 +1,9 @@
 // REST: recorded messages: found, thinned out, exported, published again. Called by routes.ts.
+
+import type { ReplayRequest, ReplayView } from '../archive/archive.ts';
 import { isShared, isTopicFilter, isTopicName } from '../mqtt/topic.ts';
 import { type Answer, data, done, fail, json } from './answer.ts';
-import type { ConsoleOptions, Json, JsonObject, RecordingControl, ReplayRequest, ReplayView } from './console.ts';
+import type { ConsoleOptions, Json, JsonObject, RecordingControl } from './console.ts';
 import { download } from './download.ts';
 import { asked } from './pastapi.ts';
 import { type Call, get, param, type QueryParameter, type Route, write } from './route.ts';

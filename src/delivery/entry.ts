@@ -7,12 +7,6 @@ import type { QueuedState, StoredMessage } from '../store/store.ts';
 import type { Target } from './delivery.ts';
 
 export interface Entry extends StoredMessage {
-  readonly sequence: number;
-  readonly message: Message;
-  readonly qos: Qos;
-  readonly retain: boolean;
-  readonly subscriptionIdentifiers: readonly number[];
-  readonly share: string | null;
   /** 'queued' until PUBLISH has been sent once: the next time it carries DUP [MQTT-3.3.1-1]. */
   state: QueuedState;
   /** 0 while it only waits. */

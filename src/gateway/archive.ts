@@ -1,9 +1,11 @@
 // The wiring of what is kept of the past: recorded messages, figures, what happened. Loaded by ondemand.ts where there
 // is something to record or a console to show it. Opens no file where none is configured: then the last hour and the
 // last thousand events are kept in memory.
+
+import type { ReplayRequest, ReplayView } from '../archive/archive.ts';
 import type { Happenings } from '../archive/happenings.ts';
 import { Recorder } from '../archive/recorder.ts';
-import { Replay, type ReplayRequest, type ReplayView } from '../archive/replay.ts';
+import { Replay } from '../archive/replay.ts';
 import { Sampler, type Source } from '../archive/sampler.ts';
 import { ArchiveThread } from '../archive/thread.ts';
 import type { Clock } from '../base/clock.ts';

@@ -84,6 +84,8 @@ import type {
   Connection,
   DatagramSocket,
   DialTarget,
+  DnsQuery,
+  DnsRecord,
   Listener,
   ListenerOptions,
   ReadBuffers,
@@ -136,24 +138,6 @@ export interface ProxyDialOptions {
 /** A listener whose certificates can be read again; connections keep those they began with. */
 export interface ProxyListener extends Listener {
   reloadCertificates?(): Promise<void>;
-}
-
-export type DnsRecord =
-  | { readonly type: 'A' | 'AAAA'; readonly ttl: number; readonly address: string }
-  | {
-      readonly type: 'SRV';
-      readonly ttl: number;
-      readonly priority: number;
-      readonly weight: number;
-      readonly port: number;
-      readonly target: string;
-    };
-
-export interface DnsQuery {
-  /** "host:port"; null = the name servers of the system. */
-  readonly server: string | null;
-  readonly timeoutMs: number;
-  readonly signal: AbortSignal;
 }
 
 export interface HttpQuery {

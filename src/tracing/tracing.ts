@@ -14,33 +14,14 @@ import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { PostTls } from '../base/post.ts';
 import type { Service } from '../base/service.ts';
+import type { Given, TracingConfig } from '../config/config.ts';
 import type { Sent } from '../delivery/delivery.ts';
 import type { RouteTracer } from '../router/router.ts';
 import { Exporter } from './exporter.ts';
 import { Sampler } from './sampler.ts';
 
-/** `tracing`; the configuration's TracingConfig fits. */
-export interface TracingSettings {
-  /** Of the collector; /v1/traces and /v1/metrics are put behind it. */
-  readonly url: string;
-  readonly headers: readonly (readonly [string, string])[];
-  readonly tls: PostTls | null;
-  readonly timeoutMs: number;
-  readonly serviceName: string;
-  /** Share of the messages without a traceparent that are traced, 0 to 1. */
-  readonly ratio: number;
-  /** Whether messages are traced whose traceparent says "sampled". */
-  readonly parents: boolean;
-  /** Messages traced a second at most. */
-  readonly maxRate: number;
-  /** Spans that may wait. */
-  readonly queueLength: number;
-  /** Spans of one request. */
-  readonly batchSize: number;
-  readonly intervalMs: number;
-  /** 0 = metrics are not exported. */
-  readonly metricsIntervalMs: number;
-}
+/** The keys of config/schema/tracing.ts. */
+export type TracingSettings = Given<Omit<TracingConfig, 'tls'>> & { readonly tls: PostTls | null };
 
 export interface TracingParts {
   readonly clock: Clock;

@@ -9,24 +9,7 @@ import { connect, isIP } from 'node:net';
 import dnsPacket, { type Answer, type DecodedPacket } from 'dns-packet';
 import { errorText, GatewayError } from '../base/errors.ts';
 import { parseHostPort } from './address.ts';
-
-export type DnsFound =
-  | { readonly type: 'A' | 'AAAA'; readonly ttl: number; readonly address: string }
-  | {
-      readonly type: 'SRV';
-      readonly ttl: number;
-      readonly priority: number;
-      readonly weight: number;
-      readonly port: number;
-      readonly target: string;
-    };
-
-export interface DnsQuestion {
-  /** "host:port"; null = the name servers of the system, one after the other. */
-  readonly server: string | null;
-  readonly timeoutMs: number;
-  readonly signal: AbortSignal;
-}
+import type { DnsQuery, DnsRecord } from './transport.ts';
 
 const DNS_PORT = 53;
 const MAX_TCP_BYTES = 65_535;
@@ -34,9 +17,9 @@ const MAX_TCP_BYTES = 65_535;
 /** Records of this type for `name`, aliases followed by the server. Rejects with TRANSPORT-DIAL and the reason. */
 export async function queryDns(
   name: string,
-  type: DnsFound['type'],
-  { server, timeoutMs, signal }: DnsQuestion,
-): Promise<DnsFound[]> {
+  type: DnsRecord['type'],
+  { server, timeoutMs, signal }: DnsQuery,
+): Promise<DnsRecord[]> {
   const servers = server === null ? getServers() : [server];
   let error: unknown = new GatewayError('TRANSPORT-DIAL', 'no name server is configured');
   for (const one of servers) {
@@ -54,7 +37,7 @@ export async function queryDns(
   throw error;
 }
 
-function recordsOf(packet: DecodedPacket, name: string, type: DnsFound['type']): DnsFound[] {
+function recordsOf(packet: DecodedPacket, name: string, type: DnsRecord['type']): DnsRecord[] {
   const rcode = (packet as { rcode?: string }).rcode ?? 'NOERROR';
   const found = (packet.answers ?? []).flatMap((answer) => foundOf(answer, type));
   if (rcode !== 'NOERROR') throw new GatewayError('TRANSPORT-DIAL', `${name}: ${rcode}`);
@@ -62,7 +45,7 @@ function recordsOf(packet: DecodedPacket, name: string, type: DnsFound['type']):
   return found;
 }
 
-function foundOf(answer: Answer, type: DnsFound['type']): DnsFound[] {
+function foundOf(answer: Answer, type: DnsRecord['type']): DnsRecord[] {
   if (answer.type !== type) return [];
   const ttl = answer.ttl ?? 0;
   if (answer.type === 'A' || answer.type === 'AAAA')
@@ -72,7 +55,7 @@ function foundOf(answer: Answer, type: DnsFound['type']): DnsFound[] {
   return [{ type: 'SRV', ttl, priority, weight, port, target }];
 }
 
-async function ask(server: string, name: string, type: DnsFound['type'], signal: AbortSignal): Promise<DecodedPacket> {
+async function ask(server: string, name: string, type: DnsRecord['type'], signal: AbortSignal): Promise<DecodedPacket> {
   const { host, port } = whereIs(server);
   const id = randomInt(65_536);
   const question = { id, type: 'query' as const, flags: dnsPacket.RECURSION_DESIRED, questions: [{ type, name }] };

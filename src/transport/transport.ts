@@ -286,3 +286,21 @@ export interface DatagramSocket {
   onError(handler: (error: Error) => void): void;
   close(): void;
 }
+
+export type DnsRecord =
+  | { readonly type: 'A' | 'AAAA'; readonly ttl: number; readonly address: string }
+  | {
+      readonly type: 'SRV';
+      readonly ttl: number;
+      readonly priority: number;
+      readonly weight: number;
+      readonly port: number;
+      readonly target: string;
+    };
+
+export interface DnsQuery {
+  /** "host:port"; null = the name servers of the system. */
+  readonly server: string | null;
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal;
+}

@@ -25,10 +25,12 @@ function close(crowd: readonly Device[]): void {
 }
 
 async function memory(server: Server, target: DialTarget, subscribed = false, thenLeave = false): Promise<string> {
+  // Handshakes are slow.
+  const count = target.kind === 'tls' ? 5000 : CONNECTIONS;
   const baseMb = server.rssMb();
-  const each = (): string => (((server.rssMb() - baseMb) * 1024) / CONNECTIONS).toFixed(1);
+  const each = (): string => (((server.rssMb() - baseMb) * 1024) / count).toFixed(1);
   const restMs = server.name === 'tidegate' ? REST_MS : 1000;
-  const crowd = await devices(target, CONNECTIONS, subscribed);
+  const crowd = await devices(target, count, subscribed);
   const atOnce = each();
   await pause(restMs);
   const text = `${each()} KB (${atOnce} at first)`;
@@ -100,7 +102,7 @@ export async function crowdLines(root: string, program: string | null): Promise<
       measure: (s) => memory(s, { kind: 'ws', url: `ws://127.0.0.1:${s.wsPort}/mqtt`, subprotocol: 'mqtt' }),
     },
     {
-      text: 'the same over TLS',
+      text: 'the same over TLS, 5,000',
       ...tlsListener,
       measure: (s) => memory(s, { kind: 'tls', host: '127.0.0.1', port: s.tlsPort, tls }),
     },

@@ -8,7 +8,6 @@ import { CONNECT, type ConnectPacket } from '../../src/mqtt/packet.ts';
 import { addressFacts, type Facts } from '../../src/proxy/facts.ts';
 import type {
   DiscoveryOptions,
-  DnsRecord,
   FilterOptions,
   HttpAnswer,
   HttpQuery,
@@ -21,7 +20,7 @@ import { listenMemory, MemoryNetwork } from '../../src/transport/memory.ts';
 import { encodeProxyHeader } from '../../src/transport/proxyline.ts';
 import { withPushback } from '../../src/transport/pushback.ts';
 import { LargeBuffers } from '../../src/transport/readbuffers.ts';
-import type { Connection, DialTarget } from '../../src/transport/transport.ts';
+import type { Connection, DialTarget, DnsRecord } from '../../src/transport/transport.ts';
 import { FakeClock } from './clock.ts';
 
 export function connectPacket(fields: Partial<ConnectPacket> = {}): ConnectPacket {

@@ -4,7 +4,8 @@ import { describe, expect, it } from 'vitest';
 import { foundServer, MAX_SERVERS, splitAddress } from '../../src/proxy/discovery/found.ts';
 import { addressFacts } from '../../src/proxy/facts.ts';
 import { Pool } from '../../src/proxy/pool.ts';
-import type { DiscoveryOptions, DnsRecord, HttpAnswer } from '../../src/proxy/proxy.ts';
+import type { DiscoveryOptions, HttpAnswer } from '../../src/proxy/proxy.ts';
+import type { DnsRecord } from '../../src/transport/transport.ts';
 import { discoveryOptions, memoryParts, serverOptions, settled, upstreamOptions } from '../harness/proxyparts.ts';
 
 function make(discover: Partial<DiscoveryOptions>, own: readonly string[] = []) {

@@ -1,7 +1,6 @@
 // One message on its way to a remote broker, and the connection it takes, as the outbox sees them. Used by outbox.ts
 // and remote.ts. A message is what the spool keeps of it (spool.ts) and where it stands.
 import type { Qos } from '../../mqtt/packet.ts';
-import type { Properties } from '../../mqtt/property.ts';
 import type { SpoolEntry } from '../../store/store.ts';
 import { decodeSpooled, type SpooledMessage } from './spool.ts';
 
@@ -9,15 +8,7 @@ import { decodeSpooled, type SpooledMessage } from './spool.ts';
 export const PUBLISH_IDS = 65_000;
 
 /** What a PUBLISH is made of. */
-export interface Outgoing {
-  readonly topic: string;
-  readonly payload: Uint8Array;
-  readonly qos: Qos;
-  readonly retain: boolean;
-  readonly properties: Properties | null;
-  /** Wall-clock milliseconds, 0 = never. */
-  readonly expiresAt: number;
-}
+export type Outgoing = Omit<SpooledMessage, 'rule'>;
 
 export interface OutMessage extends Outgoing {
   readonly sequence: number;

@@ -2,19 +2,11 @@
 // by ctl.ts. Passwords are asked for or come from standard input, never from the command line. What is right is the
 // gateway's to decide.
 import { type Command, Option } from 'commander';
+import { RIGHTS } from '../../base/accounts.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { askPassword } from '../secret.ts';
 import { type Column, column, facts, type Row } from './table.ts';
 import { type Adder, documentOf, pages, rowOf, rowsOf, say, show, type Work } from './work.ts';
-
-const RIGHTS = [
-  'publishClientSend',
-  'publishClientReceive',
-  'subscribeLiteral',
-  'subscribePattern',
-  'unsubscribeLiteral',
-  'unsubscribePattern',
-];
 
 /** Names of a list of uses, with their priorities: "admin (5), reader". */
 function names(list: unknown, key: string): string {
