@@ -15,7 +15,19 @@ interface Layer {
 }
 
 const STAGES = ['transport', 'store', 'auth', 'policy', 'delivery', 'router', 'sp', 'broker'];
-const BELOW = ['base', 'mqtt', 'codec', 'config', ...STAGES, 'session', 'bridge', 'proxy', 'rules', 'archive'];
+const BELOW = [
+  'base',
+  'mqtt',
+  'codec',
+  'config',
+  ...STAGES,
+  'session',
+  'bridge',
+  'proxy',
+  'rules',
+  'archive',
+  'sparkplug',
+];
 
 export const LAYERS: Readonly<Record<string, Layer>> = {
   base: { values: [], seams: [] },
@@ -35,6 +47,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   rules: { values: ['base', 'mqtt', 'config'], seams: STAGES },
   broker: { values: ['base', 'mqtt', 'codec', 'session', 'router', 'delivery'], seams: BELOW },
   archive: { values: ['base', 'mqtt', 'store'], seams: STAGES },
+  sparkplug: { values: ['base', 'mqtt'], seams: STAGES },
   webhook: { values: ['base', 'mqtt'], seams: BELOW },
   tracing: { values: ['base', 'mqtt'], seams: BELOW },
   console: { values: ['base', 'mqtt'], seams: [...BELOW, 'console'] },

@@ -8,6 +8,7 @@ import { CERTIFICATE_METRICS } from '../src/gateway/certificates.ts';
 import type { Gateway } from '../src/gateway/gateway.ts';
 import { PROXY_METRICS, UPSTREAM_METRICS } from '../src/proxy/metrics.ts';
 import { RULE_METRICS } from '../src/rules/metrics.ts';
+import { SPARKPLUG_METRICS } from '../src/sparkplug/metrics.ts';
 import { TRACING_METRICS } from '../src/tracing/metrics.ts';
 import { WEBHOOK_METRICS } from '../src/webhook/webhook.ts';
 import { withGateway } from './samplegateway.ts';
@@ -18,6 +19,8 @@ const LABELS: Readonly<Record<string, readonly string[]>> = {
   [BRIDGE_METRICS.refused.name]: ['bridge', 'type', 'reason'],
   [PROXY_METRICS.closed.name]: ['proxy', 'reason'],
   [PROXY_METRICS.connack.name]: ['proxy', 'code'],
+  [SPARKPLUG_METRICS.online.name]: ['group', 'node', 'device'],
+  [SPARKPLUG_METRICS.value.name]: ['group', 'node', 'device', 'metric'],
   [CERTIFICATE_METRICS.expires.name]: ['key'],
 };
 
@@ -27,6 +30,7 @@ auth { allow_anonymous = true }
 http_server { ip_addr = "127.0.0.1", port = 0, username = admin, password = secret }
 webhook { enable = true, url = "http://127.0.0.1:1/" }
 tracing { url = "http://127.0.0.1:1", metrics_interval = 0 }
+sparkplug { enable = true, host_id = h }
 bridges.nng {
   pub.a { enable = true, pub_url = "inproc://a", forwards = [ { local_topic = "a/#" } ] }
   sub.b { enable = true, sub_url = "inproc://b", subscription = [ { remote_topic = "b", local_topic = "b" } ] }
@@ -54,6 +58,7 @@ function collect(gateway: Gateway): Row[] {
     RULE_METRICS,
     WEBHOOK_METRICS,
     TRACING_METRICS,
+    SPARKPLUG_METRICS,
     PROXY_METRICS,
     UPSTREAM_METRICS,
     REDIS_METRICS,

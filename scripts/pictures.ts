@@ -11,6 +11,7 @@ import { chromium, type Page } from 'playwright-core';
 import { systemClock } from '../src/base/clock.ts';
 import { loadConfig } from '../src/config/load.ts';
 import { createGateway } from '../src/gateway/gateway.ts';
+import { PLANT } from '../test/harness/sparkplug.ts';
 
 const ROOT = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 const FOLDER = path.join(ROOT, 'docs/console');
@@ -22,6 +23,7 @@ const QUALITY = 0.8;
 
 const CONF = `listeners.tcp { bind = "127.0.0.1:0" }
 persistence { path = "{dir}/store.db" }
+sparkplug { enable = true, host_id = "edge-1" }
 record { topics = ["plant/#"] }
 http_server { ip_addr = "127.0.0.1", port = 0, username = "admin", password = "right-Pw" }
 auth { allow_anonymous = true, dynamic_security { enable = true, file = "{dir}/users.json" } }
@@ -70,6 +72,7 @@ async function devices(port: number): Promise<{ clients: MqttClient[]; timer: No
   }
   const [watcher] = clients;
   await watcher.subscribeAsync(['alarm/#', 'set/#'], { qos: 1 });
+  for (const [topic, payload] of PLANT) await watcher.publishAsync(topic, payload);
   let n = 0;
   const timer = setInterval(() => {
     n++;

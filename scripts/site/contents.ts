@@ -36,6 +36,7 @@ export const CHAPTERS: readonly Chapter[] = [
       'topics',
       'quotas',
       'recording',
+      'sparkplug',
       'tracing',
       'authentication',
       'console',

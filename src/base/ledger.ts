@@ -19,6 +19,7 @@ export const KINDS = [
   'failures',
   'http',
   'recording',
+  'sparkplug',
 ] as const;
 export type Kind = (typeof KINDS)[number];
 

@@ -55,6 +55,7 @@ export const MESSAGES = {
   'ARC-SHORT': 'the disk is nearly full: new recorded messages replace the oldest before record.max_size is reached',
   'ARC-RECOVERED': 'recordings and history are written again',
   'REC-MISSED': 'messages were not recorded because the disk was too slow',
+  'SPB-PROBLEM': 'a Sparkplug message could not be followed as it came',
   'WEB-UP': 'HTTP server is listening',
   'WEB-CONTROL': 'no control socket: `tidegate ctl` needs the address and a user of the REST API',
   'WEB-DENIED': 'HTTP request refused: wrong credentials',

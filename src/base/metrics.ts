@@ -117,6 +117,16 @@ export class Metrics {
     return this.families.get(name)?.histograms.get(labelKey({}))?.histogram;
   }
 
+  /** Forgets the series that has exactly these labels. */
+  remove(spec: MetricSpec, labels: Labels): void {
+    this.families.get(spec.name)?.series.delete(labelKey(labels));
+  }
+
+  /** The number of series of a counter or gauge. */
+  count(spec: MetricSpec): number {
+    return this.families.get(spec.name)?.series.size ?? 0;
+  }
+
   /** Forgets every series that carries these labels (a bridge that is removed). */
   drop(labels: Labels): void {
     const wanted = Object.entries(labels);

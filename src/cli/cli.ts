@@ -33,6 +33,7 @@
 //   ctl/probe.ts             `tidegate ctl bridge connect`: tests whether a bridge reaches its other side
 //   ctl/recording.ts         `tidegate ctl recording`: what is recorded
 //   ctl/rule.ts              `tidegate ctl rule`: lists, shows, puts, removes and tries rules at run time
+//   ctl/sparkplug.ts         `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications
 //   ctl/table.ts             Tables and values for people, on a terminal or not
 //   ctl/top.ts               `tidegate ctl top`: the gateway's counters, live, from its event stream
 //   ctl/topics.ts            `tidegate ctl topics`, and the busiest topics below `ctl top`

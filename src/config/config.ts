@@ -87,6 +87,7 @@
 //   schema/remote.ts        The keys of bridges.mqtt, bridges to remote MQTT brokers: each once, with type
 //   schema/rules.ts         The keys of rules.<name>, and NanoMQ's blocks below `rules`: each once, with type
 //   schema/schema.ts        The whole schema: every key of every section once, with type, default, unit
+//   schema/sparkplug.ts     The keys of sparkplug: each once, with type, default and text
 //   schema/template.ts      Templates of the proxy as configurations write them: which variables there are
 //   schema/topics.ts        The keys of topics and validation.<name>: each once, with type, default and text
 //   schema/tracing.ts       The keys of tracing: each once, with type, default and text
@@ -117,6 +118,7 @@ import type { METRICS } from './schema/metrics.ts';
 import type { MQTT } from './schema/mqtt.ts';
 import type { PERSISTENCE } from './schema/persistence.ts';
 import type { RECORD } from './schema/record.ts';
+import type { SPARKPLUG } from './schema/sparkplug.ts';
 import type { WEBHOOK } from './schema/webhook.ts';
 import type { QuotaConfig, TopicsConfig, ValidationConfig } from './topics.ts';
 import type { Tree } from './tree.ts';
@@ -229,6 +231,7 @@ export interface Config {
   readonly auth: AuthConfig;
   readonly persistence: PersistenceConfig;
   readonly record: RecordConfig;
+  readonly sparkplug: Effective<ValueOf<typeof SPARKPLUG>>;
   readonly bridges: BridgesConfig;
   readonly proxy: readonly ProxyConfig[];
   readonly upstreams: readonly UpstreamConfig[];

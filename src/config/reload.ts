@@ -16,6 +16,7 @@ export interface Change {
     | 'auth'
     | 'persistence'
     | 'record'
+    | 'sparkplug'
     | 'bridges.nng.pub'
     | 'bridges.nng.sub'
     | 'bridges.nng.push'
@@ -55,6 +56,7 @@ const WHOLE = [
   ['topics', 'topics'],
   ['persistence', 'persistence'],
   ['record', 'record'],
+  ['sparkplug', 'sparkplug'],
   ['http_server', 'httpServer'],
   ['metrics', 'metrics'],
   ['webhook', 'webhook'],

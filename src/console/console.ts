@@ -59,6 +59,7 @@
 //   settings.ts        REST: every key of the configuration with its text and default; checking and setting single keys
 //   shape.ts           The words that the shapes of REST bodies are written in: JSON Schema 2020-12
 //   shapes.ts          The shapes that several calls of the REST API share, by name: components of the OpenAPI document
+//   sparkplugapi.ts    REST: Sparkplug B edge nodes, devices, their metrics
 //   target.ts          The request target: checked before any router sees it
 //   text.ts            Bytes and times as people and scripts read them
 //   timerange.ts       The query parameters `from` and `to` of calls that look back
@@ -72,6 +73,7 @@ import type { Metrics } from '../base/metrics.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { AuthConfig, HttpServerConfig, ListenerConfig, MqttConfig, PersistenceConfig } from '../config/config.ts';
 import type { RuleSample, RuleStatus, RuleTrial } from '../rules/rules.ts';
+import type { SparkplugAccess } from '../sparkplug/sparkplug.ts';
 import type { CertificateFacts, TlsServerOptions } from '../transport/transport.ts';
 import type { BridgeControl } from './bridgecontrol.ts';
 import type { PastControl } from './pastcontrol.ts';
@@ -362,6 +364,7 @@ export interface ConsoleOptions {
   readonly loginsFile?: string | null;
   /** What is kept of the past; absent or null: nothing is. */
   readonly past?: () => PastControl | null;
+  readonly sparkplug?: SparkplugAccess;
   /** Certificates that the configuration names; absent: nobody looks. */
   readonly certificates?: () => readonly CertificateView[];
   /** Where the control socket is made; absent or null: there is none. */

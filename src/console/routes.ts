@@ -29,6 +29,7 @@ import { ruleRoutes } from './ruleapi.ts';
 import { securityRoutes } from './security.ts';
 import { sessionRoutes } from './session.ts';
 import { settingRoutes } from './settings.ts';
+import { sparkplugRoutes } from './sparkplugapi.ts';
 import { topicRoutes } from './topics.ts';
 import { userRoutes } from './users.ts';
 
@@ -61,6 +62,7 @@ export function allRoutes({ options, access, audit, feed, process }: RouteParts)
     ...delayedRoutes(options),
     ...quotaRoutes(options),
     ...topicRoutes(options),
+    ...sparkplugRoutes(options),
     ...pastRoutes(options),
     ...recordingRoutes(options),
     ...eventRoutes(feed),

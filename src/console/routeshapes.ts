@@ -2,6 +2,7 @@
 // described without shapes. A test asks a gateway and compares; to add a call, add its row.
 import type { JsonObject } from './console.ts';
 import { ANY, ANY_OBJECT, FLAG, INT, list, mapOf, nullable, object, ref, TEXT, words } from './shape.ts';
+import { SPARKPLUG_SHAPES } from './sparkplugapi.ts';
 
 export interface RouteShape {
   /** The `data` of the answer; absent: {"code":0} alone. */
@@ -137,6 +138,7 @@ export const ROUTE_SHAPES: ReadonlyMap<string, RouteShape> = new Map<string, Rou
   ['GET /api/v4/retained', { data: list(ref('Retained')), paged: true }],
   ['GET /api/v4/retained/{topic}', { data: ref('Retained') }],
   ['DELETE /api/v4/retained/{topic}', {}],
+  ...SPARKPLUG_SHAPES,
   ['GET /api/v4/delayed', { data: list(ANY_OBJECT), paged: true }],
   ['DELETE /api/v4/delayed/{id}', {}],
   ['GET /api/v4/quotas', { data: list(object({ name: TEXT }, { additionalProperties: true })) }],

@@ -15,6 +15,7 @@ import type { CertificateView, JsonObject, LogTail as LogLines } from '../consol
 import type { HttpServer } from '../console/http.ts';
 import type { ProcessMetrics } from '../console/process.ts';
 import type { Proxies } from '../proxy/proxies.ts';
+import type { SparkplugAccess } from '../sparkplug/sparkplug.ts';
 import { version } from '../version.ts';
 import type { Past } from './archive.ts';
 import { explainer } from './explain.ts';
@@ -42,6 +43,7 @@ export interface WebParts {
   readonly certificates: () => readonly CertificateView[];
   /** null: nothing of the past is kept. */
   readonly past: () => Past | null;
+  readonly sparkplug: SparkplugAccess;
 }
 
 /** Figures that only rise, of those that are kept over time. */
@@ -141,6 +143,7 @@ export class Web {
         controlFolder: this.parts.controlFolder,
         certificates: this.parts.certificates,
         loginsFile: loginsPath(current.config),
+        sparkplug: this.parts.sparkplug,
         past: () => this.parts.past()?.control() ?? null,
         documents: documentSchemas,
         listening: () => listeners.openCount >= current.config.listeners.length,

@@ -153,8 +153,8 @@ export class Gateway implements Service {
     });
     const shared = { clock, log: this.log, metrics: this.metrics };
     this.extensions = new Extensions(parts.hooks ?? null, shared);
-    const { ledger, happenings } = this;
-    this.onDemand = new OnDemand({ ...shared, ledger, happenings, running: () => this.runs() });
+    const { ledger, turn, happenings } = this;
+    this.onDemand = new OnDemand({ ...shared, ledger, turn, happenings, running: () => this.runs() });
     const tree = (): Loaded['tree'] => this.current.loaded.tree;
     this.certificates = new CertificateWatch({ ...shared, tree, cwd: process.cwd() });
     this.native = nativeDriver({
@@ -217,6 +217,7 @@ export class Gateway implements Service {
     // Stopped last but for the broker: what bridges bring in while they stop is recorded too.
     this.started.push({ name: 'record', stop: async (deadlineMs) => onDemand.past?.stop(deadlineMs) });
     if (config.httpServer !== null || config.record.topics.length > 0) await onDemand.startPast(config, broker);
+    await onDemand.startSparkplug(config, broker);
     const rules = await this.startRules(config, broker);
     const bridges = await this.startBridges(config, broker);
     const control = new BridgesControl(bridges, this.current);
@@ -236,6 +237,8 @@ export class Gateway implements Service {
     this.started.push({ name: 'proxies', stop: async (ms) => onDemand.proxies?.stop(ms) });
     await onDemand.startProxies(config);
     checkDescriptors(listeners.openCount + (onDemand.proxies?.bound.length ?? 0));
+    onDemand.sparkplug?.announce(true);
+    this.started.push({ name: 'sparkplug', stop: async () => onDemand.sparkplug?.announce(false) });
     this.state = 'ready';
     const mqtt = listeners.bound.map(({ kind, address }) => `${kind}://${address}`);
     const nng = bridges.list().flatMap((b) => b.endpoints.flatMap((e) => e.bound ?? []));
@@ -332,6 +335,7 @@ export class Gateway implements Service {
       bridges: () => this.supervisor,
       taps,
       webhook: () => this.onDemand.webhook,
+      decoder: this.onDemand.sparkplug,
       clock: this.parts.clock,
       turn,
       log,
@@ -382,6 +386,7 @@ export class Gateway implements Service {
       controlFolder: this.parts.controlFolder ?? null,
       certificates: () => this.certificates.list(),
       past: () => this.onDemand.past,
+      sparkplug: this.onDemand.sparkplugAccess(current),
     });
     return this.web.start(config);
   }

@@ -1,15 +1,18 @@
 // Parts of a gateway that are loaded when the configuration first asks for them, at start or at a reload: the webhook,
-// the proxies, what is kept of the past. Built by gateway.ts; running.ts gives them their sections again. Code of a
-// part that nobody has configured is never loaded.
+// the proxies, Sparkplug, what is kept of the past. Built by gateway.ts; running.ts gives them their sections again.
+// Code of a part that nobody has configured is never loaded.
 import type { Happenings } from '../archive/happenings.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
+import type { Turn } from '../base/turn.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, WebhookConfig } from '../config/config.ts';
 import type { Proxies } from '../proxy/proxies.ts';
+import type { Sparkplug } from '../sparkplug/service.ts';
+import type { SparkplugAccess } from '../sparkplug/sparkplug.ts';
 import type { Webhook } from '../webhook/webhook.ts';
 import type { Past } from './archive.ts';
 import { proxiesOptions } from './options.ts';
@@ -23,6 +26,7 @@ export interface OnDemandParts {
   readonly log: Log;
   readonly metrics: Metrics;
   readonly ledger: Ledger;
+  readonly turn: Turn;
   readonly happenings: Happenings;
   /** What they work on; throws while the gateway does not run. */
   readonly running: () => { readonly broker: Engine; readonly access: AccessControl };
@@ -31,6 +35,7 @@ export interface OnDemandParts {
 export class OnDemand {
   webhook: Webhook | null = null;
   past: Past | null = null;
+  sparkplug: Sparkplug | null = null;
   proxies: Proxies | null = null;
   private readonly parts: OnDemandParts;
 
@@ -63,6 +68,24 @@ export class OnDemand {
     const small = config.broker.profile === 'small';
     this.past = new Past(config, { broker, clock, ledger, log, metrics, happenings, small });
     this.past.start();
+  }
+
+  async startSparkplug({ sparkplug }: Config, broker: Engine): Promise<void> {
+    if (!sparkplug.enable) return;
+    const { Sparkplug } = await import('../sparkplug/service.ts');
+    this.sparkplug = new Sparkplug(sparkplug, { ...this.parts, broker });
+    this.sparkplug.start();
+  }
+
+  /** For REST and console. @param current has the configuration that holds now */
+  sparkplugAccess(current: { readonly config: Config }): SparkplugAccess {
+    return {
+      control: this.sparkplug,
+      preview: async (topic, payload, time) => {
+        const { preview } = await import('../sparkplug/reading.ts');
+        return preview(payload, this.sparkplug?.catalogAt(topic, time) ?? null, current.config.sparkplug.maxPayload);
+      },
+    };
   }
 
   async applyRecord(config: Config): Promise<void> {

@@ -17,7 +17,7 @@ import type { Tree } from '../config/tree.ts';
 import type { ChangeResult, JsonObject, RuleControl, RuleSampleTrial, RuleView } from '../console/console.ts';
 import type { RuleProblem } from '../rules/compiler.ts';
 import type { Rules } from '../rules/engine.ts';
-import type { RuleOptions } from '../rules/rules.ts';
+import type { PayloadDecoder, RuleOptions } from '../rules/rules.ts';
 import type { Webhook } from '../webhook/webhook.ts';
 import type { Keeper } from './bridges.ts';
 
@@ -26,6 +26,7 @@ export interface RulesParts {
   /** Those of now: they start after the rules. */
   readonly bridges: () => Supervisor | null;
   readonly taps: Taps;
+  readonly decoder: PayloadDecoder | null;
   readonly webhook: () => Webhook | null;
   readonly clock: Clock;
   readonly turn: Turn;
@@ -165,7 +166,7 @@ export class RulesControl implements RuleControl {
   private async load(): Promise<Rules> {
     if (this.engine !== null) return this.engine;
     const { Rules: Engine } = await import('../rules/engine.ts');
-    const { broker, clock, turn, log, metrics, bridges, taps, webhook } = this.parts;
+    const { broker, clock, turn, log, metrics, bridges, taps, webhook, decoder } = this.parts;
     const targets: ConstructorParameters<typeof Engine>[0]['targets'] = {
       nng: (name, output) => bridges()?.inject(name, output, output.qos) ?? false,
       webhook: (output) => {
@@ -175,7 +176,7 @@ export class RulesControl implements RuleControl {
       },
       tap: (name, taker) => taps.add(name, taker),
     };
-    this.engine ??= new Engine({ broker, clock, turn, log, metrics, targets });
+    this.engine ??= new Engine({ broker, clock, turn, log, metrics, targets, decoder });
     return this.engine;
   }
 }

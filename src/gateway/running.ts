@@ -55,7 +55,7 @@ export interface RunningConfigParts {
   /** null while the gateway is not ready. */
   readonly running: () => Running | null;
   /** Parts that are loaded on demand take their sections. */
-  readonly onDemand: () => Pick<OnDemand, 'applyWebhook' | 'applyProxies' | 'applyRecord'>;
+  readonly onDemand: () => Pick<OnDemand, 'applyWebhook' | 'applyProxies' | 'applyRecord' | 'sparkplug'>;
   /** The console takes up renewed certificates and keys. */
   readonly renewHttp: () => Promise<void>;
 }
@@ -268,6 +268,7 @@ export class RunningConfig {
     };
     if (changes.some((change) => change.part === 'quotas'))
       broker.setQuotas?.(await buildQuotas(config, this.parts.metrics));
+    if (changes.some((change) => change.part === 'sparkplug')) this.parts.onDemand().sparkplug?.apply(config.sparkplug);
     broker.setLimits(sessionLimits(config));
     broker.setSysInterval(config.mqtt.sysIntervalMs);
     broker.preset(presets(config));

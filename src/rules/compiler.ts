@@ -4,7 +4,7 @@
 import { parseTemplate, type Template, wildcardCount } from '../mqtt/template.ts';
 import { isTopicFilter, isTopicName, matches } from '../mqtt/topic.ts';
 import { type Expression, Expressions } from './expression.ts';
-import type { RuleOptions } from './rules.ts';
+import type { PayloadDecoder, RuleOptions } from './rules.ts';
 
 /** Where messages come from: a filter with its wildcards, or a bridge. */
 export interface RuleSource {
@@ -27,6 +27,7 @@ export interface CompiledRule {
   readonly names: ReadonlySet<string>;
   /** Fields of the payload that they read; null: the payload as a whole. */
   readonly fields: ReadonlySet<string> | null;
+  readonly decoder: PayloadDecoder | null;
 }
 
 export interface RuleProblem {
@@ -39,6 +40,11 @@ export const NNG_SOURCE = 'nng:';
 
 export class Compiler {
   private readonly expressions = new Expressions();
+  private readonly decoder: PayloadDecoder | null;
+
+  constructor(decoder: PayloadDecoder | null = null) {
+    this.decoder = decoder;
+  }
 
   /** The rule, or everything that is wrong with it. */
   compile(options: RuleOptions): CompiledRule | readonly RuleProblem[] {
@@ -60,7 +66,8 @@ export class Compiler {
     const expressions = [where, changed, ...set.map(([, one]) => one)].filter((one) => one !== null);
     const names = new Set(expressions.flatMap((one) => [...one.names]));
     if (sources.some(({ to }) => to.json)) names.add('payload');
-    return { options, sources, where, set, changed, names, fields: fieldsOf(expressions, sources) };
+    const decoder = options.payload === 'auto' ? this.decoder : null;
+    return { options, sources, decoder, where, set, changed, names, fields: fieldsOf(expressions, sources) };
   }
 }
 

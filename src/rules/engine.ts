@@ -9,7 +9,7 @@ import type { Broker } from '../broker/broker.ts';
 import { Chains } from './chain.ts';
 import { Compiler, type RuleProblem } from './compiler.ts';
 import { type RuleTargets, RunningRule } from './rule.ts';
-import type { RuleOptions, RuleSample, RuleStatus, RuleTrial } from './rules.ts';
+import type { PayloadDecoder, RuleOptions, RuleSample, RuleStatus, RuleTrial } from './rules.ts';
 import { tryRule, watchRule } from './trial.ts';
 
 const WARN_EVERY_MS = 1000;
@@ -21,6 +21,7 @@ export interface RulesParts {
   readonly log: Log;
   readonly metrics: Metrics;
   readonly targets: RuleTargets;
+  readonly decoder?: PayloadDecoder | null;
 }
 
 /** What is wrong with a rule. */
@@ -46,13 +47,14 @@ function problemsIn(compiler: Compiler, rules: readonly RuleOptions[]): NamedPro
 
 export class Rules {
   private readonly parts: RulesParts;
-  private readonly compiler = new Compiler();
+  private readonly compiler: Compiler;
   private readonly chains: Chains;
   private readonly warn: Log;
   private readonly running = new Map<string, RunningRule>();
 
   constructor(parts: RulesParts) {
     this.parts = parts;
+    this.compiler = new Compiler(parts.decoder);
     this.chains = new Chains(parts.broker);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
   }

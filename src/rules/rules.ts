@@ -83,3 +83,9 @@ export type RuleTrial =
       readonly retain: boolean;
     }
   | { readonly outcome: 'filtered' | 'error'; readonly reason: string };
+
+/** Reads the payloads of topics that have a format of their own (Sparkplug B), for rules with `payload = auto`. */
+export interface PayloadDecoder {
+  /** undefined: not such a topic. Throws with the reason when the payload cannot be read. */
+  values(topic: string, payload: Uint8Array): object | undefined;
+}

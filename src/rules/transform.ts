@@ -91,7 +91,9 @@ export class Transform {
     scope.clientId = clientId;
     scope.username = username ?? '';
     if (needs.payload) {
-      scope.payload = this.readFields(input) ?? readPayload(rule.options.payload, input);
+      const decoded = this.decode(input);
+      if (decoded === null) return 'error';
+      scope.payload = decoded ?? this.readFields(input) ?? readPayload(rule.options.payload, input);
       if (scope.payload === undefined) return 'not-json';
     }
     if (needs.properties) scope.properties = propertiesOf(input.properties);
@@ -102,6 +104,16 @@ export class Transform {
     }
     const built = this.build(input);
     return built === 'passed' ? this.fillTopic(source, input.topic) : built;
+  }
+
+  /** undefined where the topic has no format of its own; null: see `error`. */
+  private decode({ topic, buffer, payloadStart, payloadEnd }: RuleInput): object | null | undefined {
+    try {
+      return this.rule.decoder?.values(topic, buffer.subarray(payloadStart, payloadEnd));
+    } catch (error) {
+      this.error = `payload: ${textOf(error)}`;
+      return null;
+    }
   }
 
   /** Null where the payload is read as a whole. */

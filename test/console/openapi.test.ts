@@ -12,6 +12,7 @@ import { generateApi } from 'swagger-typescript-api';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { ROUTE_SHAPES } from '../../src/console/routeshapes.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
+import { PLANT } from '../harness/sparkplug.ts';
 
 type Schema = Record<string, unknown>;
 interface Operation {
@@ -41,6 +42,7 @@ bridges.nng {
   pair.both { enable = true, pair_url = "inproc://both", forwards = [ { local_topic = "b" } ] }
 }
 bridges.mqtt.far { server = "mqtt-tcp://127.0.0.1:1", forwards = [ { local_topic = "up/#" } ] }
+sparkplug { enable = true, host_id = h }
 rules.r { from = "r/#", to = "s" }
 quotas.q { per = client, publishes = 1000 }
 upstreams.pool { servers = [ { addr = "127.0.0.1:9" } ] }
@@ -52,6 +54,7 @@ proxy.front { bind = "127.0.0.1:0", default = "pool" }
   ajv.addSchema({ $id: 'doc', ...description });
   await ask('PUT', '/api/v4/mqtt/default_access', { publishClientSend: true, subscribe: true });
   client = await mqtt.connectAsync(`mqtt://127.0.0.1:${gateway.port}`, { clientId: 'c1', protocolVersion: 5 });
+  for (const [topic, payload] of PLANT) await client.publishAsync(topic, payload);
   await client.subscribeAsync('x/#');
   await client.publishAsync('x/1', 'hello', { retain: true, qos: 1 });
 });
@@ -133,6 +136,8 @@ describe('answers', () => {
     const v4 = '/api/v4';
     const named = async (method: string, at: string, name: string, body?: unknown): Promise<void> =>
       tell(method, `${v4}${at}`, v4 + at.replace(/\{\w+\}/, name), body);
+    await tell('GET', `${v4}/sparkplug/nodes/{group}/{node}/metrics`, `${v4}/sparkplug/nodes/plant/line1/metrics`);
+    await named('POST', '/sparkplug/decode', '', { payload_base64: PLANT[0][1].toString('base64') });
     await named('PUT', '/mqtt/roles/{name}', 'one', {
       acls: [{ acltype: 'publishClientSend', topic: 'a', allow: true }],
     });

@@ -12,6 +12,8 @@ import mqtt from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { freePort } from '../harness/port.ts';
+import { hasSlapd, Slapd } from '../harness/slapd.ts';
+import { PLANT } from '../harness/sparkplug.ts';
 
 const MAIN = path.join(import.meta.dirname, '../../dist/main.js');
 const runs = existsSync(MAIN) && hasOpenssl();
@@ -19,6 +21,7 @@ const runs = existsSync(MAIN) && hasOpenssl();
 let folder: string;
 let authority: Authority;
 let child: ChildProcess;
+let slapd: Slapd | null = null;
 let text = '';
 let ports: Record<string, number>;
 const hooked: string[] = [];
@@ -46,6 +49,9 @@ metrics { bind = "${at('metrics')}", auth = none }
 webhook { enable = true, url = "http://${at('hook')}/", events = [ { event = on_message_publish, topic = "hook/#" } ] }
 rules.double { from = "rule/in", set { "v" = "payload.v * 2" }, to = "rule/out" }
 validation.json { topics = ["schema/#"], content = json, schema = "{\\"type\\":\\"object\\"}" }
+sparkplug.enable = true
+rules.named { from = "spBv1.0/#", set.v = "payload.supply", to = "rule/out" }
+${slapd?.conf(`start_tls = true, cacertfile = "${ca}"`) ?? ''}
 quotas.each { per = client, publishes = 100000 }
 topics { delayed { enable = true } }
 bridges.nng {
@@ -66,6 +72,7 @@ describe.skipIf(!runs)('the built command with everything at once', () => {
   beforeAll(async () => {
     folder = mkdtempSync(path.join(os.tmpdir(), 'everything-'));
     authority = new Authority();
+    if (hasSlapd) slapd = await Slapd.create(authority.issue({ name: 'ldap', alt: ['IP:127.0.0.1'] }));
     const names = ['tcp', 'ssl', 'ws', 'wss', 'http', 'metrics', 'hook', 'nng', 'nngws', 'nngtls', 'proxy'];
     ports = Object.fromEntries(await Promise.all(names.map(async (name) => [name, await freePort()] as const)));
     hook.listen(ports.hook, '127.0.0.1');
@@ -89,6 +96,7 @@ describe.skipIf(!runs)('the built command with everything at once', () => {
       await once(child, 'close');
     }
     hook.close();
+    await slapd?.remove();
     authority?.remove();
     if (folder !== undefined) rmSync(folder, { recursive: true, force: true });
   });
@@ -113,6 +121,14 @@ describe.skipIf(!runs)('the built command with everything at once', () => {
     }
   }, 60_000);
 
+  it.skipIf(!hasSlapd)('asks a directory over StartTLS (slapd)', async () => {
+    await slapd?.user('ann', 'secret');
+    const login = (password: string) =>
+      mqtt.connectAsync(`mqtt://127.0.0.1:${ports.tcp}`, { username: 'ann', password, reconnectPeriod: 0 });
+    await (await login('secret')).endAsync();
+    await expect(login('wrong')).rejects.toThrow('Not authorized');
+  });
+
   it('runs rules, checks payloads, calls the webhook, records, and reaches a broker over TLS', async () => {
     const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${ports.tcp}`, { reconnectPeriod: 0, protocolVersion: 5 });
     const seen = new Map<string, string>();
@@ -120,6 +136,8 @@ describe.skipIf(!runs)('the built command with everything at once', () => {
     await client.subscribeAsync(['rule/out', 'back/#', 'schema/#'], { qos: 1 });
     await client.publishAsync('rule/in', '{"v":21}', { qos: 1 });
     await expect.poll(() => seen.get('rule/out')).toBe('{"v":42}');
+    await client.publishAsync(...PLANT[0]);
+    await expect.poll(() => seen.get('rule/out')).toBe('{"v":23.9}');
     await client.publishAsync('hook/1', 'called', { qos: 1 });
     await expect.poll(() => hooked.join('')).toContain('called');
     await expect(client.publishAsync('schema/1', '[]', { qos: 1 })).rejects.toThrow();

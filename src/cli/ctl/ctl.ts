@@ -10,6 +10,7 @@ import { addConfigCommands } from './config.ts';
 import { addEventsCommand } from './events.ts';
 import { addRecordingCommands } from './recording.ts';
 import { addRuleCommands } from './rule.ts';
+import { addSparkplugCommands } from './sparkplug.ts';
 import { type Column, column, facts, mqttVersion, type Row, sizeColumn, sizeText, uptimeText } from './table.ts';
 import { top } from './top.ts';
 import { addTopicCommand } from './topics.ts';
@@ -325,6 +326,7 @@ export function registerCtl(
   addRecordingCommands(ctl, add, wholeNumber);
   addAccountCommands(ctl, add);
   addUserCommands(ctl, add);
+  addSparkplugCommands(ctl, add);
   addEventsCommand(ctl, add, wholeNumber);
   addConfigCommands(ctl, add);
   add(ctl, 'reload', 'reload the configuration; exit 1 if it is not fully applied', async (work) => {

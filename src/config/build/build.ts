@@ -9,7 +9,9 @@ import { warnLoops } from '../loops.ts';
 import { nngBridges } from '../nngbridges.ts';
 import type { Position } from '../problem.ts';
 import type { ProxyConfig } from '../proxy.ts';
+import { effective } from '../schema/effective.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
+import { SPARKPLUG } from '../schema/sparkplug.ts';
 import type { Sink } from '../sink.ts';
 import { isLoopback } from '../values.ts';
 import { buildAuth } from './auth.ts';
@@ -43,6 +45,7 @@ export function buildConfig(root: CheckedRoot, hasEnv: HasEnv, sink: Sink): Conf
     persistence,
     record: buildRecord(root, persistence, sink),
     bridges: { nng: buildNng(root, sink), mqtt: buildMqttBridges(root, sink) },
+    sparkplug: effective(SPARKPLUG, root.sparkplug),
     plugins: root.plugins,
     topics: buildTopics(root, sink),
     validation: buildValidation(root, sink),

@@ -19,6 +19,7 @@ import { PROXY } from './proxy.ts';
 import { QUOTAS } from './quotas.ts';
 import { RECORD } from './record.ts';
 import { RULES } from './rules.ts';
+import { SPARKPLUG } from './sparkplug.ts';
 import { TOPICS, VALIDATION } from './topics.ts';
 import { TRACING } from './tracing.ts';
 import { UPSTREAMS } from './upstreams.ts';
@@ -38,6 +39,7 @@ export const SECTIONS = {
   auth: AUTH,
   persistence: PERSISTENCE,
   record: RECORD,
+  sparkplug: SPARKPLUG,
   topics: TOPICS,
   validation: VALIDATION,
   quotas: QUOTAS,

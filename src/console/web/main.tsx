@@ -12,11 +12,12 @@
 //   lib/chineseadmin.ts        The texts of what admins set up, in Chinese: connections of bridges, TLS, certificates
 //   lib/chineseanswers.ts      What the gateway answers, in Chinese: refusals, problems of fields, steps of a test
 //   lib/chinesekeys.ts         The descriptions of all configuration keys in Chinese
-//   lib/chinesekeysaddons.ts   The descriptions of the configuration keys of LDAP in Chinese, by their English text
+//   lib/chinesekeysaddons.ts   The descriptions of the keys of LDAP and Sparkplug in Chinese, by their English text
 //   lib/chinesekeysbridges.ts  The descriptions of configuration keys in Chinese, by the English ones
 //   lib/chinesekeysbroker.ts   The descriptions of configuration keys in Chinese, by the English ones: listeners
 //   lib/chinesekeysproxy.ts    The descriptions of configuration keys in Chinese, by the English ones: the proxy
 //   lib/chinesepast.ts         The texts of what looks back, in Chinese: recording, events, charts of the past
+//   lib/chinesesparkplug.ts    The texts of the Sparkplug page and preview in Chinese
 //   lib/format.ts              Numbers, sizes, times as people read them
 //   lib/formdoc.ts             What the forms of both kinds of bridges have in common on the way to a document and back
 //   lib/frame.ts               Which bytes of a bridge's frame are topic, delimiter and payload
@@ -66,6 +67,7 @@
 //   pages/ruletester.tsx       What a rule would do with one message or frame, byte by byte
 //   pages/ruletrial.tsx        What a rule would do with one message, or does with the messages of the next seconds
 //   pages/security.tsx         Security: who may come in through which listener, what decides on rights
+//   pages/sparkplug.tsx        Sparkplug: edge nodes and devices with their state
 //   pages/tlsfields.tsx        The TLS fields of a bridge to a remote broker: authority
 //   pages/topicdetail.tsx      One topic of the topic page: how much comes on it, its retained value, who gets it
 //   pages/topichistory.tsx     What was recorded of one topic: its messages, and a number of them over time
@@ -81,7 +83,9 @@
 //   ui/identifier.tsx          A long name on one line: its beginning and its end stay readable, the middle gives way
 //   ui/keepcheck.tsx           The choice whether changes are kept; nothing where they cannot be
 //   ui/parts.tsx               Small pieces that all pages are made of: buttons, badges, fields, panels, notices
+//   ui/payload.tsx             The payload of one message, in the form that fits it best or that the reader chooses
 //   ui/shell.tsx               The frame around every page: head with switches, list of pages, the page itself
+//   ui/sparkplug.tsx           Sparkplug B metrics as a table, and one message decoded
 //   ui/toast.tsx               Short notices at the edge of the page: what was done, what failed
 import { render } from 'preact';
 import 'uplot/dist/uPlot.min.css';

@@ -1,6 +1,7 @@
 // The texts of the pages in Chinese, by the English ones. A test finds what is missing.
 import { ADMIN_WORDS } from './chineseadmin.ts';
 import { PAST_WORDS } from './chinesepast.ts';
+import { SPARKPLUG_WORDS } from './chinesesparkplug.ts';
 
 export const CHINESE: Readonly<Record<string, string>> = {
   Clients: '客户端',
@@ -469,5 +470,6 @@ export const CHINESE: Readonly<Record<string, string>> = {
   'Sessions of this user end immediately.': '该用户的会话会立即结束。',
   'MQTT users': 'MQTT 用户',
   ...PAST_WORDS,
+  ...SPARKPLUG_WORDS,
   ...ADMIN_WORDS,
 };

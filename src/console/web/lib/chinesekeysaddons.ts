@@ -1,4 +1,4 @@
-// The descriptions of the configuration keys of LDAP in Chinese, by their English text. Part of chinesekeys.ts.
+// The descriptions of the keys of LDAP and Sparkplug in Chinese, by their English text. Part of chinesekeys.ts.
 
 export const ADDON_KEYS: Readonly<Record<string, string>> = {
   'The rule is for members of this LDAP group.': '规则适用于此 LDAP 组的成员。',
@@ -26,4 +26,17 @@ export const ADDON_KEYS: Readonly<Record<string, string>> = {
   'Only members of one of these groups may connect. Empty = all users.': '仅允许这些组的成员连接。留空表示所有用户。',
   'How often users with a session, and their groups, are looked up again. 0 = only at login.':
     '重新查询已有会话的用户及其所属组的间隔。0 表示仅在登录时查询。',
+  'Follow Sparkplug B edge nodes, devices and hosts, and decode their metrics for rules.':
+    '跟踪 Sparkplug B 边缘节点、设备和主机，并为规则解码其指标。',
+  'Act as a host application: publish STATE under this id. Absent = publish none.':
+    '作为主机应用，以此 ID 发布 STATE。未设置时不发布。',
+  'Ask an edge node for its births after a gap in seq, or data that no birth has declared.':
+    'seq 不连续或收到未声明的数据时，请求边缘节点重发上线消息。',
+  'Retain the latest births below $sparkplug/certificates/.': '在 $sparkplug/certificates/ 下保留最新的上线消息。',
+  'Sparkplug metrics whose values are exported to Prometheus; a final * stands for any rest of the name.':
+    '导出到 Prometheus 的 Sparkplug 指标；末尾的 * 匹配名称的其余部分。',
+  'Largest number of exported states, and of exported values. 0 = none.':
+    '导出的状态和数值各自的数量上限。0 表示不导出。',
+  'Memory for edge nodes, devices and their metrics.': '边缘节点、设备及其指标可用的内存。',
+  'Larger Sparkplug messages are delivered but not decoded.': '超过此大小的 Sparkplug 消息照常投递，但不解码。',
 };

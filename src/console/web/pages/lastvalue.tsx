@@ -9,7 +9,8 @@ import { Stream } from '../lib/live.ts';
 import type { LiveMessage } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Chart } from '../ui/chart.tsx';
-import { Empty, Facts, Payload, Scroll } from '../ui/parts.tsx';
+import { Empty, Facts, Scroll } from '../ui/parts.tsx';
+import { Payload } from '../ui/payload.tsx';
 
 /** Messages whose numbers are drawn. */
 const DRAWN = 300;
@@ -115,7 +116,7 @@ export function LastValue({ topic, held }: { readonly topic: string; readonly he
       {(last.newer ?? 0) > 0 && (
         <p class="note">{t('{n} newer messages arrived too fast to be kept.', { n: count(last.newer ?? 0) })}</p>
       )}
-      <Payload base64={last.payload_base64} total={last.bytes} />
+      <Payload topic={topic} time={last.time} base64={last.payload_base64} total={last.bytes} />
       {(seen.at(-1)?.leaves.length ?? 0) > 0 && <Values seen={seen} chosen={chosen} onChoose={setAsked} />}
       {chosen !== null && points.length > 1 && (
         <Chart

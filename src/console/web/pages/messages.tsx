@@ -8,7 +8,8 @@ import { type Link, Stream } from '../lib/live.ts';
 import { isTopicFilter } from '../lib/topicfilter.ts';
 import type { LiveMessage } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Button, Check, Empty, Facts, IconButton, Panel, Payload, Scroll, TextField } from '../ui/parts.tsx';
+import { Badge, Button, Check, Empty, Facts, IconButton, Panel, Scroll, TextField } from '../ui/parts.tsx';
+import { Payload } from '../ui/payload.tsx';
 import { Publish } from './publish.tsx';
 
 /** Messages that are kept on the page. */
@@ -232,7 +233,12 @@ function Live() {
                         [t('Content type'), message.content_type ?? '–'],
                       ]}
                     />
-                    <Payload base64={message.payload_base64} total={message.bytes} />
+                    <Payload
+                      topic={message.topic}
+                      time={message.time}
+                      base64={message.payload_base64}
+                      total={message.bytes}
+                    />
                   </div>
                 )}
               </li>

@@ -6,7 +6,8 @@ import { bytes, count, date, duration, short } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Chart } from '../ui/chart.tsx';
-import { Button, Choice, Empty, Facts, Failed, Panel, Payload, TextField } from '../ui/parts.tsx';
+import { Button, Choice, Empty, Facts, Failed, Panel, TextField } from '../ui/parts.tsx';
+import { Payload } from '../ui/payload.tsx';
 import { Replays } from './replays.tsx';
 
 interface Status {
@@ -139,7 +140,7 @@ export function Messages({ wanted }: { readonly wanted: Wanted }) {
                     ...Object.entries(row.properties).map(([name, value]) => [name, short(value, 200)] as const),
                   ]}
                 />
-                <Payload base64={row.payload_base64} />
+                <Payload topic={row.topic} time={row.time} base64={row.payload_base64} />
               </div>
             )}
           </li>

@@ -10,7 +10,8 @@ import type { TopicNode } from '../lib/topictree.ts';
 import type { Meta, Retained, Subscription } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { BYTE_STEPS, Chart } from '../ui/chart.tsx';
-import { Button, Confirm, Empty, Facts, Failed, Panel, Payload } from '../ui/parts.tsx';
+import { Button, Confirm, Empty, Facts, Failed, Panel } from '../ui/parts.tsx';
+import { Payload } from '../ui/payload.tsx';
 import { LastValue } from './lastvalue.tsx';
 import { TopicHistory } from './topichistory.tsx';
 
@@ -98,7 +99,7 @@ function Value({ topic, onCleared }: { readonly topic: string; readonly onCleare
         ]}
       />
       {message.payload_base64 !== undefined ? (
-        <Payload base64={message.payload_base64} />
+        <Payload topic={topic} base64={message.payload_base64} />
       ) : (
         <Empty>{t('The payload is too large to display.')}</Empty>
       )}

@@ -23,6 +23,7 @@ import { ProxyPage } from '../pages/proxy.tsx';
 import { RecordingPage } from '../pages/recording.tsx';
 import { RulesPage } from '../pages/rules.tsx';
 import { SecurityPage } from '../pages/security.tsx';
+import { SparkplugPage } from '../pages/sparkplug.tsx';
 import { TopicsPage } from '../pages/topics.tsx';
 import { Icon, Mark } from './icons.tsx';
 import { IconButton } from './parts.tsx';
@@ -34,7 +35,7 @@ interface PageRow {
   readonly page: ComponentType;
 }
 
-function pagesOf(user: Me, proxy: boolean): readonly PageRow[] {
+function pagesOf(user: Me, proxy: boolean, sparkplug: boolean): readonly PageRow[] {
   const admin = user.role === 'admin';
   return [
     { id: 'overview', title: t('Overview'), page: OverviewPage },
@@ -43,6 +44,7 @@ function pagesOf(user: Me, proxy: boolean): readonly PageRow[] {
     { id: 'clients', title: t('Clients'), page: ClientsPage },
     { id: 'topics', title: t('Topics'), page: TopicsPage },
     { id: 'messages', title: t('Messages'), page: MessagesPage },
+    ...(sparkplug ? [{ id: 'sparkplug', title: 'Sparkplug', page: SparkplugPage }] : []),
     { id: 'recording', title: t('Recording'), page: RecordingPage },
     { id: 'events', title: t('Events'), page: EventsPage },
     ...(proxy ? [{ id: 'proxy', title: t('Proxy'), page: ProxyPage }] : []),
@@ -120,7 +122,8 @@ function Console({ user, active }: { readonly user: Me; readonly active: boolean
   const at = useStore(place);
   const main = useRef<HTMLElement>(null);
   const proxy = useLoaded(() => fetchData<readonly Upstream[]>('/proxy/upstreams'), 'proxy');
-  const pages = pagesOf(user, (proxy.value ?? []).length > 0);
+  const sparkplug = useLoaded(() => fetchData<{ enabled: boolean }>('/sparkplug'), 'sparkplug');
+  const pages = pagesOf(user, (proxy.value ?? []).length > 0, sparkplug.value?.enabled === true);
   const current = pages.find(({ id }) => id === at.page) ?? pages[0];
   useEffect(() => {
     if (!active) return;

@@ -1,0 +1,43 @@
+// The keys of sparkplug: each once, with type, default and text. Data for schema.ts; to add a key, add a row here, its
+// name in code to sparkplug/sparkplug.ts, and run `make docs`.
+import { block, list } from './blocks.ts';
+import { flag, int, size, text } from './keys.ts';
+
+function checkName(name: string): string | null {
+  return name.slice(0, -1).includes('*') ? '* may stand only at the end' : null;
+}
+
+export const SPARKPLUG = block(
+  {
+    enable: flag({
+      default: false,
+      restart: true,
+      text: 'Follow Sparkplug B edge nodes, devices and hosts, and decode their metrics for rules.',
+    }),
+    host_id: text({
+      default: null,
+      restart: true,
+      text: 'Act as a host application: publish STATE under this id. Absent = publish none.',
+      example: 'tidegate',
+      check: (id) => (/^[^/+#\p{Cc}]{1,256}$/u.test(id) ? null : 'one topic level without + or # expected'),
+    }),
+    request_rebirth: flag({
+      default: false,
+      text: 'Ask an edge node for its births after a gap in seq, or data that no birth has declared.',
+    }),
+    certificates: flag({ default: false, text: 'Retain the latest births below $sparkplug/certificates/.' }),
+    export_metrics: list(text({ text: 'Name of a metric.', check: checkName }), {
+      single: true,
+      text: 'Sparkplug metrics whose values are exported to Prometheus; a final * stands for any rest of the name.',
+      example: ['temperature', 'Motor/*'],
+    }),
+    max_series: int({
+      default: 2000,
+      max: 100_000,
+      text: 'Largest number of exported states, and of exported values. 0 = none.',
+    }),
+    max_memory: size({ default: '32MB', min: 16_384, text: 'Memory for edge nodes, devices and their metrics.' }),
+    max_payload: size({ default: '1MB', min: 1024, text: 'Larger Sparkplug messages are delivered but not decoded.' }),
+  },
+  { unknown: 'error', text: 'Sparkplug B: docs/sparkplug.md.' },
+);

@@ -1,0 +1,146 @@
+// Sparkplug: edge nodes and devices with their state, the metrics of the chosen one by name, host applications.
+import { useState } from 'preact/hooks';
+import type { HostRow, NodeRow } from '../../../sparkplug/sparkplug.ts';
+import { call, can, escaped, fetchData, query } from '../lib/api.ts';
+import { count, date } from '../lib/format.ts';
+import { useLoaded } from '../lib/live.ts';
+import { hrefOf, place } from '../lib/route.ts';
+import { useStore } from '../lib/store.ts';
+import { t } from '../lib/words.ts';
+import { Badge, Button, Empty, Failed, Panel, Scroll, SearchBox } from '../ui/parts.tsx';
+import { type Metric, MetricTable } from '../ui/sparkplug.tsx';
+import { attempt } from '../ui/toast.tsx';
+
+const EVERY_MS = 2000;
+const ROWS = 200;
+const TONES = { online: 'good', offline: 'bad', unknown: 'warn' };
+
+function nameOf({ group, node, device }: NodeRow): string {
+  return [group, node, device].filter((id) => id !== '').join('/');
+}
+
+function problemText(problem: string | null): string {
+  const texts: Readonly<Record<string, string>> = {
+    unreadable: t('A message could not be decoded'),
+    'no-birth': t('Data without a birth'),
+    sequence: t('Messages were missed'),
+    'unknown-metric': t('A metric is not in the birth'),
+    memory: t('Memory limit reached'),
+  };
+  return problem === null ? '–' : (texts[problem] ?? problem);
+}
+
+/** The first rows of a list, its search box, and what to say below it. */
+function useListing<Row>(path: string, label: string, device?: string) {
+  const [search, setSearch] = useState('');
+  const asked = `${path}${query({ search, device, limit: ROWS })}`;
+  const load = () => call<{ data: readonly Row[]; meta: { count: number } }>('GET', asked);
+  const { value, error } = useLoaded(load, asked, EVERY_MS);
+  const total = value?.meta.count;
+  const notes = (
+    <>
+      <Failed error={error} />
+      {total === 0 && <Empty>{search === '' ? t('No birth has declared any yet.') : t('No name matches.')}</Empty>}
+      {total !== undefined && total > ROWS && (
+        <p class="note">{t('{n} more: search to find them.', { n: count(total - ROWS) })}</p>
+      )}
+    </>
+  );
+  return { rows: value?.data ?? [], box: <SearchBox label={label} value={search} onValue={setSearch} />, notes };
+}
+
+function NodeTable({ rows, chosen }: { readonly rows: readonly NodeRow[]; readonly chosen: string }) {
+  return (
+    <Scroll look="table-box tall" label={t('Edge nodes and devices')}>
+      <table class="list">
+        <thead>
+          <tr>
+            <th>{t('Name')}</th>
+            <th>{t('State')}</th>
+            <th>{t('State changed')}</th>
+            <th>{t('Last message')}</th>
+            <th class="number">{t('Metrics')}</th>
+            <th class="number">
+              <code>bdSeq</code>
+            </th>
+            <th class="number">
+              <code>seq</code>
+            </th>
+            <th>{t('Last error')}</th>
+          </tr>
+        </thead>
+        <tbody>
+          {rows.map((row) => (
+            <tr key={nameOf(row)}>
+              <td>
+                <a href={hrefOf('sparkplug', nameOf(row))} aria-current={nameOf(row) === chosen}>
+                  <code>{nameOf(row)}</code>
+                </a>
+              </td>
+              <td>
+                <Badge state={TONES[row.state]} text={t(row.state)} />
+              </td>
+              <td class="muted">{date(row.since)}</td>
+              <td class="muted">{date(row.last_message_at)}</td>
+              <td class="number">{count(row.metrics)}</td>
+              <td class="number">{String(row.bd_seq ?? '–')}</td>
+              <td class="number">{row.seq ?? '–'}</td>
+              <td class={row.problem === null ? 'muted' : 'warn-text'}>{problemText(row.problem)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </Scroll>
+  );
+}
+
+function Metrics({ name }: { readonly name: string }) {
+  const [group, node, device] = name.split('/');
+  const path = `/sparkplug/nodes/${escaped(group)}/${escaped(node)}`;
+  const { rows, box, notes } = useListing<Metric>(`${path}/metrics`, t('Name of a metric'), device);
+  const rebirth = (): void => void attempt(() => call('POST', `${path}/rebirth`), t('Rebirth requested.'));
+  const tools = (
+    <>
+      {box}
+      <Button onClick={rebirth}>{t('Request rebirth')}</Button>
+    </>
+  );
+  return (
+    <Panel title={<code>{name}</code>} tools={tools}>
+      {rows.length > 0 && <MetricTable metrics={rows} />}
+      {notes}
+    </Panel>
+  );
+}
+
+function Hosts() {
+  const { value } = useLoaded(() => fetchData<{ hosts: readonly HostRow[] }>('/sparkplug'), 'hosts', EVERY_MS);
+  if (value === null || value.hosts.length === 0) return null;
+  return (
+    <div class="bar">
+      <span class="muted">{t('Host applications')}</span>
+      {value.hosts.map(({ host, online, own }) => (
+        <span key={host}>
+          <code>{host}</code> {own && <span class="muted">{t('(this gateway)')}</span>}{' '}
+          <Badge state={online ? 'good' : 'bad'} text={online ? t('online') : t('offline')} />
+        </span>
+      ))}
+    </div>
+  );
+}
+
+export function SparkplugPage() {
+  const { rest } = useStore(place);
+  const { rows, box, notes } = useListing<NodeRow>('/sparkplug/nodes', t('Group, node or device'));
+  const chosen = rest === '' && rows.length > 0 ? nameOf(rows[0]) : rest;
+  return (
+    <>
+      <Hosts />
+      <Panel title={t('Edge nodes and devices')} tools={box}>
+        {rows.length > 0 && <NodeTable rows={rows} chosen={chosen} />}
+        {notes}
+      </Panel>
+      {chosen !== '' && can('operator') && <Metrics key={chosen} name={chosen} />}
+    </>
+  );
+}

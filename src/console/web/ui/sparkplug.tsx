@@ -1,0 +1,90 @@
+// Sparkplug B metrics as a table, and one message decoded. The gateway decodes it, because only the gateway knows the
+// names that a birth gave its aliases.
+import type { MetricRow, Preview } from '../../../sparkplug/sparkplug.ts';
+import { call } from '../lib/api.ts';
+import { date } from '../lib/format.ts';
+import { useLoaded } from '../lib/live.ts';
+import { t } from '../lib/words.ts';
+import { Badge, Failed, Scroll } from './parts.tsx';
+
+const GOOD_QUALITY = 192;
+
+export type Metric = MetricRow & { readonly stale?: boolean; readonly historical?: boolean };
+
+/** An edge node may send any number as a time. */
+export function timeText(ms: number | null): string {
+  if (ms === null) return '–';
+  return Number.isNaN(new Date(ms).getTime()) ? String(ms) : date(ms);
+}
+
+function valueText({ value, type, omitted }: Metric): string {
+  if (omitted) return t('too large or malformed');
+  if (type === 'DateTime' && typeof value === 'number') return timeText(value);
+  return typeof value === 'string' ? value : JSON.stringify(value);
+}
+
+export function MetricTable({ metrics }: { readonly metrics: readonly Metric[] }) {
+  return (
+    <Scroll look="table-box" label={t('Metrics')}>
+      <table class="list">
+        <thead>
+          <tr>
+            <th>{t('Name')}</th>
+            <th>{t('Value')}</th>
+            <th>{t('Type')}</th>
+            <th class="number">{t('Alias')}</th>
+            <th>{t('Time')}</th>
+          </tr>
+        </thead>
+        <tbody>
+          {metrics.map((metric, i) => (
+            <tr key={i}>
+              <td>{metric.name === null ? t('unknown alias') : <code>{metric.name}</code>}</td>
+              <td class="metric-value">
+                <code>{valueText(metric)}</code> {metric.unit}{' '}
+                {metric.stale && <Badge state="warn" text={t('outdated')} />}
+                {metric.historical && <Badge state="info" text={t('historical')} />}
+                {metric.quality !== null && metric.quality !== GOOD_QUALITY && (
+                  <Badge state="bad" text={t('quality {n}', { n: metric.quality })} />
+                )}
+              </td>
+              <td>
+                <code>{metric.type}</code>
+              </td>
+              <td class="number">{String(metric.alias ?? '–')}</td>
+              <td class="muted">{timeText(metric.timestamp)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </Scroll>
+  );
+}
+
+export interface Received {
+  readonly base64: string;
+  readonly topic: string;
+  /** When it reached the gateway; absent: not known, and no aliases are resolved. */
+  readonly time?: number;
+}
+
+export function SparkplugMessage({ base64, topic, time = 0 }: Received) {
+  const body = { payload_base64: base64, topic, time };
+  const load = () => call<{ data: { message: Preview | null } }>('POST', '/sparkplug/decode', body);
+  const { value, error } = useLoaded(load, JSON.stringify(body));
+  if (value === null || error !== null) return <Failed error={error} />;
+  const { message } = value.data;
+  if (message === null) return <p class="note">{t('Not valid {n}.', { n: 'Sparkplug B' })}</p>;
+  const metrics = message.metrics.map((metric) => ({ ...metric, timestamp: metric.timestamp ?? message.timestamp }));
+  return (
+    <>
+      <MetricTable metrics={metrics} />
+      {message.seq !== null && (
+        <p class="note">
+          <code>seq {message.seq}</code>
+        </p>
+      )}
+      {message.more > 0 && <p class="note">{t('Only the first {n} are shown.', { n: metrics.length })}</p>}
+    </>
+  );
+}

@@ -1,0 +1,50 @@
+// What is known of one edge node or device. Kept by inventory.ts, changed by tracker.ts.
+import type { Catalog, Metric } from './catalog.ts';
+import type { Problem } from './metrics.ts';
+import type { Address, Listed, NodeRow, Shown } from './sparkplug.ts';
+
+export function nameOf({ group, node, device }: Address): string {
+  return device === '' ? `${group}/${node}` : `${group}/${node}/${device}`;
+}
+
+export class Entity implements Listed<NodeRow> {
+  readonly name: string;
+  readonly address: Address;
+  /** The edge node of a device; that of an edge node is itself. */
+  readonly node: Entity;
+  state: NodeRow['state'] = 'unknown';
+  /** Wall-clock milliseconds: of the last change of state, birth and message. */
+  since = 0;
+  bornAt = 0;
+  lastMessageAt = 0;
+  /** Of its last birth; stays after its death. */
+  catalog: Catalog | null = null;
+  problem: Problem | null = null;
+  /** Its last birth could not be read or kept, so asking for it again would not help. */
+  birthFailed = false;
+
+  // Of edge nodes only.
+  readonly devices = new Set<Entity>();
+  /** Those that a death of the node has to visit. */
+  readonly onlineDevices = new Set<Entity>();
+  bdSeq: Shown = null;
+  seq: number | null = null;
+  /** Monotonic milliseconds. */
+  rebirthAskedMs = Number.NEGATIVE_INFINITY;
+
+  constructor({ group, node, device }: Address, parent: Entity | null) {
+    this.address = { group, node, device };
+    this.name = nameOf(this.address);
+    this.node = parent ?? this;
+  }
+
+  listMetrics(): Iterable<Metric> {
+    return this.catalog?.metrics() ?? [];
+  }
+
+  row(): NodeRow {
+    const { address, state, since, seq, problem } = this;
+    const metrics = this.catalog?.size ?? 0;
+    return { ...address, state, since, last_message_at: this.lastMessageAt, metrics, bd_seq: this.bdSeq, seq, problem };
+  }
+}

@@ -1,0 +1,129 @@
+// All edge nodes and devices that are known, within max_memory. Used by tracker.ts. To make room, those that are not
+// online are forgotten, the oldest first; one that is online never gives way to another.
+import type { Clock } from '../base/clock.ts';
+import { textBytes } from '../base/ledger.ts';
+import type { Cell, Metrics } from '../base/metrics.ts';
+import type { Catalog } from './catalog.ts';
+import { Entity, nameOf } from './entity.ts';
+import { SPARKPLUG_METRICS } from './metrics.ts';
+import { SeriesExport } from './series.ts';
+import type { Address, SparkplugOptions } from './sparkplug.ts';
+
+/** The object, its sets, an empty catalog, and its entries here. */
+const ENTITY_BYTES = 1300;
+
+/** Its ids keep the topic alive that they were cut from. */
+function ownBytes({ name }: Entity): number {
+  return ENTITY_BYTES + 2 * textBytes(name);
+}
+
+export class Inventory {
+  bytes = 0;
+  private readonly clock: Clock;
+  private readonly options: () => SparkplugOptions;
+  private readonly series: SeriesExport;
+  private readonly evicted: Cell;
+  private readonly counts: Readonly<Record<'node' | 'device', Readonly<Record<Entity['state'], Cell>>>>;
+  private readonly entities = new Map<string, Entity>();
+  private readonly evictable = new Set<Entity>();
+
+  constructor(metrics: Metrics, clock: Clock, options: () => SparkplugOptions) {
+    this.clock = clock;
+    this.options = options;
+    this.series = new SeriesExport(metrics, options);
+    this.evicted = metrics.cell(SPARKPLUG_METRICS.evicted);
+    const cells = (kind: string): Record<Entity['state'], Cell> => {
+      const cell = (state: string): Cell => metrics.cell(SPARKPLUG_METRICS.known, { kind, state });
+      return { online: cell('online'), offline: cell('offline'), unknown: cell('unknown') };
+    };
+    this.counts = { node: cells('node'), device: cells('device') };
+  }
+
+  find(address: Address): Entity | undefined {
+    return this.entities.get(nameOf(address));
+  }
+
+  /** Each edge node, followed by its devices. */
+  *all(): Generator<Entity> {
+    for (const entity of this.entities.values()) {
+      if (entity.node !== entity) continue;
+      yield entity;
+      yield* entity.devices;
+    }
+  }
+
+  /** The known one or a new one; undefined when there is no room. */
+  meet(address: Address): Entity | undefined {
+    const known = this.find(address);
+    if (known !== undefined) return known;
+    const parent = address.device === '' ? null : this.meet({ ...address, device: '' });
+    if (parent === undefined) return undefined;
+    const entity = new Entity(address, parent);
+    if (!this.reserve(ownBytes(entity), entity)) return undefined;
+    entity.since = this.clock.now();
+    parent?.devices.add(entity);
+    this.entities.set(entity.name, entity);
+    this.evictable.add(entity);
+    this.countOf(entity).value++;
+    return entity;
+  }
+
+  /** Any change of an edge node, also a new birth, ends its devices: they have to be born again. */
+  setState(entity: Entity, state: Entity['state']): void {
+    for (const device of entity.onlineDevices) this.setState(device, state === 'unknown' ? state : 'offline');
+    this.countOf(entity).value--;
+    entity.state = state;
+    entity.since = this.clock.now();
+    this.countOf(entity).value++;
+    this.evictable.delete(entity);
+    entity.node.onlineDevices.delete(entity);
+    if (state !== 'online') this.evictable.add(entity);
+    else if (entity.node !== entity) entity.node.onlineDevices.add(entity);
+    this.series.update(entity);
+  }
+
+  /** False when there is no room: it then has none. */
+  setCatalog(entity: Entity, catalog: Catalog | null): boolean {
+    this.bytes -= entity.catalog?.bytes ?? 0;
+    const fits = this.reserve(catalog?.bytes ?? 0, entity);
+    entity.catalog = fits ? catalog : null;
+    return fits;
+  }
+
+  /** Counts more bytes, or fewer, for an entity. False when there is no room; nothing is counted then. */
+  reserve(bytes: number, entity: Entity): boolean {
+    if (bytes > 0 && !this.shrinkTo(this.options().maxMemory - bytes, entity)) return false;
+    this.bytes += bytes;
+    return true;
+  }
+
+  /** After the options have changed. O(metrics). */
+  exportAgain(): void {
+    for (const entity of this.entities.values()) this.series.remove(entity);
+    for (const entity of this.entities.values()) this.series.update(entity);
+  }
+
+  private shrinkTo(bytes: number, spared: Entity): boolean {
+    if (bytes < 0) return false;
+    for (const entity of this.evictable) {
+      if (this.bytes <= bytes) break;
+      if (entity !== spared && entity !== spared.node) this.evict(entity);
+    }
+    return this.bytes <= bytes;
+  }
+
+  private evict(entity: Entity): void {
+    for (const device of entity.devices) this.evict(device);
+    entity.node.devices.delete(entity);
+    this.entities.delete(entity.name);
+    this.evictable.delete(entity);
+    this.series.remove(entity);
+    this.bytes -= ownBytes(entity) + (entity.catalog?.bytes ?? 0);
+    this.countOf(entity).value--;
+    this.evicted.value++;
+  }
+
+  private countOf(entity: Entity): Cell {
+    return this.counts[entity.node === entity ? 'node' : 'device'][entity.state];
+  }
+}

@@ -1,0 +1,127 @@
+// The payload of Sparkplug B, read within bounds, and the command that the gateway writes. Pure. Values stay as they
+// are on the wire, because only the birth gives their types (value.ts). Source: Sparkplug 3.0.0 section 6.4.
+//
+//   Payload      1 timestamp, 2 metrics, 3 seq, 4 uuid, 5 body
+//   Metric       1 name, 2 alias, 3 timestamp, 4 datatype, 5 is_historical, 7 is_null, 9 properties,
+//                10-15 scalar, 16 bytes, 17 data set, 18 template
+//   Template     2 metrics, 5 is_definition
+//   PropertySet  1 keys, 2 values (3-8 scalar)
+import { unzipSync } from 'node:zlib';
+import protobuf from 'protobufjs/minimal.js';
+import { BOOLEAN, type Raw } from './value.ts';
+import { Budget, BYTES, Fields, type Integer, type Scalar, tag, VARINT } from './wire.ts';
+
+/** Templates inside each other. */
+const DEEPEST = 8;
+/** Real payloads have more bytes a field, and shrink by less. Both bound the time that one payload takes. */
+const BYTES_A_FIELD = 4;
+const MOST_INFLATION = 32;
+/** The uuid with which Eclipse Tahu marks a body that is the payload in gzip or deflate. */
+const COMPRESSED = 'SPBV1.0_COMPRESSED';
+
+export class WireMetric {
+  name = '';
+  alias: Integer | null = null;
+  timestamp: number | null = null;
+  /** 0: not given. */
+  type = 0;
+  historical = false;
+  /** Bytes are a view into the payload. */
+  raw: Raw = null;
+  unit: string | null = null;
+  quality: number | null = null;
+  /** Of a template; a definition has none here, since it holds no values. */
+  members: readonly WireMetric[] | null = null;
+}
+
+export interface Payload {
+  timestamp: number | null;
+  seq: number | null;
+  readonly metrics: WireMetric[];
+  uuid: string;
+  body: Uint8Array | null;
+}
+
+function readProperties(fields: Fields, metric: WireMetric): void {
+  const keys: string[] = [];
+  const values: (Scalar | null)[] = [];
+  while (fields.next()) {
+    if (fields.is(1, BYTES)) keys.push(fields.reader.string());
+    else if (fields.is(2, BYTES)) values.push(fields.wrapped(3));
+    else fields.skip();
+  }
+  for (const [i, value] of values.entries()) {
+    if (keys[i] === 'engUnit' && typeof value === 'string') metric.unit = value;
+    if (keys[i] === 'Quality' && Number.isInteger(value)) metric.quality = Number(value);
+  }
+}
+
+function readMembers(fields: Fields, depth: number): WireMetric[] {
+  if (depth > DEEPEST) throw new Error('templates are nested too deeply');
+  const members: WireMetric[] = [];
+  let definition = false;
+  while (fields.next()) {
+    if (fields.is(2, BYTES)) members.push(fields.inside(() => readMetric(fields, depth)));
+    else if (fields.is(5, VARINT)) definition = fields.reader.bool();
+    else fields.skip();
+  }
+  return definition ? [] : members;
+}
+
+function readMetric(fields: Fields, depth = 0): WireMetric {
+  const { reader } = fields;
+  const metric = new WireMetric();
+  let isNull = false;
+  while (fields.next()) {
+    if (fields.is(1, BYTES)) metric.name = reader.string();
+    else if (fields.is(2, VARINT)) metric.alias = fields.integer();
+    else if (fields.is(3, VARINT)) metric.timestamp = Number(fields.integer());
+    else if (fields.is(4, VARINT)) metric.type = reader.uint32();
+    else if (fields.is(5, VARINT)) metric.historical = reader.bool();
+    else if (fields.is(7, VARINT)) isNull = reader.bool();
+    else if (fields.is(9, BYTES)) fields.inside(() => readProperties(fields, metric));
+    else if (fields.is(16, BYTES) || fields.is(17, BYTES)) metric.raw = reader.bytes();
+    else if (fields.is(18, BYTES)) metric.members = fields.inside(() => readMembers(fields, depth + 1));
+    else metric.raw = fields.scalar(10) ?? metric.raw;
+  }
+  if (metric.name === '' && metric.alias === null) throw new Error('a metric has neither name nor alias');
+  if (isNull) metric.raw = null;
+  return metric;
+}
+
+function readPayload(fields: Fields): Payload {
+  const payload: Payload = { timestamp: null, seq: null, metrics: [], uuid: '', body: null };
+  while (fields.next()) {
+    if (fields.is(2, BYTES)) payload.metrics.push(fields.inside(readMetric));
+    else if (fields.is(1, VARINT)) payload.timestamp = Number(fields.integer());
+    else if (fields.is(3, VARINT)) payload.seq = Number(fields.integer());
+    else if (fields.is(4, BYTES)) payload.uuid = fields.reader.string();
+    else if (fields.is(5, BYTES)) payload.body = fields.reader.bytes();
+    else fields.skip();
+  }
+  return payload;
+}
+
+/** O(bytes). Throws for a payload that is malformed or, also after inflating, larger than `maxBytes`. */
+export function decodePayload(bytes: Uint8Array, maxBytes: number): Payload {
+  if (bytes.length > maxBytes) throw new Error('larger than sparkplug.max_payload');
+  const maxOutputLength = Math.min(maxBytes, bytes.length * MOST_INFLATION);
+  const budget = new Budget(maxOutputLength / BYTES_A_FIELD);
+  const payload = readPayload(new Fields(bytes, budget));
+  if (payload.uuid !== COMPRESSED || payload.body === null) return payload;
+  const inner = readPayload(new Fields(unzipSync(payload.body, { maxOutputLength }), budget));
+  inner.seq ??= payload.seq;
+  return inner;
+}
+
+/** The NCMD that makes an edge node publish its births again. @param timestamp milliseconds since the epoch */
+export function encodeRebirth(timestamp: number): Uint8Array {
+  const writer = protobuf.Writer.create();
+  writer.uint32(tag(1, VARINT)).uint64(timestamp);
+  writer.uint32(tag(2, BYTES)).fork();
+  writer.uint32(tag(1, BYTES)).string('Node Control/Rebirth');
+  writer.uint32(tag(3, VARINT)).uint64(timestamp);
+  writer.uint32(tag(4, VARINT)).uint32(BOOLEAN);
+  writer.uint32(tag(14, VARINT)).bool(true);
+  return writer.ldelim().finish();
+}

@@ -1,0 +1,153 @@
+// Follows births, data and deaths as a host application does. Called by service.ts for each message. Aliases hold from
+// a birth to the next birth or death, and never beyond: no value is better than one under another metric's name.
+// Source: Sparkplug 3.0.0 chapter 5.
+import type { Clock } from '../base/clock.ts';
+import { errorText } from '../base/errors.ts';
+import { Catalog, type Metric, rawBytes } from './catalog.ts';
+import type { Entity } from './entity.ts';
+import type { Inventory } from './inventory.ts';
+import type { Problem } from './metrics.ts';
+import { decodePayload, type Payload } from './payload.ts';
+import type { Address, Shown, SparkplugOptions } from './sparkplug.ts';
+import { isBirth, type SparkplugTopic } from './topic.ts';
+import { type Raw, shown } from './value.ts';
+
+/** seq goes from 255 to 0. */
+const SEQUENCE = 256;
+
+export interface TrackerParts {
+  readonly inventory: Inventory;
+  readonly clock: Clock;
+  readonly options: () => SparkplugOptions;
+  readonly report: (problem: Problem, address: Address, detail?: string) => void;
+  /** Only new births of this edge node can complete what is known. */
+  readonly outOfStep: (node: Entity) => void;
+}
+
+function bdSeqOf({ metrics }: Payload): Shown {
+  const raw = metrics.find(({ name }) => name === 'bdSeq')?.raw;
+  return typeof raw === 'number' || typeof raw === 'bigint' ? shown(raw) : null;
+}
+
+export class Tracker {
+  private readonly parts: TrackerParts;
+
+  constructor(parts: TrackerParts) {
+    this.parts = parts;
+  }
+
+  /** Takes a birth, data or a death. Keeps no view of `bytes` and never throws. */
+  take(topic: SparkplugTopic, bytes: Uint8Array): void {
+    const { inventory, clock, options, report } = this.parts;
+    const entity = inventory.meet(topic);
+    if (entity === undefined) {
+      const node = inventory.find({ ...topic, device: '' });
+      // The seq of a message that is not read is not known: the next one is no gap.
+      if (node !== undefined) node.seq = null;
+      report('memory', topic);
+      return;
+    }
+    entity.lastMessageAt = clock.now();
+    entity.node.lastMessageAt = entity.lastMessageAt;
+    try {
+      this.follow(entity, topic, decodePayload(bytes, options().maxPayload));
+    } catch (error) {
+      entity.node.seq = null;
+      if (isBirth(topic)) this.failBirth(entity);
+      else if (topic.type.endsWith('DEATH')) inventory.setState(entity, 'unknown');
+      this.note(entity, 'unreadable', errorText(error));
+    }
+  }
+
+  private follow(entity: Entity, { type }: SparkplugTopic, payload: Payload): void {
+    if (type === 'NBIRTH') {
+      entity.bdSeq = bdSeqOf(payload);
+      entity.seq = payload.seq;
+      this.birth(entity, payload);
+    } else if (type === 'NDEATH') this.nodeDeath(entity, bdSeqOf(payload));
+    else if (entity.node.state !== 'online') this.miss(entity, 'no-birth');
+    else {
+      this.checkSequence(entity.node, payload.seq);
+      if (type === 'DBIRTH') this.birth(entity, payload);
+      else if (type === 'DDEATH') this.parts.inventory.setState(entity, 'offline');
+      else this.update(entity, payload);
+    }
+  }
+
+  private birth(entity: Entity, payload: Payload): void {
+    const { inventory } = this.parts;
+    if (!inventory.setCatalog(entity, Catalog.of(payload))) {
+      this.failBirth(entity);
+      this.note(entity, 'memory');
+      return;
+    }
+    entity.bornAt = entity.lastMessageAt;
+    entity.birthFailed = false;
+    entity.problem = null;
+    inventory.setState(entity, 'online');
+    this.update(entity, payload);
+  }
+
+  private failBirth(entity: Entity): void {
+    entity.birthFailed = true;
+    this.parts.inventory.setCatalog(entity, null);
+    this.parts.inventory.setState(entity, 'unknown');
+  }
+
+  /** The will of an earlier connection may arrive after the birth of the next one: bdSeq tells them apart. */
+  private nodeDeath(node: Entity, bdSeq: Shown): void {
+    const old = node.state === 'online' && bdSeq !== null && node.bdSeq !== null && bdSeq !== node.bdSeq;
+    if (old) this.parts.report('old-death', node.address, `bdSeq ${bdSeq}, born with ${node.bdSeq}`);
+    else if (node.state !== 'offline') this.parts.inventory.setState(node, 'offline');
+  }
+
+  private checkSequence(node: Entity, seq: number | null): void {
+    const before = node.seq;
+    node.seq = seq;
+    if (before !== null && seq !== (before + 1) % SEQUENCE) this.miss(node, 'sequence', `seq ${seq} after ${before}`);
+  }
+
+  private update(entity: Entity, payload: Payload): void {
+    const { catalog } = entity;
+    if (entity.state !== 'online' || catalog === null) {
+      this.miss(entity, 'no-birth');
+      return;
+    }
+    let unknown: string | null = null;
+    catalog.walk(payload.metrics, (wire, name, metric) => {
+      if (metric === undefined) unknown ??= name ?? `alias ${wire.alias}`;
+      else if (!wire.historical) {
+        catalog.bytes += this.keep(entity, metric, wire.raw);
+        metric.quality = wire.quality;
+        metric.timestamp = wire.timestamp ?? payload.timestamp;
+      }
+    });
+    if (unknown !== null) this.miss(entity, 'unknown-metric', unknown);
+  }
+
+  /** Gives the change in bytes. Without room for the new value, the old one goes too. */
+  private keep(entity: Entity, metric: Metric, raw: Raw): number {
+    const { inventory } = this.parts;
+    const before = rawBytes(metric.raw);
+    inventory.reserve(-before, entity);
+    metric.omitted = !inventory.reserve(rawBytes(raw), entity);
+    if (metric.omitted) metric.raw = null;
+    // A copy: the view is into the read buffer.
+    else metric.raw = raw instanceof Uint8Array ? new Uint8Array(raw) : raw;
+    return rawBytes(metric.raw) - before;
+  }
+
+  private miss(entity: Entity, problem: Problem, detail?: string): void {
+    // The reason why its birth failed stays on show.
+    if (entity.birthFailed || entity.node.birthFailed) this.parts.report(problem, entity.address, detail);
+    else {
+      this.note(entity, problem, detail);
+      this.parts.outOfStep(entity.node);
+    }
+  }
+
+  private note(entity: Entity, problem: Problem, detail?: string): void {
+    entity.problem = problem;
+    this.parts.report(problem, entity.address, detail);
+  }
+}
