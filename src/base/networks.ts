@@ -26,3 +26,14 @@ export function networkTest(networks: readonly string[]): AddressTest | null {
     return version !== 0 && list.check(address, version === 6 ? 'ipv6' : 'ipv4');
   };
 }
+
+/** The part of an address one owner controls. */
+export function ownerOf(address: string): string {
+  const mapped = address.startsWith('::ffff:') ? address.slice(7) : address;
+  if (!mapped.includes(':')) return mapped;
+  const halves = mapped.split('::');
+  const head = halves[0] === '' ? [] : halves[0].split(':');
+  const tail = halves.length < 2 || halves[1] === '' ? [] : halves[1].split(':');
+  const zeros = halves.length < 2 ? [] : new Array<string>(Math.max(0, 8 - head.length - tail.length)).fill('0');
+  return `${[...head, ...zeros, ...tail].slice(0, 4).join(':')}::/64`;
+}

@@ -1,13 +1,13 @@
 // One POST request after the other to an HTTP service, over connections that stay open. Used by webhook/webhook.ts and
 // tracing/exporter.ts. Bounded in time and in what is read of an answer; nothing is repeated here and nothing is thrown
 // but for TLS files. Knows no event and no span.
-import { readFile } from 'node:fs/promises';
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { type AgentOptions, Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import { createSecureContext } from 'node:tls';
 import type { Clock } from './clock.ts';
 import { errorText, GatewayError } from './errors.ts';
 import { isPemText } from './pem.ts';
+import { readRegularFile } from './regularfile.ts';
 
 /** Files, or PEM texts, of a client that speaks TLS. */
 export interface PostTls {
@@ -125,7 +125,7 @@ async function readTls(tls: PostTls | null, name: string): Promise<AgentOptions>
   if (tls === null) return {};
   const read = async (file: string | null): Promise<Buffer | undefined> => {
     if (file === null) return undefined;
-    return isPemText(file) ? Buffer.from(file) : readFile(file);
+    return isPemText(file) ? Buffer.from(file) : readRegularFile(file);
   };
   try {
     const [ca, cert, key] = [await read(tls.ca), await read(tls.cert), await read(tls.key)];

@@ -161,7 +161,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
     const { core } = this;
     if (plan.refusal !== 0) return 'invalid-topic';
     if (known.may !== true) return this.denied({ ...known, allowed: known.may });
-    const code = checkPayload(plan, publication);
+    const code = checkPayload(plan, publication, core.router);
     if (code !== SUCCESS) return code === DROPPED ? 'no-subscribers' : 'refused';
     if (plan.delaySeconds > 0) {
       const taken = core.delayed.put(publication, plan.delaySeconds);

@@ -121,7 +121,7 @@ export function declareBrokerMetrics(
   for (const outcome of ['accepted', 'refused', 'published', 'denied', 'expired', 'removed'] as const)
     counter('delayed', DELAYED, 'messages', () => core.delayed.counts[outcome], { outcome });
   gauge('delayed_messages', 'Pending delayed messages', 'messages', () => core.delayed.count);
-  gauge('delayed_bytes', 'Payload bytes of pending delayed messages', 'bytes', () => core.delayed.bytes);
+  gauge('delayed_bytes', 'Bytes of pending delayed messages', 'bytes', () => core.delayed.bytes);
   gauge('exclusive_subscriptions', 'Exclusive subscriptions', 'items', () => core.exclusives.count);
   gauge('clients_connected', 'Clients connected now', 'connections', () => sessions().connected);
   gauge('sessions', 'Sessions, connected or not', 'sessions', () => sessions().total);

@@ -6,11 +6,11 @@ import type { IncomingHttpHeaders, IncomingMessage, RequestListener, ServerRespo
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { errorText } from '../base/errors.ts';
+import { ownerOf } from '../base/networks.ts';
 import { type Answer, fail } from './answer.ts';
 import { type BodyFault, bodyLimit, discardBody, parseJson, readBody } from './body.ts';
 import type { ConsoleOptions, Json } from './console.ts';
 import { HeldBody } from './heldbody.ts';
-import { ownerOf } from './limiter.ts';
 import { OpenStreams } from './openstreams.ts';
 import { Rooms } from './rooms.ts';
 import type { Asking, Call, Caller, Route } from './route.ts';

@@ -74,7 +74,7 @@ import type { Broker } from '../broker/broker.ts';
 import type { AuthConfig, HttpServerConfig, ListenerConfig, MqttConfig, PersistenceConfig } from '../config/config.ts';
 import type { RuleSample, RuleStatus, RuleTrial } from '../rules/rules.ts';
 import type { SparkplugAccess } from '../sparkplug/sparkplug.ts';
-import type { CertificateFacts, TlsServerOptions } from '../transport/transport.ts';
+import type { CertificateFacts, HttpsContext, TlsServerOptions } from '../transport/transport.ts';
 import type { BridgeControl } from './bridgecontrol.ts';
 import type { PastControl } from './pastcontrol.ts';
 
@@ -365,6 +365,8 @@ export interface ConsoleOptions {
   /** What is kept of the past; absent or null: nothing is. */
   readonly past?: () => PastControl | null;
   readonly sparkplug?: SparkplugAccess;
+  /** Reads the files of http_server.tls. Rejects with TRANSPORT-TLS. */
+  httpsContext(tls: TlsServerOptions): Promise<HttpsContext>;
   /** Certificates that the configuration names; absent: nobody looks. */
   readonly certificates?: () => readonly CertificateView[];
   /** Where the control socket is made; absent or null: there is none. */

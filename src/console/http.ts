@@ -2,15 +2,12 @@
 // the block is present. hono is loaded by the first request, not before. Limits: size of heads and bodies,
 // connections, requests at once, time for each part of a request. A server without credentials refuses to bind anything
 // but loopback, whatever the configuration says.
-import { readFile } from 'node:fs/promises';
 import { createServer, type RequestListener } from 'node:http';
-import { createServer as createTlsServer } from 'node:https';
-import type { TLSSocket } from 'node:tls';
-import { SERVER_CIPHERS } from '../base/ciphers.ts';
+import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
 import type { Timer } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
-import type { TlsServerOptions } from '../transport/transport.ts';
+import type { HttpsContext, TlsServerOptions } from '../transport/transport.ts';
 import { isLoopback, isOpen, WebAccess } from './access.ts';
 import { fail } from './answer.ts';
 import { App, send } from './app.ts';
@@ -32,29 +29,6 @@ const SILENT_MS = 60_000;
 /** A crash loses logins of this time. */
 const KEEP_LOGINS_MS = 5000;
 
-async function readTls(tls: TlsServerOptions): Promise<Record<string, unknown>> {
-  try {
-    return {
-      key: await readFile(tls.keyfile),
-      cert: await readFile(tls.certfile),
-      ca: tls.cacertfile === null ? undefined : await readFile(tls.cacertfile),
-      crl: tls.crlfile === null ? undefined : await readFile(tls.crlfile),
-      passphrase: tls.keyPassword ?? undefined,
-      requestCert: tls.verifyPeer,
-      rejectUnauthorized: tls.verifyPeer && tls.failIfNoPeerCert,
-      minVersion: tls.minVersion ?? 'TLSv1.2',
-      ciphers: tls.ciphers ?? SERVER_CIPHERS,
-    };
-  } catch (error) {
-    throw new GatewayError('TRANSPORT-TLS', `http_server.tls: ${errorText(error)}`, error);
-  }
-}
-
-/** Who shows a certificate has to show a good one, also where showing none is allowed. */
-function refuseUnverified(socket: TLSSocket): void {
-  if (!socket.authorized && Object.keys(socket.getPeerCertificate()).length > 0) socket.destroy();
-}
-
 export class HttpServer implements Service {
   /** All that is served; openapi.ts and tests read it. */
   readonly routes: readonly Route[];
@@ -62,6 +36,7 @@ export class HttpServer implements Service {
   private readonly access: WebAccess;
   private readonly feed: EventFeed;
   private readonly app: App;
+  private https: HttpsContext | null = null;
   private listening: Listening | null = null;
   private control: ControlSocket | null = null;
   private readonly logins: LoginFile | null;
@@ -103,10 +78,7 @@ export class HttpServer implements Service {
     await this.takeUpLogins();
     const listener = this.whenAsked(() => this.app.listener(this.routes));
     const server =
-      settings.tls === null
-        ? createServer(SERVER_OPTIONS, listener)
-        : createTlsServer({ ...SERVER_OPTIONS, ...(await readTls(settings.tls)) }, listener);
-    if (settings.tls?.verifyPeer === true) server.on('secureConnection', refuseUnverified);
+      settings.tls === null ? createServer(SERVER_OPTIONS, listener) : await this.tlsServer(settings.tls, listener);
     server.timeout = SILENT_MS;
     server.on('checkContinue', this.onContinue(listener));
     this.listening = await Listening.open(server, settings.host, settings.port, 'http_server', MAX_CONNECTIONS);
@@ -128,12 +100,25 @@ export class HttpServer implements Service {
     const { tls } = this.options.settings();
     const server = this.listening?.server;
     if (tls === null || server === undefined || !('setSecureContext' in server)) return;
-    const files = await readTls(tls);
+    server.setSecureContext((await this.readTls(tls)).options);
+  }
+
+  /** What it has read holds for the next handshakes. */
+  private async readTls(tls: TlsServerOptions): Promise<HttpsContext> {
     try {
-      server.setSecureContext(files);
+      this.https = await this.options.httpsContext(tls);
+      return this.https;
     } catch (error) {
       throw new GatewayError('TRANSPORT-TLS', `http_server.tls: ${errorText(error)}`, error);
     }
+  }
+
+  private async tlsServer(tls: TlsServerOptions, listener: RequestListener): Promise<TlsServer> {
+    const server = createTlsServer({ ...SERVER_OPTIONS, ...(await this.readTls(tls)).options }, listener);
+    server.on('secureConnection', (socket) => this.https?.admits(socket) || socket.destroy());
+    return server.on('OCSPRequest', (certificate, issuer, done) =>
+      this.https?.staple(certificate, issuer, done as Parameters<HttpsContext['staple']>[2]),
+    );
   }
 
   async stop(deadlineMs: number): Promise<void> {

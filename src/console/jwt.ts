@@ -3,9 +3,9 @@
 // shared secret (RFC 8725 3.1). Source: RFC 7519. A token needs `exp`; its role is the claim `role`, viewer when it has
 // none.
 import { createPublicKey, type KeyObject } from 'node:crypto';
-import { readFile } from 'node:fs/promises';
 import type { Clock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
+import { readRegularFile } from '../base/regularfile.ts';
 import type { JwtSettings, Role } from './console.ts';
 import { ROLES } from './console.ts';
 
@@ -77,7 +77,7 @@ export class TokenChecker {
 
 async function readKey(file: string): Promise<KeyObject> {
   try {
-    return createPublicKey(await readFile(file));
+    return createPublicKey(readRegularFile(file));
   } catch (error) {
     throw new GatewayError('AUTH-SOURCE', `http_server.jwt.public.keyfile ${file}`, error);
   }

@@ -1,6 +1,7 @@
 // Failed logins by address: after a handful the address has to wait. Called by access.ts. Bounded: the table forgets
 // the oldest address; an IPv6 network of /64 counts as one address. Attempts while locked do not lengthen the lock.
 import type { Clock } from '../base/clock.ts';
+import { ownerOf } from '../base/networks.ts';
 
 const MAX_FAILURES = 10;
 /** Failures older than this are forgotten. */
@@ -13,17 +14,6 @@ interface Entry {
   /** Monotonic: when the window ends, or the lock. */
   until: number;
   locked: boolean;
-}
-
-/** The part of an address one owner controls. */
-export function ownerOf(address: string): string {
-  const mapped = address.startsWith('::ffff:') ? address.slice(7) : address;
-  if (!mapped.includes(':')) return mapped;
-  const halves = mapped.split('::');
-  const head = halves[0] === '' ? [] : halves[0].split(':');
-  const tail = halves.length < 2 || halves[1] === '' ? [] : halves[1].split(':');
-  const zeros = halves.length < 2 ? [] : new Array<string>(Math.max(0, 8 - head.length - tail.length)).fill('0');
-  return `${[...head, ...zeros, ...tail].slice(0, 4).join(':')}::/64`;
 }
 
 export class LoginLimiter {

@@ -2,12 +2,13 @@
 // logs what expires soon and has a metric for each, by REST (/certificates) and by `tidegate doctor`. Reads files;
 // changes nothing. A private key is never read here.
 import { X509Certificate } from 'node:crypto';
-import { readFileSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { MetricSpec, Metrics } from '../base/metrics.ts';
 import { isPemText } from '../base/pem.ts';
+import { readRegularFile } from '../base/regularfile.ts';
 import { systemErrorText } from '../base/systemerror.ts';
 import type { Tree, TreeValue } from '../config/config.ts';
 import type { CertificateView } from '../console/console.ts';
@@ -66,7 +67,7 @@ function look({ key, value, own }: Named, cwd: string, nowMs: number): Certifica
     const path = resolve(cwd, value);
     // Folders of hashed names are the system's matter.
     if (!isText && statSync(path).isDirectory()) return null;
-    const texts = (isText ? value : readFileSync(path, 'latin1')).match(PEM) ?? [];
+    const texts = (isText ? value : readRegularFile(path).toString('latin1')).match(PEM) ?? [];
     if (texts.length === 0) return { ...base, error: 'contains no certificate' };
     const all = texts.slice(0, MAX_CERTIFICATES).map((text) => certificateFacts(new X509Certificate(text)));
     const sorted = [...all].sort((a, b) => a.validTo - b.validTo);

@@ -144,6 +144,7 @@ export class Web {
         certificates: this.parts.certificates,
         loginsFile: loginsPath(current.config),
         sparkplug: this.parts.sparkplug,
+        httpsContext: async (tls) => (await import('../transport/https.ts')).httpsContext(tls),
         past: () => this.parts.past()?.control() ?? null,
         documents: documentSchemas,
         listening: () => listeners.openCount >= current.config.listeners.length,

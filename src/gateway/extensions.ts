@@ -11,7 +11,7 @@ import type { Plugin } from './plugins.ts';
 export class Extensions {
   private readonly own: GatewayHooks | null;
   private readonly deps: HookDeps;
-  private plugins: readonly Plugin[] = [];
+  private readonly plugins: Plugin[] = [];
 
   /** `own`: those of the embedding program. */
   constructor(own: GatewayHooks | null, deps: HookDeps) {
@@ -26,14 +26,15 @@ export class Extensions {
     const { loadPlugins, together } = await import('./plugins.ts');
     const { log, metrics, clock } = deps;
     const folder = file === null ? process.cwd() : path.dirname(path.resolve(file));
-    this.plugins = await loadPlugins(config.plugins, folder, { log, metrics, mono: () => clock.mono() });
-    const all = together([...this.plugins.map(({ hooks }) => hooks), ...(own === null ? [] : [own])]);
+    const loading = (plugin: Plugin): void => void this.plugins.push(plugin);
+    const hooks = await loadPlugins(config.plugins, folder, { log, metrics, mono: () => clock.mono(), loading });
+    const all = together([...hooks, ...(own === null ? [] : [own])]);
     return all === null ? null : new ProgramHooks(all, deps);
   }
 
   /** Whether an error that nothing has caught is a plugin's, which says nothing of the state of the gateway. */
   survives(error: unknown): boolean {
-    const plugin = this.plugins.find(({ file }) => isOfFile(error, file));
+    const plugin = this.plugins.find(({ file, scope }) => scope.getStore() || isOfFile(error, file));
     if (plugin === undefined) return false;
     this.deps.log('error', 'PLUGIN-FAILED', { plugin: plugin.name, error: errorText(error) });
     return true;

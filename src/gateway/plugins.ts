@@ -1,13 +1,14 @@
 // Plugins of the command (`plugins = ["./mine.mjs"]`): modules that give hooks, loaded at start by extensions.ts. Their
 // code runs with all rights of the gateway, so only files are loaded that nobody but root and the user of this
 // process can change. What goes wrong in one is counted and never ends the gateway; its time is measured.
-import { lstatSync, realpathSync, type Stats } from 'node:fs';
+import { AsyncLocalStorage } from 'node:async_hooks';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { errorText, GatewayError } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import { checkHooks, type GatewayHooks } from './hooks.ts';
+import { trusted } from './plugintrust.ts';
 
 /** A call that holds the event loop for longer is named in the log. */
 const SLOW_MS = 50;
@@ -31,12 +32,15 @@ export interface PluginParts {
   readonly metrics: Metrics;
   /** Monotonic milliseconds. */
   readonly mono: () => number;
+  /** Called before any code of the plugin runs. */
+  readonly loading: (plugin: Plugin) => void;
 }
 
 export interface Plugin {
   readonly name: string;
   readonly file: string;
-  readonly hooks: GatewayHooks;
+  /** Has a value in everything that the code of the plugin has started: timers, promises, sockets. */
+  readonly scope: AsyncLocalStorage<true>;
 }
 
 /** What a plugin that exports a function is given. */
@@ -47,8 +51,12 @@ export interface PluginContext {
 }
 
 /** Throws CFG-INVALID for a file that may not be loaded, or is no plugin. @param folder relative paths start here */
-export async function loadPlugins(paths: readonly string[], folder: string, parts: PluginParts): Promise<Plugin[]> {
-  const plugins: Plugin[] = [];
+export async function loadPlugins(
+  paths: readonly string[],
+  folder: string,
+  parts: PluginParts,
+): Promise<GatewayHooks[]> {
+  const plugins: GatewayHooks[] = [];
   for (const given of paths) {
     const file = trusted(path.resolve(folder, given));
     plugins.push(await load(file, parts));
@@ -57,31 +65,40 @@ export async function loadPlugins(paths: readonly string[], folder: string, part
   return plugins;
 }
 
-async function load(file: string, parts: PluginParts): Promise<Plugin> {
+async function load(file: string, parts: PluginParts): Promise<GatewayHooks> {
   const name = path.basename(file);
   const warn = limitLog(parts.log, parts.mono, LOG_PERIOD_MS);
   const context: PluginContext = { name, log: (text) => parts.log('info', 'PLUGIN-SAYS', { plugin: name, text }) };
+  const plugin: Plugin = { name, file, scope: new AsyncLocalStorage() };
+  parts.loading(plugin);
   let hooks: GatewayHooks | null;
   try {
-    const module = (await import(pathToFileURL(file).href)) as { readonly default?: unknown };
-    const made: unknown = typeof module.default === 'function' ? await module.default(context) : module.default;
+    const made: unknown = await plugin.scope.run(true, async () => {
+      const module = (await import(pathToFileURL(file).href)) as { readonly default?: unknown };
+      return typeof module.default === 'function' ? module.default(context) : module.default;
+    });
     hooks = checkHooks(made);
   } catch (error) {
     throw new GatewayError('CFG-INVALID', `plugins: ${file}: ${errorText(error)}`, error);
   }
   if (hooks === null) throw new GatewayError('CFG-INVALID', `plugins: ${file}: the default export gives no hooks`);
-  return { name, file, hooks: measured(name, hooks, parts, warn) };
+  return measured(plugin, hooks, parts, warn);
 }
 
 /** The same hooks, with their time on the event loop measured. */
-function measured(plugin: string, hooks: GatewayHooks, { metrics, mono }: PluginParts, warn: Log): GatewayHooks {
+function measured(
+  { name: plugin, scope }: Plugin,
+  hooks: GatewayHooks,
+  { metrics, mono }: PluginParts,
+  warn: Log,
+): GatewayHooks {
   const entries = Object.entries(hooks).map(([hook, call]: [string, (...args: unknown[]) => unknown]) => {
     const calls = metrics.cell(CALLS, { plugin, hook });
     const time = metrics.cell(TIME, { plugin, hook });
     const timed = (...args: unknown[]): unknown => {
       const beganMs = mono();
       try {
-        return call(...args);
+        return scope.run(true, call, ...args);
       } finally {
         const ms = mono() - beganMs;
         calls.value++;
@@ -140,35 +157,4 @@ function deliverThrough(calls: readonly NonNullable<GatewayHooks['deliver']>[]):
     }
     return changed ? { payload: current.payload, properties: current.properties } : true;
   };
-}
-
-// ---- who may have written it
-
-/** The real path of a file that only root and this user can change, and nobody can put another one in its place. */
-function trusted(file: string): string {
-  const wrong = (what: string, why: string): GatewayError =>
-    new GatewayError('CFG-INVALID', `plugins: ${file} is not loaded: ${what} ${why}`);
-  let real: string;
-  try {
-    real = realpathSync(file);
-  } catch (error) {
-    throw new GatewayError('CFG-INVALID', `plugins: ${errorText(error)}`, error);
-  }
-  for (let at = real, isFile = true; ; at = path.dirname(at), isFile = false) {
-    const found = lstatSync(at);
-    if (isFile && !found.isFile()) throw wrong(at, 'is not a file');
-    if (!isOurs(found)) throw wrong(at, 'belongs to another user');
-    if (othersMayWrite(found)) throw wrong(at, 'can be changed by others (chmod go-w)');
-    if (at === path.dirname(at)) return real;
-  }
-}
-
-function isOurs({ uid }: Stats): boolean {
-  return uid === 0 || uid === process.getuid?.();
-}
-
-/** A folder like /tmp lets everybody add, and nobody replace what is another's. */
-function othersMayWrite(found: Stats): boolean {
-  const sticky = found.isDirectory() && (found.mode & 0o1000) !== 0;
-  return !sticky && (found.mode & 0o022) !== 0;
 }

@@ -1,9 +1,9 @@
 // From the configuration to what holds for topics, payloads and quotas of clients (policy/): reads and compiles the
 // schemas of validation.<name>. Called by gateway.ts at start, by running.ts before a reload changes anything, by
 // cli/check.ts. Null where nothing is configured: then nothing of policy/ is in any path.
-import { closeSync, fstatSync, openSync, readFileSync } from 'node:fs';
 import { errorText } from '../base/errors.ts';
 import { Metrics } from '../base/metrics.ts';
+import { readRegularFile } from '../base/regularfile.ts';
 import type { Config, Problem, ValidationConfig } from '../config/config.ts';
 import { ConfigError } from '../config/problem.ts';
 import type { SchemaCheck } from '../policy/payload.ts';
@@ -22,13 +22,15 @@ export async function buildPolicies(config: Config, metrics: Metrics): Promise<P
   const named = topics.rewrite.length + topics.autoSubscribe.length > 0 || topics.exclusiveSubscriptions;
   if (!mounted && !named && !topics.delayed.enable && validation.length === 0) return null;
   const { TopicPolicies } = await import('../policy/topics.ts');
-  const { enable, maxDelaySeconds, maxMessages, maxBytes } = topics.delayed;
+  const { enable, maxDelaySeconds, maxMessages, maxBytes, maxShare } = topics.delayed;
   return new TopicPolicies(
     {
       rewrite: topics.rewrite,
       autoSubscribe: topics.autoSubscribe,
       exclusive: topics.exclusiveSubscriptions,
-      delayed: enable ? { maxSeconds: maxDelaySeconds, messages: maxMessages, bytes: maxBytes } : null,
+      delayed: enable
+        ? { maxSeconds: maxDelaySeconds, messages: maxMessages, bytes: maxBytes, share: maxShare / 100 }
+        : null,
       mounts,
     },
     validation.length === 0 ? null : await payloadRules(validation, metrics),
@@ -64,15 +66,7 @@ async function schemaOf(rule: ValidationConfig): Promise<SchemaCheck | string | 
   const { compileSchema, MAX_SCHEMA_BYTES } = await import('../policy/jsonschema.ts');
   if (schemaFile === null) return compileSchema(schema ?? '');
   try {
-    const file = openSync(schemaFile, 'r');
-    try {
-      const found = fstatSync(file);
-      if (!found.isFile()) return `${schemaFile} is not a file`;
-      if (found.size > MAX_SCHEMA_BYTES) return `${schemaFile} is larger than 1 MB`;
-      return compileSchema(readFileSync(file, 'utf8'));
-    } finally {
-      closeSync(file);
-    }
+    return compileSchema(readRegularFile(schemaFile, MAX_SCHEMA_BYTES).toString());
   } catch (error) {
     return errorText(error);
   }

@@ -79,7 +79,6 @@ export class ProgramListener implements Listener {
       return;
     }
     this.count++;
-    stream.once('close', () => this.count--);
-    accept(new DuplexConnection(stream, remote, ''));
+    accept(new DuplexConnection(stream, remote, '', () => this.count--));
   }
 }

@@ -68,11 +68,13 @@ export interface DelayedLimits {
   readonly maxSeconds: number;
   readonly messages: number;
   readonly bytes: number;
+  /** The part of both, up to 1, that one user may take; absent: all. */
+  readonly share?: number;
 }
 
 /** What is done when a rate or the messages in flight exceed a quota; requests for more of the rest are refused. */
 export type QuotaAction = 'delay' | 'drop' | 'disconnect';
-export type QuotaWhat = 'connects' | 'publishes' | 'sessions' | 'subscriptions' | 'retained' | 'inflight';
+export type QuotaWhat = 'connects' | 'publishes' | 'bytes' | 'sessions' | 'subscriptions' | 'retained' | 'inflight';
 
 /** Whose something is, as quotas see it: an Identity and the Origin of a client's messages have it. */
 export interface Whose {
@@ -89,7 +91,7 @@ export interface Usage {
   retained: number;
   /** Publishers that wait for their turn. */
   waiting: number;
-  /** Each connected publisher, by how many of its messages are in flight. */
+  /** Publishers that may have messages in flight, each by how many. */
   readonly members: Set<() => number>;
   readonly action: QuotaAction;
   /** Requests refused so far: who goes on asking in vain is not read for a moment. */
@@ -105,6 +107,10 @@ export interface Usage {
   giveBackConnect(): void;
   /** Milliseconds until the next PUBLISH may be handled. */
   publishMs(nowMs: number): number;
+  /** Which rate publishMs() waits for. */
+  exceeded(nowMs: number): 'publishes' | 'bytes';
+  /** Bytes that may come now. */
+  roomBytes(nowMs: number): number;
   inflightFull(): boolean;
   /** Publishes that may be handled now. */
   room(nowMs: number): number;

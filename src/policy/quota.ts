@@ -2,6 +2,7 @@
 // gateway/ where some are configured; session/ asks it at CONNECT, SUBSCRIBE and PUBLISH of the clients they concern.
 // Scopes are made when somebody comes and forgotten when nothing of them is left; their number is bounded.
 import type { Cell, Metrics } from '../base/metrics.ts';
+import { ownerOf } from '../base/networks.ts';
 import { Bucket } from './bucket.ts';
 import type { QuotaAction, Quotas, QuotaView, QuotaWhat, Usage, Whose } from './policy.ts';
 
@@ -101,12 +102,25 @@ class Scope implements Usage {
     const { inflight } = this.quota.options;
     if (inflight === 0) return false;
     let sum = 0;
-    for (const member of this.members) sum += member();
+    for (const member of this.members) {
+      const own = member();
+      // It joins again with its next message in flight: idle clients are not asked for each message of the others.
+      if (own === 0) this.members.delete(member);
+      sum += own;
+    }
     return sum >= inflight;
   }
 
   room(nowMs: number): number {
     return this.publishes === null ? Number.POSITIVE_INFINITY : this.publishes.available(nowMs);
+  }
+
+  roomBytes(nowMs: number): number {
+    return this.bytes?.available(nowMs) ?? Number.POSITIVE_INFINITY;
+  }
+
+  exceeded(nowMs: number): 'publishes' | 'bytes' {
+    return this.room(nowMs) > 0 ? 'bytes' : 'publishes';
   }
 
   charge(messages: number, bytes: number): void {
@@ -143,8 +157,7 @@ class Quota {
     const key = keyOf(this.options.per, whose);
     const known = this.scopes.get(key);
     if (known !== undefined) return known;
-    if (this.scopes.size >= MOST_SCOPES) this.sweep(nowMs);
-    // There are too many at once to tell them apart.
+    // There are too many at once to tell them apart. The sweep of each second makes room.
     const name = this.scopes.size >= MOST_SCOPES ? OTHERS : key;
     let made = this.scopes.get(name);
     if (made === undefined) {
@@ -191,18 +204,7 @@ const OTHERS = '\u0001others';
 function keyOf(per: QuotaOptions['per'], whose: Whose): string {
   if (per === 'client') return whose.clientId;
   if (per === 'user') return whose.username ?? '';
-  return per === 'listener' ? whose.listener : network(whose.remoteAddress);
-}
-
-/** Of IPv6 the first 64 bits: a machine has all addresses of its network. */
-function network(address: string): string {
-  if (!address.includes(':') || address.includes('.')) return address;
-  const [head] = address.split('::', 1);
-  return head
-    .split(':')
-    .slice(0, 4)
-    .map((group) => group.replace(/^0+(?=.)/, ''))
-    .join(':');
+  return per === 'listener' ? whose.listener : ownerOf(whose.remoteAddress);
 }
 
 export class QuotaSet implements Quotas {

@@ -106,13 +106,15 @@ class OneClient implements ClientPolicy {
   }
 
   plan(topic: string): TopicPlan | null {
+    // It was connected before a reload brought the mount point.
+    if (this.unfit !== null) return refused(topic, NOT_AUTHORIZED);
     return this.all.planOf(topic, this.mount, this.publishes);
   }
 
   filter(topicFilter: string): string | number {
     const [prefix, inner] = this.split(topicFilter);
     const filter = this.subscribes.filter(inner);
-    if (filter === null) return NOT_AUTHORIZED;
+    if (filter === null || this.unfit !== null) return NOT_AUTHORIZED;
     const placed = prefix + this.mount + filter;
     if (placed === topicFilter) return topicFilter;
     return filter !== '' && isTopicFilter(placed) ? placed : TOPIC_FILTER_INVALID;

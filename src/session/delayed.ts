@@ -5,10 +5,12 @@ import type { Absentees } from '../auth/auth.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { type Ledger, OBJECT_BYTES } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
+import { ownerOf } from '../base/networks.ts';
 import type { Turn } from '../base/turn.ts';
 import type { DelayedView } from '../broker/broker.ts';
 import { DELAYED_SESSION } from '../mqtt/clientid.ts';
-import { Hold, Message, Publication } from '../mqtt/message.ts';
+import { Hold, Message, type Origin, Publication } from '../mqtt/message.ts';
+import { propertiesMemory } from '../mqtt/property.ts';
 import { QUOTA_EXCEEDED, SUCCESS } from '../mqtt/reason.ts';
 import type { DelayedLimits } from '../policy/policy.ts';
 import type { Router } from '../router/router.ts';
@@ -49,6 +51,8 @@ export class Delayed {
   bytes = 0;
   private readonly parts: DelayedParts;
   private readonly waiting = new Map<number, Waiting>();
+  /** What each publisher has waiting, by holderOf(). */
+  private readonly held = new Map<string, { messages: number; bytes: number }>();
   private nextId = 1;
   private stopped = false;
 
@@ -65,12 +69,11 @@ export class Delayed {
    * to wait for the store. Gives SUCCESS or the reason code of a refusal.
    */
   put(publication: Publication, seconds: number): number {
-    const { limits, counts } = this;
+    const { counts } = this;
     const { clock, journal, caps, ledger } = this.parts;
     const { clientId } = publication.origin;
-    const bytes = publication.payloadEnd - publication.payloadStart;
-    const many = limits === null || this.count >= limits.messages || this.bytes + bytes > limits.bytes;
-    const full = many || ledger.isFull(bytes);
+    const bytes = weightOf(publication, publication.payloadEnd - publication.payloadStart);
+    const full = !this.hasRoom(publication.origin, bytes) || ledger.isFull(bytes);
     if (full || (journal.durable && !journal.accepting)) {
       counts.refused++;
       caps.refused(full ? 'delayed' : 'store', clientId, publication.topic);
@@ -140,11 +143,30 @@ export class Delayed {
 
   // ---- inside
 
+  private hasRoom(origin: Origin, bytes: number): boolean {
+    const { limits } = this;
+    if (limits === null || this.count >= limits.messages || this.bytes + bytes > limits.bytes) return false;
+    const { share = 1 } = limits;
+    const own = this.held.get(holderOf(origin));
+    return (own?.messages ?? 0) < limits.messages * share && (own?.bytes ?? 0) + bytes <= limits.bytes * share;
+  }
+
+  private account(message: Message, sign: 1 | -1): void {
+    const holder = holderOf(message.origin);
+    const own = this.held.get(holder) ?? { messages: 0, bytes: 0 };
+    const bytes = sign * weightOf(message, message.payload.length);
+    this.bytes += bytes;
+    own.bytes += bytes;
+    own.messages += sign;
+    if (own.messages === 0) this.held.delete(holder);
+    else this.held.set(holder, own);
+  }
+
   private keep(id: number, message: Message, dueAt: number): void {
     const { clock, ledger } = this.parts;
     const timer = clock.after(Math.max(0, dueAt - clock.steady()), () => this.due(id, message, 1));
     this.waiting.set(id, { message, dueAt, timer });
-    this.bytes += message.payload.length;
+    this.account(message, 1);
     ledger.add('delayed', message.bytes + RECORD_BYTES);
   }
 
@@ -154,7 +176,7 @@ export class Delayed {
     if (one === undefined) return;
     one.timer.cancel();
     this.waiting.delete(id);
-    this.bytes -= one.message.payload.length;
+    this.account(one.message, -1);
     ledger.add('delayed', -one.message.bytes - RECORD_BYTES);
     if (!journal.durable) return;
     // Together with what it has brought, not before: a crash between them would lose it.
@@ -215,6 +237,15 @@ export class Delayed {
     }
     this.forget(id);
   }
+}
+
+/** Not the client id, of which a client can take any number. */
+function holderOf({ username, arrival }: Origin): string {
+  return username === null ? ownerOf(arrival?.remoteAddress ?? '') : `${arrival?.realm ?? ''}\0${username}`;
+}
+
+function weightOf({ topic, properties }: Message | Publication, payloadBytes: number): number {
+  return payloadBytes + topic.length + propertiesMemory(properties);
 }
 
 /** Its time to live begins when it is published. */

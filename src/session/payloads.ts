@@ -4,15 +4,16 @@
 import type { Publication } from '../mqtt/message.ts';
 import { PAYLOAD_FORMAT_INVALID, SUCCESS } from '../mqtt/reason.ts';
 import type { TopicPlan } from '../policy/policy.ts';
+import type { Router } from '../router/router.ts';
 
 /** The message goes nowhere and nobody is answered that. */
 export const DROPPED = -2;
 
 /** SUCCESS, with its tags put on; DROPPED; or the reason code of a refusal. */
-export function checkPayload({ checks }: TopicPlan, publication: Publication): number {
+export function checkPayload({ checks, topic }: TopicPlan, publication: Publication, router: Router): number {
   const empty = publication.payloadEnd === publication.payloadStart;
-  // An empty retained message forgets one and says nothing itself.
-  if (checks === null || (empty && publication.retain)) return SUCCESS;
+  // An empty retained message may clear a stored one. Where there is none, RETAIN is no way around the checks.
+  if (checks === null || (empty && publication.retain && router.retained(topic).next().done !== true)) return SUCCESS;
   const verdict = checks.judge(publication.payload());
   if (verdict.kind === 'refuse') return PAYLOAD_FORMAT_INVALID;
   if (verdict.kind === 'drop') return DROPPED;

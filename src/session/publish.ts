@@ -269,7 +269,7 @@ export class Inbound {
     }
     if (this.isTooLarge(publication)) return this.tooLarge();
     if (plan.rewritten) core.stats.rewrittenPublish++;
-    const code = checkPayload(plan, publication);
+    const code = checkPayload(plan, publication, core.router);
     if (code !== SUCCESS) return this.five && code !== DROPPED ? code : SUCCESS;
     if (plan.delaySeconds === 0) return TAKEN;
     return core.delayed.put(publication, plan.delaySeconds);

@@ -64,6 +64,8 @@ export class Reader implements Intake {
   private readonly source: number;
   private unread: Buffer[] = [];
   private unreadBytes = 0;
+  /** The chunk of `unread` that is being read again: a copy already. */
+  private again: Buffer | null = null;
   /** The peer sends nothing more; what it has sent is still handled. */
   private ended = false;
   private state: 'reading' | 'suspended' | 'closed' = 'reading';
@@ -196,7 +198,9 @@ export class Reader implements Intake {
   }
 
   private keep(chunk: Buffer, at: number, end: number): void {
-    this.unread.push(Buffer.from(chunk.subarray(at, end)));
+    // A client that waits for each of its packets would have all the others copied each time.
+    const stays = chunk === this.again && (end - at) * 2 > chunk.buffer.byteLength;
+    this.unread.push(stays ? chunk.subarray(at, end) : Buffer.from(chunk.subarray(at, end)));
     this.unreadBytes += end - at;
     this.core.ledger.add('input', end - at);
   }
@@ -303,7 +307,9 @@ export class Reader implements Intake {
 
   /** What came meanwhile may bring the next thing to wait for, or the end. */
   private readAgain(chunk: Buffer): void {
+    this.again = chunk;
     if (this.state === 'suspended') this.keep(chunk, 0, chunk.length);
     else if (this.state === 'reading') this.read(chunk, chunk.length);
+    this.again = null;
   }
 }

@@ -15,6 +15,10 @@ import type { Session } from './state.ts';
 const LEAST_BYTES = 5;
 /** How soon it is looked again whether messages in flight are answered. */
 const LOOK_MS = 20;
+/** Dropping costs time too: after this many messages within RELAX_MS, the client is not read for that long. */
+const MOST_DROPS = 500;
+/** A message counts once more for each this many bytes. */
+const DROP_BYTES = 1024;
 
 /** Who takes PUBLISH packets: publish.ts, or this file before it. */
 export interface PublishTaker {
@@ -35,6 +39,8 @@ export class Throttle implements PublishTaker {
   private prepaid = false;
   /** Monotonic milliseconds until when it rests: its last publish was one too many. */
   private relaxUntilMs = 0;
+  private drops = 0;
+  private dropsUntilMs = 0;
 
   constructor(core: Core, session: Session, inner: Inbound, scopes: readonly Usage[]) {
     this.core = core;
@@ -48,17 +54,19 @@ export class Throttle implements PublishTaker {
     const nowMs = this.core.clock.mono();
     const qos = (buffer[frame.packetStart] >> 1) & 3;
     this.pause = null;
-    const waitMs = Math.max(this.waitMs(qos, nowMs), nowMs < this.relaxUntilMs ? this.relaxUntilMs - nowMs : -1);
-    if (waitMs < 0) return this.inner.skip(buffer, frame);
+    if (nowMs < this.relaxUntilMs) return this.rest(this.relaxUntilMs - nowMs);
+    const waitMs = this.waitMs(qos, nowMs);
+    if (waitMs < 0) return this.drop(buffer, frame, nowMs);
     if (waitMs > 0) {
-      this.rest(waitMs);
-      return WAIT;
+      if (!this.prepaid) for (const scope of this.scopes) scope.charge(1, 0);
+      this.prepaid = true;
+      return this.rest(waitMs);
     }
     const paid = this.prepaid ? 1 : 0;
     let room = Number.POSITIVE_INFINITY;
-    for (const scope of this.scopes) room = Math.min(room, scope.room(nowMs));
+    for (const scope of this.scopes) room = Math.min(room, scope.room(nowMs) * LEAST_BYTES, scope.roomBytes(nowMs));
     // Packets of one run are not counted one by one: as many as may come would fit into this.
-    const most = Math.max(frame.end, frame.packetStart + room * LEAST_BYTES);
+    const most = Math.max(frame.end, frame.packetStart + room);
     const before = this.session.messagesIn;
     const refused = refusals(this.session);
     const next = this.inner.publish(buffer, frame, Math.min(end, most), shared);
@@ -66,6 +74,7 @@ export class Throttle implements PublishTaker {
     this.prepaid = false;
     if (refusals(this.session) > refused) this.relaxUntilMs = nowMs + RELAX_MS;
     for (const scope of this.scopes) scope.charge(this.session.messagesIn - before - paid, next - frame.packetStart);
+    if (this.inner.inflight > 0) for (const scope of this.scopes) scope.members.add(this.member);
     return next;
   }
 
@@ -92,7 +101,7 @@ export class Throttle implements PublishTaker {
       const crowded = qos > 0 && scope.inflightFull();
       const ms = Math.max(this.prepaid ? 0 : scope.publishMs(nowMs), crowded ? LOOK_MS : 0);
       if (ms === 0) continue;
-      const what = crowded ? 'inflight' : 'publishes';
+      const what = crowded ? 'inflight' : scope.exceeded(nowMs);
       if (scope.action === 'disconnect') {
         scope.count(what, 'refused');
         const code = crowded ? QUOTA_EXCEEDED : MESSAGE_RATE_TOO_HIGH;
@@ -108,12 +117,19 @@ export class Throttle implements PublishTaker {
     return longest;
   }
 
-  private rest(ms: number): void {
-    for (const scope of this.scopes) {
-      scope.waiting++;
-      if (!this.prepaid) scope.charge(1, 0);
+  private drop(buffer: Buffer, frame: Frame, nowMs: number): number {
+    if (nowMs >= this.dropsUntilMs) {
+      this.drops = 0;
+      this.dropsUntilMs = nowMs + RELAX_MS;
     }
-    this.prepaid = true;
+    this.drops += Math.ceil((frame.end - frame.packetStart) / DROP_BYTES);
+    if (this.drops >= MOST_DROPS) this.relaxUntilMs = nowMs + RELAX_MS;
+    return this.inner.skip(buffer, frame);
+  }
+
+  /** Gives WAIT. */
+  private rest(ms: number): number {
+    for (const scope of this.scopes) scope.waiting++;
     this.pause = new Promise((resolve) => {
       const done = (): void => {
         timer.cancel();
@@ -125,5 +141,6 @@ export class Throttle implements PublishTaker {
       const timer = this.core.clock.after(ms, done);
       this.wake = done;
     });
+    return WAIT;
   }
 }

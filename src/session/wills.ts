@@ -143,7 +143,7 @@ export class Wills {
     publication.promised = true;
     if (plan !== null) {
       if (plan.rewritten) core.stats.rewrittenPublish++;
-      if (checkPayload(plan, publication) !== SUCCESS) return;
+      if (checkPayload(plan, publication, core.router) !== SUCCESS) return;
       if (plan.delaySeconds > 0) {
         core.delayed.put(publication, plan.delaySeconds);
         return;

@@ -3,13 +3,14 @@
 // list is an error, because an empty text would quietly mean "none" or "the system's authorities" to TLS.
 // Source: RFC 2253 (subject), RFC 7468 (PEM), Node's tls.createSecureContext.
 import { constants, createHash, createPrivateKey, randomBytes, X509Certificate } from 'node:crypto';
-import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
 import { createSecureContext } from 'node:tls';
 import { PSK_CIPHERS, SERVER_CIPHERS } from '../base/ciphers.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import { isPemText } from '../base/pem.ts';
+import { readRegularFile } from '../base/regularfile.ts';
 import { PSK_OPTIONS } from './psk.ts';
 import { Revocations } from './revocations.ts';
 import type { PeerCertificate, TlsClientOptions, TlsInfo, TlsServerOptions } from './transport.ts';
@@ -27,7 +28,7 @@ function failure(file: string, what: string, cause?: unknown): GatewayError {
 function readText(file: string, wanted: string, what: string): string {
   let text: string;
   try {
-    text = isPemText(file) ? file : readFileSync(file, 'latin1');
+    text = isPemText(file) ? file : readRegularFile(file).toString('latin1');
   } catch (error) {
     throw failure(file, errorText(error), error);
   }
@@ -36,7 +37,7 @@ function readText(file: string, wanted: string, what: string): string {
 }
 
 /** The certificates of a PEM file, each of them readable. */
-function readCertificates(file: string): string {
+export function readCertificates(file: string): string {
   const text = readText(file, CERTIFICATE, 'certificate');
   for (let at = text.indexOf(CERTIFICATE); at >= 0; at = text.indexOf(CERTIFICATE, at + 1)) {
     const end = text.indexOf(CERTIFICATE_END, at);
@@ -111,7 +112,7 @@ const TICKET_KEYS_BYTES = 48;
 function readTicketKeys(file: string): Buffer {
   let keys: Buffer;
   try {
-    keys = readFileSync(file);
+    keys = readRegularFile(file);
   } catch (error) {
     throw failure(file, errorText(error), error);
   }

@@ -6,6 +6,9 @@ import { systemClock, type Timer } from '../base/clock.ts';
 import { errorName, GRACE_MS } from './stream.ts';
 import type { CloseReason, Connection } from './transport.ts';
 
+/** A stream with `emitClose: false` does not say when its program destroys it, so it is looked at this often. */
+const WATCH_MS = 1000;
+
 export class DuplexConnection implements Connection {
   readonly kind = 'memory';
   readonly remote: string;
@@ -21,19 +24,24 @@ export class DuplexConnection implements Connection {
   private onEnded: (() => void) | null = null;
   private onClosed: ((reason: CloseReason) => void) | null = null;
   private onChunk: ((chunk: Buffer) => void) | null = null;
+  private readonly watch: Timer;
+  private readonly release: (() => void) | undefined;
   private timer: Timer | null = null;
 
-  /** @param remoteAddress an IP address for limits and ACL rules, or "" */
-  constructor(stream: Duplex, remote: string, remoteAddress: string) {
+  /** @param remoteAddress an IP address for limits and ACL rules, or ""; @param release called once it is closed */
+  constructor(stream: Duplex, remote: string, remoteAddress: string, release?: () => void) {
+    this.release = release;
     this.stream = stream;
     this.remote = remote;
     this.remoteAddress = remoteAddress;
     stream.on('error', (error) => {
       this.by = 'error';
       this.failure ??= errorName(error);
+      this.abort();
     });
     stream.on('end', () => this.peerEnded());
     stream.on('close', () => this.closed());
+    this.watch = systemClock.every(WATCH_MS, () => stream.destroyed && this.closed());
   }
 
   get queuedBytes(): number {
@@ -94,16 +102,21 @@ export class DuplexConnection implements Connection {
     if (this.state === 'ending' || this.state === 'closed') return;
     this.by = 'us';
     this.state = 'ending';
-    this.timer = systemClock.after(graceMs, () => this.stream.destroy());
+    this.timer = systemClock.after(graceMs, () => this.abort());
     // What still comes in is thrown away, or the stream would never see its end.
     this.stream.resume();
-    this.stream.end(() => this.stream.destroy());
+    this.stream.end(() => this.abort());
   }
 
   destroy(): void {
     if (this.state === 'closed') return;
     this.by = 'us';
+    this.abort();
+  }
+
+  private abort(): void {
     this.stream.destroy();
+    setImmediate(() => this.closed());
   }
 
   private peerEnded(): void {
@@ -116,6 +129,8 @@ export class DuplexConnection implements Connection {
     if (this.state === 'closed') return;
     this.state = 'closed';
     this.timer?.cancel();
+    this.watch.cancel();
+    this.release?.();
     this.onClosed?.({ by: this.by, error: this.failure });
   }
 }

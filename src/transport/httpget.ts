@@ -1,10 +1,10 @@
 // One HTTP GET with a time limit and a bound on bytes. Called by gateway/transports.ts for the discovery of the proxy.
 // Redirects are not followed; user and password in the URL become Basic authentication. Rejects with TRANSPORT-DIAL and
 // the reason.
-import { readFile } from 'node:fs/promises';
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { errorText, GatewayError } from '../base/errors.ts';
+import { readRegularFile } from '../base/regularfile.ts';
 import type { TlsClientOptions } from './transport.ts';
 
 export interface GetOptions {
@@ -36,8 +36,8 @@ export async function httpGet(url: string, options: GetOptions): Promise<GetAnsw
 
 async function tlsOptions(tls: TlsClientOptions | null): Promise<RequestOptions> {
   if (tls === null) return {};
-  const file = (path: string | null): Promise<Buffer> | undefined => (path === null ? undefined : readFile(path));
-  const [ca, cert, key] = await Promise.all([file(tls.ca), file(tls.cert), file(tls.key)]);
+  const file = (path: string | null): Buffer | undefined => (path === null ? undefined : readRegularFile(path));
+  const [ca, cert, key] = [tls.ca, tls.cert, tls.key].map(file);
   const { keyPassword, serverName } = tls;
   return {
     ca,

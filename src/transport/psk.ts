@@ -2,8 +2,8 @@
 // tls.ts. Nothing fails open: an unknown identity has no key, and a file that cannot be read whole is an error. Source:
 // RFC 4279 (identities, keys), mosquitto.conf(5) psk_file.
 import { constants } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { errorText, GatewayError } from '../base/errors.ts';
+import { readRegularFile } from '../base/regularfile.ts';
 
 /** Both as RFC 4279 section 5.3 asks for; OpenSSL takes no longer ones. */
 const LONGEST_IDENTITY_BYTES = 128;
@@ -23,7 +23,7 @@ export function pskBytes(text: string): Buffer | string {
 export function readPskFile(file: string): ReadonlyMap<string, Buffer> {
   let text: string;
   try {
-    text = new TextDecoder('utf-8', { fatal: true }).decode(readFileSync(file));
+    text = new TextDecoder('utf-8', { fatal: true }).decode(readRegularFile(file));
   } catch (error) {
     throw new GatewayError('TRANSPORT-TLS', `${file}: ${errorText(error)}`, error);
   }

@@ -19,6 +19,7 @@ import {
 import type { Handshake } from './handshake.ts';
 import { pskBytes, readPskFile } from './psk.ts';
 import type { Revocations } from './revocations.ts';
+import { staplerOf } from './staple.ts';
 import { errorName, StreamConnection } from './stream.ts';
 import { bareHost, boundAs, type TcpListenerOptions } from './tcp.ts';
 import { failureReason, verifyReason } from './tlsreason.ts';
@@ -105,6 +106,8 @@ export class TlsDoor {
       ALPNProtocols: tls.alpn.length > 0 ? [...tls.alpn] : undefined,
       SNICallback: (name, done) => done(null, contextFor(name, contexts)),
     });
+    const staple = staplerOf(tls);
+    if (staple !== null) server.on('OCSPRequest', staple);
     server.on('secureConnection', (socket) => this.secured(socket, tls, revocations, identities));
     server.on('tlsClientError', (error, socket) => this.failed(error, socket));
     return server;

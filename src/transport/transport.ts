@@ -40,7 +40,9 @@
 //   ws.ts           The WebSocket listener, with and without TLS
 //   wsdial.ts       The client's half of a WebSocket handshake, on a socket that dial.ts has connected and secured
 //   wsframes.ts     WebSocket frames, read as a stream: payload is unmasked where it lies and handed on as it comes
+import type { TLSSocket, TlsOptions } from 'node:tls';
 import type { ByteSink } from '../base/writer.ts';
+import type { Stapler } from './staple.ts';
 
 export type TransportKind = 'tcp' | 'tls' | 'ws' | 'wss' | 'unix' | 'memory';
 
@@ -203,6 +205,8 @@ export interface TlsServerOptions {
   readonly certfile: string;
   readonly cacertfile: string | null;
   readonly crlfile: string | null;
+  /** An OCSP response for `certfile`, in DER; absent or null: none is stapled. */
+  readonly ocspFile?: string | null;
   readonly keyPassword: string | null;
   readonly verifyPeer: boolean;
   readonly failIfNoPeerCert: boolean;
@@ -303,4 +307,12 @@ export interface DnsQuery {
   readonly server: string | null;
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
+}
+
+/** What an HTTPS server is made of (https.ts). */
+export interface HttpsContext {
+  readonly options: TlsOptions;
+  /** Whether a peer may stay after its handshake. */
+  admits(socket: TLSSocket): boolean;
+  readonly staple: Stapler;
 }

@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Draft } from '../../src/auth/accounts/draft.ts';
 import { Judge } from '../../src/auth/accounts/judge.ts';
+import { KeptText } from '../../src/auth/accounts/kepttext.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
 import type { Right } from '../../src/base/accounts.ts';
 import { EMPTY_BOOK } from '../../src/base/accounts.ts';
@@ -335,5 +336,35 @@ describe('a draft', () => {
     expect(ended((draft) => draft.changeAccount('u', { clientId: 'x' }))).toEqual(['u']);
     expect(ended((draft) => draft.removeAccount('u'))).toEqual(['u']);
     expect(ended((draft) => draft.changeAccount('u', { roles: [{ name: 'r', priority: 1 }] }))).toEqual([]);
+  });
+});
+
+describe('a large book of accounts', () => {
+  async function large() {
+    const clients = Array.from({ length: 1000 }, (_, i) => ({ username: `u${i}`, textdescription: 'x'.repeat(1000) }));
+    const { accounts } = await build({ accountsFile: folder.put('large.json', JSON.stringify({ clients })) });
+    if (accounts === null) throw new Error('no accounts');
+    return accounts;
+  }
+
+  it('is not listed a thousand times for one request, and others are served meanwhile', async () => {
+    const running = (await large()).run(Array(1000).fill({ command: 'listClients', verbose: true }), BY);
+    expect(await Promise.race([running, new Promise((resolve) => setImmediate(resolve, 'others'))])).toBe('others');
+    const text = JSON.stringify(await running);
+    expect(text.length).toBeLessThan(10 << 20);
+    expect(text.slice(-100)).toContain('Response too large');
+  });
+
+  it('is not overwritten by a request that began before a reload', async () => {
+    const accounts = await large();
+    const reading = await accounts.read();
+    const running = accounts.run(Array(10).fill({ command: 'disableClient', username: 'u1' }), BY);
+    setImmediate(() => accounts.adopt(reading));
+    expect(await running).toMatchObject({ ok: false, why: 'busy' });
+  });
+
+  it('is never written larger than it is read', async () => {
+    await expect(new KeptText(folder.at('huge')).write('x'.repeat((64 << 20) + 1))).rejects.toThrow('larger than');
+    expect(existsSync(folder.at('huge'))).toBe(false);
   });
 });

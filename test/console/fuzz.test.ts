@@ -1,9 +1,9 @@
 // Whatever comes from outside: the parts that read it never throw, and a server never lets in or breaks.
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { ownerOf } from '../../src/base/networks.ts';
 import { printable } from '../../src/cli/ctl/table.ts';
 import { parseJson } from '../../src/console/body.ts';
-import { ownerOf } from '../../src/console/limiter.ts';
 import { readQuery, readTarget } from '../../src/console/target.ts';
 import { fromBase64 } from '../../src/console/text.ts';
 import { ask, raw } from './request.ts';

@@ -1,6 +1,7 @@
 // Failed logins by address: the lock, its end, the bound of the table.
 import { expect, test } from 'vitest';
-import { LoginLimiter, ownerOf } from '../../src/console/limiter.ts';
+import { ownerOf } from '../../src/base/networks.ts';
+import { LoginLimiter } from '../../src/console/limiter.ts';
 import { FakeClock } from '../harness/clock.ts';
 
 function failTimes(limiter: LoginLimiter, address: string, times: number): boolean[] {

@@ -39,6 +39,7 @@ import { HttpServer } from '../../src/console/http.ts';
 import { ProcessMetrics } from '../../src/console/process.ts';
 import { type Hold, Message } from '../../src/mqtt/message.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
+import { httpsContext } from '../../src/transport/https.ts';
 
 export const ADMIN: WebUser = { username: 'admin', password: 's3cr3t-Pw!', role: 'admin' };
 export const OPERATOR: WebUser = { username: 'op', password: 'op-Pw', role: 'operator' };
@@ -384,6 +385,7 @@ export class ConsoleStage {
       pages: null,
       ready: () => this.ready,
       settings: () => this.settings,
+      httpsContext: async (tls) => httpsContext(tls),
       makeHash: async (password) => `hash of ${password}`,
       ...more,
     };

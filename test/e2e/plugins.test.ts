@@ -101,6 +101,15 @@ describe('a plugin', () => {
     );
     expect(await refused((folder) => chmodSync(folder, 0o777))).toContain('can be changed by others');
     expect(await refused(() => {}, './missing.mjs')).toContain('ENOENT');
+    const importing = (name: string, file: string, mode: number) => (folder: string) => {
+      mkdirSync(path.join(folder, 'node_modules/dep'), { recursive: true, mode: 0o755 });
+      writeFileSync(path.join(folder, 'p.mjs'), `import '${name}'; export default { connected() {} };`);
+      writeFileSync(path.join(folder, file), '');
+      chmodSync(path.join(folder, file), mode);
+    };
+    expect(await refused(importing('./h.mjs', 'h.mjs', 0o644))).toBe('started');
+    expect(await refused(importing('./h.mjs', 'h.mjs', 0o666))).toContain('h.mjs can be changed');
+    expect(await refused(importing('dep', 'node_modules/dep/index.js', 0o666))).toContain('index.js can be changed');
     const linked = (folder: string): void => {
       mkdirSync(path.join(folder, 'open'));
       writeFileSync(path.join(folder, 'open', 'p.mjs'), 'export default { connected() {} };');

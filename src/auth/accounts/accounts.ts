@@ -11,7 +11,7 @@ import { parseHash } from '../../base/passwordhash.ts';
 import type { Explanation } from '../aclfile.ts';
 import type { Gate } from '../gate.ts';
 import { DEFAULT_ITERATIONS, makePbkdf2 } from '../hash.ts';
-import { type Answered, answer } from './commands.ts';
+import { type Answered, answerAll } from './commands.ts';
 import { Draft } from './draft.ts';
 import { type AccountAction, type Asking, Judge } from './judge.ts';
 import { KeptText, type ReadText } from './kepttext.ts';
@@ -134,8 +134,10 @@ export class Accounts {
   run(requests: readonly unknown[], by: Changer, whole = false): Promise<Outcome> {
     return this.inLine(async () => {
       const hashes = await this.hashesOf(requests);
-      const draft = new Draft(this.current);
-      const answered = requests.map((request, i) => answer(draft, request, hashes[i]));
+      const before = this.current;
+      const draft = new Draft(before);
+      const answered = await answerAll(draft, requests, hashes);
+      if (this.current !== before) return { ok: false, why: 'busy', message: 'the file was reloaded meanwhile' };
       const responses = answered.map(({ response }) => response);
       const done = answered.flatMap(({ changed }) => changed ?? []);
       if (!draft.changed || (whole && responses.some(({ error }) => error !== undefined)))

@@ -25,8 +25,29 @@ export interface Answered {
 
 type Command = (draft: Draft, request: Json, hash: Hashed | null) => Json | undefined;
 
-/** One request; `hash` is that of its password. */
-export function answer(draft: Draft, request: unknown, hash: Hashed | null): Answered {
+/** Characters of answers after which a request reads nothing more: one list of 50,000 users has about as many. */
+const MOST_ANSWERED = 8 * 1024 * 1024;
+
+/** The commands of one request in order. Each may walk the whole book, so other work gets its turn between them. */
+export async function answerAll(
+  draft: Draft,
+  requests: readonly unknown[],
+  hashes: readonly (Hashed | null)[],
+): Promise<Answered[]> {
+  const all: Answered[] = [];
+  let characters = 0;
+  for (const [i, request] of requests.entries()) {
+    if (i > 0) {
+      await new Promise((resume) => setImmediate(resume));
+      characters += JSON.stringify(all[i - 1].response).length;
+    }
+    all.push(answer(draft, request, hashes[i], characters < MOST_ANSWERED));
+  }
+  return all;
+}
+
+/** One command; `hash` is that of its password. */
+function answer(draft: Draft, request: unknown, hash: Hashed | null, mayRead: boolean): Answered {
   const json = objectOf(request);
   if (json === null) return failed('Unknown command', 'Command not an object', {});
   const { command, correlationData } = json;
@@ -36,6 +57,7 @@ export function answer(draft: Draft, request: unknown, hash: Hashed | null): Ans
   const more = correlationData === undefined ? {} : { correlationData };
   const run = COMMANDS.get(command);
   if (run === undefined) return failed(command, 'Unknown command', more);
+  if (!mayRead && READING.test(command)) return failed(command, 'Response too large', more);
   try {
     const data = run(draft, json, hash);
     const response = { command, ...(data === undefined ? {} : { data }), ...more };
@@ -146,8 +168,8 @@ const CLIENTS: Record<string, Command> = {
   listClients: (draft, request) => {
     const { accounts } = draft.book;
     const names = page(accounts.keys(), request);
-    const rows = names.map((one) => shownAccount(one, draft.account(one)));
-    return { totalCount: accounts.size, clients: request.verbose === true ? rows : names };
+    const clients = request.verbose === true ? names.map((one) => shownAccount(one, draft.account(one))) : names;
+    return { totalCount: accounts.size, clients };
   },
 };
 

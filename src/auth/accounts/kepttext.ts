@@ -52,6 +52,8 @@ export class KeptText {
 
   /** Writes and syncs. Throws where that is not possible; the file is then what it was. */
   async write(text: string): Promise<void> {
+    // The next start would refuse it.
+    if (Buffer.byteLength(text) > LARGEST_BYTES) throw new Error(`it would be larger than ${LARGEST_BYTES} bytes`);
     const now = await stat(this.path).then(markOf, (error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return '';
       throw error;

@@ -120,7 +120,7 @@ function proxyCertificate(block: TcpKeys | SslKeys, host: string, sink: Sink): b
 
 /** TLS by pre-shared keys: neither side has a certificate. */
 function pskServer(block: SslKeys, file: string, sink: Sink): TlsServerConfig {
-  for (const key of ['keyfile', 'certfile', 'cacertfile', 'crlfile'] as const)
+  for (const key of ['keyfile', 'certfile', 'cacertfile', 'crlfile', 'ocsp_file'] as const)
     if (block[key] !== null) sink.refuse(block, key, 'cannot be combined with psk_file');
   for (const key of ['verify_peer', 'fail_if_no_peer_cert', 'use_subject_as_username'] as const)
     if (block[key]) sink.refuse(block, key, 'cannot be combined with psk_file: clients have no certificate');

@@ -41,6 +41,9 @@ export const SECRET_HEADER = /auth|token|key|cookie|secret|password/i;
 /** It is the beginning of a topic; the names of clients are one level each. */
 function checkMountPoint(value: string): string | null {
   if (value === '') return null;
+  // With "t/%u", the topic "b/x" of user a would be the topic "/x" of user ab.
+  if (/%[cu][^/]*(?:$|%[cu])/.test(value))
+    return 'end the level of each %c or %u with /, or a client can reach the topics of another client';
   return value.startsWith('$') ? 'a mount point cannot begin with $' : checkTopicName(value);
 }
 
@@ -82,6 +85,11 @@ export const TLS_SERVER = {
     default: null,
     text: 'Certificate authorities trusted for client certificates, PEM: a file, or a folder prepared with `openssl rehash`.',
     example: '/etc/tidegate/certs/ca.pem',
+  }),
+  ocsp_file: text({
+    default: null,
+    text: 'OCSP response for certfile, DER; stapled until it expires, read again at a reload.',
+    example: '/etc/tidegate/certs/server.ocsp',
   }),
   crlfile: text({
     default: null,

@@ -10,6 +10,11 @@ import { type Received, SparkplugMessage } from './sparkplug.tsx';
 /** Also below a mount point, the prefix of a bridge or $sparkplug/certificates. */
 const SPARKPLUG_TOPIC = /(?:^|\/)spBv1\.0\/[^/]+\/[ND](?:BIRTH|DATA|DEATH|CMD)\//;
 
+const PACKINGS = [
+  ['cbor', 'CBOR'],
+  ['msgpack', 'MessagePack'],
+] as const;
+
 type Unpack = (bytes: Uint8Array, packing: Packing) => string | null;
 type View = 'text' | 'json' | 'hex' | 'base64' | 'sparkplug' | Packing;
 
@@ -55,8 +60,7 @@ export function Payload({ base64, topic, time, total }: Received & { readonly to
             ['json', 'JSON'],
             ['hex', 'Hex'],
             ['base64', 'Base64'],
-            ['cbor', 'CBOR'],
-            ['msgpack', 'MessagePack'],
+            ...(sparkplug ? [] : PACKINGS),
           ]}
         />
         <span class="muted">{sizeText(total ?? raw.length)}</span>
