@@ -14,6 +14,7 @@ import { PUBLISH } from '../mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import type { Connection, Intake } from '../transport/transport.ts';
 import { LARGE_BYTES } from './intake.ts';
+import { SLICE_MS } from './pace.ts';
 import { WAIT } from './publish.ts';
 import type { Core } from './session.ts';
 import type { PublishTaker } from './throttle.ts';
@@ -64,6 +65,8 @@ export class Reader implements Intake {
   private readonly source: number;
   private unread: Buffer[] = [];
   private unreadBytes = 0;
+  /** Time taken by reads in a row that have filled their buffer. */
+  private streakMs = 0;
   /** The chunk of `unread` that is being read again: a copy already. */
   private again: Buffer | null = null;
   /** The peer sends nothing more; what it has sent is still handled. */
@@ -130,6 +133,8 @@ export class Reader implements Intake {
       } else if (buffer === this.assembler.region) this.filled(bytes);
       else this.read(buffer, bytes);
       if (this.state === 'reading') this.slowDown();
+      if (this.state === 'reading' && bytes === core.intake.whole.length) this.fullRead();
+      else this.streakMs = 0;
     } catch (error) {
       this.handler.fail(error);
     } finally {
@@ -165,6 +170,14 @@ export class Reader implements Intake {
     const room = this.handler.room();
     if (room !== null) this.suspend(room, () => {});
     else if (budget.exceeded) budget.hold(this.connection);
+  }
+
+  /** After a full read, libuv reads the same socket again, up to 32 times: together they get one slice. */
+  private fullRead(): void {
+    this.streakMs += this.core.clock.mono() - this.heardMs;
+    if (this.streakMs < SLICE_MS) return;
+    this.streakMs = 0;
+    this.putOff();
   }
 
   private filled(bytes: number): void {

@@ -12,6 +12,8 @@ import { encodeConnect } from '../../src/codec/connect.ts';
 import { encodeSubscribe, encodeUnsubscribe } from '../../src/codec/subscribe.ts';
 import { CONNECT, SUBSCRIBE, UNSUBSCRIBE } from '../../src/mqtt/packet.ts';
 import { freePort } from '../harness/port.ts';
+import { FEATURES } from './features.ts';
+import type { Load } from './loads.ts';
 import { Server } from './server.ts';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
@@ -41,15 +43,19 @@ const watched: Side = {
 };
 
 /** Takes back what prepare() has made. */
-type Undo = () => Promise<void> | void;
+export type Undo = () => Promise<void> | void;
 
-interface Cost {
+export interface Cost {
   readonly name: string;
   readonly text: string;
   readonly plain: Side;
   readonly featured: Side;
 }
-interface Side {
+export interface Side {
+  /** Starts what the gateway talks to; gives more of its configuration. */
+  readonly peer?: () => Promise<{ conf: string; undo: Undo }>;
+  /** In the place of `tidegate bench`. */
+  readonly load?: Load;
   readonly conf?: string;
   readonly files?: Readonly<Record<string, string>>;
   readonly args?: readonly string[];
@@ -115,6 +121,7 @@ const COSTS: readonly Cost[] = [
     featured: { prepare: manySubscriptions },
   },
   ...POLICIES,
+  ...FEATURES,
   {
     name: 'durable',
     text: 'subscriber with a durable session, QoS 1',
@@ -206,7 +213,15 @@ interface Sample {
   readonly cpuUs: number;
 }
 
-async function measure(server: Server, args: readonly string[], seconds: number): Promise<Sample> {
+async function measureLoad(server: Server, load: Load, seconds: number): Promise<Sample> {
+  const [before, beganMs] = [server.cpuSeconds(), performance.now()];
+  const count = await load(server, seconds);
+  const perSecond = (count * 1000) / (performance.now() - beganMs);
+  return { perSecond, cpuUs: ((server.cpuSeconds() - before) * 1e6) / count };
+}
+
+async function measure(server: Server, { args = [], load }: Side, seconds: number): Promise<Sample> {
+  if (load !== undefined) return measureLoad(server, load, seconds);
   const words = ['bench', '-p', String(server.port), '-q', '1', '--inflight', '500', '-d', String(seconds), '--json'];
   const before = server.cpuSeconds();
   const child = spawn(process.execPath, [path.join(root, 'dist/main.js'), ...words, ...args], {
@@ -236,13 +251,15 @@ async function compare(cost: Cost, rounds: number, seconds: number): Promise<str
   const samples: [Sample[], Sample[]] = [[], []];
   try {
     for (const side of sides) {
-      const server = await Server.gateway(root, [], side.conf, side.files);
+      const peer = await side.peer?.();
+      if (peer !== undefined) undo.push(peer.undo);
+      const server = await Server.gateway(root, [], [side.conf, peer?.conf].join('\n'), side.files);
       servers.push(server);
       await server.start();
       if (side.prepare !== undefined) undo.push(await side.prepare(server));
     }
     for (let round = 0; round < rounds; round++) {
-      for (const [i, side] of sides.entries()) samples[i].push(await measure(servers[i], side.args ?? [], seconds));
+      for (const [i, side] of sides.entries()) samples[i].push(await measure(servers[i], side, seconds));
     }
   } finally {
     for (const back of undo) await back();
@@ -253,8 +270,8 @@ async function compare(cost: Cost, rounds: number, seconds: number): Promise<str
     cpuUs: median(list.map((s) => s.cpuUs)),
   }));
   const percent = (a: number, b: number): string => `${Math.round((a / b) * 100)} %`;
-  const k = (perSecond: number): string => `${Math.round(perSecond / 1000)} k/s`;
-  return `| ${cost.text} | ${k(plain.perSecond)} | ${k(featured.perSecond)} | ${percent(featured.perSecond, plain.perSecond)} | ${percent(featured.cpuUs, plain.cpuUs)} |`;
+  const k = (perSecond: number): string => `${Number((perSecond / 1000).toPrecision(3))} k/s`;
+  return `| ${cost.text} | ${k(plain.perSecond)} | ${k(featured.perSecond)} | ${percent(featured.perSecond, plain.perSecond)} | ${percent(featured.cpuUs, plain.cpuUs)} (${Number(featured.cpuUs.toPrecision(2))} µs) |`;
 }
 
 const { values } = parseArgs({

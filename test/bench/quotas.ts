@@ -1,29 +1,34 @@
 // Quotas under attack: for each limit a flooder in a process of its own beside 50 well-behaved clients of a gateway in
-// another one. Prints the latency of the well-behaved ones, what they lost, and what became of the flooder.
-// Run: npx tsx test/bench/quotas.ts [SECONDS]   (needs `make build`)
-import { type ChildProcess, fork, spawn } from 'node:child_process';
+// another one. Prints the latency of the well-behaved ones, what they lost, and how busy the gateway was.
+// Run: npx tsx test/bench/quotas.ts [SECONDS [CASE,CASE [FOLDER OF ANOTHER BUILD]]]   (needs `make build`)
+import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
-import os from 'node:os';
 import path from 'node:path';
-import { createInterface } from 'node:readline';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { encodePacket } from '../../src/codec/packet.ts';
 import { encodePublish } from '../../src/codec/publish.ts';
 import { CONNECT, type ConnectPacket, SUBSCRIBE } from '../../src/mqtt/packet.ts';
+import { Server } from './server.ts';
 
 const CLIENTS = 50;
 const EVERY_MS = 20;
-const main = path.resolve(import.meta.dirname, '../../dist/main.js');
+const root = process.argv[4] ?? path.resolve(import.meta.dirname, '../..');
+/** Messages are in flight only while their acknowledgement waits for something: retained ones, for the disk. */
+const STORE = 'persistence { enable = true, path = "{dir}/db" }';
 
 /** What is flooded, and the quota against it; the flooder is the user "bad". */
 const CASES: Readonly<Record<string, string>> = {
+  'no flooder': '',
   none: '',
   'publishes delay': 'publishes = 200',
   'publishes drop': 'publishes = 200, action = drop',
   'publishes disconnect': 'publishes = 200, action = disconnect',
   bytes: 'bytes = 64KB',
   inflight: 'inflight = 20',
+  'inflight not reached': 'inflight = 20',
+  // Four connections with one client id: each ends another, so this floods with connections too.
+  'publishes, takeovers': 'publishes = 200',
   connects: 'connects = 20',
   'connects refused': 'connects = 20, action = disconnect',
   sessions: 'sessions = 10',
@@ -75,10 +80,10 @@ function pour(socket: Socket, chunk: () => Buffer): void {
 
 /** The flooder: never ends by itself. */
 function flood(port: number, what: string): void {
-  const kind = what.split(' ')[0];
+  const kind = what.split(/[ ,]/)[0];
   let n = 0;
   const start = (): void => {
-    const id = kind === 'connects' || kind === 'sessions' ? `bad${n++}` : 'bad';
+    const id = what.endsWith('takeovers') ? 'bad' : `bad${n++}`;
     const socket = open(port, hello(id, 'bad', kind !== 'sessions' && kind !== 'inflight'));
     socket.on('data', () => {
       if (kind === 'connects' || kind === 'sessions') socket.destroy();
@@ -95,7 +100,7 @@ function flood(port: number, what: string): void {
     else if (kind === 'inflight')
       pour(
         socket,
-        burst(() => message('bad', Buffer.alloc(50), 1, id16())),
+        burst(() => message('bad', Buffer.alloc(50), 1, id16(), what === 'inflight')),
       );
     else if (kind === 'retained')
       pour(
@@ -109,6 +114,7 @@ function flood(port: number, what: string): void {
       );
   };
   for (let i = 0; i < (kind === 'connects' || kind === 'sessions' ? 20 : 4); i++) start();
+  process.send?.('flooding');
 }
 
 /** One well-behaved client: publishes to itself at QoS 1, reads the time it was sent from what comes back. */
@@ -149,53 +155,35 @@ class Citizen {
   }
 }
 
-/** Acknowledgements wait for the disk there. */
-function stored(quota: string, folder: string): string {
-  return quota.startsWith('inflight') ? `persistence.path = "${folder}/db"` : '';
-}
-
-async function gateway(quota: string): Promise<{ process: ChildProcess; port: number; folder: string }> {
-  const folder = mkdtempSync(path.join(os.tmpdir(), 'quota-bench-'));
-  const file = path.join(folder, 'q.conf');
-  const block = quota === '' ? '' : `quotas.bad { per = user, username = bad, ${quota} }`;
-  writeFileSync(
-    file,
-    `listeners.tcp.bind = "127.0.0.1:0"\nauth.allow_anonymous = true\nlog.level = error\n${block}\n${stored(quota, folder)}\n`,
-  );
-  const child = spawn(process.execPath, [main, 'start', '-c', file], { stdio: ['ignore', 'pipe', 'inherit'] });
-  for await (const line of createInterface({ input: child.stdout })) {
-    const port = /tcp:\/\/127\.0\.0\.1:(\d+)/.exec(line)?.[1];
-    if (port !== undefined) return { process: child, port: Number(port), folder };
-  }
-  throw new Error('the gateway did not start');
-}
-
 async function run(name: string, seconds: number): Promise<void> {
-  const { process: child, port, folder } = await gateway(CASES[name]);
-  const citizens = Array.from({ length: CLIENTS }, (_, i) => new Citizen(port, i));
-  await new Promise((resolve) => setTimeout(resolve, 300));
-  const bad = fork(import.meta.filename, ['flood', String(port), name], { execArgv: process.execArgv });
-  await new Promise((resolve) => setTimeout(resolve, 500));
+  const quota = CASES[name] === '' ? '' : `quotas.bad { per = user, username = bad, ${CASES[name]} }`;
+  const server = await Server.gateway(root, [], `log.level = error\n${quota}\n${name === 'inflight' ? STORE : ''}`);
+  await server.start();
+  const citizens = Array.from({ length: CLIENTS }, (_, i) => new Citizen(server.port, i));
+  const bad = fork(import.meta.filename, ['flood', String(server.port), name], { execArgv: process.execArgv });
+  // Compiling the flooder takes a core, which is not what is measured.
+  await once(bad, 'message');
+  const [beganMs, before] = [performance.now(), server.loopSeconds()];
   const timer = setInterval(() => {
     for (const one of citizens) one.send();
   }, EVERY_MS);
-  await new Promise((resolve) => setTimeout(resolve, seconds * 1000));
+  await sleep(seconds * 1000);
   clearInterval(timer);
+  const busy = Math.round(((server.loopSeconds() - before) * 1e5) / (performance.now() - beganMs));
   bad.kill();
-  await new Promise((resolve) => setTimeout(resolve, 500));
+  for (let i = 0; i < 50 && citizens.some((one) => one.latencies.length < one.sent); i++) await sleep(100);
   const all = citizens.flatMap((one) => one.latencies).sort((a, b) => a - b);
   const sent = citizens.reduce((sum, one) => sum + one.sent, 0);
   const at = (share: number): string => (all[Math.floor(all.length * share)] ?? Number.NaN).toFixed(2);
-  console.log(`${name.padEnd(22)} p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, lost ${sent - all.length} of ${sent}`);
+  const lost = `lost ${sent - all.length} of ${sent}`;
+  console.log(`${name.padEnd(22)} p50 ${at(0.5)} ms, p99 ${at(0.99)} ms, ${lost}, event loop ${busy} % of a core`);
   for (const one of citizens) one.end();
-  child.kill();
-  await once(child, 'exit');
-  rmSync(folder, { recursive: true, force: true });
+  await server.stop();
 }
 
 if (process.argv[2] === 'flood') flood(Number(process.argv[3]), process.argv[4]);
 else {
   const [, , seconds = '3', only] = process.argv;
   for (const name of Object.keys(CASES))
-    if (only === undefined || name.startsWith(only)) await run(name, Number(seconds));
+    if (only === undefined || only.split(',').some((one) => name.startsWith(one))) await run(name, Number(seconds));
 }
