@@ -24,6 +24,7 @@
 //   pem.ts            Keys and certificates as configurations name them: a path, or the PEM text itself
 //   post.ts           One POST request after the other to an HTTP service, over connections that stay open
 //   queue.ts          A first-in first-out queue on a ring: push and shift are O(1) and leave no garbage behind
+//   regularfile.ts    Reads a file that the configuration names, whole
 //   runfolder.ts      Where running gateways of this machine have their control sockets
 //   service.ts        What everything long-lived looks like: constructors assign, start() acts
 //   sharedbytes.ts    Bytes that nobody writes to for now, sent by several writers without a copy for each

@@ -24,6 +24,7 @@
 //   options.ts           From the configuration to what each stage is built from: the only place that knows both
 //   ownerror.ts          Whose an error is that nothing has caught: by the file on top of its stack
 //   plugins.ts           Plugins of the command (`plugins = ["./mine.mjs"]`): modules that give hooks
+//   plugintrust.ts       Who may have written the code of a plugin: only root and the user of this process
 //   policies.ts          From the configuration to what holds for topics, payloads and quotas of clients (policy/)
 //   probe.ts             "Test connection" of a bridge: name lookup, connection
 //   probewords.ts        What a test of a connection found, in words: why a certificate is not trusted, what CONNACK

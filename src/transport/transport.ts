@@ -24,12 +24,14 @@
 //   examine.ts      A look at a TLS server: which certificate it shows, for which names
 //   handshake.ts    A socket between its accept and the moment it becomes a Connection: PROXY protocol header, TLS
 //   httpget.ts      One HTTP GET with a time limit and a bound on bytes
+//   https.ts        TLS for the HTTPS server of the console, by the same rules as for listeners: files checked
 //   memory.ts       Connections inside the process
 //   proxyline.ts    The PROXY protocol header, versions 1 and 2: read from incoming connections
 //   psk.ts          Pre-shared keys of TLS
 //   pushback.ts     A connection from which something has been read already
 //   readbuffers.ts  Buffers that a connection reads into again and again
 //   revocations.ts  Whether a client's certificate has been revoked
+//   staple.ts       OCSP stapling from a file
 //   stream.ts       A Connection over a socket of Node: tcp, tls and unix are the same but for their kind
 //   tcp.ts          The TCP listener
 //   tls.ts          TLS: the listener, its reload, and the client's half for dial.ts
