@@ -16,7 +16,8 @@ import { PLANT } from '../test/harness/sparkplug.ts';
 const ROOT = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 const FOLDER = path.join(ROOT, 'docs/console');
 const WIDE = { width: 1440, height: 900 };
-const NARROW = { width: 390, height: 844 };
+/** Two screens of a phone. */
+const NARROW = { width: 390, height: 1688 };
 /** Seconds of traffic before the first picture, so that charts show something. */
 const WARM_S = Number(process.env.PICTURES_WARM ?? 40);
 const QUALITY = 0.8;
@@ -129,7 +130,8 @@ async function pages(http: string, shot: (page: Page, name: string) => Promise<v
   await page.getByRole('button', { name: 'Log in' }).click();
   // The documents open in a window of their own.
   const links = page.getByRole('navigation', { name: 'Pages', exact: true }).locator('a:not([target])');
-  await links.first().waitFor();
+  // This link comes last, once the pools are known.
+  await links.filter({ hasText: 'Proxy' }).waitFor();
   // The overview comes last: by then its charts have something to show.
   const [overview, ...others] = await links.all();
   for (const link of [...others, overview]) {
@@ -175,7 +177,7 @@ if (phones !== undefined) {
   mkdirSync(phones, { recursive: true });
   await pages(
     near.http,
-    async (page, name) => void (await page.screenshot({ path: path.join(phones, `${name}.png`), fullPage: true })),
+    async (page, name) => void (await page.screenshot({ path: path.join(phones, `${name}.png`) })),
     NARROW,
   );
 }

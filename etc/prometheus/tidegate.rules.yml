@@ -125,11 +125,11 @@ groups:
           summary: "Memory of {{ $labels.instance }} keeps growing"
           description: "At this pace it doubles within four hours. Look at queued messages and slow clients first."
       - alert: TidegateFileDescriptors
-        expr: process_open_fds{job="tidegate"} > 60000
+        expr: process_open_fds{job="tidegate"} / (process_max_fds{job="tidegate"} > 0) > 0.8
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Gateway {{ $labels.instance }} has {{ $value }} files open"
+          summary: "Gateway {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
           description: "Each connection is one. Check the limit of the service (LimitNOFILE)."
       - alert: TidegateLoginFailures
         expr: increase(tidegate_http_login_failures_total[10m]) > 20

@@ -110,6 +110,8 @@ describe.skipIf(missing !== null)(`the console in a browser (${missing ?? 'there
       const box = await button.boundingBox();
       expect(box).not.toBeNull();
       expect((box?.x ?? 0) + (box?.width ?? 0)).toBeLessThanOrEqual(width);
+      // The frame fills the window, however little the page holds.
+      expect((await page.locator('.shell').boundingBox())?.height).toBe(height);
       await picture(page, `clients-uuid-${width}`);
       await name.click();
       await page.getByRole('dialog').getByText(UUID).first().waitFor();

@@ -68,7 +68,7 @@ export function settings(tree: Readonly<Record<string, unknown>>, book: KeyBook)
       section: path[0] ?? '',
       value,
       info,
-      differs: known ? !equal(info.default, value) : true,
+      differs: known ? !equal(info.default, value) : !equal(value, []),
     });
   };
   walk(tree, []);

@@ -261,7 +261,7 @@ export function OverviewPage() {
   const about = node.value?.[0];
   return (
     <>
-      <p class="sub">
+      <p class="subtitle">
         {about !== undefined && (
           <>
             <b>{about.name}</b> · Tidegate {about.version} · Node.js {about.node_version}

@@ -104,7 +104,7 @@ function Pool({ pool, onChanged }: { readonly pool: Upstream; readonly onChanged
               <th class="number">{t('Failures')}</th>
               <th class="number">{t('Weight')}</th>
               <th>{t('Last error')}</th>
-              <th>
+              <th class="actions">
                 <span class="hidden">{t('Actions')}</span>
               </th>
             </tr>

@@ -109,6 +109,7 @@ function listenerName(name: string): string {
 
 function rightsOf(row: AccessRow): string {
   const parts = [row.acl_file ?? '', row.rules ? 'auth.acl.rules' : ''].filter((part) => part !== '');
+  if (row.sources.includes('dynamic_security')) parts.push('auth.dynamic_security');
   return parts.length === 0 ? t('no ACL: all actions are allowed') : parts.join(', ');
 }
 

@@ -39,6 +39,7 @@ function drawMarks(plot: uPlot, probe: HTMLElement, marks: readonly Mark[]): voi
   ctx.save();
   ctx.setLineDash([4, 3]);
   ctx.lineWidth = 1;
+  ctx.globalAlpha = 0.5;
   for (const { time, colour } of marks) {
     const at = Math.round(plot.valToPos(time, 'x', true));
     if (at < bbox.left || at > bbox.left + bbox.width) continue;

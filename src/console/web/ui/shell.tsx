@@ -204,7 +204,7 @@ export function App() {
       {user !== undefined && last !== null && (
         <div
           key={`${words}/${last.username}/${last.role}`}
-          class={user === null ? 'resting' : ''}
+          class={user === null ? 'resting' : 'awake'}
           inert={user === null}
         >
           <Console user={last} active={user !== null} />
