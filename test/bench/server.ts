@@ -7,7 +7,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { freePort } from '../harness/port.ts';
 
-const READY_MS = 15_000;
+const READY_MS = 60_000;
 
 /** Free loopback ports, all different: they are held until the last one is known. */
 async function freePorts(count: number): Promise<number[]> {

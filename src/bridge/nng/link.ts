@@ -69,6 +69,7 @@ export class Link {
     this.parts = parts;
     this.labels = { bridge: options.name, type: options.type };
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
+    for (const reason of REFUSALS) parts.metrics.cell(BRIDGE_METRICS.refused, { ...this.labels, reason });
     parts.metrics.read(BRIDGE_METRICS.queueDropped, () => this.socket?.stats.dropped ?? 0, this.labels);
     parts.metrics.read(BRIDGE_METRICS.peers, () => this.peers, this.labels);
     parts.metrics.read(BRIDGE_METRICS.queued, () => outboxBytes() + this.queuedBytes(), this.labels);
