@@ -46,6 +46,11 @@ export interface MqttWorkers {
 }
 
 const WARN_EVERY_MS = 1000;
+/** Why SP closes a peer: these counters are there from the start, so that an alert sees the first one. */
+const REFUSALS = [
+  ...['bad-greeting', 'wrong-protocol', 'greeting-timeout', 'frame-timeout'],
+  ...['too-large', 'bad-frame', 'unexpected-message', 'second-peer'],
+];
 
 export class Link {
   /** null until the driver is there and after stop(). */
