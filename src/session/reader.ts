@@ -43,6 +43,8 @@ const HELD_MS = 50;
 const STEPS = 32;
 /** Subscriptions looked at for routes after which the clock is looked at, too: about a tenth of a millisecond. */
 const COSTLY = 1000;
+/** So it is after this many bytes of messages: checks, rules and decoders take time by the size of a payload. */
+const COSTLY_BYTES = 8192;
 /** Above it each packet is followed by a look. */
 const SLOW_MS = 1;
 /** Most chunks are done within this time and need no slice, whose beginning costs a system call. */
@@ -133,7 +135,7 @@ export class Reader implements Intake {
       } else if (buffer === this.assembler.region) this.filled(bytes);
       else this.read(buffer, bytes);
       if (this.state === 'reading') this.slowDown();
-      if (this.state === 'reading' && bytes === core.intake.whole.length) this.fullRead();
+      if (this.state === 'reading' && this.assembler.direct && bytes === buffer.length) this.fullRead();
       else this.streakMs = 0;
     } catch (error) {
       this.handler.fail(error);
@@ -265,6 +267,7 @@ export class Reader implements Intake {
           this.suspend(this.inbound.waiting ?? Promise.resolve(false), () => {});
           return at;
         }
+        if (next - at > COSTLY_BYTES) steps = 1;
         at = next;
         if (router.searched - searched > COSTLY) steps = 1;
         const crowd = this.inbound.crowd();

@@ -257,6 +257,8 @@ async function compare(cost: Cost, rounds: number, seconds: number): Promise<str
       servers.push(server);
       await server.start();
       if (side.prepare !== undefined) undo.push(await side.prepare(server));
+      // Not counted: the compiler works during the first load.
+      await measure(server, side, seconds);
     }
     for (let round = 0; round < rounds; round++) {
       for (const [i, side] of sides.entries()) samples[i].push(await measure(servers[i], side, seconds));
