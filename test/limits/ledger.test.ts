@@ -87,7 +87,8 @@ function ratio(ledger: Ledger, fill: () => unknown): number {
 }
 
 const DEEP = (i: number): string => `${i}/${'a/'.repeat(126)}b`;
-const LONG = (i: number): string => `${i}/${'x'.repeat(60_000)}`;
+/** The long level differs too: Node.js 26 stores equal keys of Maps only once. */
+const LONG = (i: number): string => `${i}/${i}${'x'.repeat(60_000)}`;
 const WIDE_LEVELS = (i: number): string =>
   Array.from({ length: 60 }, (_, k) => `${i}-${k}-${'y'.repeat(30)}`).join('/');
 /** Of what grew; Maps of many short filters are smaller from Node.js 22 on, so there more is counted than is used. */
@@ -126,7 +127,7 @@ const RETAINED: readonly (readonly [string, number, (i: number) => string, numbe
   ['on short topics', 10_000, (i) => `dev/${i}/t`, 10, () => null],
   ['on topics of 128 levels', 300, DEEP, 10, () => null],
   ['on topics of 64 KB', 300, LONG, 10, () => null],
-  ['on wide topics', 300, (i) => `${i}/${'\u0436'.repeat(30_000)}`, 10, () => null],
+  ['on wide topics', 300, (i) => `${i}/${i}${'\u0436'.repeat(30_000)}`, 10, () => null],
   ['with payloads', 1000, (i) => `d/${i}`, 10_000, () => null],
   ['with a thousand user properties', 200, (i) => `d/${i}`, 10, PAIRS],
 ];

@@ -153,7 +153,7 @@ test('filters of 128 levels', async () => {
 }, 120_000);
 
 test('filters of 64 KB', async () => {
-  await filled(() => subscribeUntilRefused('long', (n) => `${n}/${'x'.repeat(60_000)}`, 10));
+  await filled(() => subscribeUntilRefused('long', (n) => `${n}/${n}${'x'.repeat(60_000)}`, 10));
 }, 120_000);
 
 test('queues of sessions that are away', async () => {
