@@ -115,7 +115,8 @@ stop
 # README's tour, with its configuration and the packaged command.
 cp etc/tidegate.conf "$root/tmp/tour.conf"
 start tidegate start -c /tmp/tour.conf
-npx tsx test/docs/tour.ts README.md "$root/var/lib/tidegate" "${as_user[*]} tidegate" || failed "README's tour"
+TOUR_START_MS=120000 npx tsx test/docs/tour.ts README.md "$root/var/lib/tidegate" "${as_user[*]} tidegate" ||
+  failed "README's tour"
 stop
 
 # Purge.

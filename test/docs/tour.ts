@@ -12,8 +12,8 @@ import { pathToFileURL } from 'node:url';
 const ROOT = path.join(import.meta.dirname, '../..');
 /** How long a command may take to print what the page shows. */
 const MOST_MS = 60_000;
-/** How long one that stays may take to connect. */
-const MOST_START_MS = 10_000;
+/** How long one that stays may take to connect; emulated processors need more. */
+const MOST_START_MS = Number(process.env.TOUR_START_MS ?? 10_000);
 /** A command that stays is given this long after it has a connection, before the next command of another terminal. */
 const SETTLE_MS = 1000;
 

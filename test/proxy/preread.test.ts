@@ -92,6 +92,8 @@ describe('preread', () => {
     preread.push(hex('10 ff ff 3f 00 04'));
     preread.push(hex('4d 51'));
     // A small buffer is a piece of Node's pool.
-    expect(preread.bytes.buffer.byteLength).toBeLessThanOrEqual(Math.max(16_384, Buffer.poolSize));
+    expect(preread.bytes.buffer.byteLength).toBeLessThanOrEqual(
+      Math.max(16_384, Buffer.allocUnsafe(1).buffer.byteLength),
+    );
   });
 });
