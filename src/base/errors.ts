@@ -57,6 +57,8 @@ export class ProtocolError extends Error {
 
 /** What OpenSSL writes: library, function and reason between colons, then the place in its source. */
 const OPENSSL = /:error:[0-9A-F]{8}:[^:]{0,80}:[^:]{0,80}:([^:]{1,160})/;
+/** Newer Node.js appends advice about its own flags to certificate errors; here the remedy is a CA file. */
+const SYSTEM_CA_HINT = '; if the root CA is installed locally';
 
 /** The message of anything that was thrown, for logs and answers. */
 export function errorText(error: unknown): string {
@@ -65,6 +67,6 @@ export function errorText(error: unknown): string {
   if (error instanceof AggregateError && error.message === '' && error.errors.length > 0)
     return errorText(error.errors[0]);
   const reason = OPENSSL.exec(error.message)?.[1];
-  if (reason === undefined) return error.message;
+  if (reason === undefined) return error.message.split(SYSTEM_CA_HINT)[0];
   return reason === 'wrong version number' ? 'the peer does not speak TLS (wrong version number)' : reason;
 }

@@ -32,6 +32,11 @@ describe('listenErrorText', () => {
 });
 
 describe('errorText', () => {
+  it('omits advice about flags of Node.js', () => {
+    const hint = 'if the root CA is installed locally, try running Node.js with --use-system-ca';
+    expect(errorText(new Error(`self-signed certificate; ${hint}`))).toBe('self-signed certificate');
+  });
+
   it('gives the first error of a host whose addresses all failed, where Node.js gives no text', () => {
     expect(errorText(new AggregateError([refused]))).toBe('connect ECONNREFUSED 127.0.0.1:1');
   });

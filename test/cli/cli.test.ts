@@ -55,7 +55,7 @@ describe('tidegate', () => {
 
   it.each([
     [['pub', '-t', 'a', '-l', '-f', '/nonexistent', '-h', '127.0.0.1', '-p', '1']],
-    [['ctl', '--cafile', '/nonexistent', 'status']],
+    [['ctl', '--url', 'https://127.0.0.1:1', '--cafile', '/nonexistent', 'status']],
     [['passwd', '/nonexistent', 'alice']],
     [['pub', '-t', 'a', '-m', 'x', '--capath', '/nonexistent']],
   ])('%j with a file that is not there fails with one line', async (argv) => {

@@ -109,7 +109,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
         if (title === 'Clients') await page.getByRole('button', { name: 'lamp-1', exact: true }).waitFor();
         if (title === 'Topics') {
           await page.getByRole('button', { name: 'lamp-1' }).click();
-          await page.getByText('"on": true').waitFor();
+          await page.getByText('"on": true').first().waitFor();
         }
         if (title === 'Proxy') await page.getByRole('button', { name: 'Drain' }).waitFor();
         if (title === 'Log') await page.getByText('GW-READY').waitFor();
