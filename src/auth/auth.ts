@@ -34,9 +34,9 @@
 //   source.ts             What a source of users answers (local users, HTTP, JWT)
 //   textfile.ts           A file of users or rights as lines of text, read whole and bounded
 //   timedcache.ts         Answers that hold for a while, bounded in number
-//   users.ts              The users a listener knows by itself: password file
+//   users.ts              The table of local users
 //   verdict.ts            Several verdicts as one: all have to allow
-//   accounts/accounts.ts  SEAM of auth/accounts/: users
+//   accounts/accounts.ts  SEAM of auth/accounts/: users, groups and roles that are managed at run time
 //   accounts/commands.ts  The commands of mosquitto's dynamic security: the JSON of $CONTROL/dynamic-security/v1
 //   accounts/draft.ts     A book of accounts that is being changed
 //   accounts/judge.ts     What the roles of one book allow

@@ -18,9 +18,9 @@
 //   keep.ts                 tidegate.d/50-console.conf as a tree
 //   listeners.ts            The effective configuration of listeners and of TLS, as config.ts hands it out
 //   load.ts                 Reads a configuration: finds the file, parses it and its tidegate.d
-//   loops.ts                Finds NNG bridges whose frames could come back: what a sub bridge publishes
+//   loops.ts                Loop detection for NNG bridges
 //   nngbridges.ts           All NNG bridges of a configuration as one list, in the order in which they start
-//   overrides.ts            Lays the environment
+//   overrides.ts            Overrides from the environment and the command line
 //   pattern.ts              Regular expressions that users write: compiled for V8's linear engine
 //   problem.ts              What is wrong with a configuration, and where: the positions
 //   proxy.ts                The effective configuration of the CONNECT-aware proxy: proxy.<name>

@@ -1,3 +1,4 @@
+// Loop detection for NNG bridges.
 // Finds NNG bridges whose frames could come back: what a sub bridge publishes, a pub bridge forwards to where the sub
 // bridge listens. Called by config/build/build.ts. Warns only: such loops are sometimes meant, and a message never goes
 // back through the bridge of its own name.

@@ -1,3 +1,4 @@
+// Overrides from the environment and the command line.
 // Lays the environment (TIDEGATE__a__b=value, TIDEGATE__a__b_FILE=path) and `--set a.b=value` over a tree; values are
 // literal texts. Called by load.ts after the file was read. Trees may share nodes, so the way to a changed value is
 // copied.

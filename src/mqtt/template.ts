@@ -1,3 +1,4 @@
+// Topic templates.
 // Topics with placeholders: {1} {2} ... for what a filter's wildcards matched, {topic}, {suffix}, {json:a.b} for a
 // field of the payload. Called by bridge/nng/ and rules/; without {json:} only when a rule or topic is new. What is no
 // known placeholder stays as it is written. A field never becomes more than one level and never a wildcard. Source:

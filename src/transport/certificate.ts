@@ -1,3 +1,4 @@
+// TLS contexts and peer certificates.
 // Keys and certificates as files, or as the PEM text itself: read, checked and turned into TLS contexts; what a peer's
 // certificate says. Called by tls.ts for both sides. Nothing fails open: a file that holds no certificate, no key or no
 // list is an error, because an empty text would quietly mean "none" or "the system's authorities" to TLS.

@@ -15,7 +15,7 @@
 //   acceptor.ts     The doors of a listener: binds its addresses, counts and limits what comes in, hands sockets on
 //   address.ts      Addresses as text: "host:port" taken apart and put together
 //   backoff.ts      How long to wait before the next attempt: doubling up to a limit
-//   certificate.ts  Keys and certificates as files, or as the PEM text itself: read
+//   certificate.ts  TLS contexts and peer certificates
 //   der.ts          As much of ASN.1 DER as revocation lists need: elements with one-byte tags and definite lengths
 //   descriptors.ts  How near this process is to the end of its file descriptors
 //   dial.ts         Outgoing connections of every kind

@@ -1,4 +1,4 @@
-// SEAM of auth/accounts/: users, groups and roles that are managed at run time, and the file that keeps them. Built by
+// SEAM of auth/accounts/: users, groups and roles that are managed at run time. One file keeps them. Built by
 // realms.ts from auth.dynamic_security; asked by users.ts (who may log in) and authorizer.ts (what they may do);
 // changed by the control topic and the REST API, one request after the other. A change is on the disk before it is
 // answered and holds from then on; one that cannot be written changes nothing.
