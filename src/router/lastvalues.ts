@@ -9,10 +9,10 @@ import type { Qos } from '../mqtt/packet.ts';
 
 /** How often refill() is to be called. */
 export const REFILL_MS = 1000;
-/** Copies a second: at about 100 ns each, half a percent of a core. */
-export const COPIES = 50_000;
+/** Copies a second: at about 250 ns each, half a percent of a core. */
+export const COPIES = 20_000;
 /** Unused credit is saved up to here, so a burst is copied in full. */
-export const BURST_COPIES = 4 * COPIES;
+export const BURST_COPIES = 5 * COPIES;
 /** Each full 2^10 bytes of a payload count as one more copy. */
 const COPY_SHIFT = 10;
 /** Bytes of a payload that are kept at most. */

@@ -71,11 +71,18 @@ async function underLoad<T>(web: boolean, work: (server: Server, api: string) =>
     const began = performance.now();
     let sent = 0;
     timer = setInterval(() => {
-      const due = ((performance.now() - began) * RATE) / 1000;
+      // A machine that falls behind catches up in pieces, or this process would answer nothing else.
+      const due = Math.min(sent + RATE / 20, ((performance.now() - began) * RATE) / 1000);
       for (; sent < due; sent++) sockets[sent % CLIENTS].write(PACKETS[sent % TOPICS]);
     }, 10);
     await sleep((2000 * TOPICS) / RATE);
-    return await work(server, `http://127.0.0.1:${port}/api/v4/`);
+    const result = await work(server, `http://127.0.0.1:${port}/api/v4/`);
+    const rate = (1000 * sent) / (performance.now() - began);
+    if (rate < 0.95 * RATE) {
+      console.log(`the machine is too busy: the load reached only ${rate.toFixed(0)} messages a second`);
+      process.exitCode = 1;
+    }
+    return result;
   } finally {
     clearInterval(timer);
     for (const socket of sockets) socket.resetAndDestroy();
