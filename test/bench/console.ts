@@ -1,6 +1,6 @@
 // `make bench-console`: how fast the console answers and what it costs, with 10,000 clients that publish 5,000 messages
 // a second on 20,000 topics, all recorded. Linux only; needs more than 10,000 file descriptors.
-//   npx tsx test/bench/console.ts [--rounds N] [--seconds N] [--recorded MESSAGES] [--root FOLDER OF ANOTHER BUILD]
+//   npx tsx test/bench/console.ts [--rounds N] [--seconds N] [--recorded MESSAGES] [--rate N] [--root OTHER BUILD]
 // Gateways without and with console and recording take turns. Each is measured under that load alone, and with the
 // flood `topics` of scenarios.ts on top. An open console is the event stream and the polls of Topics, its dearest page.
 import { once } from 'node:events';
@@ -15,14 +15,14 @@ import { Server } from './server.ts';
 
 const CLIENTS = 10_000;
 const TOPICS = 20_000;
-const RATE = 5000;
+const WARM_MS = 8000;
 const ANSWER_MS = 200;
 const LEAST_THROUGHPUT = 0.95;
 const [FLOOD] = SCENARIOS.filter(({ name }) => name === 'topics');
 
 /** The calls of the Topics page, and the milliseconds between them. */
 const POLLS = new Map([
-  ['values?sort=-messages_rate&limit=5000', 3000],
+  ['values?sort=-messages_rate&limit=5000', 10_000],
   ['subscriptions?limit=5000', 10_000],
   ['retained?limit=5000', 10_000],
 ]);
@@ -38,12 +38,14 @@ const CALLS = [
 const { values } = parseArgs({
   options: {
     rounds: { type: 'string', default: '3' },
-    seconds: { type: 'string', default: '12' },
+    seconds: { type: 'string', default: '11' },
+    rate: { type: 'string', default: '5000' },
     recorded: { type: 'string', default: '1000000' },
     root: { type: 'string', default: path.join(import.meta.dirname, '../..') },
   },
 });
 const seconds = Number(values.seconds);
+const RATE = Number(values.rate);
 const PACKETS = Array.from({ length: TOPICS }, (_, n) => {
   const payload = JSON.stringify({ celsius: n / 100, state: 'running', device: `device-${n}` });
   return generate({ cmd: 'publish', topic: `plant/${n % 100}/${n}`, payload, qos: 0, dup: false, retain: false });
@@ -75,7 +77,8 @@ async function underLoad<T>(web: boolean, work: (server: Server, api: string) =>
       const due = Math.min(sent + RATE / 20, ((performance.now() - began) * RATE) / 1000);
       for (; sent < due; sent++) sockets[sent % CLIENTS].write(PACKETS[sent % TOPICS]);
     }, 10);
-    await sleep((2000 * TOPICS) / RATE);
+    sockets[0].write(Buffer.concat(PACKETS));
+    await sleep(WARM_MS);
     const result = await work(server, `http://127.0.0.1:${port}/api/v4/`);
     const rate = (1000 * sent) / (performance.now() - began);
     if (rate < 0.95 * RATE) {
@@ -133,12 +136,14 @@ async function answers(server: Server, api: string): Promise<boolean> {
   }
   filler.destroy();
   let slowest = 0;
-  console.log(`${'call'.padEnd(52)} median ms  slowest of 9`);
+  console.log(`${'call'.padEnd(52)} median ms    slowest    CPU ms (with the load)`);
   for (const call of CALLS) {
     const times: number[] = [];
+    const before = server.cpuSeconds();
     for (; times.length < 9; await sleep(70)) times.push(await timed(api + call));
     slowest = Math.max(slowest, ...times);
-    console.log(call.padEnd(52), ...[median(times), Math.max(...times)].map((ms) => ms.toFixed(0).padStart(9)));
+    const figures = [median(times), Math.max(...times), (1000 * (server.cpuSeconds() - before)) / times.length];
+    console.log(call.padEnd(52), ...figures.map((ms) => ms.toFixed(0).padStart(9)));
   }
   const { messages, missed } = await status();
   console.log(`${messages} messages recorded, ${missed} missed, RSS ${server.rssMb().toFixed(0)} MB`);

@@ -1,5 +1,5 @@
 // Topics: what is published, retained messages and subscriptions as one tree of levels, with the rates of every branch.
-import { useMemo, useState } from 'preact/hooks';
+import { useEffect, useMemo, useState } from 'preact/hooks';
 import { ApiError, call, can, query } from '../lib/api.ts';
 import { bytes, count } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
@@ -16,6 +16,8 @@ const LOADED = 5000;
 const DRAWN = 300;
 const EVERY_MS = 10_000;
 const RATES_MS = 3000;
+/** With more topics, rates are asked for every EVERY_MS: each answer takes the gateway tens of milliseconds. */
+const MANY_TOPICS = 2000;
 
 interface Everything {
   readonly retained: readonly Retained[];
@@ -219,7 +221,9 @@ export function TopicsPage() {
   const [chosen, setChosen] = useState<string | null>(null);
   const key = `${search}/${system}`;
   const loaded = useLoaded(() => load(search, system), key, EVERY_MS);
-  const traffic = useLoaded(() => loadTraffic(search, system), key, RATES_MS);
+  const [many, setMany] = useState(false);
+  const traffic = useLoaded(() => loadTraffic(search, system), key, many ? EVERY_MS : RATES_MS);
+  useEffect(() => setMany((traffic.value?.meta.count ?? 0) > MANY_TOPICS), [traffic.value]);
   const all = loaded.value;
   const published = traffic.value;
   const root = useMemo(() => (all === null ? null : treeOf(all, published)), [all, published]);
