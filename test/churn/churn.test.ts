@@ -1,8 +1,9 @@
-// The churn harness in its short form: after a crowd of all kinds has gone, nothing of a connection can be reached. `make churn` runs minutes.
+// The soak test in its short form: after a crowd of all kinds has gone, nothing of a connection can be reached.
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { gatewayProgram, type Program } from '../harness/killgateway.ts';
 import { Random } from '../harness/random.ts';
 import { Churn, type ChurnReport } from './churn.ts';
+import type { Sample } from './sample.ts';
 import { faults } from './verdict.ts';
 
 let program: Program;
@@ -12,35 +13,52 @@ beforeAll(async () => {
 afterAll(() => program?.remove());
 
 test('nothing of a gone connection can be reached but its stored session', { timeout: 90_000 }, async () => {
-  const churn = new Churn({ program, random: new Random(7), loadMs: 8000, windowMs: 4000, restMs: 3000 });
+  const churn = new Churn({ program, random: new Random(7), rate: 200, sampleCount: 2, sampleMs: 4000, restMs: 3000 });
   const report = await churn.run();
-  expect(report.connections).toBeGreaterThan(200);
+  expect(Object.entries(report.work).filter(([, count]) => !(count > 0))).toEqual([]);
   expect(report.left).toEqual([]);
   expect(report.sessions).toBeLessThanOrEqual(report.kept);
 });
 
 const MB = 1024 * 1024;
-const steady: ChurnReport = {
-  connections: 1000,
-  idleBytes: 80 * MB,
-  restedBytes: 90 * MB,
-  windows: [30, 35, 40, 40, 41, 42].map((heap) => ({
-    heapBytes: heap * MB,
-    externalBytes: 5 * MB,
-    residentBytes: 120 * MB,
-    connections: 0,
-  })),
-  left: [],
-  sessions: 50,
-  sessionPath: '',
-  kept: 50,
+const usual: Sample = {
+  heapBytes: 30 * MB,
+  externalBytes: 5 * MB,
+  residentBytes: 120 * MB,
+  descriptors: 90,
+  handles: 80,
+  timers: 40,
+  delayMs: 1,
+  delayP99Ms: 5,
+  processorMs: 0,
 };
 
-test('the verdict finds growth in the second half, what is held, and memory that does not come back', () => {
-  expect(faults(steady)).toEqual([]);
-  const growing = steady.windows.map((window, n) => ({ ...window, heapBytes: (30 + 8 * n) * MB }));
-  expect(faults({ ...steady, windows: growing })).toHaveLength(1);
+/** A run of 60 samples in which one figure is above the usual by `more`. */
+function run(field: keyof Sample, more: (n: number) => number): ChurnReport {
+  const samples = Array.from({ length: 60 }, (_, n) => ({ ...usual, [field]: usual[field] + more(n) }));
+  const end = { left: [], sessions: 50, sessionPath: '', kept: 50 };
+  return { connections: 1000, idle: usual, samples, rested: usual, work: { calls: 1 }, ...end };
+}
+
+test.each([
+  ['heapBytes', MB / 4],
+  ['externalBytes', MB / 4],
+  ['residentBytes', MB],
+  ['descriptors', 1],
+  ['handles', 1],
+  ['timers', 2],
+  ['delayMs', 1],
+] as const)('steady growth of %s is a fault; warming up and one outlier are not', (field, step) => {
+  expect(faults(run(field, (n) => n * step))[0]).toContain(`${field} grows`);
+  expect(faults(run(field, (n) => Math.min(n, 30) * step))).toEqual([]);
+  expect(faults(run(field, (n) => (n === 59 ? 1000 * step : 0)))).toEqual([]);
+});
+
+test('a late step of the heap, held objects, memory that stays taken and an idle part are faults', () => {
+  const steady = run('heapBytes', () => 0);
+  expect(faults(run('heapBytes', (n) => (n >= 55 ? 4 * MB : 0)))).toHaveLength(1);
   expect(faults({ ...steady, left: [{ name: 'Client', count: 3, path: 'x' }] })).toHaveLength(1);
-  expect(faults({ ...steady, restedBytes: 210 * MB })).toHaveLength(1);
+  expect(faults({ ...steady, rested: { ...usual, residentBytes: 220 * MB } })).toHaveLength(1);
   expect(faults({ ...steady, sessions: 51 })).toHaveLength(1);
+  expect(faults({ ...steady, work: { calls: 0 } })).toHaveLength(1);
 });

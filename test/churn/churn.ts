@@ -1,45 +1,41 @@
-// Load that comes and goes, and what the gateway has kept of it: connections of all kinds, thousands of topics, bridges that flap.
-// Used by run.ts (minutes to hours) and churn.test.ts (seconds). Drives one gateway process over sockets; looks at its metrics and its heap.
+// Load that comes and goes, and what the gateway has kept of it: connections of all kinds on thousands of topics, beside
+// the bridges, rules and console of neighbours.ts. Used by run.ts (minutes to hours) and churn.test.ts (seconds).
 import { once } from 'node:events';
 import { readdirSync, statSync } from 'node:fs';
-import { createServer, type Server, Socket } from 'node:net';
+import { Socket } from 'node:net';
 import path from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { encodeConnect } from '../../src/codec/connect.ts';
-import { PacketCutter } from '../../src/codec/cutter.ts';
 import { encodePublish } from '../../src/codec/publish.ts';
 import { encodeSubscribe } from '../../src/codec/subscribe.ts';
-import { CONNECT, PUBLISH, type Qos, SUBSCRIBE, type Version, type Will } from '../../src/mqtt/packet.ts';
+import { CONNECT, type Qos, SUBSCRIBE, type Version, type Will } from '../../src/mqtt/packet.ts';
 import { KillGateway, type Program } from '../harness/killgateway.ts';
-import { freePort } from '../harness/port.ts';
 import type { Random } from '../harness/random.ts';
+import { Neighbours } from './neighbours.ts';
+import { PROBE, type Sample, takeSample } from './sample.ts';
 import { reachable } from './snapshot.ts';
 
 export interface ChurnOptions {
   readonly program: Program;
   readonly random: Random;
-  /** How long connections come and go. */
-  readonly loadMs: number;
-  /** Windows in which the lowest heap is found. */
-  readonly windowMs: number;
+  /** Connections a second. A slow machine makes as many, and takes longer. */
+  readonly rate: number;
+  readonly sampleCount: number;
+  /** Time between two samples. */
+  readonly sampleMs: number;
   /** How long everything rests before the end is judged. */
   readonly restMs: number;
-  readonly onWindow?: (window: Window) => void;
-}
-
-/** Lowest figures of one window. */
-export interface Window {
-  readonly heapBytes: number;
-  readonly externalBytes: number;
-  readonly residentBytes: number;
-  readonly connections: number;
+  readonly onSample?: (samples: readonly Sample[], connections: number) => void;
 }
 
 export interface ChurnReport {
   readonly connections: number;
-  /** Resident before connections come, with all topics known. */
-  readonly idleBytes: number;
-  readonly restedBytes: number;
-  readonly windows: readonly Window[];
+  /** Before connections come, with all topics known. */
+  readonly idle: Sample;
+  readonly samples: readonly Sample[];
+  readonly rested: Sample;
+  /** What the parts of the gateway have done, by name. */
+  readonly work: Readonly<Record<string, number>>;
   /** Objects of connections that can still be reached, none of which is there any more. */
   readonly left: readonly { readonly name: string; readonly count: number; readonly path: string }[];
   /** Sessions that are kept, and those that may be. */
@@ -57,15 +53,15 @@ const KEPT_FILTERS = 8;
 const TOPICS = 30_000;
 const RETAINED = 200;
 const ALIVE = 60;
-const SAMPLE_MS = 250;
-/** A bridge's remote end is there and gone in turns. */
-const FLAP_MS = 700;
+/** Connections that come together. */
+const BURST = 10;
+/** The links of bridges are cut this often. */
+const TURN_MS = 1400;
 
 export class Churn {
   private readonly options: ChurnOptions;
-  private metricsPort = 0;
+  private readonly neighbours = new Neighbours();
   private readonly live: Socket[] = [];
-  private remote: Server | null = null;
   private connections = 0;
 
   constructor(options: ChurnOptions) {
@@ -73,78 +69,61 @@ export class Churn {
   }
 
   async run(): Promise<ChurnReport> {
-    const { loadMs, windowMs, restMs, program } = this.options;
-    const remotePort = await freePort();
-    this.metricsPort = await freePort();
-    const gateway = new KillGateway(program, this.conf(remotePort), { nodeArgs: ['--heapsnapshot-signal=SIGUSR2'] });
-    await gateway.start();
+    const nodeArgs = ['--heapsnapshot-signal=SIGUSR2', '--expose-gc', '--require', PROBE];
+    const gateway = new KillGateway(this.options.program, await this.neighbours.start(), { nodeArgs });
     try {
+      await gateway.start();
       await this.warmUp(gateway.port);
       await pause(2000);
-      const idleBytes = (await this.metrics()).residentBytes;
-      const windows: Window[] = [];
-      const flapping = setInterval(() => void this.flap(remotePort), FLAP_MS);
-      const endMs = performance.now() + loadMs;
-      while (performance.now() < endMs) {
-        const window = await this.window(gateway, Math.min(performance.now() + windowMs, endMs));
-        windows.push(window);
-        this.options.onWindow?.(window);
-      }
-      clearInterval(flapping);
-      this.remote?.close();
-      for (const socket of this.live.splice(0)) socket.destroy();
-      await pause(restMs);
-      const restedBytes = (await this.metrics()).residentBytes;
-      const file = await this.snapshot(gateway);
-      const found = reachable(file, [...OF_CONNECTIONS, 'Session']);
+      const idle = await takeSample(gateway.folder);
+      const samples = await this.load(gateway);
+      const work = await this.neighbours.work();
+      this.end();
+      await pause(this.options.restMs);
+      const rested = await takeSample(gateway.folder);
+      const found = reachable(await this.snapshot(gateway), [...OF_CONNECTIONS, 'Session']);
       const left = OF_CONNECTIONS.map((name) => ({ name, ...(found.get(name) ?? { count: 0, path: '' }) }));
       return {
         connections: this.connections,
-        idleBytes,
-        restedBytes,
-        windows,
+        idle,
+        samples,
+        rested,
+        work,
         left: left.filter(({ count }) => count > 0),
         sessions: found.get('Session')?.count ?? 0,
         sessionPath: found.get('Session')?.path ?? '',
         kept: KEPT_SESSIONS,
       };
     } finally {
-      for (const socket of this.live) socket.destroy();
-      await gateway.stop();
-      this.remote?.close();
+      this.end();
       await gateway.remove();
     }
   }
 
-  private conf(remotePort: number): string {
-    return `
-      listeners.tcp { bind = "127.0.0.1:0" }
-      metrics { bind = "127.0.0.1:${this.metricsPort}" }
-      persistence { path = "{dir}/data/t.db" }
-      mqtt { max_mqueue_len = 20, max_inflight_window = 20 }
-      bridges.mqtt.flapping {
-        server = "mqtt-tcp://127.0.0.1:${remotePort}", keepalive = 10s, proto_ver = 4, clientid = "churn", max_send_queue_len = 200
-        forwards = [ { local_topic = "t/1/#", qos = 1 } ]
-      }
-      bridges.nng.pub.flapping {
-        pub_url = "tcp://127.0.0.1:0", mode = listen, forwards = [ { local_topic = "t/2/#" } ]
-      }`;
+  private end(): void {
+    for (const socket of this.live.splice(0)) socket.destroy();
+    this.neighbours.stop();
   }
 
-  private async window(gateway: KillGateway, endMs: number): Promise<Window> {
-    let [heapBytes, externalBytes, residentBytes] = [Infinity, Infinity, Infinity];
-    let nextSampleMs = performance.now();
-    while (performance.now() < endMs) {
-      await this.come(gateway.port);
+  /** Goes by the time at which a connection is due, so that equal work lies between any two samples. */
+  private async load(gateway: KillGateway): Promise<Sample[]> {
+    const { rate, sampleCount, sampleMs, onSample } = this.options;
+    const samples: Sample[] = [];
+    const startMs = performance.now();
+    for (let turnMs = 0; samples.length < sampleCount; ) {
+      await Promise.all(Array.from({ length: BURST }, () => this.come(gateway.port)));
       while (this.live.length > ALIVE) this.leave();
-      if (performance.now() < nextSampleMs) continue;
-      nextSampleMs = performance.now() + SAMPLE_MS;
-      const now = await this.metrics();
-      heapBytes = Math.min(heapBytes, now.heapBytes);
-      externalBytes = Math.min(externalBytes, now.externalBytes);
-      residentBytes = Math.min(residentBytes, now.residentBytes);
+      const dueMs = (this.connections / rate) * 1000;
+      await pause(Math.max(0, startMs + dueMs - performance.now()));
+      if (dueMs >= (samples.length + 1) * sampleMs) {
+        samples.push(await takeSample(gateway.folder));
+        onSample?.(samples, this.connections);
+      }
+      if (dueMs < turnMs) continue;
+      turnMs += TURN_MS;
+      await this.neighbours.turn();
     }
-    return { heapBytes, externalBytes, residentBytes, connections: this.connections };
+    return samples;
   }
 
   /** Publishes once on every topic: what the gateway remembers of topics is there before the first window. */
@@ -155,7 +134,7 @@ export class Churn {
       const last = at === TOPICS - 1;
       const publish = {
         topic: topicOf(at),
-        payload: Buffer.alloc(10),
+        payload: Buffer.from('{"v":0}'),
         qos: last ? 1 : 0,
         retain: at < RETAINED,
       } as const;
@@ -193,7 +172,7 @@ export class Churn {
       const at = random.below(TOPICS);
       const publish = {
         topic: topicOf(at),
-        payload: Buffer.alloc(random.below(400)),
+        payload: Buffer.from(`{"v":${random.below(100)}}`.padEnd(random.below(400))),
         qos: random.below(3) as Qos,
         retain: at < RETAINED,
         dup: false,
@@ -215,7 +194,8 @@ export class Churn {
     const socket = new Socket();
     socket.on('error', () => {});
     socket.connect(port, '127.0.0.1');
-    const answered = once(socket, 'data');
+    // Closed without an answer when another client of the same burst takes its session over.
+    const answered = new Promise((resolve) => socket.once('data', resolve).once('close', resolve));
     const properties = !cleanStart && version === 5 ? { sessionExpiryInterval: 3600 } : null;
     const identity = { clientId, cleanStart, keepAlive: 60, username: null, password: null };
     socket.write(encodeConnect({ type: CONNECT, version, bridge: false, ...identity, will, properties }));
@@ -229,34 +209,6 @@ export class Churn {
     const [socket] = this.live.splice(random.below(this.live.length), 1);
     if (random.below(2) === 0) socket.destroy();
     else socket.end(Buffer.from([0xe0, 0]));
-  }
-
-  /** The remote broker of a bridge comes, takes what it gets, and goes. */
-  private async flap(port: number): Promise<void> {
-    if (this.remote !== null) {
-      this.remote.close();
-      this.remote = null;
-      return;
-    }
-    const remote = createServer((socket) => {
-      socket.on('error', () => {});
-      socket.write(Buffer.from([0x20, 2, 0, 0]));
-      acknowledge(socket);
-      setTimeout(() => socket.destroy(), FLAP_MS / 2);
-    });
-    remote.on('error', () => {});
-    remote.listen(port, '127.0.0.1');
-    this.remote = remote;
-  }
-
-  private async metrics(): Promise<{ heapBytes: number; externalBytes: number; residentBytes: number }> {
-    const text = await (await fetch(`http://127.0.0.1:${this.metricsPort}/metrics`)).text();
-    const value = (name: string): number => Number(new RegExp(`^${name} (\\S+)$`, 'm').exec(text)?.[1]);
-    return {
-      heapBytes: value('nodejs_heap_used_bytes'),
-      externalBytes: value('nodejs_external_memory_bytes'),
-      residentBytes: value('process_resident_memory_bytes'),
-    };
   }
 
   /** Where the gateway has written its heap. */
@@ -274,24 +226,6 @@ export class Churn {
   }
 }
 
-/** Answers PUBLISH of QoS 1. Otherwise messages of publishers that have gone wait for room until the end. */
-function acknowledge(socket: Socket): void {
-  const cutter = new PacketCutter(1 << 20);
-  socket.on('data', (chunk) =>
-    cutter.feed(chunk, (bytes) => {
-      const { type, flags, bodyStart } = cutter.frame;
-      if (type !== PUBLISH || (flags & 6) === 0) return true;
-      const at = bodyStart + 2 + bytes.readUInt16BE(bodyStart);
-      socket.write(Buffer.from([0x40, 2, bytes[at], bytes[at + 1]]));
-      return true;
-    }),
-  );
-}
-
 function topicOf(n: number): string {
   return `t/${n % 100}/${n}`;
-}
-
-function pause(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms));
 }

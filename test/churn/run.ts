@@ -1,36 +1,75 @@
-// The churn harness: tsx test/churn/run.ts [--minutes N] [--seed N]; `make churn` runs ten minutes, `make churn MINUTES=60` an hour.
-// Ends with exit code 1 when memory keeps growing or a connection that is gone can still be reached.
+// The soak test: tsx test/churn/run.ts [--minutes N] [--rate CONNECTIONS_A_SECOND] [--seed N]; `make churn` calls it.
+// Ends with exit code 1 when something keeps growing or a connection that is gone can still be reached.
 import { parseArgs } from 'node:util';
 import { gatewayProgram } from '../harness/killgateway.ts';
 import { Random } from '../harness/random.ts';
-import { Churn } from './churn.ts';
-import { faults } from './verdict.ts';
+import { Churn, type ChurnReport } from './churn.ts';
+import { lowest, type Sample, WINDOW_SAMPLES, WINDOWS } from './sample.ts';
+import { faults, heapSpread, trends } from './verdict.ts';
 
-const { values } = parseArgs({ options: { minutes: { type: 'string', default: '10' }, seed: { type: 'string' } } });
-const minutes = Number(values.minutes);
-const seed = values.seed === undefined ? Date.now() >>> 0 : Number(values.seed);
-if (!(minutes > 0) || !Number.isInteger(seed)) {
-  console.error('usage: run.ts [--minutes N] [--seed N]');
+const { values } = parseArgs({
+  options: {
+    minutes: { type: 'string', default: '10' },
+    rate: { type: 'string', default: '150' },
+    seed: { type: 'string', default: String(Date.now() >>> 0) },
+  },
+});
+const [minutes, rate, seed] = [values.minutes, values.rate, values.seed].map(Number);
+if (!(minutes > 0) || !(rate > 0) || !Number.isInteger(seed)) {
+  console.error('usage: run.ts [--minutes N] [--rate N] [--seed N]');
   process.exit(64);
 }
-/** An hour has windows of five minutes, shorter runs twelve windows as well. */
-const windowMs = (minutes * 60_000) / 12;
+
+const COLUMNS = [
+  'heapBytes',
+  'externalBytes',
+  'residentBytes',
+  'descriptors',
+  'handles',
+  'timers',
+  'delayMs',
+  'delayP99Ms',
+] as const;
+
+function shown(field: string, value: number): string {
+  return (field.endsWith('Bytes') ? value / 1048576 : value).toFixed(1);
+}
+
+function print(cells: readonly string[]): void {
+  console.log(cells.map((cell) => cell.padStart(12)).join(''));
+}
+
+function row(label: string, samples: readonly Sample[]): void {
+  print([label, ...COLUMNS.map((field) => shown(field, lowest(samples, field)))]);
+}
+
+function summarize(report: ChurnReport): void {
+  row('idle', [report.idle]);
+  row('rested', [report.rested]);
+  const half = trends(report.samples);
+  console.log(`second half: lowest heaps within ${(heapSpread(report.samples) * 100).toFixed(1)} %; by regression`);
+  for (const key of ['median', 'rise', 'most'] as const) print([key, ...half.map((t) => shown(t.field, t[key]))]);
+  for (const [name, count] of Object.entries(report.work)) console.log(`${name}: ${count}`);
+  console.log(`processor time of the gateway: ${Math.round(report.rested.processorMs / 1000)} s`);
+}
+
 const program = await gatewayProgram();
-const mb = (bytes: number): string => (bytes / 1048576).toFixed(1).padStart(7);
-console.log(`churn: ${minutes} minutes, seed ${seed}; lowest of each window in MB`);
-console.log('   heap external resident connections so far');
+console.log(`churn: ${minutes} minutes, ${rate} connections a second, seed ${seed}; lowest of each window`);
+print(['connections', ...COLUMNS.map((field) => field.replace('Bytes', 'MB'))]);
 try {
+  const sampleCount = WINDOWS * WINDOW_SAMPLES;
   const report = await new Churn({
     program,
     random: new Random(seed),
-    loadMs: minutes * 60_000,
-    windowMs,
-    restMs: 60_000,
-    onWindow: (w) => console.log(`${mb(w.heapBytes)} ${mb(w.externalBytes)}  ${mb(w.residentBytes)} ${w.connections}`),
+    rate,
+    sampleCount,
+    sampleMs: (minutes * 60_000) / sampleCount,
+    restMs: Math.min(60_000, minutes * 6000),
+    onSample: (samples, connections) => {
+      if (samples.length % WINDOW_SAMPLES === 0) row(String(connections), samples.slice(-WINDOW_SAMPLES));
+    },
   }).run();
-  console.log(
-    `idle ${mb(report.idleBytes)}, rested ${mb(report.restedBytes)}, sessions ${report.sessions} of ${report.kept} kept`,
-  );
+  summarize(report);
   const found = faults(report);
   for (const fault of found) console.error(`churn: ${fault}`);
   process.exitCode = found.length > 0 ? 1 : 0;

@@ -1,27 +1,67 @@
-// What is wrong with a churn: memory that keeps growing, connections that are still held, memory that does not come back.
+// What is wrong with a churn: anything that keeps growing, connections that are still held, memory that stays taken.
 // Used by run.ts and churn.test.ts on the report of churn.ts. Pure.
 import type { ChurnReport } from './churn.ts';
+import { lowest, type Sample, WINDOW_SAMPLES } from './sample.ts';
 
-/** The lowest heap of a window of the second half may be so much above the lowest of that half's first window. */
-const GROWTH = 1.1;
+const MB = 1024 * 1024;
+/** Allowed over the second half, as a share of the median. */
+const GROWTH = 0.1;
+/** Growth below these amounts is noise: a burst of connections, a step of the allocator, a busy machine. */
+const NOISE: readonly (readonly [keyof Sample, number])[] = [
+  ['heapBytes', 0],
+  ['externalBytes', 2 * MB],
+  ['residentBytes', 24 * MB],
+  ['descriptors', 15],
+  ['handles', 15],
+  ['timers', 30],
+  ['delayMs', 20],
+];
 /** Resident memory after a rest, of what an idle gateway has: measured 1.5 after 568,000 connections. */
 const RESTED = 1.8;
 
+function median(values: readonly number[]): number {
+  return [...values].sort((a, b) => a - b)[values.length >> 1];
+}
+
+/** Rise of the regression line from the first value to the last. Theil-Sen, so that outliers do not tilt it. */
+function rise(values: readonly number[]): number {
+  const slopes = values.flatMap((to, j) => values.slice(0, j).map((from, i) => (to - from) / (j - i)));
+  return median(slopes) * (values.length - 1);
+}
+
+function secondHalf(samples: readonly Sample[]): readonly Sample[] {
+  return samples.slice(samples.length >> 1);
+}
+
+/** How each figure moves over the second half, in its own unit. */
+export function trends(samples: readonly Sample[]): { field: string; median: number; rise: number; most: number }[] {
+  return NOISE.map(([field, noise]) => {
+    const values = secondHalf(samples).map((sample) => sample[field]);
+    return { field, median: median(values), rise: rise(values), most: Math.max(noise, median(values) * GROWTH) };
+  });
+}
+
+/** How far apart the lowest heaps of the windows of the second half are, as a share of the smallest. */
+export function heapSpread(samples: readonly Sample[]): number {
+  const half = secondHalf(samples);
+  const lows: number[] = [];
+  for (let at = 0; at < half.length; at += WINDOW_SAMPLES)
+    lows.push(lowest(half.slice(at, at + WINDOW_SAMPLES), 'heapBytes'));
+  return Math.max(...lows) / Math.min(...lows) - 1;
+}
+
 /** One line for each fault. */
 export function faults(report: ChurnReport): string[] {
-  const found: string[] = [];
-  const half = report.windows.slice(report.windows.length >> 1);
-  for (const field of ['heapBytes', 'externalBytes'] as const) {
-    const first = half[0]?.[field] ?? 0;
-    // Below a few megabytes a share says nothing.
-    const most = Math.max(first * GROWTH, first + 2 * 1024 * 1024);
-    const last = half[half.length - 1]?.[field] ?? 0;
-    if (half.length > 1 && last > most) found.push(`${field} grows: ${first} to ${last} in the second half`);
-  }
+  const { idle, rested, samples } = report;
+  const found = trends(samples)
+    .filter((trend) => !(trend.rise <= trend.most))
+    .map((trend) => `${trend.field} grows by ${Math.round(trend.rise)} in the second half`);
+  if (heapSpread(samples) > GROWTH) found.push('the lowest heap is not flat in the second half');
+  for (const [name, count] of Object.entries(report.work)) if (!(count > 0)) found.push(`there were no ${name}`);
   for (const { name, count, path } of report.left) found.push(`${count} ${name} of gone connections are held: ${path}`);
   if (report.sessions > report.kept)
     found.push(`${report.sessions} sessions, ${report.kept} are kept: ${report.sessionPath}`);
-  if (report.restedBytes > report.idleBytes * RESTED)
-    found.push(`${report.restedBytes} bytes resident after a rest, ${report.idleBytes} when idle`);
+  if (rested.residentBytes > idle.residentBytes * RESTED)
+    found.push(`${rested.residentBytes} bytes resident after a rest, ${idle.residentBytes} when idle`);
   return found;
 }

@@ -126,13 +126,23 @@ export class KillGateway {
       };
       child.stdout?.setEncoding('utf8').on('data', take);
       child.stderr?.setEncoding('utf8').on('data', take);
-      child.once('exit', (code) => reject(new Error(`the gateway ended with ${code}: ${this.text}`)));
+      child.once('exit', () => {
+        if (this.child === child) this.child = null;
+      });
+      child.once('close', (code, signal) =>
+        reject(new Error(`the gateway ended with ${code ?? signal}: ${this.text}`)),
+      );
     });
   }
 
   /** It runs and listens on `port`. */
   get ready(): boolean {
     return this.child !== null && this.child === this.listening;
+  }
+
+  /** False before the start, and after an end of any kind. */
+  get running(): boolean {
+    return this.child !== null;
   }
 
   signal(name: NodeJS.Signals): void {
