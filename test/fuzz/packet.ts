@@ -4,18 +4,9 @@
 import { ProtocolError } from '../../src/base/errors.ts';
 import type { Version } from '../../src/mqtt/packet.ts';
 import { writeVarint } from '../../src/mqtt/varint.ts';
-import type { FuzzTarget } from '../harness/fuzz.ts';
+import { type FuzzTarget, unless } from '../harness/fuzz.ts';
 import { outcome } from '../harness/outcome.ts';
-import {
-  type AnyPacket,
-  bytes,
-  decodeAny,
-  encodeAny,
-  loadVectors,
-  type PacketVector,
-  packetFiles,
-  shown,
-} from '../harness/packets.ts';
+import { bytes, decodeAny, encodeAny, loadVectors, type PacketVector, packetFiles, shown } from '../harness/packets.ts';
 import type { Random } from '../harness/random.ts';
 
 const SEEDS = packetFiles().flatMap((file) => loadVectors<PacketVector>(file).map((vector) => bytes(vector.hex)));
@@ -26,7 +17,7 @@ export const target: FuzzTarget = {
     const from = random.pick(['client', 'server'] as const);
     const wire = whole(random);
     outcome(version, wire, from, 300);
-    const packet = decoded(() => decodeAny(version, wire, from));
+    const packet = unless(ProtocolError, () => decodeAny(version, wire, from));
     if (packet === null) return;
     // A CONNECT says its version itself; in another one than that of the run nothing else may be encoded.
     const again = encodeAny(version, packet);
@@ -47,15 +38,6 @@ function whole(random: Random): Buffer {
   const header = Buffer.alloc(5);
   header[0] = first;
   return Buffer.concat([header.subarray(0, writeVarint(header, 1, body.length)), body]);
-}
-
-function decoded(decode: () => AnyPacket): AnyPacket | null {
-  try {
-    return decode();
-  } catch (error) {
-    if (error instanceof ProtocolError) return null;
-    throw error;
-  }
 }
 
 /** The same characters: the Will Delay Interval changes its place, and so the order of the keys. */

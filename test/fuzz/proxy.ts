@@ -11,7 +11,7 @@ import { Inspector } from '../../src/proxy/inspect.ts';
 import { readLayout } from '../../src/proxy/layout.ts';
 import { Preread } from '../../src/proxy/preread.ts';
 import { compileSet, rewriteConnect } from '../../src/proxy/rewrite.ts';
-import type { FuzzTarget } from '../harness/fuzz.ts';
+import { type FuzzTarget, unless } from '../harness/fuzz.ts';
 import { connectBytes, connectPacket, facts, OPEN_FILTER } from '../harness/proxyparts.ts';
 import type { Random } from '../harness/random.ts';
 
@@ -33,15 +33,6 @@ function damaged(bytes: Buffer, random: Random): Buffer {
   const changed = Buffer.from(bytes);
   for (let i = random.below(4); i > 0; i--) changed[random.below(changed.length)] = random.below(256);
   return random.below(4) === 0 ? changed.subarray(0, random.below(changed.length + 1)) : changed;
-}
-
-function expected<T>(work: () => T): T | null {
-  try {
-    return work();
-  } catch (error) {
-    if (error instanceof ProtocolError) return null;
-    throw error;
-  }
 }
 
 function rewriting(bytes: Buffer): void {
@@ -87,7 +78,7 @@ export const target: FuzzTarget = {
       () => {},
     );
     const stream = Buffer.from(Array.from({ length: random.below(120) }, () => random.below(256)));
-    expected(() => fromClient.push(stream));
-    expected(() => fromServer.push(stream));
+    unless(ProtocolError, () => fromClient.push(stream));
+    unless(ProtocolError, () => fromServer.push(stream));
   },
 };

@@ -1,45 +1,102 @@
-// Runs the fuzz targets: tsx test/fuzz/run.ts [--seconds N] [--seed N] [name ...]. `make fuzz` calls it; every other file here is a target.
-// Each input has a seed of its own; the first that makes a target throw is printed and ends the run with exit code 1:
-// `--seed <that> --seconds 0 <name>` runs it alone.
-import { readdirSync } from 'node:fs';
+// Coverage-guided fuzzing of the targets of targets.ts; `make fuzz` calls it. An input that makes a target throw, hang
+// or run out of memory is written to a file and printed, and the exit code is 1.
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
 import { parseArgs } from 'node:util';
-import type { FuzzTarget } from '../harness/fuzz.ts';
-import { Random } from '../harness/random.ts';
+import { Worker } from 'node:worker_threads';
+import { feed, LONGEST_INPUT } from './engine/input.ts';
+import { bundle } from './engine/instrument.ts';
+import type { Outcome, Setup } from './engine/worker.ts';
+import { TARGETS } from './targets.ts';
+
+const USAGE = `usage: run.ts [options] [target ...]
+  --seconds N    for each target (30)
+  --seed N       of the mutations
+  --keep         write the corpora to test/fuzz/corpus
+  --coverage     list the branches reached in each file
+  --replay FILE  run one input on the sources
+targets: ${Object.keys(TARGETS).join(' ')}`;
+/** No input of 4 KB takes this long, or this much memory. */
+const HANG_MS = 20_000;
+const HEAP_MB = 512;
 
 const { values, positionals } = parseArgs({
-  options: { seconds: { type: 'string', default: '10' }, seed: { type: 'string' } },
+  options: {
+    seconds: { type: 'string', default: '30' },
+    seed: { type: 'string', default: String(Date.now() >>> 0) },
+    keep: { type: 'boolean', default: false },
+    coverage: { type: 'boolean', default: false },
+    replay: { type: 'string' },
+  },
   allowPositionals: true,
 });
-const seconds = Number(values.seconds);
-const firstSeed = values.seed === undefined ? Date.now() >>> 0 : Number(values.seed);
-const known = readdirSync(import.meta.dirname)
-  .filter((file) => file.endsWith('.ts') && !file.endsWith('.test.ts') && file !== 'run.ts')
-  .map((file) => file.slice(0, -3));
-const unknown = positionals.filter((name) => !known.includes(name));
-if (unknown.length > 0 || !(seconds >= 0) || !Number.isInteger(firstSeed)) {
-  console.error(`usage: run.ts [--seconds N] [--seed N] [${known.join('|')} ...]`);
+const [seconds, seed] = [values.seconds, values.seed].map(Number);
+const names = positionals.length > 0 ? positionals : Object.keys(TARGETS);
+if (names.some((name) => !Object.hasOwn(TARGETS, name)) || !(seconds >= 0) || !Number.isInteger(seed)) {
+  console.error(USAGE);
   process.exit(64);
 }
 
-const names = positionals.length > 0 ? positionals : known;
-for (const name of names) {
-  const { target } = (await import(`./${name}.ts`)) as { target: FuzzTarget };
-  if (!(await run(name, target, (seconds * 1000) / names.length))) process.exit(1);
+/** Rejects with the error that ends the thread, or when no input ends for HANG_MS. */
+async function ask(worker: Worker, name: string, { progress }: Setup): Promise<Outcome> {
+  let last = -1;
+  const watchdog = setInterval(() => {
+    if (progress[0] === last) worker.emit('error', new Error('the input hangs'));
+    last = progress[0];
+  }, HANG_MS);
+  worker.postMessage(name);
+  const [outcome] = await once(worker, 'message').finally(() => clearInterval(watchdog));
+  return outcome as Outcome;
 }
 
-async function run(name: string, target: FuzzTarget, budgetMs: number): Promise<boolean> {
-  const endMs = performance.now() + budgetMs;
-  let count = 0;
-  do {
-    const seed = (firstSeed + count) >>> 0;
-    try {
-      await target.once(new Random(seed));
-    } catch (error) {
-      console.error(`${name}: seed ${seed}:`, error);
-      return false;
-    }
-    count++;
-  } while (performance.now() < endMs);
-  console.log(`${name}: ${count} inputs from seed ${firstSeed}, all well`);
-  return true;
+function report(name: string, error: unknown, { present, progress }: Setup): void {
+  const input = Buffer.from(present.subarray(0, progress[1]));
+  const file = path.join(mkdtempSync(path.join(os.tmpdir(), 'fuzz-')), name);
+  writeFileSync(file, input);
+  console.error(`${name}: FAILED: ${error instanceof Error ? error.stack : error}`);
+  console.error(`base64: ${input.toString('base64')}\nagain: npx tsx test/fuzz/run.ts --replay ${file} ${name}`);
+  process.exitCode = 1;
 }
+
+async function fuzzAll(folder: string): Promise<void> {
+  const files = await bundle(folder);
+  const setup: Setup = {
+    hits: new Uint8Array(4 * Math.ceil(Math.max(...files.map(({ end }) => end)) / 4)),
+    files,
+    progress: new Uint32Array(new SharedArrayBuffer(8)),
+    present: new Uint8Array(new SharedArrayBuffer(LONGEST_INPUT)),
+    seed,
+    budgetMs: seconds * 1000,
+    keep: values.keep,
+  };
+  const options = {
+    workerData: setup,
+    execArgv: ['--enable-source-maps'],
+    resourceLimits: { maxOldGenerationSizeMb: HEAP_MB },
+  };
+  const all = new Uint8Array(setup.hits.length);
+  let worker: Worker | null = null;
+  for (const name of names) {
+    worker ??= new Worker(path.join(folder, 'worker.mjs'), options);
+    try {
+      const { inputCount, before, reached } = await ask(worker, name, setup);
+      for (const branch of reached) all[branch] = 1;
+      console.log(`${name}: ${inputCount} inputs, ${reached.length} branches (${reached.length - before} new)`);
+    } catch (error) {
+      await worker.terminate();
+      worker = null;
+      report(name, error, setup);
+    }
+  }
+  await worker?.terminate();
+  for (const { name, first, end } of values.coverage ? files : [])
+    console.log(`${name}: ${all.subarray(first, end).filter(Boolean).length} of ${end - first}`);
+  console.log(`fuzz: seed ${seed}, ${setup.progress[0]} inputs, ${all.filter(Boolean).length} branches`);
+}
+
+if (values.replay === undefined) {
+  const folder = mkdtempSync(path.join(import.meta.dirname, '../../node_modules/.fuzz-'));
+  await fuzzAll(folder).finally(() => rmSync(folder, { recursive: true, force: true }));
+} else for (const name of names) await feed(await TARGETS[name](), readFileSync(values.replay));

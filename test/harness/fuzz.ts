@@ -1,7 +1,33 @@
-// What a fuzz target is: test/fuzz/<decoder>.ts exports one as `target`; test/fuzz/run.ts runs them for as long as it is told.
+// What a fuzz target is, and what targets share. test/fuzz/targets.ts lists them, test/fuzz/run.ts runs them.
 import type { Random } from './random.ts';
 
+/** Builds its own input. The fuzzer mutates the decisions that `random` gives, so inputs keep their structure. */
 export interface FuzzTarget {
   /** One input, made from `random` alone; throws when the decoder does what it must not. */
   once(random: Random): void | Promise<void>;
+}
+
+/** Takes the bytes that the fuzzer has mutated. */
+export interface ByteTarget {
+  /** Valid inputs to start from, beside the kept corpus. */
+  seeds(): readonly (string | Uint8Array)[];
+  /** Throws when the decoder does what it must not. */
+  read(bytes: Buffer): void;
+}
+
+/** The result, or null when `work` refuses with an error of this class. For Error, TypeError and the like do not count. */
+export function unless<T>(refusal: abstract new (...args: never[]) => Error, work: () => T): T | null {
+  try {
+    return work();
+  } catch (error) {
+    if (error instanceof refusal && (refusal !== Error || error.constructor === Error)) return null;
+    throw error;
+  }
+}
+
+/** The bytes as a network may deliver them: whole, or in up to four pieces. */
+export function pieces(bytes: Buffer, random: Random): Buffer[] {
+  const cuts = Array.from({ length: random.pick([0, 0, 1, 3]) }, () => random.below(bytes.length + 1));
+  const ends = [...cuts.sort((a, b) => a - b), bytes.length];
+  return ends.map((end, i) => Buffer.from(bytes.subarray(ends[i - 1] ?? 0, end))).filter((piece) => piece.length > 0);
 }

@@ -100,6 +100,11 @@ export class RemoteCall {
     return texts;
   }
 
+  /** Takes everything that is unread. */
+  drain(): { publishes: Received[]; packets: ControlPacket[] } {
+    return { publishes: this.publishes.splice(0), packets: this.packets.splice(0) };
+  }
+
   /** Nobody has asked for these yet. */
   get unread(): number {
     return this.publishes.length + this.packets.length;

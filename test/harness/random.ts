@@ -27,7 +27,7 @@ export class Random {
 
   bytes(count: number): Buffer {
     const buffer = Buffer.alloc(count);
-    for (let i = 0; i < count; i++) buffer[i] = this.next() & 255;
+    for (let i = 0; i < count; i++) buffer[i] = this.below(256);
     return buffer;
   }
 

@@ -95,6 +95,8 @@ export type TalkLimits = Partial<Omit<SessionLimits, 'outbox'>> & {
 export interface TalkPlace extends Place {
   /** Log lines of level error: internal errors, of which there must be none. */
   readonly errors: string[];
+  /** Serves the far end of a connection that the test has made. */
+  accept(connection: Connection): void;
   stop(): Promise<void>;
 }
 
@@ -127,6 +129,7 @@ export async function talkPlace(limits: TalkLimits = {}, chunkBytes = 0): Promis
       broker.accept(far, listener);
       return peer;
     },
+    accept: (connection) => broker.accept(connection, listener),
     errors,
     advance: (ms) => advance(clock, ms),
     stop: () => broker.stop(0),

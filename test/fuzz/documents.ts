@@ -1,0 +1,124 @@
+// Fuzz targets for JSON: payloads, accounts, bodies of the REST API, lists of servers, exports of a store.
+// Each holds that nothing is thrown but the reader's own refusal, and what its comment says.
+import assert from 'node:assert/strict';
+import { numberIn } from '../../src/archive/number.ts';
+import { answer } from '../../src/auth/accounts/commands.ts';
+import { Draft } from '../../src/auth/accounts/draft.ts';
+import { BookError, bookText, parseBook } from '../../src/base/accountsfile.ts';
+import { parseJson } from '../../src/base/json.ts';
+import { decodePayload } from '../../src/bridge/nng/transform.ts';
+import { tellLine } from '../../src/cli/store/lines.ts';
+import { readMqttBridge, readNng, readRule } from '../../src/config/documents.ts';
+import { parseJson as parseBody } from '../../src/console/body.ts';
+import { fillFromJson, parseTemplate } from '../../src/mqtt/template.ts';
+import { compileSchema } from '../../src/policy/jsonschema.ts';
+import { isRecord } from '../../src/proxy/discovery/found.ts';
+import { listedServers } from '../../src/proxy/discovery/listed.ts';
+import { FieldReader } from '../../src/rules/fields.ts';
+import { memoryJournal } from '../../src/store/memory.ts';
+import { type ByteTarget, unless } from '../harness/fuzz.ts';
+
+function texts(...documents: unknown[]): string[] {
+  return documents.map((document) => JSON.stringify(document));
+}
+
+const FIELDS = new Set(['a', 'b']);
+const fields = FieldReader.of(FIELDS);
+const TOPIC = parseTemplate('t/{json:a}', 0, ['json']);
+
+/** The quick reader of fields agrees with JSON.parse; a field becomes one level of a topic and no wildcard. */
+export const json: ByteTarget = {
+  seeds: () => [
+    '{"a":-1.25, "c":[true,{"d":null}], "b":"x"}',
+    '{"a":"x/\\u002b","b":12345678901234567890}',
+    '{"payload":"AA==","encoding":"base64"}',
+    ' 1.5e3',
+  ],
+  read(bytes) {
+    const plain = parseJson(bytes.toString(), false);
+    const exact = parseJson(bytes.toString());
+    assert.equal(exact === undefined, plain === undefined);
+    const quick = fields?.read(bytes, 0, bytes.length);
+    if (quick !== null) {
+      assert(isRecord(plain));
+      assert.deepEqual(quick, Object.fromEntries(Object.entries(plain).filter(([name]) => FIELDS.has(name))));
+    }
+    assert.match(fillFromJson(TOPIC, '', '', [], exact) ?? 't/none', /^t\/[^/+#\0]+$/);
+    for (const field of ['', 'a']) assert(Number.isFinite(numberIn(bytes, field) ?? 0));
+    for (const form of ['json', 'base64'] as const) decodePayload(form, bytes, 0, bytes.length);
+  },
+};
+
+const RIGHT = { acltype: 'publishClientSend', topic: 'a/%u/#', allow: true, priority: 1 };
+const USES = { roles: [{ rolename: 'r', priority: 2 }], groups: [{ groupname: 'g' }], clients: [{ username: 'u' }] };
+const [BOOK] = texts({
+  defaultACLAccess: { subscribe: true },
+  clients: [{ username: 'u', clientid: 'c', textname: 't', disabled: false, roles: USES.roles }],
+  groups: [{ groupname: 'g', roles: USES.roles, clients: USES.clients }],
+  roles: [{ rolename: 'r', acls: [RIGHT] }],
+  anonymousGroup: 'g',
+});
+
+/** Files and commands of dynamic security. Whatever they lead to is written so that the next start reads the same. */
+export const accounts: ByteTarget = {
+  seeds: () => [
+    BOOK,
+    ...['create', 'modify', 'delete', 'get'].flatMap((verb) => {
+      const [username, groupname, rolename] = verb === 'create' ? 'xyz' : 'ugr';
+      return texts(
+        [{ command: `${verb}Client`, username, clientid: 'd', textname: 'n', ...USES }],
+        [
+          { command: `${verb}Group`, groupname, ...USES },
+          { command: 'listGroups', verbose: true, count: 1 },
+        ],
+        [
+          { command: `${verb}Role`, rolename, acls: [RIGHT] },
+          { command: 'addRoleACL', rolename, ...RIGHT },
+        ],
+      );
+    }),
+  ],
+  read(bytes) {
+    const draft = new Draft((unless(BookError, () => parseBook(bytes.toString())) ?? parseBook(BOOK)).book);
+    const requests = parseJson(bytes.toString(), false);
+    if (Array.isArray(requests)) for (const request of requests) answer(draft, request, null);
+    const written = bookText(draft.book, new WeakMap());
+    assert.equal(bookText(parseBook(written).book, new WeakMap()), written);
+  },
+};
+
+/** Bridges and rules over REST, schemas, and discovered servers, which must have a port that can be dialled. */
+export const documents: ByteTarget = {
+  seeds: () =>
+    texts(
+      { server: 'mqtt-tcp://h:1', password: '***', keepalive: '5s', forwards: [{ local_topic: 'a/#', qos: 1 }] },
+      { pub_url: ['tcp://h:1'], mode: 'dial', forwards: [{ local_topic: 'a/+', remote_topic: 'b/{1}' }] },
+      { sub_url: 'ipc:///a', subscription: [{ remote_topic: 'a', nng_delimiter: ':', local_topic: 'b/{topic}' }] },
+      { from: ['a/+'], where: 'qos > 0', set: { a: 'topic' }, to: 'b/{1}', throttle: 100 },
+      { type: 'object', properties: { type: { type: 'string', pattern: '^o' } }, required: ['type'] },
+      [{ targets: ['h:1', '[::1]:2'], labels: { weight: '2' } }],
+      { servers: ['h:1', { addr: 'i:2', weight: 3, backup: true, metadata: { a: 'b' } }] },
+    ),
+  read(bytes) {
+    const body = parseBody(bytes);
+    if (!('value' in body)) return;
+    const servers = unless(Error, () => listedServers(body.value, { port: 1883, weightLabel: 'weight' }));
+    for (const { port } of servers ?? []) assert(Number.isInteger(port) && port > 0 && port < 65_536);
+    if (!isRecord(body.value)) return;
+    const document = body.value as Parameters<typeof readRule>[1];
+    readMqttBridge('n', document, null);
+    readRule('n', document);
+    for (const type of ['pub', 'sub', 'pair'] as const) readNng(type, 'n', document, 'documented', null);
+    const check = 'properties' in document ? compileSchema(bytes.toString()) : '';
+    if (typeof check !== 'string') check(document);
+    assert.deepEqual(Object.keys(Object.prototype), []);
+  },
+};
+
+/** Lines of `store import`. The corpus has grown from an export. */
+export const storelines: ByteTarget = {
+  seeds: () => texts({ type: 'spool', bridge: 'b', sequence: 1, bytes: 'AA==' }),
+  read(bytes) {
+    unless(SyntaxError, () => unless(Error, () => tellLine(memoryJournal(), bytes.toString(), new Set(['a']))));
+  },
+};

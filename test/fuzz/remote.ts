@@ -1,0 +1,134 @@
+// Fuzz target: an MQTT bridge against a remote broker that lies. It stops acknowledging, acknowledges twice, with the
+// wrong packet or for ids it never got, refuses, closes at any point, and comes back with other limits or a session that
+// it does not have. Holds: the limits of each CONNACK are kept; once the remote behaves, every message has been
+// acknowledged by it or is counted as dropped, and the spool is empty.
+import assert from 'node:assert/strict';
+import {
+  type AckPacket,
+  DISCONNECT,
+  PINGREQ,
+  PINGRESP,
+  PUBACK,
+  PUBCOMP,
+  PUBREC,
+  PUBREL,
+  SUBACK,
+} from '../../src/mqtt/packet.ts';
+import type { Properties } from '../../src/mqtt/property.ts';
+import type { FuzzTarget } from '../harness/fuzz.ts';
+import { MqttBench, mqttForward, mqttSubscription, type Received, type RemoteCall } from '../harness/mqttremote.ts';
+import { encodeAny } from '../harness/packets.ts';
+import { settled } from '../harness/proxyparts.ts';
+import type { Random } from '../harness/random.ts';
+import { ACKS, publish, someOf } from './mqtt.ts';
+
+const MOST_STEPS = 50;
+const LIMITS: Properties = { receiveMaximum: 2, maximumQos: 1, maximumPacketSize: 150, retainAvailable: false };
+
+/** The remote's side of one connection. */
+class Liar {
+  readonly call: RemoteCall;
+  /** Messages that it has not answered, and ids of PUBREL that it has not. */
+  private readonly open: Received[] = [];
+  private readonly released: number[] = [];
+  private readonly limits: Properties | null;
+  private readonly taken: Set<string>;
+
+  /** @param taken payloads that it has acknowledged, on any connection */
+  constructor(call: RemoteCall, limits: Properties | null, taken: Set<string>) {
+    this.call = call;
+    this.limits = limits;
+    this.taken = taken;
+  }
+
+  async listen(): Promise<void> {
+    await settled(4);
+    const { call, limits, open } = this;
+    const { publishes, packets } = call.drain();
+    for (const packet of packets) {
+      if (packet.type === PUBREL) this.released.push(packet.packetId);
+      if (packet.type === PINGREQ) call.send(encodeAny(call.version, { type: PINGRESP }));
+    }
+    for (const message of publishes) {
+      assert(!open.some(({ packetId }) => packetId === message.packetId), 'a packet id is in use twice');
+      assert(open.push(message) <= (limits?.receiveMaximum ?? Infinity), 'above Receive Maximum');
+      assert(message.qos <= (limits?.maximumQos ?? 2), 'above Maximum QoS');
+      assert(message.payload.length < (limits?.maximumPacketSize ?? Infinity), 'above Maximum Packet Size');
+      assert(!message.retain || limits?.retainAvailable !== false, 'RETAIN is not available');
+    }
+  }
+
+  /** Any acknowledgement; only the right kind for an open message answers it. */
+  ack(type: AckPacket['type'], packetId: number, reasonCode = 0): void {
+    const at = this.open.findIndex((one) => one.packetId === packetId && type === (one.qos === 1 ? PUBACK : PUBREC));
+    const [answered] = at < 0 ? [] : this.open.splice(at, 1);
+    if (answered !== undefined && reasonCode < 0x80) this.taken.add(answered.payload);
+    this.call.ack(type, packetId, reasonCode);
+  }
+
+  behave(): void {
+    for (const { qos, packetId } of [...this.open]) this.ack(qos === 1 ? PUBACK : PUBREC, packetId);
+    for (const packetId of this.released.splice(0)) this.ack(PUBCOMP, packetId);
+  }
+
+  lie(random: Random): void {
+    const { call } = this;
+    const { version } = call;
+    const packetId = this.open[random.below(4)]?.packetId ?? 1 + random.below(12);
+    const kind = random.below(12);
+    if (kind < 7) {
+      const type = random.pick(ACKS);
+      const codes = type === PUBACK || type === PUBREC ? [0, 0x10, 0x87, 0x97] : [0, 0x92];
+      const reasonCode = version === 5 ? random.pick(codes) : 0;
+      for (let left = random.pick([1, 2]); left > 0; left--) this.ack(type, packetId, reasonCode);
+    } else if (kind === 7) call.send(encodeAny(version, publish(version, random)));
+    else if (kind === 8)
+      call.send(encodeAny(version, { type: SUBACK, packetId, reasonCodes: [2, 0x80], properties: null }));
+    else if (kind === 9) call.send(encodeAny(version, { type: DISCONNECT, reasonCode: 0, properties: null }));
+    else if (kind === 10) call.accept();
+    else call.drop();
+  }
+}
+
+export const target: FuzzTarget = {
+  async once(random) {
+    const protoVer = random.pick([4, 5] as const);
+    const rules = { forwards: [mqttForward('up/#')], subscription: [mqttSubscription('a/#')] };
+    const bench = new MqttBench(
+      { protoVer, cleanStart: random.below(3) === 1, backoffMaxMs: 1000, ...rules },
+      [],
+      true,
+    );
+    const taken = new Set<string>();
+    const answer = async (honest: boolean): Promise<Liar> => {
+      await bench.clock.advanceAsync(1000);
+      const limits = honest ? null : someOf(protoVer, random, LIMITS);
+      const liar = new Liar(await bench.call(), limits, taken);
+      liar.call.accept(limits, !honest && random.below(2) === 0);
+      await liar.listen();
+      return liar;
+    };
+    bench.bridge.start();
+    let liar = await answer(false);
+    let sent = 0;
+    for (let step = 0, kind = 1; kind !== 0 && step < MOST_STEPS; step++, kind = random.below(40)) {
+      if (liar.call.closed) liar = await answer(false);
+      else if (kind < 16)
+        bench.publish('up/a', `${sent++}`.padEnd(random.pick([1, 1, 200])), random.pick([1, 2] as const), kind === 2);
+      else if (kind < 32) liar.lie(random);
+      else if (kind < 37) liar.behave();
+      else await bench.clock.advanceAsync(random.pick([1100, 6000]));
+      await liar.listen();
+    }
+    for (let turn = 0; turn < 4 * MOST_STEPS && bench.spool.entries.length > 0; turn++) {
+      if (liar.call.closed) liar = await answer(true);
+      liar.behave();
+      await bench.clock.advanceAsync(500);
+      await liar.listen();
+    }
+    assert.equal(bench.spool.entries.length, 0, 'messages are stuck');
+    const dropped = bench.dropped('refused') + bench.dropped('too-large');
+    assert(taken.size + dropped >= sent, `${sent} sent, ${taken.size} acknowledged, ${dropped} counted as dropped`);
+    await Promise.all([bench.bridge.stop(0, false), bench.clock.advanceAsync(10)]);
+  },
+};
