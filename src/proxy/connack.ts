@@ -57,7 +57,7 @@ export class ConnackWatch {
         if (readFrame(bytes, at, bytes.length, frame, MAX_BYTES) === 0) {
           return bytes.length > at && !possible(bytes[at] >> 4) ? none : null;
         }
-        if (frame.type === CONNACK) break;
+        if (frame.type === CONNACK && (frame.flags === 0 || this.version === 3)) break;
         if (this.version !== 5 || frame.type !== AUTH) return none;
       }
       const { reasonCode, properties } = decodeConnack(bytes, frame, this.version);

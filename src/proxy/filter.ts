@@ -26,6 +26,8 @@ export function compileFilter(
 }
 
 const SHARE = '$share/';
+/** What brokers take off the front of a topic or filter before they act on the rest. */
+const WRAPPERS = /^(?:\$(?:delayed\/[^/]*|exclusive|queue)\/)+/;
 
 /** The rules for one client. */
 export class ClientFilter {
@@ -42,7 +44,8 @@ export class ClientFilter {
   readonly checksDeliveries: boolean;
   /**
    * False: the prefix is not this client's alone, and it has to be refused. A variable that is empty, or that holds a
-   * level separator or a wildcard, would make one client's prefix another's.
+   * level separator or a wildcard, would make one client's prefix another's. So would one that puts $ in front, as in
+   * $delayed/ or $share/.
    */
   readonly sound: boolean;
 
@@ -50,7 +53,8 @@ export class ClientFilter {
     const { publish, subscribe } = compiled.options;
     this.options = compiled.options;
     this.prefix = compiled.prefix.fill(facts);
-    this.sound = compiled.prefix.values(facts).every((value) => value !== '' && !/[/+#\0]/.test(value));
+    const special = (value: string): boolean => value.startsWith('$') && this.prefix.startsWith(value);
+    this.sound = compiled.prefix.values(facts).every((value) => /^[^/+#\0]+$/.test(value) && !special(value));
     this.prefixBytes = Buffer.from(this.prefix);
     this.userProperties = compiled.userProperties.map(([name, value]) => [name, value.fill(facts)]);
     this.checksTopics = publish.allow.length + publish.deny.length > 0;
@@ -69,7 +73,7 @@ export class ClientFilter {
   maySubscribe(topicFilter: string): boolean {
     const { allow, deny } = this.options.subscribe;
     const { filter } = shareOf(topicFilter);
-    if (deny.some((denied) => overlaps(denied, filter))) return false;
+    if (denies(deny, filter)) return false;
     return allow.length === 0 || allow.some((allowed) => covers(allowed, filter));
   }
 
@@ -98,8 +102,14 @@ export class ClientFilter {
  * [MQTT-4.7.2-1].
  */
 function permits({ allow, deny }: FilterOptions['publish'], topic: string): boolean {
-  if (deny.some((filter) => overlaps(filter, topic))) return false;
+  if (denies(deny, topic)) return false;
   return allow.length === 0 || allow.some((filter) => matches(filter, topic));
+}
+
+/** Whether a topic or filter meets one of `deny`, as it is written or as a broker acts on it. */
+function denies(deny: readonly string[], written: string): boolean {
+  const meant = written.startsWith('$') ? written.replace(WRAPPERS, '') : written;
+  return deny.some((denied) => overlaps(denied, written) || (meant !== written && overlaps(denied, meant)));
 }
 
 function shareOf(topicFilter: string): { share: string; filter: string } {

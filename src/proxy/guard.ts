@@ -73,6 +73,11 @@ export class Guard {
     for (const chunk of waiting) this.take(chunk);
   }
 
+  /** Whether the client has got a part of a packet only: nothing else may be written to it. */
+  get withinPacket(): boolean {
+    return this.inspector.fromServer.withinPacket;
+  }
+
   /** The session is over. */
   stop(): void {
     this.state = 'over';

@@ -47,8 +47,8 @@ export class Inspector {
 
   constructor(filter: ClientFilter, version: Version, cells: InspectCells, toServer: Out, toClient: Out) {
     const pending = new Map<number, readonly boolean[]>();
-    this.fromClient = new ClientStream(filter, version, cells, pending, toServer, toClient);
-    this.fromServer = new ServerStream(filter, version, cells, pending, toClient, toServer);
+    this.fromClient = new ClientStream(filter, version, cells, pending, toServer, (own) => this.fromServer.insert(own));
+    this.fromServer = new ServerStream(filter, version, cells, pending, toClient, (own) => this.fromClient.insert(own));
   }
 }
 

@@ -4,7 +4,7 @@
 import { ProtocolError } from '../base/errors.ts';
 import { newFrame } from '../codec/codec.ts';
 import { readFrame } from '../codec/frame.ts';
-import { PACKET_TOO_LARGE } from '../mqtt/reason.ts';
+import { PACKET_TOO_LARGE, QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import { VARINT_MAX } from '../mqtt/varint.ts';
 
 /** A SUBSCRIBE with thousands of filters, or a PUBLISH whose properties are larger than most payloads, and no more. */
@@ -21,14 +21,47 @@ export abstract class PacketStream {
   private left = 0;
   private passing = true;
   private pieces: Buffer[] = [];
+  /** Packets of the proxy's own that wait for the end of the present one: the first `ownBytes` bytes. */
+  private own: Buffer | null = null;
+  private ownBytes = 0;
   protected readonly frame = newFrame();
 
   constructor(out: Out) {
     this.out = out;
   }
 
-  /** Takes a chunk, which must not change afterwards. */
+  /** Whether a part of a packet has been passed on and its rest has not: nothing else may be written now. */
+  get withinPacket(): boolean {
+    return this.left > 0 && this.passing;
+  }
+
+  /**
+   * Sends a packet of the proxy's own between two packets of the stream. Inside of one it would push the last bytes of
+   * the payload out, and they would be read as packets that nobody has inspected.
+   */
+  insert(packet: Buffer): void {
+    if (!this.withinPacket) {
+      this.put(packet);
+      this.flush();
+      return;
+    }
+    const end = this.ownBytes + packet.length;
+    if (end > HELD_BYTES) throw new ProtocolError(QUOTA_EXCEEDED, 'too many answers wait for the end of a packet');
+    if (this.own === null || end > this.own.length)
+      this.own = Buffer.concat([this.own ?? packet], Math.min(2 * end, HELD_BYTES));
+    this.ownBytes += packet.copy(this.own, this.ownBytes);
+  }
+
+  /** Takes a chunk, which must not change afterwards. What comes before a wrong packet is passed on. */
   push(chunk: Buffer): void {
+    try {
+      this.cut(chunk);
+    } finally {
+      this.flush();
+    }
+  }
+
+  private cut(chunk: Buffer): void {
     let bytes = chunk;
     let at = 0;
     if (this.held !== null) {
@@ -38,6 +71,11 @@ export abstract class PacketStream {
       at = Math.min(this.left, bytes.length);
       this.left -= at;
       if (this.passing) this.pass(bytes, 0, at);
+      if (this.left === 0 && this.own !== null) {
+        this.put(this.own.subarray(0, this.ownBytes));
+        this.own = null;
+        this.ownBytes = 0;
+      }
     }
     while (at < bytes.length) {
       const next = this.one(bytes, at);
@@ -47,7 +85,6 @@ export abstract class PacketStream {
       }
       at = next;
     }
-    this.flush();
   }
 
   /** Deals with the packet at `at`; gives the offset behind it (or the end of the bytes), -1 when more are needed. */

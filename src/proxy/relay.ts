@@ -330,7 +330,7 @@ export class Relay {
 
   /** The filter met what is no MQTT, or what the rules end a session for. */
   private broken(error: ProtocolError, toClient: Out): void {
-    if (this.version === 5)
+    if (this.version === 5 && this.guard?.withinPacket !== true)
       // [MQTT-4.13.1-1]
       toClient(encodeDisconnect(5, { type: DISCONNECT, reasonCode: error.reasonCode, properties: null }));
     if (this.session === null) this.client.end();

@@ -350,3 +350,46 @@ describe('deliveries of what a client may not subscribe', () => {
     expect(s.client()).toBe(hex(publish(5, 'open', 0, { topicAlias: 1 })));
   });
 });
+
+describe("the proxy's own answers", () => {
+  it('wait for the end of a packet to the server, so that a payload cannot become a packet outside the prefix', () => {
+    const s = session({ prefix: 't/' });
+    const hidden = publish(4, 'else', 0, null, '').toString();
+    const carrier = publish(4, 'a', 0, null, hidden);
+    s.fromClient.push(carrier.subarray(0, -hidden.length));
+    // Two acknowledgements are as long as the payload that is missing.
+    s.fromServer.push(Buffer.concat([publish(4, 'foreign', 1), publish(4, 'foreign', 2)]));
+    s.fromClient.push(carrier.subarray(-hidden.length));
+    expect(s.server()).toBe(
+      hex(publish(4, 't/a', 0, null, hidden), encodeAck(4, PUBACK, 7, 0), encodeAck(4, PUBREC, 7, 0)),
+    );
+  });
+
+  it('wait for the end of a packet to the client, within a bound', () => {
+    const s = session({ publish: { allow: [], deny: ['no'] } });
+    const message = publish(4, 'a');
+    s.fromServer.push(message.subarray(0, -1));
+    s.fromClient.push(publish(4, 'no', 1));
+    s.fromServer.push(message.subarray(-1));
+    expect(s.client()).toBe(hex(message, encodeAck(4, PUBACK, 7, 0)));
+    s.fromServer.push(message.subarray(0, -1));
+    expect(() => s.fromClient.push(Buffer.concat(new Array(70_000).fill(publish(4, 'no', 1))))).toThrow(ProtocolError);
+  });
+});
+
+describe('prefixes that a broker takes off', () => {
+  it('do not hide a denied topic', () => {
+    const rules = { allow: [], deny: ['no/#'] };
+    const s = session({ publish: rules, subscribe: rules });
+    s.fromClient.push(publish(4, '$delayed/1/no/a'));
+    s.fromClient.push(subscribe(4, '$exclusive/no/a', '$queue/no/a'));
+    s.fromClient.push(publish(4, '$delayed/1/yes'));
+    expect(s.server()).toBe(hex(publish(4, '$delayed/1/yes')));
+  });
+
+  it.each(['$delayed', '$share', '$SYS'])('cannot be chosen by a client that calls itself %s', (clientId) => {
+    const sound = (prefix: string) =>
+      new ClientFilter(compileFilter({ ...OPEN, prefix }, {}), facts({ clientId })).sound;
+    expect([sound('${clientid}/'), sound('t/${clientid}/')]).toEqual([false, true]);
+  });
+});
