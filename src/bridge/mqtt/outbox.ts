@@ -30,7 +30,6 @@ import {
   packetIdOf,
   restoredMessages,
 } from './outmessage.ts';
-import { Owed } from './owed.ts';
 import { Passing } from './passing.ts';
 import { Records, type RecordsOptions } from './records.ts';
 import { encodeSpooled } from './spool.ts';
@@ -61,7 +60,8 @@ export class MqttOutbox {
   /** In the order sent; 'done' ones stay until all before them are done. */
   private flying = new Fifo<OutMessage>();
   private readonly byId = new Map<number, OutMessage>();
-  private readonly owed = new Owed();
+  /** What a resumed session has neither got again nor answered, in the order first sent. */
+  private readonly owed = new Set<OutMessage>();
   private readonly passing = new Passing();
   private resumed = false;
   private held = false;
@@ -94,7 +94,7 @@ export class MqttOutbox {
   }
 
   get inflight(): number {
-    return this.byId.size - this.owed.left;
+    return this.byId.size - this.owed.size;
   }
 
   /**
@@ -143,7 +143,7 @@ export class MqttOutbox {
    */
   pass(publication: Publication, topic: string, retain: boolean, properties: Properties | null, rule: number): boolean {
     const { link, passing } = this;
-    if (link === null || this.held || !link.room || this.waiting.length > 0 || this.owed.left > 0) return false;
+    if (link === null || this.held || !link.room || this.waiting.length > 0 || this.owed.size > 0) return false;
     passing.load(publication, topic, retain, properties);
     if (link.publish(passing, 0, false) < 0) this.tally.drop(rule, 'too-large');
     else this.tally.forwarded(rule, passing.payload.length);
@@ -232,10 +232,10 @@ export class MqttOutbox {
   pump(): void {
     const { link } = this;
     if (link === null || this.held) return;
-    for (let message = this.owed.peek(); message !== undefined; message = this.owed.peek()) {
+    for (const message of this.owed) {
       if (!link.room || !this.fits) return;
-      this.owed.shift();
-      if (message.state === 'sent') this.flew(message, link.publish(message, packetIdOf(message), true));
+      this.owed.delete(message);
+      this.flew(message, link.publish(message, packetIdOf(message), true));
     }
     const nowMs = this.options.clock.steady();
     for (let message = this.waiting.peek(); message !== undefined; message = this.waiting.peek()) {
@@ -256,6 +256,9 @@ export class MqttOutbox {
       if (type === PUBREC && reasonCode < 0x80) this.link?.release(packetId);
       return;
     }
+    // Without PUBREC before it, PUBCOMP does not say that the remote has the message.
+    if (type === PUBCOMP && message.state !== 'received') return;
+    this.owed.delete(message);
     if (reasonCode >= 0x80 && type !== PUBCOMP) this.finish(message, 'refused-by-remote');
     else if (type === PUBACK || type === PUBCOMP) this.finish(message, null);
     else if (type === PUBREC) this.received(message);
@@ -359,6 +362,8 @@ export class MqttOutbox {
     }
     message.sentQos = qos as Qos;
     if (qos === 2) this.exchanges.begin();
+    // The remote has come back with Maximum QoS 0: no acknowledgement will come.
+    else if (qos === 0) this.finish(message, null);
   }
 
   private skip(message: OutMessage, reason: DropReason): void {

@@ -379,6 +379,36 @@ describe('local to remote', () => {
     expect(b.outbox.length).toBe(0);
   });
 
+  test('PUBCOMP for a message that the remote has not received does not take it out of the queue', async () => {
+    const b = bench({ ...FORWARD, protoVer: 5 });
+    const call = await b.connected();
+    b.publish('up/a', 'one', 2);
+    call.ack(PUBCOMP, (await call.publish()).packetId, 0x92);
+    await b.clock.advanceAsync(1);
+    expect(b.outbox.length).toBe(1);
+  });
+
+  test('a remote that resumes with lower limits gets what was in flight within them, and nothing stays behind', async () => {
+    const b = bench({ ...FORWARD, protoVer: 5, cleanStart: false });
+    let call = await b.connected();
+    const resume = async (limits: Parameters<typeof b.connected>[0]): Promise<void> => {
+      call.drop();
+      await b.state('retrying');
+      await b.clock.advanceAsync(5000);
+      call = await b.connected(limits, true);
+    };
+    for (const text of 'abc') b.publish('up/a', text, 1);
+    await call.texts(2);
+    const last = await call.publish();
+    await resume({ receiveMaximum: 1 });
+    // It answers one that it has not got again: that frees no place.
+    call.ack(PUBACK, last.packetId);
+    await b.clock.advanceAsync(1);
+    expect([await call.texts(1), call.unread]).toEqual([['a'], 0]);
+    await resume({ maximumQos: 0 });
+    expect([await call.texts(2), b.outbox.length]).toEqual([['a', 'b'], 0]);
+  });
+
   test('a message the remote refuses is dropped and counted', async () => {
     const b = bench({ ...FORWARD, protoVer: 5 });
     const call = await b.connected();
