@@ -51,46 +51,36 @@ function linear(source: string, states: number): RegExp | null {
   }
 }
 
-const ESCAPE = /\\(?:u[0-9a-fA-F]{4}|x[0-9a-fA-F]{2}|c[a-zA-Z]|[\s\S])/y;
+const ESCAPE = String.raw`\\(?:u[\da-fA-F]{4}|x[\da-fA-F]{2}|c[a-zA-Z]|[0-3][0-7]{2}|.)`;
+/** The name of a group (kept as it is), or a class, an escape or a letter. */
+const ATOM = new RegExp(String.raw`(\(\?<[^>]*>|\\k<)|\[(?:\\.|[^\\\]])*\]|${ESCAPE}|[a-zA-Z\x80-\uffff]`, 'gs');
+const BEYOND_ASCII = /[\x80-\uffff]|\\[ux23]/;
 
-/** a -> [aA], [a-f] -> [a-fA-F]; escapes stay as they are. */
+/**
+ * a -> [A-Aa], [a-c] -> [A-Ca-c]. Each atom gets the letters on which the flag i makes a difference to the usual
+ * engine. They stand in front as whole ranges, where they cannot join a "-" of the class.
+ */
 function bothCases(source: string): string {
-  let out = '';
-  let inClass = false;
-  for (let i = 0; i < source.length; ) {
-    ESCAPE.lastIndex = i;
-    const escaped = ESCAPE.exec(source)?.[0];
-    if (escaped !== undefined) {
-      out += escaped;
-      i += escaped.length;
-      continue;
-    }
-    const c = source[i];
-    const last = source[i + 2];
-    if (inClass && source[i + 1] === '-' && last !== undefined && last !== ']' && last !== '\\') {
-      const range = `${c}-${last}`;
-      const [lower, upper] = [range.toLowerCase(), range.toUpperCase()];
-      out += isLetter(c) && isLetter(last) && lower !== upper ? `${lower}${upper}` : range;
-      i += 3;
-      continue;
-    }
-    if (c === '[') inClass = true;
-    else if (c === ']') inClass = false;
-    const group = c === '(' && source[i + 1] === '?' ? /^\(\?(?::|<[^>]*>)?/.exec(source.slice(i))?.[0] : undefined;
-    if (group !== undefined) {
-      out += group;
-      i += group.length;
-      continue;
-    }
-    const pair = `${c.toLowerCase()}${c.toUpperCase()}`;
-    out += !isLetter(c) ? c : inClass ? pair : `[${pair}]`;
-    i++;
-  }
-  return out;
+  const letters = casedBelow(BEYOND_ASCII.test(source) ? 0x10000 : 0x80);
+  return source.replace(ATOM, (atom, name: string | undefined) => {
+    if (name !== undefined) return atom;
+    // Without a letter behind it, this is a backslash and a c.
+    if (atom === '\\c') return '\\\\[cC]';
+    const [exact, folded] = [new RegExp(atom), new RegExp(atom, 'i')];
+    const more = ranges(letters.filter((letter) => exact.test(letter) !== folded.test(letter)));
+    if (more === '') return atom;
+    return atom.startsWith('[') ? atom.replace(/^\[\^?/, `$&${more}`) : `[${more}${atom}]`;
+  });
 }
 
-/** Letters with exactly one lower and one upper form. */
-function isLetter(c: string): boolean {
-  const [lower, upper] = [c.toLowerCase(), c.toUpperCase()];
-  return lower !== upper && lower.length === 1 && upper.length === 1;
+/** The characters below a code that have another case, in order. */
+function casedBelow(end: number): string[] {
+  const all = Buffer.from(new Uint16Array(end).map((_, code) => code).buffer).toString('utf16le');
+  return all.match(/\p{Changes_When_Casemapped}/gu) ?? [];
+}
+
+/** A, B, C, X -> "A-CX-X". */
+function ranges(letters: readonly string[]): string {
+  const follows = (i: number): boolean => letters[i]?.charCodeAt(0) === letters[i - 1]?.charCodeAt(0) + 1;
+  return letters.map((letter, i) => (follows(i) ? '' : `${letter}-`) + (follows(i + 1) ? '' : letter)).join('');
 }

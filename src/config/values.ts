@@ -2,7 +2,8 @@
 // schema*.ts and build*.ts. A function parse...() gives the value or null, a function check...() what is wrong or null.
 // Messages here never repeat a value, which might be a secret. Pure. Sources: MQTT 5.0 section 4.7 (filters); NanoMQ's
 // units (1024, `m` is minutes).
-import { isIP } from 'node:net';
+import { networkTest } from '../base/networks.ts';
+import { parseSpUrl } from '../base/spurl.ts';
 
 const SIZE = /^(\d{1,15}(?:\.\d{1,6})?)\s*(b|kb?|kib|mb?|mib|gb?|gib)?$/i;
 const DURATION = /^(\d{1,15}(?:\.\d{1,6})?)\s*(ms|s|m|h|d)?$/;
@@ -74,10 +75,7 @@ export function parseAddress(text: string): Address | string {
 
 /** What is wrong with an address or network such as 10.0.0.0/8. */
 export function checkNetwork(text: string): string | null {
-  const [address, bits, ...more] = text.split('/');
-  const family = isIP(address);
-  const fits = bits === undefined || (/^\d{1,3}$/.test(bits) && Number(bits) <= (family === 6 ? 128 : 32));
-  return family !== 0 && fits && more.length === 0 ? null : 'an address or network expected, such as 10.0.0.0/8';
+  return networkTest([text]) !== null ? null : 'an address or network expected, such as 10.0.0.0/8';
 }
 
 /** Whether only this machine can reach the address. */
@@ -99,6 +97,19 @@ const NNG_SCHEMES =
 
 /** What is wrong with the URL of an SP socket. */
 export function checkNngUrl(url: string): string | null {
+  const wrong = checkNngForm(url);
+  if (wrong !== null) return wrong;
+  // The socket's own parser has the last word: what passes here must not fail at the start.
+  try {
+    parseSpUrl(url);
+    return null;
+  } catch (error) {
+    // Without the URL that the message begins with.
+    return (error as Error).message.replace(/^.*": /s, '');
+  }
+}
+
+function checkNngForm(url: string): string | null {
   const found = /^([a-z0-9+.-]{1,20}):\/\/(.*)$/s.exec(url);
   if (found === null) return `a URL expected: ${NNG_SCHEMES}`;
   const [, scheme, rest] = found;

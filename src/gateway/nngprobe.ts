@@ -3,12 +3,12 @@
 // peer takes the test for a new one and sends it work. Sources: sp-tcp-mapping-01, sp-ipc-mapping-01.
 import { connect, createServer, isIP, type Socket } from 'node:net';
 import { errorText } from '../base/errors.ts';
+import { parseSpUrl, type SpUrl } from '../base/spurl.ts';
 import { listenErrorText, systemErrorText } from '../base/systemerror.ts';
 import type { BridgeStatus, NngBridgeOptions } from '../bridge/bridge.ts';
 import { GREETING_BYTES } from '../codec/sp.ts';
 import type { ProbeStep } from '../console/console.ts';
 import { PROTOCOLS } from '../sp/protocol.ts';
-import { parseSpUrl, type SpUrl } from '../sp/url.ts';
 import type { TlsClientOptions } from '../transport/transport.ts';
 import { connectStep, resolveStep, Steps, tlsStep } from './probe.ts';
 import type { Keys } from './probewords.ts';

@@ -3,11 +3,11 @@
 // exceptions. Retries: 100 ms doubling to reconnectMax, jittered so that many gateways do not come back in step.
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
+import { type SpUrl, withPort } from '../base/spurl.ts';
 import type { Connection, DialTarget, Listener } from '../transport/transport.ts';
 import type { ProtocolRow } from './pattern.ts';
 import type { EndpointState, EndpointView, SpOptions } from './sp.ts';
 import type { ListenTarget, ProgramTarget, Transports } from './transports.ts';
-import { type SpUrl, withPort } from './url.ts';
 
 const FIRST_RETRY_MS = 100;
 /** For TCP, TLS and WebSocket handshakes, in either role. */

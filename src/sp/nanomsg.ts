@@ -7,6 +7,7 @@ import { chmodSync } from 'node:fs';
 import { isIP } from 'node:net';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
+import { parseSpUrl, type SpUrl } from '../base/spurl.ts';
 import type { Turn } from '../base/turn.ts';
 import { copyBytes } from '../base/writer.ts';
 import { hasProtocol, type Library, loadLibrary, protocolNumber } from './libnanomsg.ts';
@@ -26,7 +27,6 @@ import {
   type SpSocket,
   type SpStats,
 } from './sp.ts';
-import { parseSpUrl, type SpUrl } from './url.ts';
 
 const SCHEMES: readonly string[] = ['tcp', 'ipc', 'inproc', 'ws'];
 const FIRST_RETRY_MS = 100;

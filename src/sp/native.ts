@@ -4,6 +4,7 @@
 // test/contract/sp.ts.
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
+import { parseSpUrl, SCHEMES, type SpUrl } from '../base/spurl.ts';
 import type { Turn } from '../base/turn.ts';
 import { WordView } from '../base/words.ts';
 import type { BlockPool } from '../base/writer.ts';
@@ -31,7 +32,6 @@ import {
   type SpStats,
 } from './sp.ts';
 import type { Transports } from './transports.ts';
-import { parseSpUrl, SCHEMES, type SpUrl } from './url.ts';
 
 export interface NativeParts {
   readonly transports: Transports;

@@ -66,10 +66,8 @@ function relay(
       ? { type: SUBACK, packetId: 1 + random.below(8), reasonCodes: [0], properties: null }
       : publish(version, random);
   const up = [connect];
-  const down = pieces(
-    encodeAny(version, { type: CONNACK, sessionPresent: false, reasonCode: 0, properties: null }),
-    random,
-  );
+  // CONNACK comes whole: connack.ts waits for its end.
+  const down = [encodeAny(version, { type: CONNACK, sessionPresent: false, reasonCode: 0, properties: null })];
   for (let side = 1; side !== 0; side = random.below(40)) {
     if (up.length === 0) up.push(...pieces(Buffer.concat([ofClient(), ofClient()]), random));
     if (down.length === 0) down.push(...pieces(encodeAny(version, ofServer()), random));

@@ -23,22 +23,28 @@ import type { Random } from '../harness/random.ts';
 import { ACKS, publish, someOf } from './mqtt.ts';
 
 const MOST_STEPS = 50;
-const LIMITS: Properties = { receiveMaximum: 2, maximumQos: 1, maximumPacketSize: 150, retainAvailable: false };
+const LIMITS: Properties = { receiveMaximum: 2, maximumPacketSize: 150, retainAvailable: false };
+
+/** What the remote has seen on all its connections. */
+interface Memory {
+  readonly payloadsById: Map<number, string>;
+  /** Payloads that it has said it has, or got at QoS 0. */
+  readonly taken: Set<string>;
+}
 
 /** The remote's side of one connection. */
 class Liar {
   readonly call: RemoteCall;
   /** Messages that it has not answered, and ids of PUBREL that it has not. */
-  private readonly open: Received[] = [];
+  private open: Received[] = [];
   private readonly released: number[] = [];
   private readonly limits: Properties | null;
-  private readonly taken: Set<string>;
+  private readonly memory: Memory;
 
-  /** @param taken payloads that it has acknowledged, on any connection */
-  constructor(call: RemoteCall, limits: Properties | null, taken: Set<string>) {
+  constructor(call: RemoteCall, limits: Properties | null, memory: Memory) {
     this.call = call;
     this.limits = limits;
-    this.taken = taken;
+    this.memory = memory;
   }
 
   async listen(): Promise<void> {
@@ -51,18 +57,25 @@ class Liar {
     }
     for (const message of publishes) {
       assert(!open.some(({ packetId }) => packetId === message.packetId), 'a packet id is in use twice');
-      assert(open.push(message) <= (limits?.receiveMaximum ?? Infinity), 'above Receive Maximum');
+      if (message.qos === 0) this.memory.taken.add(message.payload);
+      else {
+        this.memory.payloadsById.set(message.packetId, message.payload);
+        open.push(message);
+      }
+      assert(open.length <= (limits?.receiveMaximum ?? Infinity), 'above Receive Maximum');
       assert(message.qos <= (limits?.maximumQos ?? 2), 'above Maximum QoS');
       assert(message.payload.length < (limits?.maximumPacketSize ?? Infinity), 'above Maximum Packet Size');
       assert(!message.retain || limits?.retainAvailable !== false, 'RETAIN is not available');
     }
   }
 
-  /** Any acknowledgement; only the right kind for an open message answers it. */
+  /** Any acknowledgement. PUBACK and PUBREC answer a message of either QoS, PUBREL and PUBCOMP none. */
   ack(type: AckPacket['type'], packetId: number, reasonCode = 0): void {
-    const at = this.open.findIndex((one) => one.packetId === packetId && type === (one.qos === 1 ? PUBACK : PUBREC));
-    const [answered] = at < 0 ? [] : this.open.splice(at, 1);
-    if (answered !== undefined && reasonCode < 0x80) this.taken.add(answered.payload);
+    const payload = this.memory.payloadsById.get(packetId);
+    if (payload !== undefined && (type === PUBACK || type === PUBREC)) {
+      this.open = this.open.filter((message) => message.packetId !== packetId);
+      if (reasonCode < 0x80) this.memory.taken.add(payload);
+    }
     this.call.ack(type, packetId, reasonCode);
   }
 
@@ -74,7 +87,7 @@ class Liar {
   lie(random: Random): void {
     const { call } = this;
     const { version } = call;
-    const packetId = this.open[random.below(4)]?.packetId ?? 1 + random.below(12);
+    const packetId = [...this.memory.payloadsById.keys()].at(-1 - random.below(8)) ?? 1;
     const kind = random.below(12);
     if (kind < 7) {
       const type = random.pick(ACKS);
@@ -100,15 +113,17 @@ export const target: FuzzTarget = {
       true,
     );
     const taken = new Set<string>();
+    const memory = { taken, payloadsById: new Map<number, string>() };
     const answer = async (honest: boolean): Promise<Liar> => {
       await bench.clock.advanceAsync(1000);
-      const limits = honest ? null : someOf(protoVer, random, LIMITS);
-      const liar = new Liar(await bench.call(), limits, taken);
+      const limits = honest ? null : someOf(protoVer, random, { ...LIMITS, maximumQos: random.below(2) });
+      const liar = new Liar(await bench.call(), limits, memory);
       liar.call.accept(limits, !honest && random.below(2) === 0);
       await liar.listen();
       return liar;
     };
-    bench.bridge.start();
+    bench.bridge.take();
+    void bench.bridge.start();
     let liar = await answer(false);
     let sent = 0;
     for (let step = 0, kind = 1; kind !== 0 && step < MOST_STEPS; step++, kind = random.below(40)) {
@@ -127,7 +142,7 @@ export const target: FuzzTarget = {
       await liar.listen();
     }
     assert.equal(bench.spool.entries.length, 0, 'messages are stuck');
-    const dropped = bench.dropped('refused') + bench.dropped('too-large');
+    const dropped = bench.dropped('refused-by-remote') + bench.dropped('too-large');
     assert(taken.size + dropped >= sent, `${sent} sent, ${taken.size} acknowledged, ${dropped} counted as dropped`);
     await Promise.all([bench.bridge.stop(0, false), bench.clock.advanceAsync(10)]);
   },

@@ -1,15 +1,37 @@
-// Every fuzz target on a few thousand inputs with fixed seeds: `make fuzz` runs them for longer.
-import { readdirSync } from 'node:fs';
-import { describe, it } from 'vitest';
-import type { FuzzTarget } from '../harness/fuzz.ts';
+// Every fuzz target on its kept corpus, and the fuzzer itself on a planted bug. `make fuzz` searches for new inputs.
+import { describe, expect, it } from 'vitest';
 import { Random } from '../harness/random.ts';
+import { Fuzzer } from './engine/fuzzer.ts';
+import { feed, readCorpus, seedsOf } from './engine/input.ts';
+import { instrument } from './engine/instrument.ts';
+import { TARGETS } from './targets.ts';
 
-const INPUTS = 2000;
-const names = readdirSync(import.meta.dirname).filter((file) => !file.includes('.test.') && file !== 'run.ts');
-
-describe.each(names)('fuzz target %s', (name) => {
-  it(`holds on ${INPUTS} inputs`, async () => {
-    const { target } = (await import(`./${name}`)) as { target: FuzzTarget };
-    for (let seed = 1; seed <= INPUTS; seed++) await target.once(new Random(seed));
+describe.each(Object.keys(TARGETS))('fuzz target %s', (name) => {
+  it('holds on its corpus and seeds', { timeout: 120_000 }, async () => {
+    const target = await TARGETS[name]();
+    const corpus = readCorpus(name);
+    expect(corpus).not.toEqual([]);
+    for (const input of [...corpus, ...seedsOf(target, new Random(1))]) await feed(target, input);
   });
+});
+
+it('the fuzzer finds four bytes and a word that chance would not', { timeout: 120_000 }, async () => {
+  const { text, end, words } = instrument(
+    `(b) => {
+      if (b[0] === 7) switch (b[1]) {
+        case 99: if (b[2] === 200 && b[3] === 31 ? b.includes('open sesame') : false) throw new Error('found');
+      }
+    }`,
+    0,
+  );
+  const hits = new Uint8Array(16);
+  const decode = new Function('$hits', `return ${text}`)(hits);
+  const run = async (input: Buffer): Promise<Buffer> => decode(input) ?? input;
+  const fuzzer = new Fuzzer(run, hits, [{ name: 'planted', first: 0, end, words }]);
+  const random = new Random(1);
+  const search = async (): Promise<void> => {
+    await fuzzer.offer(Buffer.alloc(4));
+    while (fuzzer.inputCount < 2_000_000) await fuzzer.step(random);
+  };
+  await expect(search()).rejects.toThrow('found');
 });

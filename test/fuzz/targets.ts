@@ -34,4 +34,6 @@ export const TARGETS: Readonly<Record<string, () => Promise<Target>>> = {
   accounts: async () => (await import('./documents.ts')).accounts,
   documents: async () => (await import('./documents.ts')).documents,
   storelines: async () => (await import('./documents.ts')).storelines,
+  websocket: async () => (await import('./framing.ts')).websocket,
+  ldap: async () => (await import('./framing.ts')).ldap,
 };

@@ -145,6 +145,10 @@ export class KillGateway {
     return this.child !== null;
   }
 
+  get pid(): number | undefined {
+    return this.child?.pid;
+  }
+
   signal(name: NodeJS.Signals): void {
     this.child?.kill(name);
   }

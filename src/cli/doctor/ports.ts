@@ -2,10 +2,10 @@
 // Called by doctor.ts. Binds each for a moment where nobody listens. Source: proc(5), /proc/net/tcp.
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { createServer, isIP } from 'node:net';
+import { parseSpUrl } from '../../base/spurl.ts';
 import { listenErrorText } from '../../base/systemerror.ts';
 import type { Config } from '../../config/config.ts';
 import { nngBridges } from '../../config/nngbridges.ts';
-import { parseSpUrl } from '../../sp/url.ts';
 import { type Finding, Findings } from './finding.ts';
 
 export interface Wanted {

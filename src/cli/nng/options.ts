@@ -2,10 +2,10 @@
 // Called by nng.ts. Pure. Source: docs/nng-bridges.md (command line).
 import type { Command } from 'commander';
 import { errorText } from '../../base/errors.ts';
+import { parseSpUrl } from '../../base/spurl.ts';
 import { parseDuration } from '../../config/values.ts';
 import { PROTOCOLS } from '../../sp/protocol.ts';
 import type { Protocol } from '../../sp/sp.ts';
-import { parseSpUrl } from '../../sp/url.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../../transport/transport.ts';
 import { usage } from '../usage.ts';
 

@@ -1,7 +1,7 @@
 // SP URLs: which transport, where, and what is wrong with one that cannot work.
-// Called by the drivers, the supervisor and cli/. Pure: resolves no name and opens nothing.
+// Called by the drivers of sp/, the supervisor, config/ and cli/. Pure: resolves no name and opens nothing.
 // Sources: nng's URL forms (nng_tcp, nng_ipc, nng_abstract, nng_inproc, nng_tls, nng_ws).
-import { GatewayError } from '../base/errors.ts';
+import { GatewayError } from './errors.ts';
 
 export type SpUrl =
   | { readonly scheme: 'tcp' | 'tls+tcp'; readonly host: string; readonly port: number }
