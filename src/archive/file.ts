@@ -58,7 +58,7 @@ export function openArchive(file: string, small: boolean): { db: Database; note:
     mkdirSync(dirname(path), { recursive: true });
     // Messages of others are in it: nobody else reads them.
     closeSync(openSync(path, 'a', 0o600));
-    return { db: prepared(path, small), note: '' };
+    return { db: preparedTwice(path, small), note: '' };
   } catch (error) {
     if (!isDamage(error)) throw refused(path, error);
   }
@@ -70,6 +70,16 @@ export function openArchive(file: string, small: boolean): { db: Database; note:
     return { db: prepared(path, small), note: `it was damaged and is now ${aside}` };
   } catch (error) {
     throw refused(path, error);
+  }
+}
+
+/** SQLite reports a read that fails (EIO) as damage: only what a second reading finds too counts. */
+function preparedTwice(path: string, small: boolean): Database {
+  try {
+    return prepared(path, small);
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return prepared(path, small);
   }
 }
 

@@ -52,6 +52,8 @@ export class Event {
   state = WAITING;
   packetId = 0;
   place = OPEN;
+  /** Its batch was taken back, but may be on the disk: a writer can die between a commit and its answer. */
+  inDoubt = false;
   /** Number of what is stored together, 0 = by itself (log.ts). */
   group = 0;
   /** Waits for this one message to be durable or done. */

@@ -249,6 +249,7 @@ export class OpenLog {
       batch.underway = false;
       for (const event of batch.events) {
         if (event.place === POSTED) event.place = OPEN;
+        event.inDoubt = true;
         events.push(event);
       }
       holds.push(...batch.holds);

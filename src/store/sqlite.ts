@@ -154,6 +154,7 @@ class SqliteJournal implements Journal {
     const slot = this.slot(clientId);
     const event = slot.find(sequence);
     if (event !== null) {
+      if (event.inDoubt && event.place === OPEN) this.add(DONE, slot, sequence, null);
       this.elide(event);
       return;
     }

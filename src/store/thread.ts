@@ -34,7 +34,8 @@ export class WriterThread {
 
   /** Opens the file and reads everything; a damaged one is set aside where that is allowed. Throws STORE-OPEN. */
   async load(): Promise<Found> {
-    let found = await this.open(true);
+    // SQLite reports a read that fails (EIO) as damage: only what a second reading finds too costs the stored data.
+    let found = (await this.open(true)) ?? (await this.open(true));
     if (found === null) {
       const path = setAside(this.options.path, this.options.clock.now());
       this.options.log('error', 'STO-DAMAGED', { path: this.options.path, setAside: path });

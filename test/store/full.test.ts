@@ -102,6 +102,20 @@ describe('a store that cannot write', () => {
     expect(await sequences(crashCopy(path))).toEqual([2, 3, 4]);
   });
 
+  test('deletes a delivered message that a dying writer had committed without confirming it', async () => {
+    const path = storePath();
+    const { journal } = await start(path, { worker });
+    journal.sessionPut(session('c'));
+    expect(await publish(journal, 1)).toBe(0);
+    writeFileSync(`${path}.fail`, 'late');
+    expect(await publish(journal, 2)).toBe(0x97);
+    journal.messageDone('c', 2);
+    rmSync(`${path}.fail`);
+    await until(journal, true);
+    expect(await publish(journal, 3)).toBe(0);
+    expect(await sequences(crashCopy(path))).toEqual([1, 3]);
+  });
+
   test('tries once more at close, and writes what it can', async () => {
     const path = storePath();
     const { journal } = await start(path, { worker });
