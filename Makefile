@@ -4,8 +4,9 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 CONF ?= etc/tidegate.conf
-# Seconds for all fuzz targets together.
-FUZZ_SECONDS ?= 60
+# Seconds for each fuzz target, and options or names of targets, e.g. FUZZ="--keep packet".
+FUZZ_SECONDS ?= 30
+FUZZ ?=
 # Minutes of `make churn`.
 MINUTES ?= 10
 # Options for the benchmark, e.g. BENCH="--only topics --rounds 3".
@@ -64,8 +65,8 @@ interop: setup peers ## NNG bridges against nngcat, nanocat and the nanomsg pack
 limits: setup ## fill and hold a gateway by every means known: all kinds of memory at once, each attack on time ten times
 	FULL=1 FIGURES=1 npx vitest run test/limits
 
-fuzz: setup ## throw random bytes at every decoder
-	npx tsx test/fuzz/run.ts --seconds $(FUZZ_SECONDS)
+fuzz: setup ## coverage-guided fuzzing of every decoder, FUZZ_SECONDS=30 each
+	npx tsx test/fuzz/run.ts --seconds $(FUZZ_SECONDS) $(FUZZ)
 
 chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a full store: CHAOS="--rounds 300 --seed N"
 	npx tsx test/chaos/run.ts $(CHAOS)

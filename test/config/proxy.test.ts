@@ -152,7 +152,7 @@ describe('proxy', () => {
       ]),
     ).toEqual([
       ['clientid', '=~', '^sensor-', '^sensor-'],
-      ['username', '=~*', '^team-[ab]$', '^[tT][eE][aA][mM]-[aAbB]$'],
+      ['username', '=~*', '^team-[ab]$', '^[T-Tt][E-Ee][A-Aa][M-Mm]-[A-Bab]$'],
       ['sni', '==', '~x', undefined],
       ['cert_cn', '==', '', undefined],
     ]);

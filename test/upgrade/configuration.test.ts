@@ -1,0 +1,31 @@
+// Configurations of 0.1.0 mean the same today. The vector holds the files of its etc/, the examples of its documents and
+// the texts of its tests, each with the value of every key as 0.1.0 itself read it, defaults included.
+import { expect, test } from 'vitest';
+import { loadConfig } from '../../src/config/load.ts';
+import { readVector } from './scene.ts';
+
+interface Recorded {
+  readonly name: string;
+  readonly text: string;
+  readonly dialect: 'hocon' | 'toml';
+  readonly tree: { readonly proxy?: Record<string, { bind: unknown }> };
+}
+
+const RECORDED = readVector<Recorded[]>('configurations-0.1.0');
+/** 0.1.0 ignored NanoMQ's `bridges.mqtt.nodes` with a warning; its entries are bridges now. */
+const hasNodes = ({ text }: Recorded): boolean => /\bnodes = /.test(text);
+
+test.each(RECORDED.filter((one) => !hasNodes(one)))(
+  '$name gives every key the value that it had',
+  ({ tree, ...text }) => {
+    // One address is shown as a list of one.
+    for (const proxy of Object.values(tree.proxy ?? {})) proxy.bind = [proxy.bind];
+    expect(loadConfig({ text, cwd: '/' }).tree).toMatchObject(tree);
+  },
+);
+
+test('an entry of bridges.mqtt.nodes is no longer ignored', () => {
+  const texts = RECORDED.filter(hasNodes);
+  expect(texts).toHaveLength(1);
+  expect(() => loadConfig({ text: texts[0], cwd: '/' })).toThrow('bridges.mqtt.x.server');
+});
