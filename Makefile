@@ -9,6 +9,8 @@ FUZZ_SECONDS ?= 30
 FUZZ ?=
 # Minutes of `make churn`.
 MINUTES ?= 10
+# Its other options, e.g. CHURN="--rate 40 --topics 30000 --seed 1".
+CHURN ?=
 # Options for the benchmark, e.g. BENCH="--only topics --rounds 3".
 BENCH ?=
 CHAOS ?= --rounds 300
@@ -72,7 +74,7 @@ chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a ful
 	npx tsx test/chaos/run.ts $(CHAOS)
 
 churn: setup ## load that comes and goes for MINUTES=10 (60: an hour), and what memory keeps of it
-	npx tsx test/churn/run.ts --minutes $(MINUTES)
+	npx tsx test/churn/run.ts --minutes $(MINUTES) $(CHURN)
 
 docs: setup ## write etc/*.reference.*, docs/reference-* and docs/conformance.md from the code
 	npx tsx scripts/docs.ts

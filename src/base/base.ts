@@ -30,6 +30,7 @@
 //   sharedbytes.ts    Bytes that nobody writes to for now, sent by several writers without a copy for each
 //   slab.ts           Memory for the many small pieces that outlive the chunk they came in: cut from slabs
 //   snakekeys.ts      Plain data of the code, named as the REST API names its members: `lastError` becomes `last_error`
+//   spurl.ts          SP URLs: which transport, where, and what is wrong with one that cannot work
 //   systemerror.ts    What the operating system said, in words
 //   tlsvariables.ts   Names of what a client's TLS and certificate say, as configurations write them: in templates
 //   turn.ts           One write per peer per turn

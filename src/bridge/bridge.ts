@@ -25,7 +25,6 @@
 //   mqtt/options.ts      What a bridge to a remote MQTT broker is made from: its options
 //   mqtt/outbox.ts       What waits for one remote broker, in order
 //   mqtt/outmessage.ts   One message on its way to a remote broker, and the connection it takes
-//   mqtt/owed.ts         What a resumed session of a remote broker is owed again, in the order in which it was sent
 //   mqtt/passing.ts      A message of QoS 0 on its way to a remote broker, which is not kept
 //   mqtt/probe.ts        What a remote broker says to a bridge, asked once over a connection of its own: CONNACK
 //   mqtt/pulse.ts        Whether a connection to a remote broker is alive

@@ -20,7 +20,6 @@
 //   prefixes.ts              The prefixes a sub0 socket has asked for: which bodies its owner wants to see
 //   protocol.ts              The table of Scalability Protocols: each name and its file
 //   transports.ts            What SP sockets need of the transports: somebody else makes them
-//   url.ts                   SP URLs: which transport, where, and what is wrong with one that cannot work
 //   protocols/answers.ts     The answering side of requests and surveys
 //   protocols/backtrace.ts   The header of requests and surveys: the way back as 32-bit words, big-endian
 //   protocols/bus.ts         bus0: each message goes to every peer, and what peers send comes in

@@ -13,7 +13,15 @@ beforeAll(async () => {
 afterAll(() => program?.remove());
 
 test('nothing of a gone connection can be reached but its stored session', { timeout: 90_000 }, async () => {
-  const churn = new Churn({ program, random: new Random(7), rate: 200, sampleCount: 2, sampleMs: 4000, restMs: 3000 });
+  const churn = new Churn({
+    program,
+    random: new Random(7),
+    rate: 200,
+    topicCount: 3000,
+    sampleCount: 2,
+    sampleMs: 4000,
+    restMs: 3000,
+  });
   const report = await churn.run();
   expect(Object.entries(report.work).filter(([, count]) => !(count > 0))).toEqual([]);
   expect(report.left).toEqual([]);

@@ -20,6 +20,8 @@ export interface ChurnOptions {
   readonly random: Random;
   /** Connections a second. A slow machine makes as many, and takes longer. */
   readonly rate: number;
+  /** Caches fill over about twice as many connections: that must be over before the second half. */
+  readonly topicCount: number;
   readonly sampleCount: number;
   /** Time between two samples. */
   readonly sampleMs: number;
@@ -50,7 +52,6 @@ const OF_CONNECTIONS = ['Client', 'Reader', 'StreamConnection', 'Inbound', 'Acks
 const KEPT_SESSIONS = 50;
 /** Filters of each of them: no more than what they have after a minute, so that nothing but a leak grows later. */
 const KEPT_FILTERS = 8;
-const TOPICS = 30_000;
 const RETAINED = 200;
 const ALIVE = 60;
 /** Connections that come together. */
@@ -130,8 +131,8 @@ export class Churn {
   private async warmUp(port: number): Promise<void> {
     const socket = await this.connect(port, 4, 'warm', true, null);
     const answered = once(socket, 'data');
-    for (let at = 0; at < TOPICS; at++) {
-      const last = at === TOPICS - 1;
+    for (let at = 0; at < this.options.topicCount; at++) {
+      const last = at === this.options.topicCount - 1;
       const publish = {
         topic: topicOf(at),
         payload: Buffer.from('{"v":0}'),
@@ -169,7 +170,7 @@ export class Churn {
       encodeSubscribe(version, { type: SUBSCRIBE, packetId: 1, subscriptions: [request], properties: null }),
     );
     for (let i = 0; i < 3; i++) {
-      const at = random.below(TOPICS);
+      const at = random.below(this.options.topicCount);
       const publish = {
         topic: topicOf(at),
         payload: Buffer.from(`{"v":${random.below(100)}}`.padEnd(random.below(400))),

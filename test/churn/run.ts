@@ -1,4 +1,4 @@
-// The soak test: tsx test/churn/run.ts [--minutes N] [--rate CONNECTIONS_A_SECOND] [--seed N]; `make churn` calls it.
+// The soak test: tsx test/churn/run.ts [--minutes N] [--rate CONNECTIONS_A_SECOND] [--topics N] [--seed N].
 // Ends with exit code 1 when something keeps growing or a connection that is gone can still be reached.
 import { parseArgs } from 'node:util';
 import { gatewayProgram } from '../harness/killgateway.ts';
@@ -11,12 +11,13 @@ const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '10' },
     rate: { type: 'string', default: '150' },
+    topics: { type: 'string', default: '10000' },
     seed: { type: 'string', default: String(Date.now() >>> 0) },
   },
 });
-const [minutes, rate, seed] = [values.minutes, values.rate, values.seed].map(Number);
-if (!(minutes > 0) || !(rate > 0) || !Number.isInteger(seed)) {
-  console.error('usage: run.ts [--minutes N] [--rate N] [--seed N]');
+const [minutes, rate, topicCount, seed] = [values.minutes, values.rate, values.topics, values.seed].map(Number);
+if (!(minutes > 0) || !(rate > 0) || !(topicCount > 0) || !Number.isInteger(seed)) {
+  console.error('usage: run.ts [--minutes N] [--rate N] [--topics N] [--seed N]');
   process.exit(64);
 }
 
@@ -62,6 +63,7 @@ try {
     program,
     random: new Random(seed),
     rate,
+    topicCount,
     sampleCount,
     sampleMs: (minutes * 60_000) / sampleCount,
     restMs: Math.min(60_000, minutes * 6000),

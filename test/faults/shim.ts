@@ -42,7 +42,10 @@ export class Shim {
 
   begin({ calls, on = '', every = 1, once = false, error, mostBytes = 0, delayMs = 0 }: Plan): void {
     const errno = error === undefined ? 0 : (os.constants.errno[error] ?? 0);
-    const plan = Buffer.concat([Buffer.from(Uint32Array.of(0, every, errno, mostBytes, delayMs, Number(once)).buffer)], PLAN_BYTES);
+    const plan = Buffer.concat(
+      [Buffer.from(Uint32Array.of(0, every, errno, mostBytes, delayMs, Number(once)).buffer)],
+      PLAN_BYTES,
+    );
     plan.write(on, ON_AT);
     this.write(plan);
     // Last, so that no call sees half a plan.

@@ -34,6 +34,7 @@ export const TARGETS: Readonly<Record<string, () => Promise<Target>>> = {
   accounts: async () => (await import('./documents.ts')).accounts,
   documents: async () => (await import('./documents.ts')).documents,
   storelines: async () => (await import('./documents.ts')).storelines,
-  websocket: async () => (await import('./framing.ts')).websocket,
-  ldap: async () => (await import('./framing.ts')).ldap,
+  ldap: async () => (await import('./ldap.ts')).target,
+  sparkplug: async () => (await import('./sparkplug.ts')).target,
+  wsframe: async () => (await import('./wsframe.ts')).target,
 };
