@@ -1,5 +1,6 @@
-// Load that comes and goes, and what the gateway has kept of it: connections of all kinds on thousands of topics, beside
-// the bridges, rules and console of neighbours.ts. Used by run.ts (minutes to hours) and churn.test.ts (seconds).
+// Load that comes and goes, and what the gateway has kept of it: connections of all kinds on thousands of topics,
+// beside the bridges, rules and console of neighbours.ts. Used by run.ts (minutes to hours) and churn.test.ts
+// (seconds).
 import { once } from 'node:events';
 import { readdirSync, statSync } from 'node:fs';
 import { Socket } from 'node:net';
@@ -47,7 +48,10 @@ export interface ChurnReport {
   readonly kept: number;
 }
 
-/** Objects that belong to a connection. Sockets of metrics and bridges are not among them: those have a Client of their own. */
+/**
+ * Objects that belong to a connection. Sockets of metrics and bridges are not among them: those have a Client of their
+ * own.
+ */
 const OF_CONNECTIONS = ['Client', 'Reader', 'StreamConnection', 'Inbound', 'Acks', 'Admission'];
 const KEPT_SESSIONS = 50;
 /** Filters of each of them: no more than what they have after a minute, so that nothing but a leak grows later. */

@@ -1,6 +1,6 @@
-// Fuzz targets: three clients that connect, publish, subscribe, acknowledge or not, and leave, in any order: at a broker,
-// and at a proxy that routes by topic to two brokers. Holds: no internal error; every packet that a client gets is
-// well-formed and within the limits it has set; nothing denied is delivered; a new client is served afterwards.
+// Fuzz targets: three clients that connect, publish, subscribe, acknowledge or not, and leave, in any order: at a
+// broker, and at a proxy that routes by topic to two brokers. Holds: no internal error; every packet that a client gets
+// is well-formed and within the limits it has set; nothing denied is delivered; a new client is served afterwards.
 import assert from 'node:assert/strict';
 import * as types from '../../src/mqtt/packet.ts';
 import { Proxies } from '../../src/proxy/proxies.ts';

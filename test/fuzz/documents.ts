@@ -2,7 +2,7 @@
 // Each holds that nothing is thrown but the reader's own refusal, and what its comment says.
 import assert from 'node:assert/strict';
 import { numberIn } from '../../src/archive/number.ts';
-import { answer } from '../../src/auth/accounts/commands.ts';
+import { answerAll } from '../../src/auth/accounts/commands.ts';
 import { Draft } from '../../src/auth/accounts/draft.ts';
 import { BookError, bookText, parseBook } from '../../src/base/accountsfile.ts';
 import { parseJson } from '../../src/base/json.ts';
@@ -78,10 +78,10 @@ export const accounts: ByteTarget = {
       );
     }),
   ],
-  read(bytes) {
+  async read(bytes) {
     const draft = new Draft((unless(BookError, () => parseBook(bytes.toString())) ?? parseBook(BOOK)).book);
     const requests = parseJson(bytes.toString(), false);
-    if (Array.isArray(requests)) for (const request of requests) answer(draft, request, null);
+    if (Array.isArray(requests)) await answerAll(draft, requests, new Array(requests.length).fill(null));
     const written = bookText(draft.book, new WeakMap());
     assert.equal(bookText(parseBook(written).book, new WeakMap()), written);
   },

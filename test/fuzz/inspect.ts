@@ -1,6 +1,6 @@
 // Fuzz target: the proxy's filter and the broker's decoder as a pair. Client and server talk at once, in pieces; what
-// the proxy lets through is read as the broker reads it. Holds: no topic leaves the prefix or passes `deny`; of a client
-// that sends whole packets only whole packets arrive, payloads unchanged; the client gets CONNACK first.
+// the proxy lets through is read as the broker reads it. Holds: no topic leaves the prefix or passes `deny`; of a
+// client that sends whole packets only whole packets arrive, payloads unchanged; the client gets CONNACK first.
 import assert from 'node:assert/strict';
 import { ProtocolError } from '../../src/base/errors.ts';
 import { CONNACK, PUBLISH, SUBACK, SUBSCRIBE, type Version } from '../../src/mqtt/packet.ts';

@@ -1,6 +1,6 @@
 // Fuzz target: an MQTT bridge against a remote broker that lies. It stops acknowledging, acknowledges twice, with the
-// wrong packet or for ids it never got, refuses, closes at any point, and comes back with other limits or a session that
-// it does not have. Holds: the limits of each CONNACK are kept; once the remote behaves, every message has been
+// wrong packet or for ids it never got, refuses, closes at any point, and comes back with other limits or a session
+// that it does not have. Holds: the limits of each CONNACK are kept; once the remote behaves, every message has been
 // acknowledged by it or is counted as dropped, and the spool is empty.
 import assert from 'node:assert/strict';
 import {

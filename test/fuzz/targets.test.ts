@@ -6,12 +6,18 @@ import { feed, readCorpus, seedsOf } from './engine/input.ts';
 import { instrument } from './engine/instrument.ts';
 import { TARGETS } from './targets.ts';
 
+/** Of targets that build their own; whole conversations take too long and have their corpus only. */
+const RANDOM_INPUTS = 2000;
+const CONVERSATIONS = ['conversation', 'routing', 'remote', 'spsocket'];
+
 describe.each(Object.keys(TARGETS))('fuzz target %s', (name) => {
   it('holds on its corpus and seeds', { timeout: 120_000 }, async () => {
     const target = await TARGETS[name]();
     const corpus = readCorpus(name);
     expect(corpus).not.toEqual([]);
     for (const input of [...corpus, ...seedsOf(target, new Random(1))]) await feed(target, input);
+    if ('read' in target || CONVERSATIONS.includes(name)) return;
+    for (let seed = 1; seed <= RANDOM_INPUTS; seed++) await target.once(new Random(seed));
   });
 });
 

@@ -12,10 +12,12 @@ export interface ByteTarget {
   /** Valid inputs to start from, beside the kept corpus. */
   seeds(): readonly (string | Uint8Array)[];
   /** Throws when the decoder does what it must not. */
-  read(bytes: Buffer): void;
+  read(bytes: Buffer): void | Promise<void>;
 }
 
-/** The result, or null when `work` refuses with an error of this class. For Error, TypeError and the like do not count. */
+/**
+ * The result, or null when `work` refuses with an error of this class. For Error, TypeError and the like do not count.
+ */
 export function unless<T>(refusal: abstract new (...args: never[]) => Error, work: () => T): T | null {
   try {
     return work();

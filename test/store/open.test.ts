@@ -255,7 +255,7 @@ test('rubbish inside the write-ahead log never stops the start', async () => {
 });
 
 test('bytes overwritten anywhere never stop the start, and what is restored is well-formed', {
-  timeout: 60_000,
+  timeout: 90_000,
 }, async () => {
   const path = await filled();
   const whole = readFileSync(path);

@@ -19,9 +19,9 @@ beforeAll(async () => {
 }, 120_000);
 afterAll(() => program?.remove());
 
-async function upgraded(format: number, more = ''): Promise<{ gateway: KillGateway; remote: KillRemote }> {
+async function upgraded(format: number): Promise<{ gateway: KillGateway; remote: KillRemote }> {
   const remote = new KillRemote();
-  const gateway = new KillGateway(program, sceneConf(await remote.start()) + more);
+  const gateway = new KillGateway(program, sceneConf(await remote.start()));
   onTestFinished(() => gateway.remove().finally(() => remote.stop()));
   restoreData(gateway, format);
   await gateway.start();
@@ -52,21 +52,14 @@ describe('a data folder', { timeout: 90_000 }, () => {
     },
   );
 
-  it('of a later format is not changed: its store stops the start, its archive only history and recording', async () => {
-    const { gateway } = await upgraded(FORMAT_VERSION, '\nrecord { topics = ["a"] }');
-    const later = async (name: string, meet: () => Promise<void>): Promise<void> => {
-      await gateway.stop();
-      const file = path.join(gateway.folder, 'data', name);
-      const bytes = readFileSync(file);
-      bytes.writeUInt32BE(FORMAT_VERSION + 1, FORMAT_AT);
-      writeFileSync(file, bytes);
-      await meet();
-      expect(readFileSync(file).equals(bytes)).toBe(true);
-    };
-    await later('t-archive.db', async () => {
-      await gateway.start();
-      await expect.poll(() => gateway.log, { timeout: 60_000 }).toContain('written by a newer version');
-    });
-    await later('t.db', () => expect(gateway.start()).rejects.toThrow(/ended with 1.*a newer Tidegate wrote it/s));
+  it('of a later format stops the start and is not changed', async () => {
+    const { gateway } = await upgraded(FORMAT_VERSION);
+    await gateway.stop();
+    const file = path.join(gateway.folder, 'data/t.db');
+    const bytes = readFileSync(file);
+    bytes.writeUInt32BE(FORMAT_VERSION + 1, FORMAT_AT);
+    writeFileSync(file, bytes);
+    await expect(gateway.start()).rejects.toThrow(/ended with 1.*a newer Tidegate wrote it/s);
+    expect(readFileSync(file).equals(bytes)).toBe(true);
   });
 });

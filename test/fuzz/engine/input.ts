@@ -32,7 +32,7 @@ class Tape extends Random {
 /** Runs one input and returns the part of it that was used. Rejects as the target throws. */
 export async function feed(target: Target, input: Buffer): Promise<Buffer> {
   if ('read' in target) {
-    target.read(Buffer.from(input));
+    await target.read(Buffer.from(input));
     return input;
   }
   const tape = new Tape(input);
