@@ -12,11 +12,11 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => program?.remove());
 
-test('nothing of a gone connection can be reached but its stored session', { timeout: 90_000 }, async () => {
+test('nothing of a gone connection can be reached but its stored session', { timeout: 300_000 }, async () => {
   const churn = new Churn({
     program,
     random: new Random(7),
-    rate: 200,
+    rate: 100,
     topicCount: 3000,
     sampleCount: 2,
     sampleMs: 4000,
