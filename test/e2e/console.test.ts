@@ -268,15 +268,16 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
   });
 
   test('topics have the rates of what is published on them, branches those of all below', async () => {
+    // The page first: rates cover only the last seconds.
+    const page = await console();
+    await show(page, 'Topics');
+    await page.getByRole('searchbox').fill('rates/');
     const client = await device('meter');
     await client.subscribeAsync('rates/+/temp');
     const sent = Array.from({ length: 300 }, (_, n) =>
       client.publishAsync(`rates/${n % 3 === 0 ? 'one' : 'two'}/temp`, '21.5', { qos: 1 }),
     );
     await Promise.all(sent);
-    const page = await console();
-    await show(page, 'Topics');
-    await page.getByRole('searchbox').fill('rates/');
     const branch = page.locator('.branch', { hasText: 'rates' }).locator('.branch-rates');
     const two = page.getByRole('button', { name: /^two/ });
     await branch.filter({ hasText: /^[1-9].*\/s.*[1-9].* B\/s$/ }).waitFor();

@@ -20,6 +20,7 @@ http_server { port = 0 }
 let gateway: TestGateway;
 let browser: Browser;
 let client: MqttClient;
+let stoppedMs = 0;
 let opened: Opened | null = null;
 
 async function start(): Promise<void> {
@@ -46,6 +47,7 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     await client.endAsync();
     // A restart: what is shown from here on has been kept.
     await gateway.stop();
+    stoppedMs = Date.now();
     await start();
     browser = await launch();
   }, 60_000);
@@ -65,11 +67,14 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
 
   test('charts of an hour have what was before the restart, and show time and values under the pointer', async () => {
     const page = await console('Overview');
+    const history = page.waitForResponse(/history\?from=-60m/);
     await page.getByRole('group', { name: 'Range of the charts' }).getByRole('button', { name: '1h' }).click();
     const chart = page.getByRole('img', { name: /^Connections/ });
     await chart.locator('canvas').waitFor();
     const figure = page.locator('figure.chart', { has: chart });
-    await expect.poll(() => figure.getByText('0', { exact: true }).count()).toBeGreaterThan(0);
+    const { data } = (await (await history).json()) as { data: { times: number[] } };
+    expect(data.times[0]).toBeLessThanOrEqual(stoppedMs);
+    await page.getByRole('img', { name: /^Connections\. [^:]+: \d/ }).waitFor();
     await chart.hover();
     await figure.locator('.chart-time').waitFor();
     expect(await figure.locator('.chart-time').textContent()).toMatch(/\d\d:\d\d:\d\d/);
