@@ -8,6 +8,8 @@ import { Fifo } from '../base/queue.ts';
 export const SLICE_MS = 4;
 /** What those who go on may use together before sockets are read again. */
 const ROUND_MS = 8;
+/** Reading the processor time is a system call: the watchdog does it at most this often. */
+const SAMPLE_MS = 10;
 
 export class Pace {
   /** Times that a client's work was put off. */
@@ -16,6 +18,8 @@ export class Pace {
   private readonly mono: () => number;
   private readonly cpuMs: () => number;
   private beganCpuMs = 0;
+  private sampledMs = Number.NEGATIVE_INFINITY;
+  private sampledCpuMs = 0;
   private scheduled = false;
 
   /**
@@ -38,6 +42,18 @@ export class Pace {
   /** Whether the slice is over. Dearer than a look at the clock: to be asked when begin()'s time has come. */
   get spent(): boolean {
     return this.cpuMs() - this.beganCpuMs >= SLICE_MS;
+  }
+
+  /** Work on a client's input begins at `nowMs`: see usedMs. */
+  watch(nowMs: number): void {
+    if (nowMs - this.sampledMs < SAMPLE_MS) return;
+    this.sampledMs = nowMs;
+    this.sampledCpuMs = this.cpuMs();
+  }
+
+  /** Processor time since the last watch(), and of up to SAMPLE_MS before it. */
+  get usedMs(): number {
+    return this.cpuMs() - this.sampledCpuMs;
   }
 
   isOver(endMs: number): boolean {

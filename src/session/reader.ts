@@ -126,6 +126,7 @@ export class Reader implements Intake {
     if (this.state === 'closed') return;
     const { core } = this;
     this.heardMs = core.clock.mono(); // Any packet, whole or not, is a sign of life [MQTT-3.1.2-22].
+    core.pace.watch(this.heardMs);
     core.stats.bytesIn += bytes;
     core.turn.enter();
     try {
@@ -151,7 +152,8 @@ export class Reader implements Intake {
   /** Tells of input that has held the loop for longer than it ever should. */
   private look(sinceMs: number): void {
     const ms = this.core.clock.mono() - sinceMs;
-    if (ms > HELD_MS) this.handler.held(ms);
+    // A process that was stopped, or had to wait for a processor, was not held by this client.
+    if (ms > HELD_MS && this.core.pace.usedMs > HELD_MS) this.handler.held(ms);
   }
 
   /**
@@ -305,6 +307,7 @@ export class Reader implements Intake {
     if (this.state === 'closed') return;
     const { turn } = this.core;
     const beganMs = this.core.clock.mono();
+    this.core.pace.watch(beganMs);
     turn.enter();
     try {
       this.state = 'reading';
