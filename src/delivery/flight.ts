@@ -176,7 +176,8 @@ export class Flight implements Acknowledgements {
   private write(peer: Sender, publication: Publication, entry: Entry, dup: boolean): boolean {
     const { qos, retain, packetId, share } = entry;
     if (peer.publish(publication, qos, retain, dup, packetId, identifiersOf(entry))) return false;
-    const stored = this.owner.pass(share, entry.message);
+    // A QoS 2 message that this member may have received before is for no other [MQTT-4.8.2-5].
+    const stored = !(dup && qos === 2) && this.owner.pass(share, entry.message);
     this.finish(packetId);
     return stored;
   }

@@ -99,7 +99,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     const retain = publication.retain && target.retainAsPublished; // [MQTT-3.3.1-12] [MQTT-3.3.1-13]
     const peer = this.peer;
     if (qos === 0) {
-      if (peer === null) this.offlineQos0(publication, target, retain);
+      if (peer === null || this.queue.qos0Count > 0) this.queueQos0(publication, target, retain);
       else if (!this.hasRoom(peer)) this.tally.slow(1);
       else if (!peer.publish(publication, 0, retain, false, 0, target.subscriptionIdentifiers))
         this.pass(target.share, publication.message());
@@ -148,7 +148,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     } else if (!this.hasRoom(peer)) {
       this.tally.slow(count);
       return;
-    } else if (peer.run(publication, target, start, end, count, longest)) return;
+    } else if (this.queue.qos0Count === 0 && peer.run(publication, target, start, end, count, longest)) return;
     for (let at = start; at < end; ) {
       at = publication.step(at);
       this.deliver(publication, target);
@@ -216,7 +216,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
     this.inflight.clear();
     this.queue.clear();
-    for (const { share, message } of shared) if (share !== null) this.owner.redeliver(share, message, this);
+    for (const { share, message } of shared) if (share !== null) this.redeliver(share, message);
     // Their new places are written before this session's end, which follows, can be.
     if (shared.length > 0 && this.journal.durable) this.journal.barrierAll(new Hold());
   }
@@ -251,7 +251,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
    * there.
    */
   pass(share: string | null, message: Message): boolean {
-    if (share === null || !this.owner.redeliver(share, message, this)) return false;
+    if (share === null || !this.redeliver(share, message)) return false;
     // Its new place is written before it is gone from here.
     this.journal.barrierAll(new Hold());
     return true;
@@ -292,8 +292,15 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return newEntry(this.nextSequence++, message, qos, retain, target, stored);
   }
 
-  private offlineQos0(publication: Publication, target: Target, retain: boolean): void {
-    if (!this.limits.queueQos0 || !this.resumable) {
+  /** For another member the delivery has not started: an expired message is dropped [MQTT-3.3.2-5]. */
+  private redeliver(share: string, message: Message): boolean {
+    const expired = message.expiresAt > 0 && message.expiresAt < this.clock.steady();
+    if (expired) this.tally.expired();
+    return !expired && this.owner.redeliver(share, message, this);
+  }
+
+  private queueQos0(publication: Publication, target: Target, retain: boolean): void {
+    if (this.peer === null && (!this.limits.queueQos0 || !this.resumable)) {
       this.tally.offline(1);
     } else if (this.fits(publication)) this.enqueue(this.entryFor(publication.message(), 0, retain, target, false));
   }

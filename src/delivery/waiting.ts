@@ -7,6 +7,8 @@ import type { Entry } from './entry.ts';
 export class Waiting {
   /** Payload bytes of all entries. */
   bytes = 0;
+  /** Entries at QoS 0: while there are any, a new message at QoS 0 goes behind them [MQTT-4.6.0-5]. */
+  qos0Count = 0;
   private readonly entries = new Fifo<Entry>();
 
   get length(): number {
@@ -23,10 +25,11 @@ export class Waiting {
 
   push(entry: Entry): void {
     this.entries.push(entry);
+    if (entry.qos === 0) this.qos0Count++;
     this.bytes += entry.message.bytes;
   }
 
-  /** Puts an entry in front of all others. */
+  /** Puts an entry of QoS 1 or 2 in front of all others. */
   unshift(entry: Entry): void {
     this.entries.unshift(entry);
     this.bytes += entry.message.bytes;
@@ -40,11 +43,13 @@ export class Waiting {
   shift(): void {
     const entry = this.entries.shift();
     if (entry !== undefined) this.bytes -= entry.message.bytes;
+    if (entry?.qos === 0) this.qos0Count--;
   }
 
   clear(): void {
     this.entries.clear();
     this.bytes = 0;
+    this.qos0Count = 0;
   }
 
   [Symbol.iterator](): Iterator<Entry> {

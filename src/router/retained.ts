@@ -9,11 +9,13 @@ import type { Message } from '../mqtt/message.ts';
 const PAUSE_STEPS = 1000;
 
 /** A node, without its children. */
-export const RETAINED_NODE_BYTES = 44;
+export const RETAINED_NODE_BYTES = 52;
 
 class Node {
   children: Map<string, Node> | null = null;
   message: Message | null = null;
+  /** Of the set() that stored the message. */
+  serial = 0;
 }
 
 /** Values below $SYS are the gateway's own. */
@@ -30,6 +32,7 @@ export class RetainedStore {
   treeBytes = 0;
   /** Told of each message that is stored (1) or is so no longer (-1). */
   onCount: ((message: Message, by: 1 | -1) => void) | null = null;
+  private serial = 0;
   private readonly root = new Node();
   /** Topics whose message will expire. */
   private readonly expiring = new Map<string, number>();
@@ -54,6 +57,7 @@ export class RetainedStore {
     for (const level of message.topic.split('/')) node = this.child(node, level, counted);
     this.account(node.message, -1);
     node.message = message;
+    node.serial = ++this.serial;
     this.account(message, 1);
     if (message.expiresAt > 0) this.expiring.set(message.topic, message.expiresAt);
     else if (this.expiring.size > 0) this.expiring.delete(message.topic);
@@ -120,9 +124,10 @@ export class RetainedStore {
    * Messages on topics that match the filter, in no particular order. Changes meanwhile may or may not be seen. Gives
    * null now and then where it has looked at many topics and found nothing: whoever pulls can let others have their
    * turn.
+   * @param once leaves out QoS 2 messages that are stored after this call
    */
-  match(filter: string): Iterator<Message | null> {
-    return walk(this.root, filter.split('/'));
+  match(filter: string, once = false): Iterator<Message | null> {
+    return walk(this.root, filter, once ? this.serial : Number.POSITIVE_INFINITY);
   }
 }
 
@@ -138,7 +143,8 @@ interface Frame {
  * Depth first with a stack of its own: neither a deep topic nor a node with many children costs more than a step at a
  * time.
  */
-function* walk(root: Node, levels: readonly string[]): Generator<Message | null, undefined> {
+function* walk(root: Node, filter: string, lastSerial: number): Generator<Message | null, undefined> {
+  const levels = filter.split('/');
   const stack: Frame[] = [];
   let steps = 0;
   let node: Node | undefined = root;
@@ -157,7 +163,8 @@ function* walk(root: Node, levels: readonly string[]): Generator<Message | null,
     if (node !== undefined) {
       const level = levels[at];
       // # matches the parent level too (section 4.7.1.2), but there is no parent of the first level.
-      if (node.message !== null && (level === undefined || (level === '#' && node !== root))) yield node.message;
+      const message = level === undefined || (level === '#' && node !== root) ? node.message : null;
+      if (message !== null && (message.qos < 2 || node.serial <= lastSerial)) yield message;
       if (level !== undefined && node.children !== null) {
         stack.push({
           children: node.children[Symbol.iterator](),

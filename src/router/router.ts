@@ -179,8 +179,11 @@ export interface Router {
   redeliver(topicFilter: string, message: Message, except: Receiver): boolean;
   /** Retained messages that match, lazily; the store may change meanwhile. */
   retained(topicFilter: string): Iterator<Message>;
-  /** The same in pieces of bounded work: null where many topics were looked at and none matched. */
-  retainedInPieces(topicFilter: string): Iterator<Message | null>;
+  /**
+   * The same in pieces of bounded work: null where many topics were looked at and none matched.
+   * @param once leaves out QoS 2 messages retained after this call, which a subscription gets as they are published
+   */
+  retainedInPieces(topicFilter: string, once?: boolean): Iterator<Message | null>;
   readonly stats: RouterStats;
   /** Subscriptions that were looked at to find routes, so far: what tells of dear topics. */
   readonly searched: number;

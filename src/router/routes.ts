@@ -224,8 +224,8 @@ export class Routes implements Router {
     return withoutPauses(this.store.match(topicFilter));
   }
 
-  retainedInPieces(topicFilter: string): Iterator<Message | null> {
-    return this.store.match(topicFilter);
+  retainedInPieces(topicFilter: string, once = false): Iterator<Message | null> {
+    return this.store.match(topicFilter, once);
   }
 
   redeliver(topicFilter: string, message: Message, except: Receiver): boolean {

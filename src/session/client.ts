@@ -9,7 +9,7 @@ import { ConnectError, encodeRefusal } from '../codec/connect.ts';
 import { hintFor } from '../codec/hint.ts';
 import { decodePacket } from '../codec/packet.ts';
 import { encodeDisconnect } from '../codec/session.ts';
-import type { Hold } from '../mqtt/message.ts';
+import { Hold } from '../mqtt/message.ts';
 import { type ConnectPacket, DISCONNECT } from '../mqtt/packet.ts';
 import {
   IMPLEMENTATION_SPECIFIC_ERROR,
@@ -201,15 +201,19 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.disconnect(SESSION_TAKEN_OVER, 'another connection has the same client id');
   }
 
-  leaves(reasonCode: number, withWill: boolean, until: Hold | null): void {
+  leaves(reasonCode: number, withWill: boolean, afterCommit: boolean): void {
     this.closeReason = 'disconnected';
     this.closeCode = reasonCode;
     this.withWill = withWill;
-    if (until === null) this.finish();
-    else this.reader.suspend(new Promise<number>((resolve) => until.whenDone(resolve)), () => this.finish());
+    // The session is left at once: whatever happens during the commit must not count as a lost connection.
+    this.finish(!afterCommit);
+    if (!afterCommit) return;
+    const hold = new Hold();
+    this.core.journal.barrierAll(hold);
+    hold.whenDone(() => this.connection.end());
   }
 
-  private finish(): void {
+  private finish(endConnection = true): void {
     const { served } = this;
     const session = served?.session ?? this.admission?.session ?? null;
     this.state = 'closed';
@@ -217,7 +221,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.writer.close();
     served?.close();
     this.reader.close();
-    this.connection.end();
+    if (endConnection) this.connection.end();
     this.events.gone(this);
     if (session === null || session.client !== this) return;
     if (served === null) {

@@ -2,7 +2,6 @@
 // client.ts is the one implementation. Types only.
 import type { Writer } from '../base/writer.ts';
 import type { ListenerContext } from '../broker/broker.ts';
-import type { Hold } from '../mqtt/message.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { Opened } from './opening.ts';
 
@@ -33,6 +32,6 @@ export interface Arriving extends Peer {
 
 /** A connection whose client is in. */
 export interface ServedPeer extends Peer {
-  /** The client has sent DISCONNECT: the connection closes when `until`, if there is one, is done. */
-  leaves(reasonCode: number, withWill: boolean, until: Hold | null): void;
+  /** The client has sent DISCONNECT. `afterCommit`: the connection closes when the store has its effects. */
+  leaves(reasonCode: number, withWill: boolean, afterCommit: boolean): void;
 }

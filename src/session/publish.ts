@@ -201,9 +201,8 @@ export class Inbound {
     this.checkQuota();
     const refusal = this.refusal(publication);
     if (refusal !== TAKEN) {
-      const { stored } = publication;
       if (refusal === SUCCESS) this.exchanges.begin(packetId, publication);
-      if (stored) this.core.journal.barrier(publication.hold());
+      if (publication.stored) this.core.journal.barrier(publication.hold());
       this.exchanges.await(packetId, publication.held);
       this.acks.answer(PUBREC, packetId, refusal, publication.held);
       return;

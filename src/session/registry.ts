@@ -5,6 +5,7 @@ import type { Absentees, Access, Identity } from '../auth/auth.ts';
 import type { Version } from '../mqtt/packet.ts';
 import type { RestoredSession, StoredSession, StoredSubscription } from '../store/store.ts';
 import { capExpiry } from './opening.ts';
+import { sameArrival } from './origin.ts';
 import { enterScopes, leaveScopes } from './quotas.ts';
 import type { Core } from './session.ts';
 import { NEVER, Session } from './state.ts';
@@ -57,6 +58,8 @@ export class Registry {
     if (known !== undefined && !cleanStart && this.mayContinue(known, identity)) {
       known.expiryTimer?.cancel();
       known.expiryTimer = null;
+      // Routes remember who may read: another listener, address, user or token may have other rights.
+      if (known.subscriptions.size > 0 && !sameArrival(known.identity, identity)) this.core.router.invalidate();
       known.adopt(identity, version, cleanStart);
       return { session: known, present: true, discarded: false }; // [MQTT-3.1.2-5] [MQTT-3.2.2-2]
     }

@@ -6,7 +6,6 @@ import { ProtocolError } from '../base/errors.ts';
 import { ACK_BYTES, ackPacketId, decodeAck } from '../codec/ack.ts';
 import type { Frame } from '../codec/codec.ts';
 import { checkFrame, decodePacket } from '../codec/packet.ts';
-import { Hold } from '../mqtt/message.ts';
 import {
   AUTH,
   DISCONNECT,
@@ -267,14 +266,8 @@ export class Served {
     }
     // A normal disconnection ends without the will [MQTT-3.14.4-3].
     const withWill = reasonCode === DISCONNECT_WITH_WILL || reasonCode >= 0x80;
-    if (!told) {
-      this.client.leaves(reasonCode, withWill, null);
-      return;
-    }
-    // The connection closes when the store has it: a session that was ended is not there again after a crash
-    // [MQTT-3.14.4-2].
-    const hold = new Hold();
-    this.core.journal.barrierAll(hold);
-    this.client.leaves(reasonCode, withWill, hold);
+    // Neither a session that was ended nor a will that was withdrawn is back after a crash.
+    const { outbox, will } = this.session;
+    this.client.leaves(reasonCode, withWill, told || (outbox.durable && will !== null));
   }
 }

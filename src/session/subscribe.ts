@@ -5,6 +5,7 @@
 import type { Access } from '../auth/auth.ts';
 import { ProtocolError } from '../base/errors.ts';
 import type { ListenerContext } from '../broker/broker.ts';
+import type { Backlog } from '../delivery/delivery.ts';
 import type { Qos, SubscribePacket, SubscriptionRequest, UnsubscribePacket } from '../mqtt/packet.ts';
 import {
   MALFORMED_PACKET,
@@ -186,8 +187,8 @@ class Grant implements Subscribed {
   private readonly maxQos: Qos;
   private readonly subscriptionIdentifier: number;
   private readonly told: Told[] = [];
-  /** Starts the stored messages of a new subscription, by position. */
-  private readonly backlogs = new Map<number, () => void>();
+  /** The stored messages of a new subscription, by position. */
+  private readonly backlogs = new Map<number, Backlog>();
 
   constructor(core: Core, session: Session, { access, maxQos }: Rights, subscriptionIdentifier: number) {
     this.core = core;
@@ -203,7 +204,9 @@ class Grant implements Subscribed {
   }
 
   readonly afterAnswer = (): void => {
-    for (const start of this.backlogs.values()) start();
+    const { subscriptions, outbox } = this.session;
+    // An UNSUBSCRIBE may have come while the SUBACK waited for the store [MQTT-3.10.4-2].
+    for (const backlog of this.backlogs.values()) if (subscriptions.has(backlog.filter)) outbox.deliverBacklog(backlog);
   };
 
   readonly takeBack = (): void => {
@@ -262,7 +265,7 @@ class Grant implements Subscribed {
     // [MQTT-3.3.1-9] to [MQTT-3.3.1-11]; a shared subscription gets no retained messages (section 4.8.2).
     const wanted = subscription.retainHandling === 0 || (subscription.retainHandling === 1 && !existed);
     if (wanted && c.shareName === null)
-      this.backlogs.set(this.reasonCodes.length, () => startBacklog(core, session, c.filter, subscription));
+      this.backlogs.set(this.reasonCodes.length, backlogOf(core, session, c.filter, subscription));
     return subscription.qos;
   }
 
@@ -293,8 +296,8 @@ class Grant implements Subscribed {
   }
 }
 
-function startBacklog(core: Core, session: Session, filter: string, subscription: StoredSubscription): void {
-  const messages = core.router.retainedInPieces(filter);
+function backlogOf(core: Core, session: Session, filter: string, subscription: StoredSubscription): Backlog {
+  const messages = core.router.retainedInPieces(filter, subscription.qos === 2);
   const target = {
     receiver: session.outbox,
     qos: subscription.qos,
@@ -304,7 +307,7 @@ function startBacklog(core: Core, session: Session, filter: string, subscription
     share: null,
     order: 0,
   };
-  session.outbox.deliverBacklog({
+  return {
     target,
     filter: subscription.topicFilter,
     next: () => {
@@ -317,7 +320,7 @@ function startBacklog(core: Core, session: Session, filter: string, subscription
       if (typeof verdict !== 'boolean') return verdict.then((allowed) => (allowed ? message : undefined));
       return verdict ? message : undefined;
     },
-  });
+  };
 }
 
 export interface Unsubscribed {
