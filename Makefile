@@ -24,7 +24,7 @@ NODES ?= 26 24 22
 
 sources := $(shell find src docs -type f 2>/dev/null) README.md scripts/build.ts tsconfig.json package.json package-lock.json
 
-.PHONY: help start build check test bench bench-check bench-console interop fuzz chaos docs drawings pictures dist deb trydeb trynode tryimage limits churn newcomer release reproduce site setup peers clean
+.PHONY: help start build check test bench bench-check bench-console interop fuzz chaos model undo docs drawings pictures dist deb trydeb trynode tryimage limits churn newcomer release reproduce site setup peers clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*## ' Makefile | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 20
@@ -72,6 +72,12 @@ fuzz: setup ## coverage-guided fuzzing of every decoder, FUZZ_SECONDS=30 each
 
 chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a full store: CHAOS="--rounds 300 --seed N"
 	npx tsx test/chaos/run.ts $(CHAOS)
+
+model: setup ## random client scripts against a model broker: MODEL="--scripts 2000 --seed N", or "--mosquitto"
+	npx tsx test/model/run.ts $(MODEL)
+
+undo: setup peers ## undo past fixes in a scratch copy; a generator must find each within 60 s (UNDO=word for some)
+	npx tsx test/undo/run.ts $(UNDO)
 
 churn: setup ## load that comes and goes for MINUTES=10 (60: an hour), and what memory keeps of it
 	npx tsx test/churn/run.ts --minutes $(MINUTES) $(CHURN)

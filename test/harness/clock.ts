@@ -70,6 +70,12 @@ export class FakeClock implements Clock {
     this.move(untilMs);
   }
 
+  /** Moves time on to the next timer and fires it, but by no more than `mostMs`. */
+  advanceToTimer(mostMs: number): void {
+    const next = this.next(this.monoMs + mostMs);
+    this.advance(next === undefined ? mostMs : next.atMs - this.monoMs);
+  }
+
   /** Like advance, but lets promises settle before and after each timer. */
   async advanceAsync(byMs: number): Promise<void> {
     const untilMs = this.monoMs + byMs;

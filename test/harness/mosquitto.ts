@@ -30,15 +30,23 @@ export class Mosquitto {
     this.child = child;
   }
 
-  /** Starts it with these lines of configuration; {dir} stands for the folder that holds `files`. */
-  static async start(lines: readonly string[], files: Readonly<Record<string, string>> = {}): Promise<Mosquitto> {
+  /**
+   * Starts it with these lines of configuration; {dir} stands for the folder that holds `files`.
+   * @param first lines before the listener
+   */
+  static async start(
+    lines: readonly string[],
+    files: Readonly<Record<string, string>> = {},
+    first: readonly string[] = [],
+  ): Promise<Mosquitto> {
     const port = await freePort();
     const folder = mkdtempSync(join(tmpdir(), 'mosquitto-'));
     for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
     const conf = join(folder, 'conf');
     // Started by root it would become another user, who may not read the folder.
     const user = process.getuid?.() === 0 ? 'user root\n' : '';
-    writeFileSync(conf, `${user}listener ${port} 127.0.0.1\n${lines.join('\n').replaceAll('{dir}', folder)}\n`);
+    const all = [...first, `listener ${port} 127.0.0.1`, ...lines];
+    writeFileSync(conf, `${user}${all.join('\n').replaceAll('{dir}', folder)}\n`);
     const child = spawn(programPath('mosquitto') ?? 'mosquitto', ['-c', conf], { stdio: ['ignore', 'ignore', 'pipe'] });
     let text = '';
     const started: { broker: Mosquitto | null } = { broker: null };

@@ -1,0 +1,53 @@
+// A kill in the middle of one packet's work. What the broker has confirmed by then must have happened; anything else
+// has happened or not, and QoS 2 as a whole. Source: "What an acknowledgement means" in docs/durability.md.
+import type { Packet } from 'mqtt-packet';
+import type { Entry } from '../trace.ts';
+import { excuse } from './routing.ts';
+import { expiryMs } from './sessions.ts';
+import type { Copy, Flight, Model } from './state.ts';
+
+/** Whether the answer to this packet, or the close that follows a DISCONNECT, confirms something that is stored. */
+function isBinding(model: Model, link: string, packet: Packet): boolean {
+  if (packet.cmd === 'connect') return expiryMs(model, packet) > 0 || !!model.sessions.get(packet.clientId)?.expiryMs;
+  if (packet.cmd !== 'disconnect') return true;
+  const session = model.links.get(link)?.session;
+  return !!session?.expiryMs && (session.will !== null || packet.properties?.sessionExpiryInterval !== undefined);
+}
+
+export class Crash {
+  /** The client has a confirmation. */
+  private readonly answered: boolean;
+  /** False: the entries up to the kill have left nothing behind. */
+  readonly stored: boolean;
+  private readonly model: Model;
+  private readonly before: Set<Copy | Flight | Copy['message']>;
+
+  /** `entries`: from "doomed" to "killed". */
+  constructor(model: Model, entries: readonly Entry[]) {
+    this.model = model;
+    const sessions = [...model.sessions.values()];
+    this.before = new Set(sessions.flatMap((one) => [...one.flights, ...one.waiting.map((copy) => copy.message)]));
+    const received = entries.flatMap((entry) => (entry.is === 'received' ? [entry] : []));
+    const left = entries.some((entry) => entry.is === 'sent' && entry.packet.cmd === 'disconnect');
+    const heard =
+      received.some(({ packet }) => packet.cmd !== 'publish' && packet.cmd !== 'disconnect') ||
+      (left && entries.some((entry) => entry.is === 'closed'));
+    this.answered = heard && entries.some((one) => one.is === 'sent' && isBinding(model, one.link, one.packet));
+    const begunOnce = received.some(
+      ({ link, packet }) =>
+        packet.cmd === 'publish' && packet.qos === 2 && !packet.dup && model.links.get(link)?.session?.expiryMs,
+    );
+    this.stored = this.answered || begunOnce || model.perhaps();
+  }
+
+  /** At the kill. That a QoS 1 message has been sent need not be stored yet: it may come again like a new one. */
+  finish(): void {
+    for (const session of this.model.sessions.values()) {
+      const fresh = session.flights.filter((flight) => flight.awaits === 'puback' && !this.before.has(flight));
+      session.flights = session.flights.filter((flight) => !fresh.includes(flight));
+      session.waiting.unshift(...fresh.map((flight) => flight.copy));
+      if (this.answered) continue;
+      for (const copy of session.waiting) if (copy.message.qos < 2 && !this.before.has(copy.message)) excuse(copy);
+    }
+  }
+}

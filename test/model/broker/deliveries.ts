@@ -1,0 +1,161 @@
+// The model's checks of messages that clients receive: each one is owed, in its form and order, and none that could be
+// sent is missing. Sources: MQTT 5.0, 3.3 and 4.3 to 4.9.
+import type { IPublishPacket } from 'mqtt-packet';
+import { may } from './rights.ts';
+import { canTake, copyFor, excuse, forwarded } from './routing.ts';
+import { type Copy, Difference, demand, type Link, type Message, type Model, type Session } from './state.ts';
+
+const label = ({ payload, topic }: Message): string => `"${payload}" on ${topic}`;
+const asSet = (numbers: readonly number[]): string => [...new Set(numbers)].sort().join();
+const underway = (session: Session): number => session.flights.filter((flight) => !flight.due).length;
+
+/** A retained message whose publisher has lost the right to its topic. */
+function isWithdrawn(model: Model, { foundBy, message }: Copy): boolean {
+  return foundBy !== undefined && !may(model, message.from, 'write', message.topic);
+}
+
+function topicOf(link: Link, packet: IPublishPacket): string {
+  const alias = packet.properties?.topicAlias;
+  if (alias === undefined) return packet.topic;
+  demand(alias >= 1 && alias <= link.maxAlias, '3.3.2-11', 'a topic alias beyond the maximum');
+  const topic = packet.topic || link.aliasesOut.get(alias);
+  demand(topic, '3.3.2-7', 'a topic alias that has not been set');
+  link.aliasesOut.set(alias, topic);
+  return topic;
+}
+
+/** The copies that the packet can be. */
+function identify(model: Model, link: Link, packet: IPublishPacket, copies: readonly Copy[]): readonly Copy[] {
+  let left = copies;
+  const narrow = (clause: string, text: string, fits: (copy: Copy) => boolean | undefined): void => {
+    left = left.filter(fits);
+    demand(left.length > 0, clause, text);
+  };
+  const payload = String(packet.payload);
+  narrow('3.3.4', 'a message that is not owed', ({ message: m }) => m.topic === packet.topic && m.payload === payload);
+  narrow('3.8.4-8', 'wrong QoS', (copy) => copy.qos === packet.qos);
+  narrow('3.3.1-12', 'wrong RETAIN', (copy) => copy.retain === packet.retain);
+  narrow('3.3.1-3', 'DUP on a first delivery', (copy) => !packet.dup || copy.maybeSent);
+  narrow('3.3.2-5', 'an expired message', (copy) => packet.dup || copy.message.expiresMs >= model.nowMs);
+  narrow('authentication.md', 'its publisher may not write it', (copy) => packet.dup || !isWithdrawn(model, copy));
+  if (link.version < 5) return left;
+  const { subscriptionIdentifier = [], messageExpiryInterval = Infinity } = packet.properties ?? {};
+  const identifiers = asSet([subscriptionIdentifier].flat());
+  narrow('3.3.4-4', 'wrong subscription identifiers', (copy) => asSet(copy.identifiers) === identifiers);
+  narrow('3.3.2-17', 'changed properties', (copy) => copy.message.properties === forwarded(packet));
+  narrow('3.3.2-6', 'wrong Message Expiry Interval', ({ message }) => {
+    const seconds = Math.max(0, message.expiresMs - model.nowMs) / 1000;
+    return seconds === messageExpiryInterval || Math.abs(seconds - messageExpiryInterval) <= 1;
+  });
+  return left;
+}
+
+/** Whether `earlier` must not arrive after `later`: one publisher and QoS, or a retained value and its successor. */
+function precedes(earlier: Copy, later: Copy): boolean {
+  if (earlier.qos !== later.qos || earlier.offer || later.offer || later.foundBy) return false;
+  if (earlier.foundBy)
+    return (
+      later.message.retain &&
+      earlier.message.topic === later.message.topic &&
+      earlier.message.payload !== later.message.payload
+    );
+  return earlier.message.from.clientId === later.message.from.clientId;
+}
+
+export function receivePublish(model: Model, link: Link, session: Session, raw: IPublishPacket): void {
+  const packet = { ...raw, topic: topicOf(link, raw) };
+  const { qos, messageId: packetId = 0 } = packet;
+  demand(may(model, session.owner, 'read', packet.topic), 'authentication.md', 'a message that it may not read');
+  demand((packet.length ?? 0) < link.maxPacketBytes, '3.1.2-24', 'beyond its Maximum Packet Size');
+  demand(qos === 0 || underway(session) < link.window, '3.3.4-9', 'beyond its Receive Maximum');
+  demand(qos === 0 || packetId > 0, '2.2.1-4', 'packet identifier 0');
+  const next = session.flights.find(({ due, awaits, copy }) => due && awaits !== 'pubcomp' && !copy.optional);
+  const flight = session.flights.find((one) => one.packetId === packetId);
+  if (flight !== undefined && (packet.dup || !flight.copy.optional)) {
+    demand(flight.due && flight.awaits !== 'pubcomp', '2.2.1-4', 'a packet identifier that is in use');
+    demand(packet.dup, '3.3.1-1', 'sent again without DUP');
+    demand(flight === next || flight.copy.optional, '4.6.0-1', 'sent again out of order');
+    identify(model, link, packet, [flight.copy]);
+    flight.due = false;
+    flight.copy.optional = false;
+    return;
+  }
+  session.flights = session.flights.filter((one) => one !== flight);
+  for (const other of model.sessions.values()) passOn(model, other, String(packet.payload));
+  const doubt = (copy: Copy): number => (copy.optional ? 2 : 0) + (copy.offer ? 1 : 0);
+  const candidates = [...identify(model, link, packet, session.waiting)].sort((a, b) => doubt(a) - doubt(b));
+  const copy = model.anyOf(candidates, candidates[0].message.payload);
+  demand(next?.copy.qos !== qos, '4.6.0-5', 'a new message before those that are sent again');
+  take(model, session, copy);
+  if (qos === 0) return;
+  const sent = { ...copy, optional: false, maybeSent: true };
+  session.flights.push({ copy: sent, packetId, awaits: qos === 1 ? 'puback' : 'pubrec', due: false });
+}
+
+/** What a member cannot take may go to another one, unless it has been sent at QoS 2 (3.1.2-25, 4.8.2-5). */
+function passOn(model: Model, session: Session, payload?: string): void {
+  const unsent = session.flights.filter(({ due, awaits }) => due && awaits === 'puback').map(({ copy }) => copy);
+  for (const { message, offer, optional } of [...session.waiting, ...unsent]) {
+    if (!offer || !optional || (payload ?? message.payload) !== message.payload) continue;
+    for (const heir of model.sessions.values()) {
+      const subscription = heir.subscriptions.get(offer.filter);
+      if (heir === session || !subscription || heir.waiting.some((copy) => copy.offer === offer)) continue;
+      heir.waiting.push({ ...copyFor(message, [subscription]), offer, optional: true });
+    }
+  }
+}
+
+/** The copy has arrived: what it has overtaken, and the copies of other members, can no longer come. */
+function take(model: Model, session: Session, copy: Copy): void {
+  const overtaken = session.waiting.slice(0, session.waiting.indexOf(copy)).filter((one) => precedes(one, copy));
+  for (const { optional, message } of overtaken) demand(optional, '4.6.0-5', `it overtakes ${label(message)}`);
+  session.waiting = session.waiting.filter((one) => one !== copy && !overtaken.includes(one));
+  const { offer } = copy;
+  // What reached a session in its last moment was never acknowledged: QoS 1 has gone on to another member.
+  if (offer === undefined || (copy.qos === 1 && model.sessions.get(session.owner.clientId) !== session)) return;
+  offer.state = 'taken';
+  for (const other of model.sessions.values()) other.waiting = other.waiting.filter((one) => one.offer !== offer);
+}
+
+export function receivePubrel(session: Session, packetId: number | undefined): void {
+  const flight = session.flights.find((one) => one.packetId === packetId);
+  demand(flight?.awaits === 'pubcomp' && flight.due, '4.3.3-4', 'a PUBREL that is not owed');
+  flight.due = false;
+}
+
+/** Excuses what has expired, is too large for its receiver (3.1.2-25), or may no longer be read. */
+export function excuseUndeliverable(model: Model): void {
+  for (const session of model.sessions.values()) {
+    for (const copy of session.waiting) {
+      if (copy.optional) continue;
+      const { message } = copy;
+      if (message.expiresMs <= model.nowMs || isWithdrawn(model, copy) || !canTake(model, session, message))
+        excuse(copy);
+    }
+    for (const { copy, due, awaits } of session.flights) {
+      if (due && awaits !== 'pubcomp' && !canTake(model, session, copy.message)) excuse(copy);
+    }
+  }
+}
+
+/** The broker is idle: only a full window or an absent client is a reason for a message to wait. */
+export function checkDelivered(model: Model): void {
+  const sessions = [...model.sessions.values()];
+  for (const session of sessions) {
+    const { link } = session;
+    if (link === null || underway(session) >= link.window) continue;
+    const stuck = session.flights.find(({ due, copy }) => due && !copy.optional);
+    if (stuck) throw new Difference('4.4.0-1', `${label(stuck.copy.message)} to ${link.name} is left unfinished`);
+    const missing = session.waiting.find(({ optional, offer }) => !optional && !offer);
+    if (missing) throw new Difference('4.5.0-1', `${link.name} did not get ${label(missing.message)}`);
+    passOn(model, session);
+    session.flights = session.flights.filter((flight) => !flight.due);
+    session.waiting = [];
+    session.searches = [];
+  }
+  model.offers = model.offers.filter((offer) => offer.state === 'open');
+  if (model.offers.length === 0) return;
+  const waiting = new Set(sessions.flatMap((session) => session.waiting.map((copy) => copy.offer)));
+  const lost = model.offers.find((offer) => !waiting.has(offer));
+  if (lost) throw new Difference('4.8.2', `no member of ${lost.filter} got ${label(lost.message)}`);
+}

@@ -1,0 +1,126 @@
+// Who gets a message in the model: subscriptions, shared subscriptions, retained messages, the limit of a queue.
+import type { IConnectPacket, IPublishPacket } from 'mqtt-packet';
+import type { Qos } from '../script.ts';
+import { isShared, matches, may } from './rights.ts';
+import type { Copy, Identity, Message, Model, Offer, Session, Subscription } from './state.ts';
+
+type Published = IPublishPacket | NonNullable<IConnectPacket['will']>;
+
+/** The properties that a broker passes on unchanged, as text. */
+export function forwarded({ properties: p = {} }: Pick<Published, 'properties'>): string {
+  const all = [p.payloadFormatIndicator, p.contentType, p.responseTopic, p.correlationData, p.userProperties];
+  return JSON.stringify(all);
+}
+
+export function messageOf(packet: Published, from: Identity, nowMs: number): Message {
+  const { topic, qos = 0, retain = false } = packet;
+  const expiresMs = nowMs + (packet.properties?.messageExpiryInterval ?? Infinity) * 1000;
+  return { topic, payload: String(packet.payload), qos, retain, properties: forwarded(packet), from, expiresMs };
+}
+
+/** One copy for all subscriptions of a session that match, at their highest QoS (3.3.4-2, 3.3.4-4). */
+export function copyFor(message: Message, subscriptions: readonly Subscription[]): Copy {
+  return {
+    message,
+    qos: Math.min(message.qos, Math.max(...subscriptions.map((one) => one.qos))) as Qos,
+    retain: message.retain && subscriptions.some((one) => one.retainAsPublished),
+    identifiers: subscriptions.flatMap((one) => one.identifier ?? []),
+  };
+}
+
+/** Payloads of scripts are either far below a client's Maximum Packet Size or above it. */
+export function canTake(model: Model, session: Session, message: Message): boolean {
+  const fits = message.payload.length < (session.link?.maxPacketBytes ?? Infinity);
+  return fits && may(model, session.owner, 'read', message.topic);
+}
+
+/** From now on the broker is not at fault if this copy never arrives. */
+export function excuse(copy: Copy): void {
+  copy.optional = true;
+  if (copy.offer?.state === 'open') copy.offer.state = 'excused';
+}
+
+/** Whether a copy may have to wait in the session's queue. */
+export function mayWait({ link, flights, waiting }: Session): boolean {
+  return link === null || flights.length + waiting.length >= link.window;
+}
+
+export function enqueue(model: Model, session: Session, copy: Copy): void {
+  const { max_mqueue_len: limit = Infinity, queue_qos0: keepsQos0 } = model.limits;
+  const { link, waiting, flights } = session;
+  const room = limit + (link === null ? 0 : link.window - flights.length);
+  // What is to be sent again beyond a smaller window waits in the queue, and stays there if the client leaves.
+  const crowded = waiting.length + (link === null ? flights.filter((one) => one.due).length : 0) >= room;
+  const certain = waiting.filter((one) => one.qos > 0 && !(one.optional || one.maybeSent || one.offer || one.foundBy));
+  const dropped = copy.qos === 0 ? link === null && !keepsQos0 : certain.length >= Math.max(limit, room);
+  if (dropped || copy.message.refused || crowded) excuse(copy);
+  // Which of several copies of one message finds the queue full is open.
+  if (crowded) waiting.filter((one) => one.message === copy.message).forEach(excuse);
+  if (!canTake(model, session, copy.message)) {
+    if (mayWait(session)) excuse(copy);
+    copy.optional = true;
+  }
+  if (!dropped) waiting.push(copy);
+}
+
+/** Gives each present member of a shared subscription a copy. */
+export function offerToMembers(model: Model, offer: Offer): void {
+  const { message, filter } = offer;
+  let takers = 0;
+  for (const session of model.sessions.values()) {
+    const subscription = session.subscriptions.get(filter);
+    if (subscription === undefined) continue;
+    if (canTake(model, session, message)) takers++;
+    enqueue(model, session, { ...copyFor(message, [subscription]), offer });
+  }
+  if (takers === 0) offer.state = 'excused';
+  model.offers.push(offer);
+}
+
+/** The subscriptions of a session that a message matches, as [filter, subscription]. */
+export function matching(session: Session, message: Message): [string, Subscription][] {
+  const own = session.owner.clientId === message.from.clientId;
+  return [...session.subscriptions].filter(([filter, one]) => matches(filter, message.topic) && !(own && one.noLocal));
+}
+
+export function route(model: Model, message: Message): void {
+  const groups = new Set<string>();
+  for (const session of model.sessions.values()) {
+    const plain: Subscription[] = [];
+    for (const [filter, subscription] of matching(session, message)) {
+      if (isShared(filter)) groups.add(filter);
+      else plain.push(subscription);
+    }
+    if (plain.length > 0) enqueue(model, session, copyFor(message, plain));
+  }
+  for (const filter of groups) offerToMembers(model, { message, filter, state: 'open' });
+}
+
+/** Whether the message would be one retained message too many. */
+export function exceedsRetained(model: Model, { retain, payload, topic }: Message, diskFull: boolean): boolean {
+  if (!retain || payload === '') return false;
+  const most = diskFull ? 0 : (model.limits.max_retained_messages ?? Infinity);
+  const exceeds = (kept: Message[]): boolean => kept.length >= most && kept.every((one) => one.topic !== topic);
+  const all = [...model.retained.values()];
+  const alive = all.filter((one) => one.expiresMs > model.nowMs);
+  // What has expired takes up room until the broker notices.
+  const worst = all.filter((one) => one.topic !== topic || alive.includes(one));
+  const best = all.filter((one) => one.topic === topic || alive.includes(one));
+  if (exceeds(worst) === exceeds(best)) return exceeds(best);
+  return exceeds(alive) !== model.perhaps();
+}
+
+export function retain(model: Model, message: Message): void {
+  if (!message.retain) return;
+  if (message.payload === '') model.retained.delete(message.topic);
+  else model.retained.set(message.topic, message);
+  // A search that is under way may miss the old value. It may find the new one, unless that would double QoS 2.
+  for (const session of model.sessions.values()) {
+    for (const copy of session.waiting) if (copy.foundBy && copy.message.topic === message.topic) excuse(copy);
+    for (const [foundBy, subscription] of session.searches) {
+      if (!session.subscriptions.has(foundBy)) continue;
+      const copy = { ...copyFor(message, [subscription]), retain: true, foundBy, optional: true };
+      if (copy.qos < 2 && message.payload !== '' && matches(foundBy, message.topic)) session.waiting.push(copy);
+    }
+  }
+}

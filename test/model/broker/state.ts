@@ -1,0 +1,171 @@
+// All that the model broker knows: lists and maps, no indexes, no caches. The model is written from MQTT 3.1.1 and 5.0
+// and from docs/, and imports nothing from src/. It sends nothing: it reads a trace, works out what a broker owes, and
+// throws a Difference when the trace shows something else. Statements are numbered as in 5.0.
+import type { Access, Limits, Listener, Qos, Settings, Version } from '../script.ts';
+import type { DiskState, Entry } from '../trace.ts';
+
+export interface Identity {
+  readonly clientId: string;
+  readonly listener: Listener;
+  readonly user: string | undefined;
+}
+
+export interface Message {
+  readonly topic: string;
+  readonly payload: string;
+  readonly qos: Qos;
+  readonly retain: boolean;
+  /** Those that are passed on unchanged, as text. */
+  readonly properties: string;
+  readonly from: Identity;
+  /** Infinity = never. */
+  readonly expiresMs: number;
+  /** Its publisher got a refusal: it need not arrive. */
+  readonly refused?: boolean;
+}
+
+export interface Subscription {
+  readonly qos: Qos;
+  readonly noLocal: boolean;
+  readonly retainAsPublished: boolean;
+  readonly retainHandling: number;
+  readonly identifier: number | undefined;
+}
+
+/** A message for one member of a shared subscription. Each member has a copy until the trace shows who got it. */
+export interface Offer {
+  readonly message: Message;
+  readonly filter: string;
+  /** excused: the member that may have been chosen could not take it. */
+  state: 'open' | 'excused' | 'taken';
+}
+
+/** A message on its way to one session. */
+export interface Copy {
+  readonly message: Message;
+  readonly qos: Qos;
+  readonly retain: boolean;
+  readonly identifiers: readonly number[];
+  readonly offer?: Offer;
+  /** The filter whose SUBSCRIBE found it among the retained messages. */
+  readonly foundBy?: string;
+  /** The broker may have dropped it. */
+  optional?: boolean;
+  /** The broker may have sent it into a connection that was ending. */
+  maybeSent?: boolean;
+}
+
+/** A copy that has been sent at QoS 1 or 2. */
+export interface Flight {
+  readonly copy: Copy;
+  readonly packetId: number;
+  awaits: 'puback' | 'pubrec' | 'pubcomp';
+  /** Its PUBLISH or PUBREL has yet to be sent on the present connection. */
+  due: boolean;
+}
+
+export interface Will {
+  /** The message, if it were published at that time. */
+  readonly at: (nowMs: number) => Message;
+  readonly delayMs: number;
+  /** Takes the place of the delay if the connection ends with the broker, and counts from the next start. */
+  readonly graceMs: number;
+  dueMs: number;
+}
+
+export interface Session {
+  owner: Identity;
+  link: Link | null;
+  /** 0 = it ends with its connection and is not stored. */
+  expiryMs: number;
+  endsMs: number;
+  will: Will | null;
+  readonly subscriptions: Map<string, Subscription>;
+  /** Subscriptions whose retained messages the broker may still be looking up, with their filters. */
+  searches: [string, Subscription][];
+  waiting: Copy[];
+  flights: Flight[];
+  /** Packet ids of QoS 2 messages from the client, until PUBREL. */
+  readonly unreleased: Set<number>;
+}
+
+/** A packet that the broker owes in reply. */
+export interface Answer {
+  readonly cmd: string;
+  readonly packetId?: number;
+  /** Reason codes, and Session Present of a CONNACK. */
+  readonly codes: readonly number[];
+  readonly clause: string;
+}
+
+export class Link {
+  readonly name: string;
+  readonly listener: Listener;
+  version: Version = 5;
+  session: Session | null = null;
+  keepAliveMs = 0;
+  heardMs = 0;
+  window = Infinity;
+  maxPacketBytes = Infinity;
+  maxAlias = 0;
+  readonly aliasesIn = new Map<number, string>();
+  readonly aliasesOut = new Map<number, string>();
+  readonly answers: Answer[] = [];
+  /** The broker has to close it, with one of these codes if it sends DISCONNECT. */
+  closing: { readonly codes: readonly number[]; readonly clause: string } | null = null;
+
+  constructor(name: string, listener: Listener) {
+    this.name = name;
+    this.listener = listener;
+  }
+}
+
+export class Difference extends Error {
+  /** A statement or section of MQTT 5.0, or a page of docs/. */
+  readonly clause: string;
+
+  constructor(clause: string, text: string) {
+    super(text);
+    this.clause = clause;
+  }
+}
+
+export function demand(holds: unknown, clause: string, text: string): asserts holds {
+  if (!holds) throw new Difference(clause, text);
+}
+
+export class Model {
+  nowMs = 0;
+  state: 'running' | 'stopping' | 'down' = 'running';
+  disk: DiskState = 'ok';
+  access: Access;
+  readonly limits: Limits;
+  readonly anyOwner: boolean;
+  readonly links = new Map<string, Link>();
+  readonly sessions = new Map<string, Session>();
+  readonly retained = new Map<string, Message>();
+  offers: Offer[] = [];
+  /**
+   * Where two things may have happened and only the future tells which. False first; judge.ts tries both.
+   * @param payload the guess concerns only this message
+   */
+  readonly perhaps: (payload?: string) => boolean;
+
+  /** What happens next on a connection, until the broker is quiet. Saves a guess where the choice shows at once. */
+  readonly ahead: (link: Link) => Entry[];
+
+  constructor(settings: Settings, perhaps: Model['perhaps'], ahead: Model['ahead']) {
+    this.ahead = ahead;
+    this.access = settings.access ?? {};
+    this.limits = settings.limits ?? {};
+    this.anyOwner = settings.anyOwner ?? false;
+    this.perhaps = perhaps;
+  }
+
+  /** One of a list that is not empty, the first by preference. */
+  anyOf<T>(list: readonly T[], payload?: string): T {
+    let i = 0;
+    while (i < list.length - 1 && this.perhaps(payload)) i++;
+    return list[i];
+  }
+}

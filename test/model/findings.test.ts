@@ -1,0 +1,64 @@
+// Faults of the gateway that the model has shown, each as a small script. The model holds the expectations.
+import { expect, test } from 'vitest';
+import type { Action, Script } from './script.ts';
+import { report, tryGateway } from './trial.ts';
+import { a, b, loginA, publish, SHARED, subscribe } from './words.ts';
+
+const qos0: Action = { do: 'publish', qos: 0 };
+const sideDenies = { access: { rules: ['side - deny #'] } };
+
+const SCRIPTS: Record<string, Script> = {
+  'a session that continues on a listener with fewer rights gets only what it may read there': {
+    settings: sideDenies,
+    steps: [a(subscribe()), b(publish), loginA({ listener: 'side' }), b(publish)],
+  },
+  'a session that continues on a listener with more rights gets what was denied before': {
+    settings: sideDenies,
+    steps: [loginA({ listener: 'side' }), a(subscribe()), b(publish), loginA({}), b(publish)],
+  },
+  'no will follows a normal DISCONNECT when the client is back before the commit [MQTT-3.14.4-3]': {
+    clients: { a: { will: {} } },
+    steps: [b(subscribe()), { do: 'send and leave', actions: [{ do: 'disconnect', expiry: 30 }], back: true }],
+  },
+  'a will that DISCONNECT has withdrawn stays so after a kill': {
+    clients: { a: { will: {} } },
+    steps: [b(subscribe()), { do: 'send and kill', action: { do: 'disconnect' } }, { do: 'wait' }],
+  },
+  'a QoS 2 message that is retained just after a SUBSCRIBE arrives once': {
+    steps: [a(subscribe(), { do: 'publish', qos: 2, retain: true })],
+  },
+  'a subscription that ends before its SUBACK gets no later retained message [MQTT-3.10.4-2]': {
+    steps: [a(subscribe(), { do: 'unsubscribe' }, { do: 'publish', retain: true })],
+  },
+  'a denied QoS 2 message that 3.1.1 has acknowledged is not taken when it is repeated after a kill': {
+    settings: sideDenies,
+    clients: { a: { version: 4, listener: 'side' } },
+    steps: [b(subscribe()), { do: 'send and kill', action: { do: 'publish', qos: 2 } }, { do: 'reload' }],
+  },
+  'QoS 0 does not overtake QoS 0 in the queue [MQTT-4.6.0-5]': {
+    settings: { limits: { queue_qos0: true } },
+    clients: { a: { receiveMaximum: 1, slow: true } },
+    steps: [a(subscribe()), { do: 'drop' }, b(publish, publish, qos0), loginA({}), b(qos0, { ...qos0, retain: true })],
+  },
+  'a shared message that has expired goes to no other member [MQTT-3.3.2-5]': {
+    steps: [
+      a(subscribe(SHARED), { do: 'disconnect' }),
+      b({ do: 'publish', expiry: 20 }, subscribe(SHARED)),
+      { do: 'wait' },
+      loginA({ clean: true }),
+    ],
+  },
+  'a shared QoS 2 message that is too large to be sent again goes to no other member [MQTT-4.8.2-5]': {
+    clients: { a: { slow: true } },
+    steps: [
+      a(subscribe(SHARED)),
+      b({ do: 'publish', qos: 2, size: 'large' }, subscribe(SHARED)),
+      loginA({ small: true }),
+    ],
+  },
+};
+
+test.each(Object.entries(SCRIPTS))('%s', async (_, script) => {
+  const outcome = await tryGateway(script);
+  expect(outcome.finding, report(outcome)).toBeNull();
+});

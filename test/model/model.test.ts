@@ -1,0 +1,48 @@
+// The short form of `make model`, and the proof that its parts can fail: the model refuses forged traces, a seed gives
+// the same trace again, shrinking ends at the cause.
+import { expect, test } from 'vitest';
+import { scriptOf } from './generate.ts';
+import { judge } from './judge.ts';
+import { shrink } from './shrink.ts';
+import { describe, type Entry } from './trace.ts';
+import { tryGateway } from './trial.ts';
+import { a, b, subscribe } from './words.ts';
+
+const GROUP = 20;
+
+test.each([1, 21, 41, 61, 81])(
+  'the gateway does what the model expects in twenty random scripts from seed %i',
+  async (first) => {
+    for (let seed = first; seed < first + GROUP; seed++) {
+      const { finding } = await tryGateway(scriptOf(seed));
+      expect(finding, `make model MODEL="--seed ${seed} --scripts 1" shrinks it`).toBeNull();
+    }
+  },
+  300_000,
+);
+
+test('a seed gives the same trace again, kills included', async () => {
+  const lines = async (): Promise<string[]> => (await tryGateway(scriptOf(16))).trace.map(describe);
+  const first = await lines();
+  expect(first.join()).toContain('killed');
+  expect(await lines()).toEqual(first);
+}, 60_000);
+
+test('the model refuses a trace in which any one packet of the broker is missing or doubled', async () => {
+  const { trace, finding } = await tryGateway({
+    steps: [a(subscribe()), { do: 'drop' }, b({ do: 'publish', qos: 2 }, { do: 'publish' }), { do: 'kill' }],
+  });
+  expect(finding).toBeNull();
+  const received = trace.filter(({ is }) => is === 'received');
+  const passes = (entry: Entry, instead: Entry[]): boolean => {
+    const forged = trace.flatMap((one) => (one === entry ? instead : [one]));
+    return judge({}, forged) === null;
+  };
+  expect(received.length).toBeGreaterThan(10);
+  expect(received.filter((entry) => passes(entry, []) || passes(entry, [entry, entry])).map(describe)).toEqual([]);
+});
+
+test('shrinking leaves only what a failure needs', async () => {
+  const small = await shrink(scriptOf(1), async (script) => /"publish"[^}]*"qos":2/.test(JSON.stringify(script)));
+  expect(small).toEqual({ steps: [{ do: expect.any(String), actions: [{ do: 'publish', qos: 2 }] }] });
+});

@@ -1,0 +1,60 @@
+// The long form of the model test: `make model`, or `npx tsx test/model/run.ts` with
+//   --scripts N --seed N   the number of scripts, and the first of their consecutive seeds
+//   --seconds N            ends earlier, after this much processor time
+//   --script FILE          runs one script in JSON, as a report prints it, and shows its trace
+//   --mosquitto            against mosquitto, clear of the known differences; with --raw as the scripts are
+//   --no-shrink            names a difference without looking for a smaller script
+// Exit code 1 at the first difference. The last line has the figures, as JSON.
+import { readFileSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import { processCpuMs } from '../../src/base/clock.ts';
+import { avoiding } from './differences.ts';
+import { scriptOf } from './generate.ts';
+import { tryMosquitto } from './mosquitto.ts';
+import { explain, report, tryGateway } from './trial.ts';
+
+const { values } = parseArgs({
+  options: {
+    scripts: { type: 'string', default: '2000' },
+    seed: { type: 'string', default: String(Date.now() % 1_000_000_000) },
+    seconds: { type: 'string', default: 'Infinity' },
+    script: { type: 'string' },
+    mosquitto: { type: 'boolean' },
+    raw: { type: 'boolean' },
+    'no-shrink': { type: 'boolean' },
+  },
+});
+const trial = values.mosquitto ? tryMosquitto : tryGateway;
+const tell = (text: string): unknown => process.stdout.write(`${text}\n`);
+
+async function search(firstSeed: number, count: number, seconds: number): Promise<boolean> {
+  if (!Number.isInteger(firstSeed) || !(count > 0 && seconds > 0)) {
+    throw new RangeError('--seed, --scripts and --seconds take numbers');
+  }
+  const sums = { firstSeed, scripts: 0, packets: 0, kills: 0, reloads: 0, differences: 0 };
+  while (sums.scripts < count && sums.differences === 0 && processCpuMs() < seconds * 1000) {
+    if (sums.scripts % 200 === 0) tell(JSON.stringify(sums));
+    const seed = firstSeed + sums.scripts++;
+    const script = values.mosquitto && !values.raw ? avoiding(scriptOf(seed)) : scriptOf(seed);
+    const { trace, finding } = await trial(script).catch((cause) => {
+      throw new Error(`the script of seed ${seed} could not be run`, { cause });
+    });
+    sums.packets += trace.filter((entry) => 'packet' in entry).length;
+    sums.kills += trace.filter(({ is }) => is === 'killed').length;
+    sums.reloads += trace.filter(({ is }) => is === 'reloaded').length;
+    if (finding === null) continue;
+    sums.differences++;
+    tell(`difference with --seed ${seed}: ${finding.text} [${finding.clause}]`);
+    if (!values['no-shrink']) tell(await explain(trial, script, finding));
+  }
+  tell(JSON.stringify({ ...sums, cpuSeconds: Math.round(processCpuMs() / 1000) }));
+  return sums.differences === 0;
+}
+
+if (values.script === undefined) {
+  process.exitCode = (await search(Number(values.seed), Number(values.scripts), Number(values.seconds))) ? 0 : 1;
+} else {
+  const outcome = await trial(JSON.parse(readFileSync(values.script, 'utf8')));
+  tell(report(outcome));
+  process.exitCode = outcome.finding === null ? 0 : 1;
+}

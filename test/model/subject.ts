@@ -1,0 +1,65 @@
+// What play.ts needs of a broker under test, and the files of users and rights that gateway and mosquitto both read.
+import { createHash } from 'node:crypto';
+import { type Access, LISTENERS, type Listener, PASSWORD, USERS } from './script.ts';
+import type { DiskState } from './trace.ts';
+
+export interface Wire {
+  /** `packets`: how many there are in it at most. */
+  write(bytes: Buffer, packets: number): void;
+  drop(): void;
+}
+
+export interface WireEvents {
+  onData(bytes: Buffer): void;
+  onClose(): void;
+}
+
+export interface Subject {
+  /** Elapsed since the script began. */
+  readonly nowMs: number;
+  /** Internal errors so far. */
+  readonly errors: readonly string[];
+  /** Null where time, disk and process are not ours to command: such steps are left out. */
+  readonly machine: Machine | null;
+  dial(listener: Listener, events: WireEvents): Promise<Wire>;
+  /** Resolves when the broker has done all it can do without time passing. */
+  drain(): Promise<void>;
+  close(): Promise<void>;
+}
+
+export interface Machine {
+  /** Lets time pass until the next timer has fired, at most until `untilMs`. */
+  tick(untilMs: number): void;
+  setClock(days: number): void;
+  setDisk(state: DiskState): void;
+  reload(access: Access): Promise<void>;
+  /** From this call on nothing reaches the disk. */
+  kill(): void;
+  /** Stops in order, or clears away what has been killed. */
+  stop(): Promise<void>;
+  start(downMs: number): Promise<void>;
+}
+
+/** [access, filter] for each line of a user in the ACL file of a listener. */
+export function rulesOf({ rules = [] }: Access, listener: Listener, user = '-'): string[][] {
+  const own = rules.filter((rule) => rule.startsWith(`${listener} ${user} `)).map((rule) => rule.split(' ').slice(2));
+  if (own.some(([access]) => access !== 'deny')) return own;
+  return [...own, ['readwrite', '#'], ['readwrite', '$app/#']];
+}
+
+/** Texts by file name: `<listener>.acl`, `main.passwd`, `outer.passwd`. */
+export function accessFiles(access: Access): Record<string, string> {
+  const files: Record<string, string> = {};
+  // One round of SHA-512 needs no thread, whose timing a seed could not repeat.
+  const salt = Buffer.alloc(12, 1);
+  const hash = `$6$${salt.toString('base64')}$${createHash('sha512').update(PASSWORD).update(salt).digest('base64')}`;
+  for (const realm of ['main', 'outer']) {
+    const users = USERS.filter((user) => !access.removed?.includes(`${realm} ${user}`));
+    files[`${realm}.passwd`] = users.map((user) => `${user}:${hash}\n`).join('');
+  }
+  for (const listener of LISTENERS) {
+    const lines = (user?: string): string[] => rulesOf(access, listener, user).map((r) => `topic ${r.join(' ')}\n`);
+    files[`${listener}.acl`] = [...lines(), ...USERS.flatMap((user) => [`user ${user}\n`, ...lines(user)])].join('');
+  }
+  return files;
+}
