@@ -8,7 +8,8 @@ import { VIOLATIONS, type Violation } from './violations.ts';
 const FEATURES = 'rights limits shared retained wills time restarts disk violations slow sizes haste'.split(' ');
 const TOPICS = ['a', 'a', 'a/b', 'a/b', 'a/c', 'b', 'a/', '/é', '$app/b'];
 const FILTERS = ['#', '#', 'a', 'a/#', 'a/+', 'a/b', '+', '+/b', '+/+', '$app/#'];
-const SHARED = ['$share/g/#', '$share/g/#', '$share/g/a/#', '$share/h/a/+'];
+/** No topic matches two groups: a client could not tell their copies apart, and guessing it is slow. */
+const SHARED = ['$share/g/a/#', '$share/g/a/#', '$share/g/a/#', '$share/h/b'];
 
 const one = fc.constantFrom;
 const yes = fc.constant(true);
