@@ -42,6 +42,9 @@ function followLink(model: Model, link: Link, entry: Entry): void {
   else if (entry.is === 'violated') close(model, link, VIOLATIONS[entry.how].codes, VIOLATIONS[entry.how].clause);
   else if (entry.is === 'sent') {
     link.heardMs = model.nowMs;
+    // One acknowledgement can bring the turn of a refusal: those behind it are not read any more.
+    const reason = /^pub(ack|re|comp)/.test(entry.packet.cmd) ? reasonToClose(model, link) : null;
+    if (reason !== null && model.perhaps()) close(model, link, ...reason);
     if (entry.packet.cmd === 'connect') connect(model, link, entry.packet);
     else if (link.session !== null && link.closing === null) request(model, link, link.session, entry.packet);
   } else {
