@@ -56,6 +56,14 @@ export class Traffic {
     return this.until(() => this.publishers.every((client, i) => client.acknowledged.has(goals[i])));
   }
 
+  /** Has the first subscriber connected, or away. */
+  async receive(on: boolean): Promise<void> {
+    const [present] = this.receivers;
+    this.active = on ? [...this.publishers, present] : [...this.publishers];
+    if (!on) present.cut();
+    await this.progress();
+  }
+
   cut(): void {
     for (const client of this.active) client.cut();
   }
