@@ -53,7 +53,7 @@ describe('the reference', () => {
   });
 
   test('a key of a part that is built at the start is marked as taking a restart, one that is looked at again is not', () => {
-    const again = /^(log\.level|http_server\.(username|password|users|jwt)\b.*|log\.uds_addr)/;
+    const again = /^(log\.level|http_server\.(username|password|users|jwt|last_values)\b.*|log\.uds_addr)/;
     for (const part of ['persistence', 'http_server', 'metrics', 'broker', 'log'] as const) {
       every({ [part]: SECTIONS[part] }, '', (key, path) => {
         if (key.inside?.kind === 'fields' || key.doc.ignored) return;
