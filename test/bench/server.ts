@@ -103,7 +103,7 @@ allow_anonymous true
 set_tcp_nodelay true
 max_inflight_messages 1000
 max_queued_messages 0
-log_type error
+log_type none
 ${withPorts(more, { tls })}
 `;
     return new Server('mosquitto', [port, 0, 0, 0, 0, tls], program, (folder) => {
