@@ -76,6 +76,8 @@ export interface ListenerContext {
 export interface LocalReceiver {
   /** Takes commands: what is published below $CONTROL/ goes to such receivers and to nobody else. */
   readonly control?: boolean;
+  /** Decodes each payload: it gets short runs, so that their publisher can be interrupted between them. */
+  readonly costly?: boolean;
   /** Keeps messages of QoS 1 and 2 in the store and refuses them while the store takes none. */
   readonly stores?: boolean;
   /**

@@ -22,6 +22,10 @@ export class LocalTarget implements Receiver {
     return this.subscription.receiver.stores === true;
   }
 
+  get costly(): boolean {
+    return this.subscription.receiver.costly === true;
+  }
+
   get control(): boolean {
     return this.subscription.receiver.control === true;
   }

@@ -52,6 +52,8 @@ export interface Receiver {
   readonly local?: string;
   /** Takes commands below $CONTROL/, which go to nobody else; absent: it does not. */
   readonly control?: boolean;
+  /** Decodes each payload: it gets short runs, so that their publisher can be interrupted between them. */
+  readonly costly?: boolean;
   /** Whether the receiver may read this topic; routes leave it out otherwise. */
   mayReceive(topic: string): boolean;
   deliver(publication: Publication, target: Target): void;

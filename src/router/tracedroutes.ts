@@ -143,6 +143,10 @@ class TimedReceiver implements Receiver {
     return this.target.receiver.stores;
   }
 
+  get costly(): boolean {
+    return this.target.receiver.costly === true;
+  }
+
   get control(): boolean {
     return this.target.receiver.control === true;
   }

@@ -114,7 +114,10 @@ export class RunningRule implements Flushable {
         this.taps.push(parts.targets.tap(source.bridge, (...message) => this.tapped(source, ...message)));
         continue;
       }
-      const receiver: LocalReceiver = { receive: (publication, qos) => this.receive(source, publication, qos) };
+      const receiver: LocalReceiver = {
+        costly: true,
+        receive: (publication, qos) => this.receive(source, publication, qos),
+      };
       const subscription: LocalSubscription = { topicFilter: source.filter, qos: 2, receiver, retainHandling: 2 };
       this.subscriptions.push(subscription);
       client.subscribe(subscription);

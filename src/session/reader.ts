@@ -43,8 +43,8 @@ const HELD_MS = 50;
 const STEPS = 32;
 /** Subscriptions looked at for routes after which the clock is looked at, too: about a tenth of a millisecond. */
 const COSTLY = 1000;
-/** So it is after this many bytes of messages: checks, rules and decoders take time by the size of a payload. */
-const COSTLY_BYTES = 8192;
+/** Each 2^8 bytes of messages are a step too: checks, rules and decoders take time by the size of a payload. */
+const STEP_SHIFT = 8;
 /** Above it each packet is followed by a look. */
 const SLOW_MS = 1;
 /** Most chunks are done within this time and need no slice, whose beginning costs a system call. */
@@ -269,7 +269,7 @@ export class Reader implements Intake {
           this.suspend(this.inbound.waiting ?? Promise.resolve(false), () => {});
           return at;
         }
-        if (next - at > COSTLY_BYTES) steps = 1;
+        steps -= (next - at) >> STEP_SHIFT;
         at = next;
         if (router.searched - searched > COSTLY) steps = 1;
         const crowd = this.inbound.crowd();

@@ -10,6 +10,12 @@ import type { NamedTopics } from './named.ts';
 
 /** Routes that are found within one run. */
 const ROUTES_FOUND = 8;
+/** Of a run to a receiver that decodes payloads. */
+const COSTLY_BYTES = 4096;
+
+function isCostly({ receiver }: Route['targets'][number]): boolean {
+  return receiver.costly === true;
+}
 
 export class Run {
   count = 0;
@@ -48,6 +54,7 @@ export class Run {
     route: Route | null,
   ): number {
     const first = buffer[frame.packetStart];
+    if (end - frame.end > COSTLY_BYTES && route?.targets.some(isCostly)) end = frame.end + COSTLY_BYTES;
     const versionBytes = this.five ? 1 : 0;
     let topicAt = scan.topicStart;
     let topicBytes = scan.topicEnd - topicAt;

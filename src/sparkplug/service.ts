@@ -122,7 +122,12 @@ export class Sparkplug implements SparkplugControl {
       take(publication);
     };
     // Only STATE is meant to be retained: a retained birth does not show that its node is online.
-    this.client.subscribe({ topicFilter, qos: 0, receiver: { receive }, retainHandling: type === 'STATE' ? 0 : 2 });
+    this.client.subscribe({
+      topicFilter,
+      qos: 0,
+      receiver: { receive, costly: true },
+      retainHandling: type === 'STATE' ? 0 : 2,
+    });
   }
 
   private receive(publication: Publication): void {

@@ -1,7 +1,10 @@
 // The model of time: whatever bytes a client sends, it does not hold the event loop for more than 50 ms of processor time in one go, and the
 // others are answered in between. A watchdog (watched.ts) looks from outside; what it finds comes with the stack. Time for garbage counts
 // for nobody. FULL=1 runs each attack for longer.
+import { randomBytes } from 'node:crypto';
+import { deflateSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { decodePayload } from '../../src/sparkplug/payload.ts';
 import { bytesOf, WatchedGateway, Wire } from './watch.ts';
 
 const CONF = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
@@ -197,3 +200,20 @@ test('floods of every packet a client may send', async () => {
     return wires;
   });
 }, 60_000);
+
+test('compressed Sparkplug payloads, hundreds in one read', async () => {
+  await gateway.stop();
+  gateway = await WatchedGateway.start(`${CONF}sparkplug { enable = true }\n`, HELD_MS);
+  // 1,500 metrics with a name and a value; the noise keeps it from shrinking by more than is accepted.
+  const metrics = Array.from({ length: 1500 }, () => Buffer.from('\x12\x10\x0a\x0atemperatur\x20\x03\x50\x01'));
+  const body = deflateSync(Buffer.concat([...metrics, Buffer.of(0x2a, 0x84, 7), randomBytes(900)]));
+  const length = Buffer.of(0x80 | (body.length & 127), body.length >> 7);
+  const payload = Buffer.concat([Buffer.from('\x22\x12SPBV1.0_COMPRESSED\x2a'), length, body]);
+  expect(decodePayload(payload, 65_536).metrics).toHaveLength(1500);
+  await attack(async () => {
+    const wire = await Wire.client(gateway.port, 'node');
+    await wire.sent(Buffer.concat(new Array(1000).fill(bytesOf.publish('spBv1.0/plant/NBIRTH/node', payload))));
+    await handled(wire);
+    return [wire];
+  });
+}, 120_000);
