@@ -86,7 +86,8 @@ export class Churn {
       this.end();
       await pause(this.options.restMs);
       const rested = await takeSample(gateway.folder);
-      const found = reachable(await this.snapshot(gateway), [...OF_CONNECTIONS, 'Session']);
+      // Each session has one Outbox; Node.js has a class named Session too.
+      const found = reachable(await this.snapshot(gateway), [...OF_CONNECTIONS, 'Outbox']);
       const left = OF_CONNECTIONS.map((name) => ({ name, ...(found.get(name) ?? { count: 0, path: '' }) }));
       return {
         connections: this.connections,
@@ -95,8 +96,8 @@ export class Churn {
         rested,
         work,
         left: left.filter(({ count }) => count > 0),
-        sessions: found.get('Session')?.count ?? 0,
-        sessionPath: found.get('Session')?.path ?? '',
+        sessions: found.get('Outbox')?.count ?? 0,
+        sessionPath: found.get('Outbox')?.path ?? '',
         kept: KEPT_SESSIONS,
       };
     } finally {

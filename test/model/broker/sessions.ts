@@ -106,7 +106,9 @@ function endSession(model: Model, session: Session): void {
   if (!model.sessions.delete(session.owner.clientId)) return;
   // Shared messages go to another member, except those of QoS 2 that have been sent (4.8.2-5).
   for (const { copy, awaits } of session.flights) {
-    if (copy.offer && awaits === 'puback') offerToMembers(model, { ...copy.offer, state: 'open' });
+    // One that could not be sent again, for want of the right to read it, may be gone already.
+    const state = copy.optional ? 'excused' : 'open';
+    if (copy.offer && awaits === 'puback') offerToMembers(model, { ...copy.offer, state });
   }
   for (const copy of session.waiting) {
     if (copy.offer === undefined) continue;
