@@ -55,6 +55,8 @@ export class WebSocketConnection implements Connection, FrameEvents {
   private reason: CloseReason | null = null;
   private reader: ((chunk: Buffer) => void) | null = null;
   private onEnded: (() => void) | null = null;
+  /** Weak, so that an idle connection holds nothing. */
+  private masked: WeakRef<Buffer<ArrayBuffer>> | null = null;
   private pongs = 0;
   private latestPing: Buffer | null = null;
   /** Framed: the message that earlier chunks have begun, and where the next one begins in this chunk. */
@@ -209,9 +211,19 @@ export class WebSocketConnection implements Connection, FrameEvents {
   /** Returns the last piece of the frame for `bytes`, having written what comes before it. */
   private frame(bytes: Uint8Array): Uint8Array {
     if (bytes.length === 0 && !this.framed) return bytes;
-    if (this.isClient || bytes.length < COPIED_BYTES) return encodeFrame(BINARY, bytes, this.isClient);
+    if (bytes.length < COPIED_BYTES) return encodeFrame(BINARY, bytes, this.isClient);
+    if (this.isClient) return encodeFrame(BINARY, bytes, true, (length) => this.memory(length));
     this.below.offer(frameHeader(BINARY, bytes.length));
     return bytes;
+  }
+
+  /** For a masked copy: that of the last one, once the system has taken it. */
+  private memory(bytes: number): Buffer<ArrayBuffer> {
+    const last = this.below.queuedBytes === 0 ? this.masked?.deref() : undefined;
+    if (last !== undefined && last.length >= bytes) return last.subarray(0, bytes);
+    const fresh = Buffer.allocUnsafeSlow(bytes);
+    this.masked = new WeakRef(fresh);
+    return fresh;
   }
 
   /** Adds to the message under way, which holds at most twice what has really come. */

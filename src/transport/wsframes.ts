@@ -191,9 +191,9 @@ function maskWords({ buffer, byteOffset }: Buffer, at: number, end: number, key:
 }
 
 /** The header of a final, unmasked frame with `length` bytes of payload, and `more` bytes of room behind it. */
-export function frameHeader(opcode: number, length: number, more = 0): Buffer {
+export function frameHeader(opcode: number, length: number, more = 0, allocate = Buffer.allocUnsafe): Buffer {
   const long = length <= CONTROL_BYTES ? 0 : length < 65_536 ? 2 : 8;
-  const header = Buffer.allocUnsafe(2 + long + more);
+  const header = allocate(2 + long + more);
   header[0] = 0x80 | opcode;
   header[1] = long === 0 ? length : long === 2 ? 126 : 127;
   if (long === 2) header.writeUInt16BE(length, 2);
@@ -202,8 +202,13 @@ export function frameHeader(opcode: number, length: number, more = 0): Buffer {
 }
 
 /** A whole frame with a copy of `payload`; `masked` with a key that nobody can foresee (section 5.3). */
-export function encodeFrame(opcode: number, payload: Uint8Array, masked: boolean): Buffer {
-  const frame = frameHeader(opcode, payload.length, (masked ? 4 : 0) + payload.length);
+export function encodeFrame(
+  opcode: number,
+  payload: Uint8Array,
+  masked: boolean,
+  allocate = Buffer.allocUnsafe,
+): Buffer {
+  const frame = frameHeader(opcode, payload.length, (masked ? 4 : 0) + payload.length, allocate);
   const at = frame.length - payload.length;
   frame.set(payload, at);
   if (!masked) return frame;
