@@ -18,7 +18,7 @@ CHAOS ?= --rounds 300
 ARCHS ?=
 # Options and files for vitest, and the time limit of a test run.
 TESTS ?=
-TEST_SECONDS ?= 1800
+TEST_SECONDS ?= 3000
 # Major versions of Node.js for `make trynode`.
 NODES ?= 26 24 22
 

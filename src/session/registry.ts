@@ -3,6 +3,7 @@
 // 3.1.1 section 3.1.2.4.
 import type { Absentees, Access, Identity } from '../auth/auth.ts';
 import type { Version } from '../mqtt/packet.ts';
+import { isShared } from '../mqtt/topic.ts';
 import type { RestoredSession, StoredSession, StoredSubscription } from '../store/store.ts';
 import { capExpiry } from './opening.ts';
 import { sameArrival } from './origin.ts';
@@ -124,6 +125,7 @@ export class Registry {
     const deferred = this.wills.stopping && session.outbox.durable;
     // Before the will: a session that gets its own is not there to take it, and has not been sent it [MQTT-3.3.1-1].
     session.outbox.detach();
+    if (!lives && !takenOver) this.leaveGroups(session);
     if (will !== null && withWill && !deferred) {
       if (lives && will.delayInterval > 0) this.wills.delay(session, will);
       else this.wills.publish(session, will);
@@ -140,6 +142,7 @@ export class Registry {
   end(session: Session, why: string): void {
     session.expiryTimer?.cancel();
     session.expiryTimer = null;
+    this.leaveGroups(session);
     this.wills.sendNow(session);
     leaveScopes(session);
     const filters = [...session.subscriptions.keys()];
@@ -157,6 +160,12 @@ export class Registry {
       this.core.stats.expiredSessions++;
       this.core.log('info', 'SES-EXPIRED', { clientId: session.clientId });
     }
+  }
+
+  /** A session that is about to end must not be the member of a shared subscription that gets its own will. */
+  private leaveGroups(session: Session): void {
+    for (const topicFilter of session.subscriptions.keys())
+      if (isShared(topicFilter)) this.core.router.unsubscribe(session.outbox, topicFilter);
   }
 
   /** Takes over what the journal has kept; sessions and wills that came due meanwhile are ended and published. */

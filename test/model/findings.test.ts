@@ -8,6 +8,16 @@ const qos0: Action = { do: 'publish', qos: 0 };
 const sideDenies = { access: { rules: ['side - deny #'] } };
 
 const SCRIPTS: Record<string, Script> = {
+  'a will goes to a member of a shared subscription whose session stays': {
+    settings: { limits: { queue_qos0: true } },
+    clients: { a: { will: { qos: 0 }, slow: true }, c: { version: 3 } },
+    steps: [
+      { do: 'send', actions: [{ do: 'subscribe', filters: [{ filter: '$share/g/a/#' }] }] },
+      { do: 'send', client: 'c', actions: [{ do: 'subscribe', filters: [{ filter: '$share/g/a/#' }] }] },
+      { do: 'send and fail', client: 'c' },
+      { do: 'send', actions: [{ do: 'disconnect', withWill: true, expiry: 0 }] },
+    ],
+  },
   'a session that continues on a listener with fewer rights gets only what it may read there': {
     settings: sideDenies,
     steps: [a(subscribe()), b(publish), loginA({ listener: 'side' }), b(publish)],
