@@ -1,5 +1,5 @@
 // An MQTT 3.1.1 client light enough to be there fourteen thousand times: it counts the packets that it gets. Used by
-// crowds.ts and variants.ts.
+// crowds.ts, variants.ts and rest.ts.
 import { Wire } from '../../src/cli/bench/wire.ts';
 import { newFrame } from '../../src/codec/codec.ts';
 import { encodeConnect } from '../../src/codec/connect.ts';

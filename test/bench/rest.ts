@@ -4,12 +4,12 @@
 // Rounds are interleaved, figures are medians. --sizing measures the table of docs/limits.md, --write puts it there.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import net, { type Socket } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseArgs } from 'node:util';
+import { devices, local } from './device.ts';
 import { median } from './scenarios.ts';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
@@ -100,39 +100,6 @@ class Resting {
   }
 }
 
-/** Connects clients that subscribe to a topic each and then rest. */
-async function crowd(port: number, count: number): Promise<Socket[]> {
-  const sockets: Socket[] = [];
-  for (let i = 0; i < count; i++) {
-    const socket = net.connect(port, '127.0.0.1');
-    sockets.push(socket);
-    const id = Buffer.from(`rest-${String(i).padStart(6, '0')}`);
-    const topic = Buffer.from(`device/${id}/set`);
-    const connect = Buffer.concat([
-      Buffer.from([0x10, 12 + id.length, 0, 4]),
-      Buffer.from('MQTT'),
-      Buffer.from([4, 2, 1, 44, 0, id.length]),
-      id,
-    ]);
-    const subscribe = Buffer.concat([
-      Buffer.from([0x82, 5 + topic.length, 0, 1, 0, topic.length]),
-      topic,
-      Buffer.from([1]),
-    ]);
-    socket.write(Buffer.concat([connect, subscribe]));
-    // CONNACK and SUBACK: nine bytes.
-    await new Promise<void>((resolve, reject) => {
-      let bytes = 0;
-      socket.once('error', reject);
-      socket.on('data', (chunk) => {
-        bytes += chunk.length;
-        if (bytes >= 9) resolve();
-      });
-    });
-  }
-  return sockets;
-}
-
 interface Rest {
   readonly readyMs: number;
   readonly startCpuMs: number;
@@ -147,10 +114,10 @@ async function measure(program: string, { conf }: Setup): Promise<Rest> {
   const { readyMs, startCpuMs } = gateway;
   await pause(REST_MS);
   const rest = gateway.rssMb();
-  const sockets = await crowd(gateway.port, CLIENTS);
+  const crowd = await devices(local(gateway.port), CLIENTS, true, 1);
   await pause(REST_MS);
   const crowdMb = gateway.rssMb().all;
-  for (const socket of sockets) socket.destroy();
+  for (const device of crowd) device.wire.close();
   await gateway.stop();
   return { readyMs, startCpuMs, restMb: rest.all, ownMb: rest.own, crowdMb };
 }
