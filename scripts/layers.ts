@@ -1,6 +1,7 @@
 // Checks how the folders of src/ depend on each other, in `make check`: values only from lower layers, types of other
-// stages only from their seam file, no cycles, no barrels, no state and no effects at import time. Prints file:line for
-// each breach and exits 1. The table is the architecture in one place; a new folder needs a row here.
+// stages only from their seam file, no cycles, no barrels, no state and no effects at import time, no two exported
+// types of one name. Prints file:line for each breach and exits 1. The table is the architecture in one place; a new
+// folder needs a row here.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -65,6 +66,13 @@ const WIDTH = 120;
 function isEntry(file: string): boolean {
   return file === 'main.ts' || path.posix.basename(file) === 'worker.ts';
 }
+
+/** The console's pages are a program of their own: of these rules, those for names, width and cycles apply. */
+function isPage(file: string): boolean {
+  return file.startsWith('console/web/');
+}
+
+const TYPE_DECLARATIONS = ['ClassDeclaration', 'TSInterfaceDeclaration', 'TSTypeAliasDeclaration'];
 
 export interface Violation {
   readonly file: string;
@@ -136,7 +144,7 @@ function importOf(file: string, node: Node): Import | null {
 }
 
 function read(file: string, source: string): Module {
-  const program = parseAst(source, { lang: 'ts' }) as unknown as Node;
+  const program = parseAst(source, { lang: file.endsWith('.tsx') ? 'tsx' : 'ts' }) as unknown as Node;
   const imports: Import[] = [];
   for (const node of walk(program)) {
     const found = importOf(file, node);
@@ -166,12 +174,30 @@ class Check {
 
   run(): void {
     for (const module of this.modules) {
+      if (isPage(module.file)) continue;
       this.layers(module);
       this.barrels(module);
       this.width(module);
       if (!isEntry(module.file)) this.effects(module);
     }
     this.cycles();
+    this.homonyms();
+  }
+
+  /** The name of an exported class or type means one thing in the whole tree. */
+  private homonyms(): void {
+    const homes = new Map<string, string>();
+    for (const module of this.modules) {
+      for (const { type, declaration, start } of module.body) {
+        if (type !== 'ExportNamedDeclaration' || !isNode(declaration)) continue;
+        if (!TYPE_DECLARATIONS.includes(declaration.type)) continue;
+        const name = text(declaration.id);
+        const home = homes.get(name) ?? module.file;
+        homes.set(name, home);
+        if (home !== module.file)
+          this.add(module, start, `${name} is also exported by ${home}; import it or rename one`);
+      }
+    }
   }
 
   /** Comments are not wrapped by the formatter, so that their width is checked here. */
@@ -337,7 +363,9 @@ export function checkLayers(files: ReadonlyMap<string, string>, others: Readonly
   const modules = [...files].map(([file, source]) => read(file, source));
   const check = new Check(modules);
   check.run();
-  const headed = modules.map(({ file, source, imports }) => ({ file, source, targets: imports.map((i) => i.target) }));
+  const headed = modules
+    .filter(({ file }) => !isPage(file))
+    .map(({ file, source, imports }) => ({ file, source, targets: imports.map((i) => i.target) }));
   return [...check.found, ...checkHeads(headed, others)];
 }
 
@@ -345,7 +373,7 @@ function sourceFiles(folder: string): Map<string, string> {
   const files = new Map<string, string>();
   for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' }).sort()) {
     const file = name.split(path.sep).join('/');
-    if (file.endsWith('.ts') && !file.endsWith('.d.ts') && !file.startsWith('console/web/')) {
+    if (/\.tsx?$/.test(file) && !file.endsWith('.d.ts')) {
       files.set(file, readFileSync(path.join(folder, name), 'utf8'));
     }
   }

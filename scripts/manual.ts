@@ -7,7 +7,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
 import { wholeProgram } from '../src/cli/cli.ts';
 import { examplesOf } from '../src/cli/examples.ts';
-import type { Fields, Key } from '../src/config/schema/key.ts';
+import type { BlockKeys, Key } from '../src/config/schema/key.ts';
 import { SECTIONS } from '../src/config/schema/schema.ts';
 
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
@@ -128,7 +128,7 @@ export function mainPage(program: Command, version: string): string {
   ].join('\n')}\n`;
 }
 
-function keysOf(fields: Fields, prefix: string): string[] {
+function keysOf(fields: BlockKeys, prefix: string): string[] {
   return Object.entries(fields).flatMap(([name, key]) => keyRows(key, prefix === '' ? name : `${prefix}.${name}`));
 }
 

@@ -1,7 +1,7 @@
 // Makes docs/from-mosquitto.md out of the tables that the import obeys, and docs/from-nanomq.md out of the schema, so
 // that pages and program cannot differ. Called by docs.ts.
 import { MOSQUITTO_CHOICES } from '../src/config/mosquitto/choices.ts';
-import type { Option, Verdict } from '../src/config/mosquitto/option.ts';
+import type { Option, OptionVerdict } from '../src/config/mosquitto/option.ts';
 import { OPTIONS } from '../src/config/mosquitto/options.ts';
 import { NANOMQ_CHOICES } from '../src/config/nanomq/choices.ts';
 import type { Inside, Key } from '../src/config/schema/key.ts';
@@ -18,7 +18,7 @@ const SCOPES: readonly (readonly [string, (option: Option) => boolean])[] = [
   ['Bridges', ({ scope, key }) => scope === 'bridge' || key === 'connection'],
 ];
 
-const WORDS: Readonly<Record<Verdict, string>> = {
+const WORDS: Readonly<Record<OptionVerdict, string>> = {
   carried: 'carried',
   changed: 'changed',
   lost: 'left out',

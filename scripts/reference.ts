@@ -2,7 +2,7 @@
 // Markdown tables. Called by scripts/docs.ts and by tests. Pure. In the files "##" explains and "#" is a key that is
 // off or has no default.
 import type { TreeValue } from '../src/config/config.ts';
-import type { Fields, Key } from '../src/config/schema/key.ts';
+import type { BlockKeys, Key } from '../src/config/schema/key.ts';
 import { SECTIONS } from '../src/config/schema/schema.ts';
 
 const HEAD = (dialect: string): string[] => [
@@ -54,13 +54,13 @@ function off(lines: readonly string[], indent: string): string[] {
   return lines.map((line) => `${indent}#${line.slice(indent.length)}`);
 }
 
-function fieldsOf(key: Key<unknown>): Fields {
+function fieldsOf(key: Key<unknown>): BlockKeys {
   if (key.inside?.kind === 'fields') return key.inside.fields;
   if (key.inside?.kind === 'named') return fieldsOf(key.inside.item);
   return {};
 }
 
-function shown(fields: Fields): [string, Key<unknown>][] {
+function shown(fields: BlockKeys): [string, Key<unknown>][] {
   return Object.entries(fields).filter(([, key]) => !key.doc.ignored);
 }
 
@@ -121,7 +121,7 @@ function hoconKey(name: string, key: Key<unknown>, path: string, indent: string)
   return [...text, ...(isDefault ? [line] : off([line], indent))];
 }
 
-function hoconFields(fields: Fields, path: string, indent: string): string[] {
+function hoconFields(fields: BlockKeys, path: string, indent: string): string[] {
   return shown(fields).flatMap(([name, key]) => hoconKey(name, key, path === '' ? name : `${path}.${name}`, indent));
 }
 
@@ -195,7 +195,7 @@ function defaultCell(key: Key<unknown>): string {
   return fallback === '' ? '`""`' : code(String(fallback));
 }
 
-function markdownRows(fields: Fields, path: string): string[] {
+function markdownRows(fields: BlockKeys, path: string): string[] {
   return Object.entries(fields).flatMap(([name, key]) => {
     if (key.doc.ignored) return [];
     const inner = `${path}${name}`;
@@ -208,7 +208,7 @@ function markdownRows(fields: Fields, path: string): string[] {
   });
 }
 
-function ignoredRows(fields: Fields, path: string): string[] {
+function ignoredRows(fields: BlockKeys, path: string): string[] {
   return Object.entries(fields).flatMap(([name, key]) => {
     const inner = `${path}${name}`;
     if (key.doc.ignored) return [`| ${code(inner)} | ${cell(key.doc.text)} |`];
@@ -219,7 +219,7 @@ function ignoredRows(fields: Fields, path: string): string[] {
 }
 
 /** docs/reference-config.md */
-export function referenceMarkdown(foreign: Fields): string {
+export function referenceMarkdown(foreign: BlockKeys): string {
   const parts = [
     '# Configuration reference',
     'Generated from the schema by `make docs`. HOCON (`.conf`, `.hocon`, `.json`) and TOML (`.toml`) give the same tree. Sizes: `512B 16KB 8MB 1GB`, in multiples of 1024. Durations: `500ms 5s 10m 1h 2d`; a bare number is in seconds unless the table says ms. For limits, 0 means no limit.',

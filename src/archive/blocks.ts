@@ -16,7 +16,7 @@ export function countBlocks(lastId: number): string {
 }
 
 /** A place in the order of all messages. */
-export interface Position {
+export interface ArchivePosition {
   readonly time: number;
   readonly id: number;
 }
@@ -27,14 +27,14 @@ export interface PageQuery {
   readonly to: number;
   readonly newestFirst: boolean;
   /** Only what follows it. */
-  readonly position: Position | null;
+  readonly position: ArchivePosition | null;
   readonly limit: number;
 }
 
-export type Found = [time: number, id: number, topic: string, flags: number];
+export type FoundMessage = [time: number, id: number, topic: string, flags: number];
 
 /** One page of the messages of these topic ids, null = of all topics. O(blocks x topics) for topics with few. */
-export function findPage(db: Database, topics: readonly number[] | null, query: PageQuery): Found[] {
+export function findPage(db: Database, topics: readonly number[] | null, query: PageQuery): FoundMessage[] {
   const { newestFirst, position, limit } = query;
   const [order, behind, sign] = newestFirst ? ['DESC', '<', -1] : ['ASC', '>', 1];
   const from = Math.floor(position === null || newestFirst ? query.from : Math.max(query.from, position.time));
@@ -42,14 +42,14 @@ export function findPage(db: Database, topics: readonly number[] | null, query: 
   const select = 'SELECT time, id, (SELECT name FROM topic WHERE topic.id = message.topic), flags';
   const after = position === null ? '' : `AND (time, id) ${behind} (${position.time}, ${position.id})`;
   const rest = `time BETWEEN ${from} AND ${to} ${after} ORDER BY time ${order}, id ${order} LIMIT ${limit}`;
-  if (topics === null) return db.prepare(`${select} FROM message WHERE ${rest}`, true).all([]) as Found[];
+  if (topics === null) return db.prepare(`${select} FROM message WHERE ${rest}`, true).all([]) as FoundMessage[];
   const blocks = `SELECT number, ${newestFirst ? 'newest' : 'oldest'} FROM block
     WHERE newest >= ${from} AND oldest <= ${to} ORDER BY 2 ${order}`;
   const within = db.prepare(`${select} FROM ${BY_BLOCK} WHERE ${BLOCK} = ? AND topic IN (${topics}) AND ${rest}`, true);
-  const page: Found[] = [];
+  const page: FoundMessage[] = [];
   for (const [block, begins] of db.prepare(blocks, true).all([]) as [number, number][]) {
     if (page.length >= limit && sign * (begins - page[limit - 1][0]) > 0) break;
-    page.push(...(within.all([block]) as Found[]));
+    page.push(...(within.all([block]) as FoundMessage[]));
     page.sort((a, b) => sign * (a[0] - b[0] || a[1] - b[1])).splice(limit);
   }
   return page;

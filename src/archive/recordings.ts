@@ -4,7 +4,7 @@
 import { matches } from '../mqtt/topic.ts';
 import type { Database, Statement, Value } from '../store/driver.ts';
 import type { MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from './archive.ts';
-import { countBlocks, findPage, NEWEST, type Position } from './blocks.ts';
+import { type ArchivePosition, countBlocks, findPage, NEWEST } from './blocks.ts';
 import { numberIn } from './number.ts';
 import type { RecordBatch, Sizes } from './protocol.ts';
 
@@ -181,7 +181,7 @@ export class Recordings {
     const wanted = [this.idOf(topic)];
     const width = Math.max(1, (to - from) / steps);
     const points = new Map<number, { count: number; min: number; max: number; sum: number; last: number }>();
-    let position: Position | null = null;
+    let position: ArchivePosition | null = null;
     let looked = 0;
     for (; looked < LOOKED_AT_ROWS; ) {
       const page = findPage(this.db, wanted, { from, to, newestFirst: false, position, limit: READ_ROWS });
@@ -208,11 +208,11 @@ export class Recordings {
   }
 }
 
-function readPosition(text: string | null): Position | null {
+function readPosition(text: string | null): ArchivePosition | null {
   const found = /^(\d{1,15})-(\d{1,15})$/.exec(text ?? '');
   return found === null ? null : { time: Number(found[1]), id: Number(found[2]) };
 }
 
-function writePosition(position: Position | null): string | null {
+function writePosition(position: ArchivePosition | null): string | null {
   return position === null ? null : `${position.time}-${position.id}`;
 }

@@ -20,7 +20,7 @@ const SLACK_MS = 60_000;
 const MOST_WAITING = 500;
 
 /** Figures by name; counters are told apart by `counters`. */
-export interface Source {
+export interface FigureSource {
   readonly counters: readonly string[];
   look(): Readonly<Record<string, number>>;
 }
@@ -42,9 +42,9 @@ function rounded(values: Values): Values {
   return Object.fromEntries(Object.entries(values).map(([name, value]) => [name, Number(value.toPrecision(6))]));
 }
 
-export class Sampler {
+export class FigureSampler {
   private readonly clock: Clock;
-  private readonly source: Source;
+  private readonly source: FigureSource;
   private archive: Archive | null = null;
   private timer: Timer | null = null;
   private readonly hour: { readonly time: number; readonly values: Values }[] = [];
@@ -52,7 +52,7 @@ export class Sampler {
   private before: { readonly mono: number; readonly values: Values } | null = null;
   private readonly coarser = COARSER_SECONDS.map((seconds) => ({ seconds, step: 0, looks: [] as Values[] }));
 
-  constructor(clock: Clock, source: Source) {
+  constructor(clock: Clock, source: FigureSource) {
     this.clock = clock;
     this.source = source;
   }

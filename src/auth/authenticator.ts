@@ -10,7 +10,7 @@ import { certificateName } from './certificate.ts';
 import { type Hooks, refusalOf } from './hooks.ts';
 import type { FailureLimits } from './limits.ts';
 import { hasSource, type Realm, revoked } from './realm.ts';
-import type { Answer, Source } from './source.ts';
+import type { SourceAnswer, UserSource } from './source.ts';
 
 const REFUSED = {
   name: 'tidegate_auth_refused_total',
@@ -96,7 +96,11 @@ function accept(credentials: Credentials, realm: Realm, username: string | null,
 }
 
 /** The same with what a source has said of it. */
-function acceptAs(credentials: Credentials, realm: Realm, answer: Answer & { readonly kind: 'accept' }): AuthResult {
+function acceptAs(
+  credentials: Credentials,
+  realm: Realm,
+  answer: SourceAnswer & { readonly kind: 'accept' },
+): AuthResult {
   const name = answer.username === undefined ? credentials.username : answer.username;
   const result = accept(credentials, realm, name, answer.via);
   const { claims = null, validUntil } = answer;
@@ -116,7 +120,7 @@ async function withClaims(
 }
 
 /** Asks one source after the other until one knows the user. */
-function ask(sources: readonly Source[], credentials: Credentials, from = 0): Answer | Promise<Answer> {
+function ask(sources: readonly UserSource[], credentials: Credentials, from = 0): SourceAnswer | Promise<SourceAnswer> {
   for (let i = from; i < sources.length; i++) {
     const answer = sources[i].check(credentials);
     if (answer instanceof Promise) {
@@ -187,7 +191,7 @@ export class ChainAuthenticator implements Authenticator {
    */
   private anonymous(credentials: Credentials, realm: Realm): AuthResult | Promise<AuthResult> {
     const token = credentials.password === null ? null : realm.token;
-    const sources: Source[] = token === null ? [] : [token];
+    const sources: UserSource[] = token === null ? [] : [token];
     if (!realm.allowAnonymous && realm.remote !== null) sources.push(realm.remote);
     if (!realm.allowAnonymous && realm.hook !== null) sources.push(realm.hook);
     if (sources.length === 0)
@@ -204,7 +208,7 @@ export class ChainAuthenticator implements Authenticator {
     const { password, remoteAddress, gone, clientId } = credentials;
     const asker = { key: remoteAddress, gone };
     // A token is known by its form; what is none is told at once, so that local users may be the last who are asked.
-    const sources: Source[] = token === null ? [] : [token];
+    const sources: UserSource[] = token === null ? [] : [token];
     if (users !== null && password !== null) {
       const last = directory === null && remote === null && hook === null;
       sources.push({ check: () => users.check(username, password, last, asker, clientId) });
@@ -237,7 +241,7 @@ export class ChainAuthenticator implements Authenticator {
   }
 
   private conclude(
-    answer: Answer | Promise<Answer>,
+    answer: SourceAnswer | Promise<SourceAnswer>,
     credentials: Credentials,
     realm: Realm,
     unknown: (unknown: boolean) => AuthResult,
@@ -247,7 +251,7 @@ export class ChainAuthenticator implements Authenticator {
   }
 
   private result(
-    answer: Answer,
+    answer: SourceAnswer,
     credentials: Credentials,
     realm: Realm,
     unknown: (unknown: boolean) => AuthResult,

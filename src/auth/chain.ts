@@ -14,7 +14,7 @@ import type { Directory } from './ldap/directory.ts';
 import { FailureLimits } from './limits.ts';
 import type { AuthOptions } from './options.ts';
 import { couldKnow, type Realm, revoked, vouches } from './realm.ts';
-import { type AuthDeps, loadRealms, type State, type Tools } from './realms.ts';
+import { type AuthDeps, loadRealms, type RealmsState, type Tools } from './realms.ts';
 import { stableSecret } from './secret.ts';
 import type { UserTable } from './users.ts';
 
@@ -79,9 +79,9 @@ class ListenerAccess implements Access {
 }
 
 export class AccessControl {
-  private state: State;
+  private state: RealmsState;
   /** Tells the tools that outlive a reload what holds now. */
-  private readonly publish: (state: State) => void;
+  private readonly publish: (state: RealmsState) => void;
   private readonly tools: Tools;
   private readonly versions = { current: 1 };
   private readonly counters: AuthCounters;
@@ -94,7 +94,7 @@ export class AccessControl {
   private readonly ways = new Map<string | null, readonly Access[]>();
   private reloading: Promise<AuthReload> | null = null;
 
-  private constructor(state: State, publish: (state: State) => void, tools: Tools) {
+  private constructor(state: RealmsState, publish: (state: RealmsState) => void, tools: Tools) {
     this.state = state;
     this.publish = publish;
     this.tools = tools;
@@ -103,7 +103,7 @@ export class AccessControl {
 
   /** Reads all files and builds; throws AUTH-SOURCE naming file and line. */
   static async build(options: AuthOptions, deps: AuthDeps): Promise<AccessControl> {
-    const box: { state: State | null; secret: Buffer | null } = { state: null, secret: null };
+    const box: { state: RealmsState | null; secret: Buffer | null } = { state: null, secret: null };
     const tools: Tools = {
       deps,
       gate: new Gate(HASHES_AT_ONCE, HASHES_WAITING),
@@ -214,7 +214,7 @@ export class AccessControl {
   }
 
   private async apply(options: AuthOptions): Promise<AuthReload> {
-    let next: State;
+    let next: RealmsState;
     try {
       next = await loadRealms(options, this.tools);
     } catch (error) {
@@ -286,7 +286,7 @@ function isGlobal(listener: string): boolean {
 }
 
 /** What was read of accounts holds from now on. Gives the users whose connections have to end. */
-function adopt({ reading }: State, tools: Tools): ReadonlySet<string> {
+function adopt({ reading }: RealmsState, tools: Tools): ReadonlySet<string> {
   tools.accounts = reading?.accounts ?? null;
   if (reading === null) return new Set();
   reading.accounts.served = reading.served;
@@ -311,12 +311,12 @@ function viewOf(listener: string, realm: Realm): RealmView {
   };
 }
 
-function realmOf(state: State, listener: string): Realm {
+function realmOf(state: RealmsState, listener: string): Realm {
   return state.listeners.get(listener) ?? state.base;
 }
 
 /** Every user table of a state once, by the name of the listeners that have it. */
-function tables(state: State): Map<string, UserTable> {
+function tables(state: RealmsState): Map<string, UserTable> {
   const found = new Map<string, UserTable>();
   if (state.base.users !== null) found.set('', state.base.users);
   for (const [name, realm] of state.listeners) {
@@ -325,7 +325,10 @@ function tables(state: State): Map<string, UserTable> {
   return found;
 }
 
-function difference(before: State, after: State): { usersAdded: number; usersRemoved: number; usersChanged: number } {
+function difference(
+  before: RealmsState,
+  after: RealmsState,
+): { usersAdded: number; usersRemoved: number; usersChanged: number } {
   const old = tables(before);
   const now = tables(after);
   let usersAdded = 0;

@@ -22,7 +22,7 @@ import type {
   Verdict,
 } from './auth.ts';
 import type { Action } from './rules.ts';
-import type { Answer, Source } from './source.ts';
+import type { SourceAnswer, UserSource } from './source.ts';
 
 /** Whom a hook is asked about. Of a client that is away, what is not known of it is "". */
 export interface HookClient {
@@ -97,7 +97,7 @@ export interface HookDeps {
 }
 
 /** The hooks of a program, called so that nothing they do gets further than their own call. */
-export class Hooks implements Source {
+export class Hooks implements UserSource {
   readonly given: AuthHooks;
   private readonly deps: HookDeps;
   private readonly warn: Log;
@@ -110,7 +110,7 @@ export class Hooks implements Source {
   }
 
   /** Decides on a client that no other source knows. */
-  async check(credentials: Credentials): Promise<Answer> {
+  async check(credentials: Credentials): Promise<SourceAnswer> {
     const judged = await this.authenticate(credentials, credentials.password);
     return judged === 'allowed' ? { kind: 'accept', via: 'hook' } : { kind: 'refuse', ...refusalOf(judged) };
   }

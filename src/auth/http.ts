@@ -9,9 +9,9 @@ import { NOT_AUTHORIZED, SERVER_BUSY, SERVER_UNAVAILABLE } from '../mqtt/reason.
 import type { Explanation } from './aclfile.ts';
 import type { Credentials, Identity, Verdict } from './auth.ts';
 import { type Asker, Gate } from './gate.ts';
-import { type Fields, type Outcome, type RequestOptions, RequestTemplate } from './httprequest.ts';
+import { type HttpOutcome, type HttpRequestOptions, type Placeholders, RequestTemplate } from './httprequest.ts';
 import type { Rights } from './realm.ts';
-import type { Answer, Source } from './source.ts';
+import type { SourceAnswer, UserSource } from './source.ts';
 import { TimedCache } from './timedcache.ts';
 
 export interface HttpAuthOptions {
@@ -24,9 +24,9 @@ export interface HttpAuthOptions {
    * cache for logins.
    */
   readonly cacheTtlMs: number;
-  readonly authReq: RequestOptions | null;
-  readonly superReq: RequestOptions | null;
-  readonly aclReq: RequestOptions | null;
+  readonly authReq: HttpRequestOptions | null;
+  readonly superReq: HttpRequestOptions | null;
+  readonly aclReq: HttpRequestOptions | null;
   /** The TCP port of a listener, for %p; 0 = unknown. */
   readonly portOf?: (listener: string) => number;
   /** What a client that is in may do while acl_req is not answered. Logins are always refused then. */
@@ -51,7 +51,7 @@ export const SUPERUSER = 'superuser';
 const SUBSCRIBE = '1';
 const PUBLISH = '2';
 
-function fieldsOf(credentials: Credentials, port: number): Fields {
+function fieldsOf(credentials: Credentials, port: number): Placeholders {
   const { username, clientId, remoteAddress, password, tls } = credentials;
   return {
     u: username ?? '',
@@ -74,7 +74,7 @@ function askerOf({ remoteAddress, gone }: Credentials): Asker {
 }
 
 /** The web server as a source of users and of rights. */
-export class HttpAuth implements Source, Rights {
+export class HttpAuth implements UserSource, Rights {
   private readonly options: HttpAuthOptions;
   private readonly auth: RequestTemplate | null;
   private readonly superuser: RequestTemplate | null;
@@ -83,7 +83,7 @@ export class HttpAuth implements Source, Rights {
   private readonly clock: Clock;
   private readonly log: Log;
   private readonly warn: Log;
-  private readonly logins: TimedCache<Outcome>;
+  private readonly logins: TimedCache<HttpOutcome>;
   private readonly verdicts: TimedCache<boolean>;
   private readonly asking = new Map<string, Promise<boolean>>();
   private down = false;
@@ -104,7 +104,7 @@ export class HttpAuth implements Source, Rights {
     this.periodMs = Math.max(options.cacheTtlMs, SHORTEST_RIGHTS_MS) / 2;
     this.logins = new TimedCache(CACHED, options.cacheTtlMs, clock);
     this.verdicts = new TimedCache(CACHED, this.periodMs, clock);
-    const template = (request: RequestOptions | null, name: string): RequestTemplate | null =>
+    const template = (request: HttpRequestOptions | null, name: string): RequestTemplate | null =>
       request === null ? null : new RequestTemplate(request, `auth.http_auth.${name}`, slots);
     this.auth = template(options.authReq, 'auth_req');
     this.superuser = template(options.superReq, 'super_req');
@@ -124,7 +124,7 @@ export class HttpAuth implements Source, Rights {
     return this.acl !== null;
   }
 
-  async check(credentials: Credentials): Promise<Answer> {
+  async check(credentials: Credentials): Promise<SourceAnswer> {
     if (this.auth === null) return { kind: 'unknown' };
     const fields = fieldsOf(credentials, this.options.portOf?.(credentials.listener) ?? 0);
     const outcome = await this.ask(this.auth, fields, this.logins, askerOf(credentials));
@@ -221,10 +221,10 @@ export class HttpAuth implements Source, Rights {
 
   private async ask(
     template: RequestTemplate,
-    fields: Fields,
-    cache: TimedCache<Outcome> | null,
+    fields: Placeholders,
+    cache: TimedCache<HttpOutcome> | null,
     asker: Asker,
-  ): Promise<Outcome> {
+  ): Promise<HttpOutcome> {
     const request = template.fill(fields);
     if (request === null) return 'refused';
     const key = cache === null ? '' : `${request.path} ${request.body}`;
@@ -233,7 +233,7 @@ export class HttpAuth implements Source, Rights {
     const { timeoutMs } = this;
     const endsAt = this.clock.mono() + timeoutMs;
     const connectTimeoutMs = this.options.connectTimeoutMs > 0 ? this.options.connectTimeoutMs : timeoutMs;
-    const job = this.gate.run(async (): Promise<Outcome> => {
+    const job = this.gate.run(async (): Promise<HttpOutcome> => {
       // Time in the line counts: who has waited too long is not asked about any more.
       const leftMs = endsAt - this.clock.mono();
       if (leftMs <= 0) return 'source-busy';
@@ -247,7 +247,7 @@ export class HttpAuth implements Source, Rights {
     return outcome;
   }
 
-  private note(outcome: Outcome, template: RequestTemplate): void {
+  private note(outcome: HttpOutcome, template: RequestTemplate): void {
     if (outcome === 'source-busy' || outcome === 'source-down') {
       this.down = true;
       this.warn('warn', 'AUTH-SOURCE-DOWN', { source: template.where, reason: template.lastError ?? outcome });

@@ -15,7 +15,7 @@ import type { Socket } from 'node:net';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 
-export interface RequestOptions {
+export interface HttpRequestOptions {
   readonly url: string;
   readonly method: 'post' | 'get';
   readonly headers: readonly (readonly [string, string])[];
@@ -24,11 +24,11 @@ export interface RequestOptions {
 }
 
 /** What stands for the letters of the placeholders. */
-export type Fields = Readonly<
+export type Placeholders = Readonly<
   Record<'u' | 'c' | 'a' | 'P' | 'p' | 'C' | 'd' | 't' | 'm' | 'A' | 'r', string | Uint8Array>
 >;
 
-export type Outcome = 'allowed' | 'refused' | 'source-down' | 'source-busy';
+export type HttpOutcome = 'allowed' | 'refused' | 'source-down' | 'source-busy';
 
 export interface FilledRequest {
   /** Path and query. */
@@ -36,13 +36,13 @@ export interface FilledRequest {
   readonly body: string;
 }
 
-type Part = { readonly text: string } | { readonly field: keyof Fields };
+type Part = { readonly text: string } | { readonly field: keyof Placeholders };
 
 /** An answer longer than this ends its connection instead of being read away. */
 const LONGEST_ANSWER_BYTES = 64 * 1024;
 const IDLE_MS = 15_000;
 
-function isField(letter: string): letter is keyof Fields {
+function isField(letter: string): letter is keyof Placeholders {
   return letter.length === 1 && 'ucaPpCdtmAr'.includes(letter);
 }
 
@@ -56,7 +56,7 @@ function partsOf(value: string): Part[] {
   return parts;
 }
 
-function bytesOf(parts: readonly Part[], fields: Fields): Buffer {
+function bytesOf(parts: readonly Part[], fields: Placeholders): Buffer {
   return Buffer.concat(parts.map((part) => Buffer.from('text' in part ? part.text : fields[part.field])));
 }
 
@@ -91,7 +91,7 @@ export class RequestTemplate {
   private readonly agent: HttpAgent | HttpsAgent;
 
   /** Throws AUTH-SOURCE for what makes no request. */
-  constructor(options: RequestOptions, where: string, connections: number) {
+  constructor(options: HttpRequestOptions, where: string, connections: number) {
     this.where = where;
     const url = URL.canParse(options.url) ? new URL(options.url) : null;
     if (url === null || (url.protocol !== 'http:' && url.protocol !== 'https:')) {
@@ -107,7 +107,7 @@ export class RequestTemplate {
   }
 
   /** Puts the values in; null when one cannot be said in the format (JSON holds no bytes that are not UTF-8). */
-  fill(fields: Fields): FilledRequest | null {
+  fill(fields: Placeholders): FilledRequest | null {
     const { pathname, search } = this.url;
     if (this.json) {
       const values: [string, string][] = [];
@@ -130,7 +130,7 @@ export class RequestTemplate {
    * Sends it and waits at most so long. A kept connection that the server has closed in the meantime says nothing about
    * the server: the request is sent once more on a fresh one (RFC 9112 section 9.5), within the same time.
    */
-  async send(filled: FilledRequest, timeoutMs: number, connectTimeoutMs: number, clock: Clock): Promise<Outcome> {
+  async send(filled: FilledRequest, timeoutMs: number, connectTimeoutMs: number, clock: Clock): Promise<HttpOutcome> {
     const endsAt = clock.mono() + timeoutMs;
     const first = await this.attempt(filled, timeoutMs, connectTimeoutMs, clock, false);
     if (first !== 'stale') return first;
@@ -145,12 +145,12 @@ export class RequestTemplate {
     connectTimeoutMs: number,
     clock: Clock,
     fresh: boolean,
-  ): Promise<Outcome | 'stale'> {
+  ): Promise<HttpOutcome | 'stale'> {
     return new Promise((resolve) => {
       let request: ClientRequest;
       const timers: Timer[] = [];
       let settled = false;
-      const settle = (outcome: Outcome | 'stale', error: string | null): void => {
+      const settle = (outcome: HttpOutcome | 'stale', error: string | null): void => {
         if (settled) return;
         settled = true;
         for (const timer of timers) timer.cancel();
@@ -207,7 +207,7 @@ export class RequestTemplate {
   }
 }
 
-function headersOf(options: RequestOptions, where: string, get: boolean): Record<string, string> {
+function headersOf(options: HttpRequestOptions, where: string, get: boolean): Record<string, string> {
   const headers: Record<string, string> = {};
   for (const [name, value] of options.headers) {
     try {

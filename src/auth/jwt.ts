@@ -11,8 +11,8 @@ import type { Explanation } from './aclfile.ts';
 import type { Credentials, Identity } from './auth.ts';
 import type { Rights } from './realm.ts';
 import { KeysUnavailable, type RemoteKeyOptions, type RemoteKeys } from './remotekeys.ts';
-import { type Action, type RuleOptions, Rules } from './rules.ts';
-import type { Answer, Source } from './source.ts';
+import { type AclRuleOptions, AclRules, type Action } from './rules.ts';
+import type { SourceAnswer, UserSource } from './source.ts';
 import { readTextFile } from './textfile.ts';
 
 export interface JwtOptions {
@@ -132,14 +132,14 @@ function tokenOf(password: Uint8Array | null): string | null {
   return /^eyJ[A-Za-z0-9_-]*\.[A-Za-z0-9_-]+\.[A-Za-z0-9_-]*$/.test(text) ? text : null;
 }
 
-function refuse(why: string): Answer {
+function refuse(why: string): SourceAnswer {
   return { kind: 'refuse', reasonCode: NOT_AUTHORIZED, why };
 }
 
 /** The acl claim as rules: what it does not grant is denied. A string says what is wrong. */
-function rulesOf(claim: unknown): Rules | string {
+function rulesOf(claim: unknown): AclRules | string {
   if (!isRecord(claim)) return 'token-acl';
-  const rules: RuleOptions[] = [];
+  const rules: AclRuleOptions[] = [];
   let count = 0;
   for (const [name, action] of [
     ['pub', 'publish'],
@@ -155,18 +155,18 @@ function rulesOf(claim: unknown): Rules | string {
   }
   if (count > MOST_TOPICS) return 'token-acl';
   try {
-    return new Rules({ rules, noMatch: 'deny' }, 'token acl');
+    return new AclRules({ rules, noMatch: 'deny' }, 'token acl');
   } catch {
     return 'token-acl';
   }
 }
 
-export class JwtAuth implements Source, Rights {
+export class JwtAuth implements UserSource, Rights {
   private readonly options: JwtOptions;
   private readonly verify: (token: string) => Promise<JWTPayload>;
   private readonly clock: Clock;
   /** The acl claim of a set of claims, prepared. */
-  private readonly rules = new WeakMap<ReadonlyMap<string, unknown>, Rules | 'unknown'>();
+  private readonly rules = new WeakMap<ReadonlyMap<string, unknown>, AclRules | 'unknown'>();
   /** Another text = tokens are judged otherwise. For comparison only. */
   readonly mark: string;
 
@@ -198,7 +198,7 @@ export class JwtAuth implements Source, Rights {
     return new JwtAuth(options, verify, mark, clock);
   }
 
-  check(credentials: Credentials): Answer | Promise<Answer> {
+  check(credentials: Credentials): SourceAnswer | Promise<SourceAnswer> {
     const token = tokenOf(credentials.password);
     if (token === null) return { kind: 'unknown' };
     return this.verify(token).then(
@@ -207,7 +207,7 @@ export class JwtAuth implements Source, Rights {
     );
   }
 
-  private judge(credentials: Credentials, payload: JWTPayload): Answer {
+  private judge(credentials: Credentials, payload: JWTPayload): SourceAnswer {
     const { usernameClaims, clientIdClaim, aclClaim, requireExpiry } = this.options;
     if (requireExpiry && payload.exp === undefined) return refuse('token-no-expiry');
     const clientId = Object.hasOwn(payload, clientIdClaim) ? payload[clientIdClaim] : undefined;
@@ -255,7 +255,7 @@ export class JwtAuth implements Source, Rights {
   }
 
   /** What the token of a client grants; null: it limits nothing, or another source let the client in. */
-  private rulesFor(identity: Identity): Rules | 'unknown' | null {
+  private rulesFor(identity: Identity): AclRules | 'unknown' | null {
     // Without its token nobody can say what a client of an earlier run may do, unless local users or nobody vouched for
     // it.
     if (identity.partial === true) return 'unknown';
@@ -277,7 +277,7 @@ export class JwtAuth implements Source, Rights {
   }
 }
 
-function refusal(error: unknown): Answer {
+function refusal(error: unknown): SourceAnswer {
   if (!(error instanceof KeysUnavailable)) return refuse(isExpired(error) ? 'token-expired' : 'token-invalid');
   return { kind: 'refuse', reasonCode: SERVER_UNAVAILABLE, why: 'token-keys-unavailable' };
 }

@@ -9,8 +9,8 @@ import type { Credentials, DenyAction, EnhancedMethod, Identity, Verdict } from 
 import type { CertificateField } from './certificate.ts';
 import type { Hooks } from './hooks.ts';
 import type { Directory } from './ldap/directory.ts';
-import type { Action, Rules } from './rules.ts';
-import type { Source } from './source.ts';
+import type { AclRules, Action } from './rules.ts';
+import type { UserSource } from './source.ts';
 import type { UserTable } from './users.ts';
 
 /** A further source of rights (HTTP, token). Each has to agree; none can grant what another denies. */
@@ -34,11 +34,11 @@ export interface Realm {
   /** Users, groups and roles that are managed at run time; null where they have no say. */
   readonly accounts: Accounts | null;
   /** Asked for what a token in the password field says; null without. */
-  readonly token: (Source & { readonly mark: string }) | null;
+  readonly token: (UserSource & { readonly mark: string }) | null;
   /** LDAP, asked for names that are not among `users`; null without. */
   readonly directory: Directory | null;
   /** Asked last, for users that nobody here knows; null without. */
-  readonly remote: Source | null;
+  readonly remote: UserSource | null;
   /**
    * The embedding program, asked about everybody who is let in or known to nobody; null where it does not judge that.
    */
@@ -46,7 +46,7 @@ export interface Realm {
   readonly identity: CertificateField | null;
   readonly acl: AclFile | null;
   readonly aclSubscribe: 'mosquitto' | 'truthful';
-  readonly rules: Rules | null;
+  readonly rules: AclRules | null;
   readonly rights: readonly Rights[];
   readonly enhanced: readonly EnhancedMethod[];
   /** Asked for claims of a client that another source let in; null without. */

@@ -21,7 +21,7 @@ import type { AuthOptions, ListenerAuthOptions } from './options.ts';
 import { loadPasswordFile, type PasswordFile } from './passwordfile.ts';
 import type { Realm, Rights } from './realm.ts';
 import { type FetchKeys, RemoteKeys } from './remotekeys.ts';
-import { Rules } from './rules.ts';
+import { AclRules } from './rules.ts';
 import { loadScramFile, type ScramKeys } from './scram.ts';
 import { ScramMethod } from './scramexchange.ts';
 import { lineError } from './textfile.ts';
@@ -62,7 +62,7 @@ export interface Tools {
 }
 
 /** Everything that was read and built for one set of options. */
-export interface State {
+export interface RealmsState {
   readonly base: Realm;
   readonly listeners: ReadonlyMap<string, Realm>;
   /** What was read of accounts and does not hold yet; null where there are none. */
@@ -138,7 +138,7 @@ async function readFiles(options: AuthOptions): Promise<Files> {
 }
 
 /** The realms of all listeners. Throws AUTH-SOURCE. */
-export async function loadRealms(options: AuthOptions, tools: Tools): Promise<State> {
+export async function loadRealms(options: AuthOptions, tools: Tools): Promise<RealmsState> {
   const files = await readFiles(options);
   const { passwords, acls } = await files.loaded();
   const reading = await readAccounts(options, tools);
@@ -166,7 +166,7 @@ function warn(passwords: readonly PasswordFile[], acls: readonly AclFile[], log:
 }
 
 /** The file of accounts as it is now; the same object as before while its path is. */
-async function readAccounts(options: AuthOptions, tools: Tools): Promise<State['reading']> {
+async function readAccounts(options: AuthOptions, tools: Tools): Promise<RealmsState['reading']> {
   const { accountsFile = null } = options;
   if (accountsFile === null) return null;
   const { gate, deps } = tools;
@@ -210,7 +210,7 @@ async function baseRealm(
     identity: null,
     acl: options.aclFile === null ? null : await files.acl(options.aclFile),
     aclSubscribe: options.aclSubscribe,
-    rules: options.rules === null ? null : new Rules({ ...options.rules, groupsOf }),
+    rules: options.rules === null ? null : new AclRules({ ...options.rules, groupsOf }),
     rights,
     enhanced: hook === null ? methods : methods.map((method) => hook.guard(method)),
     enrich: http?.authorizes ? (credentials) => http.claims(credentials) : null,

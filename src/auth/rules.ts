@@ -18,7 +18,7 @@ export interface WhoOptions {
   readonly ipaddrs: readonly string[];
 }
 /** One element of auth.acl.rules. */
-export interface RuleOptions extends WhoOptions {
+export interface AclRuleOptions extends WhoOptions {
   readonly permit: 'allow' | 'deny';
   readonly action: 'publish' | 'subscribe' | 'pubsub';
   /** Filters; `@x` is the text x itself; ${clientid} and ${username} stand for the client's. Empty: every topic. */
@@ -31,7 +31,7 @@ export interface RuleOptions extends WhoOptions {
   readonly source?: { readonly file: string; readonly line: number };
 }
 export interface RulesOptions {
-  readonly rules: readonly RuleOptions[];
+  readonly rules: readonly AclRuleOptions[];
   readonly noMatch: 'allow' | 'deny';
   /** The groups, in lower case, of a client that the directory let in; null or absent: not known. */
   readonly groupsOf?: (subject: RuleSubject) => readonly string[] | null;
@@ -86,7 +86,7 @@ function listTests(list: readonly WhoOptions[], context: Context, where: string)
 }
 
 /** Every field that is given has to hold. */
-function subjectTest(options: RuleOptions, { groupsOf }: RulesOptions, where: string): Test | null {
+function subjectTest(options: AclRuleOptions, { groupsOf }: RulesOptions, where: string): Test | null {
   const context = { allow: options.permit === 'allow', groupsOf };
   const tests = [...whoTests(options, context, where), ...listTests(options.and, context, `${where}.and`)];
   const any = listTests(options.or, context, `${where}.or`);
@@ -156,7 +156,7 @@ interface Rule {
   readonly where: string;
 }
 
-export class Rules {
+export class AclRules {
   private readonly rules: readonly Rule[];
   private readonly noMatch: boolean;
   private readonly otherwise: string;

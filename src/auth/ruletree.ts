@@ -22,7 +22,7 @@ interface Node {
 export type LevelKind = 'literal' | 'plus' | 'clientId' | 'username';
 
 /** Who asks, for the levels that stand for a name; empty never matches. */
-export interface Names {
+export interface PlaceholderNames {
   readonly clientId: string;
   readonly username: string;
 }
@@ -61,7 +61,7 @@ export class RuleTree {
   }
 
   /** The bits of all rules that match the topic, together. */
-  match(topic: string, names: Names): number {
+  match(topic: string, names: PlaceholderNames): number {
     const root = this.root;
     const slash = topic.indexOf('/');
     if (topic.charCodeAt(0) !== 36) {
@@ -74,7 +74,7 @@ export class RuleTree {
   }
 
   /** Matches the level topic[start, end) and what follows against the children of `node`. */
-  private step(node: Node, topic: string, start: number, end: number, names: Names): number {
+  private step(node: Node, topic: string, start: number, end: number, names: PlaceholderNames): number {
     let bits = 0;
     if (node.plus !== null) bits |= this.inside(node.plus, topic, end, names);
     if (node.literal === null && node.clientId === null && node.username === null) return bits;
@@ -91,7 +91,7 @@ export class RuleTree {
   }
 
   /** The level before `end` has led to `node`. */
-  private inside(node: Node, topic: string, end: number, names: Names): number {
+  private inside(node: Node, topic: string, end: number, names: PlaceholderNames): number {
     // `a/#` matches `a` as well (MQTT 5.0 section 4.7.1.2).
     if (end === topic.length) return node.bits | node.below;
     const start = end + 1;

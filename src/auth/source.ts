@@ -3,7 +3,7 @@
 import type { Via } from '../mqtt/message.ts';
 import type { Credentials } from './auth.ts';
 
-export type Answer =
+export type SourceAnswer =
   | {
       readonly kind: 'accept';
       /** Taken from a token where it says so; otherwise what the client sent holds. */
@@ -20,7 +20,7 @@ export type Answer =
   /** This source does not know such a user; the next is asked. */
   | { readonly kind: 'unknown' };
 
-export interface Source {
+export interface UserSource {
   /** Credentials have a user name or a password, and the password has no NUL. */
-  check(credentials: Credentials): Answer | Promise<Answer>;
+  check(credentials: Credentials): SourceAnswer | Promise<SourceAnswer>;
 }

@@ -10,7 +10,7 @@ import type { Asker, Gate } from './gate.ts';
 import { type Argon2, verifyHash } from './hash.ts';
 import type { PasswordFile } from './passwordfile.ts';
 import { type ScramKeys, verifyScram } from './scram.ts';
-import type { Answer } from './source.ts';
+import type { SourceAnswer } from './source.ts';
 
 export type Secret =
   | { readonly kind: 'plain'; readonly digest: Buffer }
@@ -31,10 +31,10 @@ export interface UsersInput {
   readonly scram: ReadonlyMap<string, ScramKeys> | null;
 }
 
-const BAD_PASSWORD: Answer = { kind: 'refuse', reasonCode: NOT_AUTHORIZED, why: 'bad-password' };
-const BUSY: Answer = { kind: 'refuse', reasonCode: SERVER_BUSY, why: 'busy' };
-const UNKNOWN: Answer = { kind: 'unknown' };
-const ACCEPT: Answer = { kind: 'accept', via: 'users' };
+const BAD_PASSWORD: SourceAnswer = { kind: 'refuse', reasonCode: NOT_AUTHORIZED, why: 'bad-password' };
+const BUSY: SourceAnswer = { kind: 'refuse', reasonCode: SERVER_BUSY, why: 'busy' };
+const UNKNOWN: SourceAnswer = { kind: 'unknown' };
+const ACCEPT: SourceAnswer = { kind: 'accept', via: 'users' };
 
 /** The users that a listener knows by itself. */
 export interface UserTable {
@@ -52,7 +52,7 @@ export interface UserTable {
     last: boolean,
     asker: Asker,
     clientId: string,
-  ): Answer | Promise<Answer>;
+  ): SourceAnswer | Promise<SourceAnswer>;
 }
 
 export class Users implements UserTable {
@@ -98,7 +98,12 @@ export class Users implements UserTable {
    * @param asker for whom slow hashes are computed
    * @param last no other source follows: an unknown name takes as long as a wrong password.
    */
-  check(username: string, password: Uint8Array, last: boolean, asker: Asker = { key: '' }): Answer | Promise<Answer> {
+  check(
+    username: string,
+    password: Uint8Array,
+    last: boolean,
+    asker: Asker = { key: '' },
+  ): SourceAnswer | Promise<SourceAnswer> {
     const user = this.users.get(username);
     if (user === undefined && !last) return UNKNOWN;
     const secret = user?.secret ?? this.decoy;

@@ -51,7 +51,7 @@ export interface Group extends Described {
   readonly roles: readonly Use[];
 }
 
-export interface Role extends Described {
+export interface AccountRole extends Described {
   readonly rights: readonly Right[];
 }
 
@@ -59,7 +59,7 @@ export interface Role extends Described {
 export interface Book {
   readonly accounts: ReadonlyMap<string, Account>;
   readonly groups: ReadonlyMap<string, Group>;
-  readonly roles: ReadonlyMap<string, Role>;
+  readonly roles: ReadonlyMap<string, AccountRole>;
   readonly defaults: Readonly<Record<DefaultKind, boolean>>;
   /** Whose roles hold for clients without a user name. */
   readonly anonymousGroup: string | null;
@@ -98,20 +98,20 @@ export function inOrder(rights: readonly Right[]): Right[] {
   return RIGHTS.flatMap((kind) => byPriority(rights.filter((right) => right.kind === kind)));
 }
 
-export type Json = Readonly<Record<string, unknown>>;
+export type JsonRecord = Readonly<Record<string, unknown>>;
 
-export function objectOf(value: unknown): Json | null {
-  return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as Json) : null;
+export function objectOf(value: unknown): JsonRecord | null {
+  return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as JsonRecord) : null;
 }
 
 /** A whole number, `fallback` where there is none, null where it is something else. */
-export function priorityOf({ priority }: Json, fallback: number): number | null {
+export function priorityOf({ priority }: JsonRecord, fallback: number): number | null {
   if (priority === undefined) return fallback;
   return typeof priority === 'number' && Number.isSafeInteger(priority) ? priority : null;
 }
 
 /** An ACL entry, or what is wrong with it in mosquitto's words. */
-export function readRight(json: Json): Right | string {
+export function readRight(json: JsonRecord): Right | string {
   const { acltype, topic, allow = false } = json;
   if (typeof acltype !== 'string') return 'Invalid/missing acltype';
   const kind = RIGHTS.find((one) => one === acltype);
@@ -133,16 +133,16 @@ function isFilter(topic: string): boolean {
 }
 
 /** `null` and empty values left out, as mosquitto does. */
-export function trimmed(json: Json): Json {
+export function trimmed(json: JsonRecord): JsonRecord {
   return Object.fromEntries(Object.entries(json).filter(([, value]) => value !== null && value !== undefined));
 }
 
 /** As commands and the file show it; a priority of -1 is none. */
-export function shownUse(key: string, { name, priority }: Use): Json {
+export function shownUse(key: string, { name, priority }: Use): JsonRecord {
   return priority === -1 ? { [key]: name } : { [key]: name, priority };
 }
 
-export function shownRight({ kind, topic, priority, allow }: Right): Json {
+export function shownRight({ kind, topic, priority, allow }: Right): JsonRecord {
   return { acltype: kind, topic, priority, allow };
 }
 

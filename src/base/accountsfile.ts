@@ -3,6 +3,7 @@
 // 2.0.11 and 2.1. Nothing in an error ever shows a hash.
 import {
   type Account,
+  type AccountRole,
   type Book,
   byPriority,
   DEFAULTS,
@@ -10,7 +11,7 @@ import {
   EMPTY_BOOK,
   type Group,
   inOrder,
-  type Json,
+  type JsonRecord,
   LONGEST_TEXT,
   MOST_NAMES,
   MOST_RIGHTS,
@@ -18,7 +19,6 @@ import {
   objectOf,
   priorityOf,
   type Right,
-  type Role,
   readRight,
   shownRight,
   shownUse,
@@ -58,15 +58,15 @@ export function parseBook(text: string): ReadBook {
 }
 
 class Reader {
-  private readonly json: Json;
+  private readonly json: JsonRecord;
   private readonly warnings: string[] = [];
-  private readonly roles = new Map<string, Role>();
+  private readonly roles = new Map<string, AccountRole>();
   private readonly groups = new Map<string, Group>();
   private readonly accounts = new Map<string, Account>();
   /** Groups by user name. */
   private readonly memberships = new Map<string, Use[]>();
 
-  constructor(json: Json) {
+  constructor(json: JsonRecord) {
     this.json = json;
   }
 
@@ -88,7 +88,7 @@ class Reader {
     this.warnings.push(`${at}: there is no ${what}; left out`);
   }
 
-  private role(json: Json, at: string): void {
+  private role(json: JsonRecord, at: string): void {
     const name = nameOf(json, 'rolename', at, this.roles);
     const rights: Right[] = [];
     for (const [acl, place] of entries(json, '/acls', at)) {
@@ -102,7 +102,7 @@ class Reader {
     this.roles.set(name, { ...described(json, at), rights: inOrder(rights) });
   }
 
-  private uses(json: Json, list: string, key: string, at: string, known: ReadonlyMap<string, unknown>): Use[] {
+  private uses(json: JsonRecord, list: string, key: string, at: string, known: ReadonlyMap<string, unknown>): Use[] {
     const uses = new Map<string, Use>();
     for (const [one, place] of entries(json, `/${list}`, at)) {
       const name = one[key];
@@ -115,7 +115,7 @@ class Reader {
     return byPriority([...uses.values()]);
   }
 
-  private group(json: Json, at: string): void {
+  private group(json: JsonRecord, at: string): void {
     const name = nameOf(json, 'groupname', at, this.groups);
     for (const [member, place] of entries(json, '/clients', at)) {
       const { username } = member;
@@ -128,7 +128,7 @@ class Reader {
     this.groups.set(name, { ...described(json, at), roles: this.uses(json, 'roles', 'rolename', at, this.roles) });
   }
 
-  private client(json: Json, at: string): void {
+  private client(json: JsonRecord, at: string): void {
     const name = nameOf(json, 'username', at, this.accounts);
     const { clientid = null, clientid_pattern: pattern = null, disabled = false } = json;
     if (typeof (pattern ?? clientid ?? '') !== 'string') throw new BookError(`${at}/clientid`, 'text expected');
@@ -170,12 +170,12 @@ class Reader {
 }
 
 /** The objects of a list, with their places. */
-function entries(json: Json, pointer: string, at = ''): [Json, string][] {
+function entries(json: JsonRecord, pointer: string, at = ''): [JsonRecord, string][] {
   const list = json[pointer.slice(1)];
   if (list === undefined) return [];
   if (!Array.isArray(list)) throw new BookError(`${at}${pointer}`, 'a list expected');
   if (list.length > MOST_NAMES) throw new BookError(`${at}${pointer}`, `more than ${MOST_NAMES}`);
-  return list.map((value, i): [Json, string] => {
+  return list.map((value, i): [JsonRecord, string] => {
     const place = `${at}${pointer}/${i}`;
     const one = objectOf(value);
     if (one === null) throw new BookError(place, 'an object expected');
@@ -183,7 +183,7 @@ function entries(json: Json, pointer: string, at = ''): [Json, string][] {
   });
 }
 
-function nameOf(json: Json, key: string, at: string, known: ReadonlyMap<string, unknown>): string {
+function nameOf(json: JsonRecord, key: string, at: string, known: ReadonlyMap<string, unknown>): string {
   const name = json[key];
   if (typeof name !== 'string') throw new BookError(at, `${key} expected`);
   const wrong = wrongName(name);
@@ -193,7 +193,7 @@ function nameOf(json: Json, key: string, at: string, known: ReadonlyMap<string, 
 }
 
 /** mosquitto_ctrl of 2.0 writes textName where the broker writes textname. */
-function described(json: Json, at: string): Described {
+function described(json: JsonRecord, at: string): Described {
   const text = (low: string, high: string): string | null => {
     const value = json[low] ?? json[high] ?? null;
     if (value !== null && (typeof value !== 'string' || value.length > LONGEST_TEXT))
@@ -206,7 +206,7 @@ function described(json: Json, at: string): Described {
 /** The iterations of mosquitto 2.0 where its file does not say. */
 const ITERATIONS = 101;
 
-function readHash(json: Json, at: string): Account['hash'] {
+function readHash(json: JsonRecord, at: string): Account['hash'] {
   const { password, salt, iterations = ITERATIONS, encoded_password: encoded } = json;
   if (password === undefined && encoded === undefined) return null;
   const isOld = typeof password === 'string' && typeof salt === 'string' && typeof iterations === 'number';
@@ -221,7 +221,7 @@ type Texts = WeakMap<object, string>;
 
 /** The file's text, one entry a line. `texts` keeps that of entries that have not changed. */
 export function bookText(book: Book, texts: Texts): string {
-  const line = (value: object, show: () => Json): string => {
+  const line = (value: object, show: () => JsonRecord): string => {
     let text = texts.get(value);
     if (text === undefined) {
       text = JSON.stringify(trimmed(show()));
@@ -244,7 +244,7 @@ export function bookText(book: Book, texts: Texts): string {
   return `{\n  ${parts.join(',\n  ')}\n}\n`;
 }
 
-function accountJson(username: string, account: Account): Json {
+function accountJson(username: string, account: Account): JsonRecord {
   const { textName, textDescription, clientId, isPattern, disabled, roles, hash } = account;
   return {
     username,
@@ -259,7 +259,7 @@ function accountJson(username: string, account: Account): Json {
 }
 
 /** mosquitto 2.0 reads PBKDF2 in parts only. */
-function hashJson(hash: Account['hash']): Json {
+function hashJson(hash: Account['hash']): JsonRecord {
   if (hash === null) return {};
   const { text, parsed } = hash;
   if (parsed.kind !== 'pbkdf2') return { encoded_password: text };
@@ -267,7 +267,7 @@ function hashJson(hash: Account['hash']): Json {
   return { password, salt, iterations: parsed.iterations };
 }
 
-function groupJson(groupname: string, group: Group, members: ReadonlyMap<string, readonly Use[]>): Json {
+function groupJson(groupname: string, group: Group, members: ReadonlyMap<string, readonly Use[]>): JsonRecord {
   return {
     groupname,
     textname: group.textName,
@@ -277,7 +277,7 @@ function groupJson(groupname: string, group: Group, members: ReadonlyMap<string,
   };
 }
 
-function roleJson(rolename: string, role: Role): Json {
+function roleJson(rolename: string, role: AccountRole): JsonRecord {
   return {
     rolename,
     textname: role.textName,

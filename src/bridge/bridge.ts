@@ -67,16 +67,16 @@ export type { MqttBridgeOptions } from './mqtt/options.ts';
 /** Whose rules hold where sources disagree: the documentation, or what NanoMQ of that version does. */
 export type Compat = keys.NngCompat;
 /** What happens to a payload on its way: as it is, base64 text, or a JSON envelope (bridge/nng/transform.ts). */
-export type PayloadForm = keys.ForwardRule['payload'];
+export type PayloadForm = keys.ForwardRuleConfig['payload'];
 /** topic: topic part, delimiter, payload. payload: the payload alone. */
-export type FrameForm = keys.ForwardRule['frame'];
+export type FrameForm = keys.ForwardRuleConfig['frame'];
 /** What happens to the 26 bytes of a trace header in front of a payload (bridge/trace.ts). */
-export type TraceForm = keys.ForwardRule['trace'];
+export type TraceForm = keys.ForwardRuleConfig['trace'];
 
 /** Keys of a rule that have their default where they are left out. */
 type Shaping = 'payload' | 'frame' | 'trace' | 'rateLimit';
 /** One entry of `forwards`: MQTT to NNG. */
-export type ForwardOptions = keys.Given<keys.ForwardRule, Shaping>;
+export type ForwardOptions = keys.Given<keys.ForwardRuleConfig, Shaping>;
 /** One entry of `subscription`: NNG to MQTT. */
 export type SubscriptionOptions = keys.Given<keys.SubscriptionRule, Shaping | 'fallbackTopic'>;
 /** One entry of `requests`: MQTT requests that an SP peer answers. */

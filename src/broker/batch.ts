@@ -14,7 +14,7 @@ const SLACK_BYTES = 8;
 const WORD_BYTES = 256;
 const NOTHING = Buffer.alloc(0);
 
-export class Batch {
+export class PublishBatch {
   /** The run is buffer[0, bytes). */
   buffer: Buffer = NOTHING;
   bytes = 0;

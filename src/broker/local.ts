@@ -13,7 +13,7 @@ import type { Policies, TopicPlan } from '../policy/policy.ts';
 import type { Route } from '../router/router.ts';
 import { checkPayload, DROPPED } from '../session/payloads.ts';
 import type { Core } from '../session/session.ts';
-import { Batch } from './batch.ts';
+import { PublishBatch } from './batch.ts';
 import type { LocalClient, LocalOptions, LocalSubscription, PublishOutcome, Source } from './broker.ts';
 import { LocalTarget } from './localtarget.ts';
 
@@ -43,7 +43,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
   private readonly topics = new Map<string, LocalTopic>();
   private verdictVersion = -1;
   private policies: Policies | null = null;
-  private readonly batch = new Batch();
+  private readonly batch = new PublishBatch();
   /** The last topic in the batch, and the way that all of it goes. */
   private batched: LocalTopic | null = null;
   private way: Route | null = null;

@@ -6,7 +6,7 @@ import type { EventEmitter } from 'node:events';
 import { statSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
-import { type Clock, systemClock } from '../base/clock.ts';
+import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { createLogger, type Logger, type LoggerOptions } from '../base/logger.ts';
@@ -16,6 +16,7 @@ import { systemErrorText } from '../base/systemerror.ts';
 import type { Loaded, LogConfig } from '../config/config.ts';
 import { loadConfig } from '../config/load.ts';
 import { formatProblem } from '../config/problem.ts';
+import type { GatewayParts } from '../gateway/gateway.ts';
 import type { Context, Io } from './cli.ts';
 
 /** How long a clean stop may take before connections are cut. */
@@ -32,19 +33,6 @@ export interface RunnableGateway extends Service {
   survives?(error: unknown): boolean;
   /** Bytes that it holds for its peers. */
   readonly ledger?: { readonly total: number };
-}
-
-export interface GatewayParts {
-  readonly log: Log;
-  readonly clock: Clock;
-  /**
-   * Reads the configuration of this start again, `set` on top, `kept` as LoadOptions has it. Throws like loadConfig.
-   */
-  readonly load: (set?: readonly string[], kept?: string) => Loaded;
-  /** Applies log settings that may change while running. */
-  readonly relog: (log: LogConfig) => void;
-  /** Folder of the control socket. */
-  readonly controlFolder: string | null;
 }
 
 export type MakeGateway = (loaded: Loaded, parts: GatewayParts) => RunnableGateway;

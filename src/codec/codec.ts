@@ -20,7 +20,7 @@
 //   text.ts       UTF-8 Encoded Strings and Binary Data (MQTT 5.0 sections 1.5.4 and 1.5.6): two bytes of length
 
 /** Which side has sent a packet: some packets and properties may come from one side only. */
-export type Sender = 'client' | 'server';
+export type SendingSide = 'client' | 'server';
 
 /** One fixed header, reused by its reader (MQTT 5.0 section 2.1). */
 export interface Frame {

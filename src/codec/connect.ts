@@ -32,7 +32,7 @@ import { isTopicName } from '../mqtt/topic.ts';
 import { varintBytes, writeVarint } from '../mqtt/varint.ts';
 import type { Frame } from './codec.ts';
 import { decodeProperties, propertiesBytes, writeProperties } from './property.ts';
-import { Reader } from './reader.ts';
+import { FieldReader } from './reader.ts';
 import { binaryBytes, textBytes, writeBinary, writeText, writeUint16 } from './text.ts';
 
 const USERNAME_FLAG = 0x80;
@@ -77,7 +77,7 @@ export function encodeRefusal(error: ConnectError): Buffer | null {
 
 /** Decodes the CONNECT in `frame`. Throws ConnectError, which is a ProtocolError, and nothing else. */
 export function decodeConnect(buffer: Buffer, frame: Frame): ConnectPacket {
-  const reader = new Reader(buffer, frame.bodyStart, frame.end);
+  const reader = new FieldReader(buffer, frame.bodyStart, frame.end);
   let version: Version | null = null;
   try {
     const name = reader.text('protocol name');
@@ -102,7 +102,7 @@ function versionOf(name: string, level: number): Version {
   throw new ProtocolError(UNSUPPORTED_PROTOCOL_VERSION, `protocol level ${level}`); // [MQTT-3.1.2-2]
 }
 
-function decodeBody(reader: Reader, headerFlags: number, version: Version, bridge: boolean): ConnectPacket {
+function decodeBody(reader: FieldReader, headerFlags: number, version: Version, bridge: boolean): ConnectPacket {
   // MQTT 3.1 gives these flags no meaning and its clients may set them.
   // [MQTT-2.1.3-1]
   if (version > 3 && headerFlags !== 0) throw new ProtocolError(MALFORMED_PACKET, 'CONNECT with fixed header flags');
@@ -164,7 +164,7 @@ function checkClientId(clientId: string, version: Version): void {
   }
 }
 
-function decodeWill(reader: Reader, flags: number, version: Version): Will {
+function decodeWill(reader: FieldReader, flags: number, version: Version): Will {
   let properties = version === 5 ? readProperties(reader, WILL) : null;
   let delayInterval = 0;
   if (properties?.willDelayInterval !== undefined) {
@@ -179,7 +179,7 @@ function decodeWill(reader: Reader, flags: number, version: Version): Will {
   return { topicName, payload, qos, retain: (flags & WILL_RETAIN_FLAG) !== 0, properties, delayInterval };
 }
 
-function readProperties(reader: Reader, packet: number): Properties | null {
+function readProperties(reader: FieldReader, packet: number): Properties | null {
   const decoded = decodeProperties(reader.buffer, reader.at, reader.end, packet);
   reader.at = decoded.end;
   return decoded.properties;
@@ -238,7 +238,7 @@ function connectFlags(packet: ConnectPacket): number {
 
 /** Decodes the CONNACK in `frame`. Throws ProtocolError 0x81 when it is malformed for `version`. */
 export function decodeConnack(buffer: Buffer, frame: Frame, version: Version): ConnackPacket {
-  const reader = new Reader(buffer, frame.bodyStart, frame.end);
+  const reader = new FieldReader(buffer, frame.bodyStart, frame.end);
   const flags = reader.byte('connect acknowledge flags');
   // 3.1 has no Session Present and says nothing of the byte.
   // [MQTT-3.2.2-1]

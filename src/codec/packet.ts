@@ -22,7 +22,7 @@ import {
 } from '../mqtt/packet.ts';
 import { MALFORMED_PACKET, PROTOCOL_ERROR } from '../mqtt/reason.ts';
 import { decodeAck, encodeAck } from './ack.ts';
-import type { Frame, Sender } from './codec.ts';
+import type { Frame, SendingSide } from './codec.ts';
 import { decodeConnack, decodeConnect, encodeConnack, encodeConnect } from './connect.ts';
 import { decodeAuth, decodeDisconnect, decodePing, encodeAuth, encodeDisconnect, encodePing } from './session.ts';
 import {
@@ -39,7 +39,7 @@ import {
 /** Packet types a side may send, as bits (MQTT 5.0 section 2.1.2, "Direction of flow"). */
 const BOTH =
   (1 << PUBLISH) | (1 << PUBACK) | (1 << PUBREC) | (1 << PUBREL) | (1 << PUBCOMP) | (1 << DISCONNECT) | (1 << AUTH);
-const SENT_BY: Readonly<Record<Sender, number>> = {
+const SENT_BY: Readonly<Record<SendingSide, number>> = {
   client: BOTH | (1 << CONNECT) | (1 << SUBSCRIBE) | (1 << UNSUBSCRIBE) | (1 << PINGREQ),
   server: BOTH | (1 << CONNACK) | (1 << SUBACK) | (1 << UNSUBACK) | (1 << PINGRESP),
 };
@@ -51,7 +51,7 @@ const FLAGS_2 = (1 << PUBREL) | (1 << SUBSCRIBE) | (1 << UNSUBSCRIBE);
  * packet that `from` may not send. MQTT 3.1 gives the flags no fixed values (a packet sent again may carry DUP), so
  * there they are not looked at.
  */
-export function checkFrame(version: Version, frame: Frame, from: Sender): void {
+export function checkFrame(version: Version, frame: Frame, from: SendingSide): void {
   const { type, flags } = frame;
   if (type === 0 || (type === AUTH && version < 5))
     throw new ProtocolError(MALFORMED_PACKET, `reserved packet type ${type}`);
@@ -70,7 +70,12 @@ export function checkFrame(version: Version, frame: Frame, from: Sender): void {
  * Decodes the packet in `frame` that `from` has sent. PUBLISH has decoders of its own (publish.ts) and is refused here.
  * Throws ProtocolError and nothing else.
  */
-export function decodePacket(version: Version, buffer: Buffer, frame: Frame, from: Sender = 'client'): ControlPacket {
+export function decodePacket(
+  version: Version,
+  buffer: Buffer,
+  frame: Frame,
+  from: SendingSide = 'client',
+): ControlPacket {
   checkFrame(version, frame, from);
   switch (frame.type) {
     case CONNECT:

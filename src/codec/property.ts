@@ -11,7 +11,7 @@ import { PROPERTIES, type Properties, type PropertyRow } from '../mqtt/property.
 import { MALFORMED_PACKET, PROTOCOL_ERROR, QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import { isTopicName } from '../mqtt/topic.ts';
 import { varintBytes, writeVarint } from '../mqtt/varint.ts';
-import { Reader } from './reader.ts';
+import { FieldReader } from './reader.ts';
 import { binaryBytes, textBytes, writeBinary, writeText, writeUint16 } from './text.ts';
 
 /**
@@ -54,14 +54,14 @@ function tableById(): (PropertyRow | undefined)[] {
  * 0x97 (too many).
  */
 export function decodeProperties(buffer: Buffer, at: number, end: number, packet: number): DecodedProperties {
-  const reader = new Reader(buffer, at, end);
+  const reader = new FieldReader(buffer, at, end);
   const bytes = reader.varint('Property Length');
   if (bytes > reader.left) throw new ProtocolError(MALFORMED_PACKET, 'properties extend past the packet');
   reader.end = reader.at + bytes;
   return { properties: bytes === 0 ? null : decodeValues(reader, packet), end: reader.end };
 }
 
-function decodeValues(reader: Reader, packet: number): Properties {
+function decodeValues(reader: FieldReader, packet: number): Properties {
   const properties: Properties = {};
   const table = properties as Table;
   const listed = packet === PUBLISH || packet === STORED;
@@ -86,7 +86,7 @@ function decodeValues(reader: Reader, packet: number): Properties {
   return properties;
 }
 
-function addPair(properties: Properties, reader: Reader, most: number): void {
+function addPair(properties: Properties, reader: FieldReader, most: number): void {
   const list = (properties.userProperties ??= []);
   if (list.length === most) throw new ProtocolError(QUOTA_EXCEEDED, `more than ${MAX_REPEATED} user properties`);
   const name = reader.text('user property');
@@ -101,7 +101,7 @@ function addIdentifier(properties: Properties, value: Value, most: number): void
 }
 
 /** The next value, in the form it has in Properties. */
-function readValue(row: PropertyRow, reader: Reader): Value {
+function readValue(row: PropertyRow, reader: FieldReader): Value {
   switch (row.type) {
     case 'byte':
     case 'flag':
@@ -252,7 +252,7 @@ export function packProperties(properties: Properties): Buffer {
 export function unpackProperties(stored: Uint8Array): Properties | null {
   const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.byteLength);
   try {
-    return decodeValues(new Reader(bytes, 0, bytes.length), STORED);
+    return decodeValues(new FieldReader(bytes, 0, bytes.length), STORED);
   } catch (error) {
     if (error instanceof ProtocolError) return null;
     throw error;

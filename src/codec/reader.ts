@@ -6,7 +6,7 @@ import { MALFORMED_PACKET } from '../mqtt/reason.ts';
 import { skipVarint, VARINT_CUT, VARINT_TOO_LONG, varintBytes, varintWithin } from '../mqtt/varint.ts';
 import { isText, readText } from './text.ts';
 
-export class Reader {
+export class FieldReader {
   readonly buffer: Buffer;
   at: number;
   /** Offset behind the last byte that may be read. */

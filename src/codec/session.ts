@@ -19,7 +19,7 @@ import {
 import type { Properties } from '../mqtt/property.ts';
 import { isReasonCode, MALFORMED_PACKET, PROTOCOL_ERROR } from '../mqtt/reason.ts';
 import { varintBytes, writeVarint } from '../mqtt/varint.ts';
-import type { Frame, Sender } from './codec.ts';
+import type { Frame, SendingSide } from './codec.ts';
 import { decodeProperties, propertiesBytes, writeProperties } from './property.ts';
 
 /** Throws ProtocolError 0x81 when anything follows the fixed header. */
@@ -50,7 +50,7 @@ function decodeReasoned(buffer: Buffer, frame: Frame, type: number): Reasoned {
 }
 
 /** Throws ProtocolError when the packet is malformed for `version`, or holds a property that `from` may not send. */
-export function decodeDisconnect(buffer: Buffer, frame: Frame, version: Version, from: Sender): DisconnectPacket {
+export function decodeDisconnect(buffer: Buffer, frame: Frame, version: Version, from: SendingSide): DisconnectPacket {
   if (version < 5) {
     if (frame.end !== frame.bodyStart) throw new ProtocolError(MALFORMED_PACKET, 'DISCONNECT with a body');
     return { type: DISCONNECT, reasonCode: 0, properties: null };

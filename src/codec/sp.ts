@@ -81,7 +81,7 @@ export type OnFrame = (bytes: Uint8Array, start: number, end: number) => boolean
  * Gets `count` bodies of `length` bytes each, the first at bytes[start], every other `stride` bytes behind the one
  * before.
  */
-export type OnRun = (bytes: Uint8Array, start: number, length: number, stride: number, count: number) => boolean;
+export type OnBodies = (bytes: Uint8Array, start: number, length: number, stride: number, count: number) => boolean;
 
 /** So many frames of one length in a row are a run. */
 const RUN_FRAMES = 4;
@@ -101,7 +101,7 @@ const NOTHING = Buffer.alloc(0);
  * Cuts a stream of chunks into bodies. Whole frames are handed out in place, without allocation; only a frame that ends
  * in a later chunk is copied. A length above the limit is a fault before any memory is spent on it.
  */
-export class FrameReader {
+export class SpFrameReader {
   /** Length of the frame that was refused, Infinity when it is beyond 2^53; valid after a fault 'too-large'. */
   refusedBytes = 0;
   /** Bodies handed out, and their bytes. */
@@ -111,7 +111,7 @@ export class FrameReader {
   private readonly headerBytes: number;
   private readonly maxBytes: number;
   private readonly onFrame: OnFrame;
-  private readonly onRun: OnRun | null;
+  private readonly onRun: OnBodies | null;
   private readonly claim: (bytes: number) => boolean;
   /** A header that was cut. */
   private readonly header = new Uint8Array(IPC_HEADER_BYTES);
@@ -132,7 +132,7 @@ export class FrameReader {
     ipc: boolean,
     maxBytes: number,
     onFrame: OnFrame,
-    onRun: OnRun | null = null,
+    onRun: OnBodies | null = null,
     claim: (bytes: number) => boolean = () => true,
   ) {
     this.onRun = onRun;

@@ -28,21 +28,21 @@ import { isShared } from '../mqtt/topic.ts';
 import { varintBytes, writeVarint } from '../mqtt/varint.ts';
 import type { Frame } from './codec.ts';
 import { decodeProperties, propertiesBytes, writeProperties } from './property.ts';
-import { Reader } from './reader.ts';
+import { FieldReader } from './reader.ts';
 import { textBytes, writeText, writeUint16 } from './text.ts';
 
 /** Topic Filters in one packet: each may be four bytes on the wire and is a hundred and more in memory. */
 export const MAX_FILTERS = 16_384;
 
 interface Head {
-  reader: Reader;
+  reader: FieldReader;
   packetId: number;
   properties: Properties | null;
 }
 
 /** Packet Identifier and properties, with which all four begin; the fixed header's flags are packet.ts's. */
 function readHead(buffer: Buffer, frame: Frame, version: Version): Head {
-  const reader = new Reader(buffer, frame.bodyStart, frame.end);
+  const reader = new FieldReader(buffer, frame.bodyStart, frame.end);
   const packetId = reader.uint16('packet identifier');
   if (packetId === 0) throw new ProtocolError(PROTOCOL_ERROR, 'packet identifier 0'); // [MQTT-2.2.1-3] [MQTT-2.3.1-1]
   if (version < 5) return { reader, packetId, properties: null };
@@ -120,7 +120,7 @@ export function decodeUnsuback(buffer: Buffer, frame: Frame, version: Version): 
   return { type: UNSUBACK, packetId, reasonCodes: [], properties };
 }
 
-function readCodes(reader: Reader, version: Version, type: number): number[] {
+function readCodes(reader: FieldReader, version: Version, type: number): number[] {
   if (reader.left === 0) throw new ProtocolError(MALFORMED_PACKET, 'acknowledgement without reason codes');
   const codes: number[] = [];
   while (reader.left > 0) {

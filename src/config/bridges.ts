@@ -28,7 +28,7 @@ interface Placed {
 }
 
 /** A rule of forwards, in file order; nngDelimiter is never empty. */
-export type ForwardRule = Effective<ValueOf<typeof FORWARD>> & Placed;
+export type ForwardRuleConfig = Effective<ValueOf<typeof FORWARD>> & Placed;
 /** A rule of subscription, in file order; nngDelimiter is never empty. */
 export type SubscriptionRule = Effective<ValueOf<typeof SUBSCRIPTION>> & Placed;
 
@@ -63,7 +63,7 @@ type Own<K> = Omit<
 >;
 
 interface Sending {
-  readonly forwards: readonly ForwardRule[];
+  readonly forwards: readonly ForwardRuleConfig[];
 }
 interface Receiving {
   readonly subscription: readonly SubscriptionRule[];

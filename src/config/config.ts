@@ -125,7 +125,7 @@ import type { Tree } from './tree.ts';
 
 export type { AuthConfig } from './auth.ts';
 export type {
-  ForwardRule,
+  ForwardRuleConfig,
   MqttBridgeConfig,
   MqttForwardRule,
   MqttSubscriptionRule,

@@ -2,7 +2,7 @@
 // file. Called by gateway/bridges.ts. Pure. A document is a bridge's block; a bare number has the key's unit, as in a
 // file, and a secret that reads "***" keeps the value it has now.
 import type {
-  ForwardRule,
+  ForwardRuleConfig,
   MqttBridgeConfig,
   NngBridgeConfig,
   NngBridgeType,
@@ -126,7 +126,7 @@ export function readRule(name: string, document: Tree): Read<RuleConfig> {
 }
 
 /** One rule of a pub bridge, for "what would this rule do". Pointers are relative to the rule. */
-export function readForward(rule: Tree, compat: NngCompat): Read<ForwardRule> {
+export function readForward(rule: Tree, compat: NngCompat): Read<ForwardRuleConfig> {
   const whole = { enable: true, pub_url: 'inproc://trial', forwards: [rule] };
   return ofRule(readNngPub('trial', whole, compat, null), (bridge) => bridge.forwards[0]);
 }

@@ -9,11 +9,11 @@ import type { CERTIFICATES, LISTENER, LISTENERS, TLS_CLIENT, TLS_SERVER } from '
 /** Without the kinds that are known and not supported. */
 export type ListenerKind = Exclude<keyof ValueOf<typeof LISTENERS>, 'quic'>;
 
-export type TlsVersion = 'TLSv1.2' | 'TLSv1.3';
+export type MinTlsVersion = 'TLSv1.2' | 'TLSv1.3';
 
 /** Server side of TLS: takes the place of transport's TlsServerOptions. */
 export type TlsServerConfig = Omit<Effective<Checked<typeof TLS_SERVER>>, 'keyfile' | 'certfile' | 'minVersion'> & {
-  readonly minVersion: TlsVersion;
+  readonly minVersion: MinTlsVersion;
   readonly keyfile: string;
   readonly certfile: string;
   /** Keys instead of certificates; keyfile and certfile are "" then. */
@@ -21,7 +21,7 @@ export type TlsServerConfig = Omit<Effective<Checked<typeof TLS_SERVER>>, 'keyfi
 };
 /** Client side of TLS: takes the place of transport's TlsClientOptions. */
 export type TlsClientConfig = Omit<Effective<Checked<typeof TLS_CLIENT>>, 'minVersion'> & {
-  readonly minVersion: TlsVersion;
+  readonly minVersion: MinTlsVersion;
   /** A key in hexadecimal instead of certificates. */
   readonly psk?: string | null;
   readonly pskIdentity?: string | null;

@@ -14,9 +14,9 @@ import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem } from './problem.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
-import { parseHocon, type Source } from './text/hocon.ts';
+import { type IncludeSource, parseHocon } from './text/hocon.ts';
 import { type BlockNode, blockNode, MAX_FILE_BYTES } from './text/node.ts';
-import { type Lookup, resolveTree } from './text/resolve.ts';
+import { type EnvLookup, resolveTree } from './text/resolve.ts';
 import { parseToml } from './text/toml.ts';
 
 /** Tried in this order when no file is named. */
@@ -69,7 +69,7 @@ function readMain(
   warnings: Problem[],
   kept: string | undefined,
 ): BlockNode {
-  const lookup: Lookup = (name) => own(env, name);
+  const lookup: EnvLookup = (name) => own(env, name);
   try {
     return typeof main === 'string'
       ? wholeTree(main, cwd, lookup, files, warnings, kept)
@@ -87,7 +87,7 @@ function readMain(
 export function treeOf(
   source: string | { readonly text: string; readonly dialect: 'hocon' | 'toml' },
   cwd: string,
-  env: Lookup,
+  env: EnvLookup,
   files: string[],
   warnings: Problem[],
 ): BlockNode {
@@ -108,7 +108,7 @@ export function treeOf(
 function wholeTree(
   file: string,
   cwd: string,
-  env: Lookup,
+  env: EnvLookup,
   files: string[],
   warnings: Problem[],
   kept: string | undefined,
@@ -183,7 +183,7 @@ function sorted(problems: readonly Problem[]): Problem[] {
 }
 
 /** Opens the main file and what it includes. */
-class Reader implements Source {
+class Reader implements IncludeSource {
   private readonly path: string;
   private readonly name: string;
   private readonly files: string[];

@@ -2,7 +2,14 @@
 // Finds NNG bridges whose frames could come back: what a sub bridge publishes, a pub bridge forwards to where the sub
 // bridge listens. Called by config/build/build.ts. Warns only: such loops are sometimes meant, and a message never goes
 // back through the bridge of its own name.
-import type { ForwardRule, NngConfig, NngPairConfig, NngPubConfig, NngSubConfig, SubscriptionRule } from './bridges.ts';
+import type {
+  ForwardRuleConfig,
+  NngConfig,
+  NngPairConfig,
+  NngPubConfig,
+  NngSubConfig,
+  SubscriptionRule,
+} from './bridges.ts';
 import { meetingPoint, ruleStart } from './build/bridges.ts';
 import { nngBridges } from './nngbridges.ts';
 import type { Sink } from './sink.ts';
@@ -36,7 +43,7 @@ function meet(pub: NngPubConfig | NngPairConfig, sub: NngSubConfig | NngPairConf
   return sub.urls.some((url) => points.has(meetingPoint(url)));
 }
 
-function comesBack(rule: SubscriptionRule, forward: ForwardRule): boolean {
+function comesBack(rule: SubscriptionRule, forward: ForwardRuleConfig): boolean {
   if (!forward.enable || forward.from === 'mqtt') return false;
   if (!filtersMeet(publishedTo(rule), forward.localTopic)) return false;
   const { prefix } = ruleStart(rule.remoteTopic, rule.nngDelimiter);

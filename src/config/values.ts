@@ -53,7 +53,7 @@ export function formatDuration(ms: number): string {
   return `${ms}ms`;
 }
 
-export interface Address {
+export interface ConfiguredAddress {
   /** Without brackets; "0.0.0.0" for `*`. */
   readonly host: string;
   readonly port: number;
@@ -64,7 +64,7 @@ export interface Address {
 const ADDRESS = /^(?:\[([0-9a-fA-F:.%a-zA-Z0-9]{2,60})\]|([^\s:/[\]@]{0,253})):(\d{1,9})(\/\S{0,1000})?$/;
 
 /** "host:port", "[::1]:port", "*:port", with "/path" -> its pieces, or what is wrong with it. */
-export function parseAddress(text: string): Address | string {
+export function parseAddress(text: string): ConfiguredAddress | string {
   const found = ADDRESS.exec(text);
   if (found === null) return 'host:port expected, as in "127.0.0.1:1883" or "[::1]:1883"';
   const port = Number(found[3]);

@@ -12,7 +12,7 @@ import { TokenChecker, type TokenOwner } from './jwt.ts';
 import { LoginLimiter } from './limiter.ts';
 import { type KeptLogins, LoginSessions, sameText } from './login.ts';
 import { Passwords } from './passwords.ts';
-import type { Asking, Caller } from './route.ts';
+import type { Caller, RequestHead } from './route.ts';
 import { asText, fromBase64 } from './text.ts';
 
 export const COOKIE = 'tidegate_session';
@@ -46,7 +46,7 @@ function cookieToken(header: string | undefined): string | null {
  * browser's own word and holds behind a reverse proxy too, where Host is not what the page knows; without it Origin
  * (RFC 6454) has to be this host.
  */
-function foreign({ headers }: Asking): boolean {
+function foreign({ headers }: RequestHead): boolean {
   const site = headers['sec-fetch-site'];
   if (site !== undefined) return site !== 'same-origin' && site !== 'none';
   const { origin, host } = headers;
@@ -109,7 +109,7 @@ export class WebAccess {
   }
 
   /** The caller of a request, or why it is refused. `changes`: it is not a mere read. */
-  async admit(asking: Asking, needed: Role, changes: boolean): Promise<Caller | Answer> {
+  async admit(asking: RequestHead, needed: Role, changes: boolean): Promise<Caller | Answer> {
     if (changes && foreign(asking)) return fail('origin');
     const caller = await this.identify(asking, changes);
     if ('status' in caller) return caller;
@@ -117,12 +117,12 @@ export class WebAccess {
   }
 
   /** For writes that need no credentials (logging in): not for pages of other origins. */
-  admitPublic(asking: Asking): Caller | Answer {
+  admitPublic(asking: RequestHead): Caller | Answer {
     return foreign(asking) ? fail('origin') : { username: '', role: 'viewer', via: 'open' };
   }
 
   /** The user of these credentials, or why they are refused. Used by Basic and by the login page. */
-  async checkPassword(asking: Asking, username: string, password: string): Promise<WebUser | Answer> {
+  async checkPassword(asking: RequestHead, username: string, password: string): Promise<WebUser | Answer> {
     const waitSeconds = this.limiter.waitSeconds(asking.remote);
     if (waitSeconds > 0) return this.locked(waitSeconds);
     if (this.settings().authType === 'jwt') return this.refused(asking, 'credentials', 'scheme');
@@ -135,7 +135,7 @@ export class WebAccess {
   }
 
   /** Tells later whether a caller would still be let in as he was: for answers that stay open. */
-  ticket(asking: Asking, { username, via, lifeMs }: Caller): () => boolean {
+  ticket(asking: RequestHead, { username, via, lifeMs }: Caller): () => boolean {
     if (via === 'socket') return () => true;
     if (via === 'open') return () => isOpen(this.settings());
     if (via === 'jwt') {
@@ -167,17 +167,17 @@ export class WebAccess {
   }
 
   /** The session token a request carries, null when it has none. */
-  tokenOf({ headers }: Asking): string | null {
+  tokenOf({ headers }: RequestHead): string | null {
     return cookieToken(headers.cookie);
   }
 
   /** What the page has to send with changes, null for callers without a session. */
-  csrfOf(asking: Asking): string | null {
+  csrfOf(asking: RequestHead): string | null {
     const token = this.tokenOf(asking);
     return token === null ? null : (this.sessions.find(token)?.csrf ?? null);
   }
 
-  private async identify(asking: Asking, changes: boolean): Promise<Caller | Answer> {
+  private async identify(asking: RequestHead, changes: boolean): Promise<Caller | Answer> {
     const settings = this.settings();
     const { authorization, cookie } = asking.headers;
     if (asking.local === true) return { username: 'local', role: 'admin', via: 'socket' };
@@ -202,7 +202,7 @@ export class WebAccess {
    * Without credentials only requests that name this machine are served: a foreign name that resolves to it is DNS
    * rebinding.
    */
-  private openCaller(asking: Asking, settings: HttpSettings): Caller | Answer {
+  private openCaller(asking: RequestHead, settings: HttpSettings): Caller | Answer {
     if (!isLoopback(settings.host) || !isLoopback(asking.remote))
       return fail('anonymous', undefined, '', this.challenge(asking));
     if (!isLoopback(hostName(asking.headers.host ?? '')))
@@ -210,7 +210,7 @@ export class WebAccess {
     return { username: 'local', role: 'admin', via: 'open' };
   }
 
-  private async fromBasic(asking: Asking, value: string): Promise<Caller | Answer> {
+  private async fromBasic(asking: RequestHead, value: string): Promise<Caller | Answer> {
     const bytes = value.length <= MAX_CREDENTIALS ? fromBase64(value) : null;
     const text = bytes === null ? null : asText(bytes);
     const colon = text?.indexOf(':') ?? -1;
@@ -220,7 +220,7 @@ export class WebAccess {
   }
 
   /** The owner of a bearer token, or why it is refused. Used by Bearer and by the login page. */
-  async fromToken(asking: Asking, token: string): Promise<(Caller & TokenOwner) | Answer> {
+  async fromToken(asking: RequestHead, token: string): Promise<(Caller & TokenOwner) | Answer> {
     const { jwt } = this.settings();
     const waitSeconds = this.limiter.waitSeconds(asking.remote);
     if (waitSeconds > 0) return this.locked(waitSeconds);
@@ -231,7 +231,7 @@ export class WebAccess {
   }
 
   /** The caller of a session cookie; null when there is no such session any more. */
-  private fromSession(asking: Asking, token: string, changes: boolean): Caller | Answer | null {
+  private fromSession(asking: RequestHead, token: string, changes: boolean): Caller | Answer | null {
     const session = this.sessions.find(token);
     if (session === undefined) return null;
     if (!this.holds(session.username, session.credentials)) {
@@ -245,7 +245,7 @@ export class WebAccess {
     return { username: session.username, role: session.role, via: 'session' };
   }
 
-  private refused(asking: Asking, name: 'credentials' | 'token', why: string): Answer {
+  private refused(asking: RequestHead, name: 'credentials' | 'token', why: string): Answer {
     this.failures.value++;
     const locks = this.limiter.failed(asking.remote);
     if (locks) this.log('warn', 'WEB-LOCKED', { remote: asking.remote });
@@ -253,7 +253,7 @@ export class WebAccess {
     return fail(name, undefined, '', this.challenge(asking));
   }
 
-  private lockedNow({ remote }: Asking): Answer {
+  private lockedNow({ remote }: RequestHead): Answer {
     return this.locked(this.limiter.waitSeconds(remote));
   }
 
@@ -262,7 +262,7 @@ export class WebAccess {
   }
 
   /** A script of the console names itself, so that the browser leaves the question to the page. */
-  private challenge(asking: Asking): Record<string, string> {
+  private challenge(asking: RequestHead): Record<string, string> {
     if (asking.headers['x-requested-with'] !== undefined) return { 'www-authenticate': 'Session' };
     const scheme = this.settings().authType === 'jwt' ? 'Bearer' : 'Basic';
     return { 'www-authenticate': `${scheme} realm="tidegate"${scheme === 'Basic' ? ', charset="UTF-8"' : ''}` };

@@ -5,7 +5,7 @@
 import { type Answer, data, done, fail, isObject } from './answer.ts';
 import type { AccountsCaller, AccountsControl, AccountsOutcome, ConsoleOptions, Json, JsonObject } from './console.ts';
 import { collect, PAGE_QUERY, readPage } from './page.ts';
-import { type Call, get, param, type QueryParameter, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, type QueryParameter, write } from './route.ts';
 
 type Act = (accounts: AccountsControl, call: Call) => Answer | Promise<Answer>;
 
@@ -164,14 +164,14 @@ async function replace(accounts: AccountsControl, call: Call): Promise<Answer> {
   return outcomeOf(await accounts.replace(JSON.stringify(call.body), callerOf(call)), false);
 }
 
-export function accountRoutes(options: ConsoleOptions): Route[] {
+export function accountRoutes(options: ConsoleOptions): ApiRoute[] {
   const served =
-    (act: Act): Route['handle'] =>
+    (act: Act): ApiRoute['handle'] =>
     (call) => {
       const accounts = options.accounts?.() ?? null;
       return accounts === null ? fail('accounts') : act(accounts, call);
     };
-  const routes = KINDS.flatMap((kind): Route[] => {
+  const routes = KINDS.flatMap((kind): ApiRoute[] => {
     const all = `/api/v4/mqtt/${kind.plural}`;
     const one = `${all}/{name}`;
     const find: Act = (accounts, call) => {

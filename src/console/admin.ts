@@ -3,7 +3,7 @@
 import { type Answer, data, fail } from './answer.ts';
 import type { Audit } from './audit.ts';
 import type { CertificateView, ConsoleOptions, Json, JsonObject } from './console.ts';
-import { type Call, get, type Route } from './route.ts';
+import { type ApiRoute, type Call, get } from './route.ts';
 
 /** Log lines of one answer. */
 const MAX_LINES = 1000;
@@ -46,7 +46,7 @@ function logLines({ logTail }: ConsoleOptions, call: Call): Answer {
   return data(lines.map((line): Json => ({ ...line })));
 }
 
-export function adminRoutes(options: ConsoleOptions, audit: Audit): Route[] {
+export function adminRoutes(options: ConsoleOptions, audit: Audit): ApiRoute[] {
   return [
     get(
       '/api/v4/access/explain',

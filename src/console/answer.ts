@@ -4,7 +4,7 @@
 
 import type { ServerResponse } from 'node:http';
 import { snakeKeys } from '../base/snakekeys.ts';
-import type { ChangeResult, Json, JsonObject, Problem } from './console.ts';
+import type { ApiProblem, ChangeResult, Json, JsonObject } from './console.ts';
 
 interface CodeRow {
   readonly code: number;
@@ -100,7 +100,7 @@ export function fail(
 }
 
 /** The answer for a document that the schema refuses: the first problem leads, all are listed (at most 20). */
-export function refuse(problems: readonly Problem[]): Answer {
+export function refuse(problems: readonly ApiProblem[]): Answer {
   const first = problems[0];
   const row = CODES.value;
   const message = first === undefined ? row.text : `${row.text}: ${first.message}`;

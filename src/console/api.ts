@@ -7,7 +7,7 @@ import type { ConsoleOptions, Json } from './console.ts';
 import { PROMETHEUS_TYPE, renderMetrics, total } from './metrics.ts';
 import { walk } from './page.ts';
 import { type ProcessMetrics, residentBytes } from './process.ts';
-import { get, type Route } from './route.ts';
+import { type ApiRoute, get } from './route.ts';
 import { dateText, uptimeText } from './text.ts';
 
 /** Nodes and client ids that one topic tree shows; above it the answer says that it is cut. */
@@ -138,7 +138,7 @@ function nanomqPage({ metrics }: ConsoleOptions, process: ProcessMetrics, highes
 }
 
 /** NanoMQ's list of calls. */
-function index(routes: readonly Route[]): Answer {
+function index(routes: readonly ApiRoute[]): Answer {
   const listed = routes.filter(({ path }) => path.startsWith('/api/v4'));
   return data(
     listed.map(({ path, method, text }) => {
@@ -154,7 +154,11 @@ function index(routes: readonly Route[]): Answer {
 }
 
 /** @param all gives the finished list of routes, for the index of them */
-export function apiRoutes(options: ConsoleOptions, process: ProcessMetrics, all: () => readonly Route[]): Route[] {
+export function apiRoutes(
+  options: ConsoleOptions,
+  process: ProcessMetrics,
+  all: () => readonly ApiRoute[],
+): ApiRoute[] {
   const highest = new Highest();
   return [
     get('/api/v4', 'lists all calls', () => index(all())),

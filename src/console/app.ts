@@ -13,9 +13,9 @@ import type { ConsoleOptions, Json } from './console.ts';
 import { HeldBody } from './heldbody.ts';
 import { OpenStreams } from './openstreams.ts';
 import { Rooms } from './rooms.ts';
-import type { Asking, Call, Caller, Route } from './route.ts';
+import type { ApiRoute, Call, Caller, RequestHead } from './route.ts';
 import type { RouteParts } from './routes.ts';
-import { readQuery, readTarget, type Target } from './target.ts';
+import { type RequestTarget, readQuery, readTarget } from './target.ts';
 
 /** Sent with every answer. The pages are all of one origin and hold no inline script. */
 const SECURITY_HEADERS: Readonly<Record<string, string>> = {
@@ -62,11 +62,11 @@ const BUSY = fail('unavailable', 'too many requests at once', '', { 'retry-after
 
 /** A route as the server looks it up: its query names ready, its answer to a wrong method. */
 interface Served {
-  readonly route: Route;
+  readonly route: ApiRoute;
   readonly known: ReadonlySet<string>;
 }
 
-function askingOf({ socket, headers }: IncomingMessage, locals: WeakSet<Socket>): Asking {
+function askingOf({ socket, headers }: IncomingMessage, locals: WeakSet<Socket>): RequestHead {
   const secure = socket instanceof TLSSocket;
   if (locals.has(socket)) return { headers, remote: 'local', secure, local: true };
   const address = socket.remoteAddress ?? '';
@@ -116,7 +116,7 @@ export class App {
   }
 
   /** Loads the router and gives the function that a node:http server calls. */
-  async listener(routes: readonly Route[]): Promise<RequestListener> {
+  async listener(routes: readonly ApiRoute[]): Promise<RequestListener> {
     const { Hono } = await import('hono');
     const { getRequestListener } = await import('@hono/node-server');
     const { RESPONSE_ALREADY_SENT } = await import('@hono/node-server/utils/response');
@@ -213,7 +213,7 @@ export class App {
     this.finish(answer, incoming, outgoing);
   }
 
-  private async admit(asking: Asking, route: Route): Promise<Caller | Answer> {
+  private async admit(asking: RequestHead, route: ApiRoute): Promise<Caller | Answer> {
     if (route.role !== 'public') return this.parts.access.admit(asking, route.role, route.method !== 'GET');
     // Logging in is a write too: a page of somebody else may not do it for the user.
     if (route.method !== 'GET') return this.parts.access.admitPublic(asking);
@@ -221,10 +221,10 @@ export class App {
   }
 
   private async answer(
-    route: Route,
+    route: ApiRoute,
     known: ReadonlySet<string>,
     params: ReadonlyMap<string, string>,
-    asking: Asking,
+    asking: RequestHead,
     caller: Caller,
     incoming: IncomingMessage,
     held: HeldBody,
@@ -250,8 +250,8 @@ export class App {
 
   /** Who has not logged in gets a small body, little time and a share of the places. */
   private async bodyOf(
-    { role }: Route,
-    { remote }: Asking,
+    { role }: ApiRoute,
+    { remote }: RequestHead,
     incoming: IncomingMessage,
     held: HeldBody,
   ): Promise<Buffer | BodyFault | 'busy'> {
@@ -290,7 +290,7 @@ export class App {
     await this.turnAway(fail('path'), incoming, outgoing);
   }
 
-  private async page({ decoded }: Target, asked: IncomingHttpHeaders): Promise<Answer | null> {
+  private async page({ decoded }: RequestTarget, asked: IncomingHttpHeaders): Promise<Answer | null> {
     const { pages } = this.options;
     if (pages === null && decoded === '/') return NO_PAGES;
     if (decoded === '/docs' && (await pages?.page('/docs/')) !== undefined) return TO_DOCS;

@@ -5,7 +5,7 @@ import { type Answer, changed, data, fail, isObject } from './answer.ts';
 import { wantedBlock } from './bridgedocument.ts';
 import type { BridgeRef, BridgeView, ConsoleOptions, Json, JsonObject } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
-import { type Call, get, type QueryParameter, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, type QueryParameter, write } from './route.ts';
 
 /** A name that may stand in a configuration file, a metric label and a URL. */
 const NAME = /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/;
@@ -76,7 +76,7 @@ async function replace({ bridges }: ConsoleOptions, view: BridgeView, call: Call
   return changed(await bridges.change(view, wantedBlock(document, view.enabled, view), keep), 'bridge');
 }
 
-export function bridgeRoutes(options: ConsoleOptions, about: BridgeKind): Route[] {
+export function bridgeRoutes(options: ConsoleOptions, about: BridgeKind): ApiRoute[] {
   const { bridges } = options;
   const { kind, path, words, find, query } = about;
   const one = `${path}/{name}`;
@@ -96,7 +96,7 @@ export function bridgeRoutes(options: ConsoleOptions, about: BridgeKind): Route[
       return typeof keep === 'object' ? keep : work(view, call, keep);
     };
   const remove = on(async (view, _call, keep) => changed(await bridges.remove(view, keep), 'bridge'));
-  const turn = (enable: boolean): Route['handle'] =>
+  const turn = (enable: boolean): ApiRoute['handle'] =>
     on(async (view, _call, keep) => changed(await bridges.switch(view, enable, keep), 'bridge'));
   const change = on((view, call, keep) => replace(options, view, call, keep));
   const read = on((view) => data(shown(view)));

@@ -1,11 +1,12 @@
 // Bridges at run time as REST and console ask for them: views, documents, trials, tests of a connection. Types alone,
 // for console.ts; gateway/bridges.ts does the work. Secrets in views are masked.
+
+import type { BridgeState } from '../bridge/bridge.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { CertificateFacts } from '../transport/transport.ts';
-import type { ChangeResult, JsonObject, Problem } from './console.ts';
+import type { ApiProblem, ChangeResult, JsonObject } from './console.ts';
 
-export type BridgeState = 'starting' | 'listening' | 'connected' | 'retrying' | 'error' | 'denied' | 'disabled';
 /** Names of the blocks of bridges.nng. */
 export type NngDirection = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';
 export interface BridgeRef {
@@ -46,7 +47,7 @@ export interface Trial {
   readonly properties: Properties | null;
 }
 export type TrialResult =
-  | { readonly ok: false; readonly problems: readonly Problem[] }
+  | { readonly ok: false; readonly problems: readonly ApiProblem[] }
   | { readonly ok: true; readonly matched: false; readonly reason: string }
   | { readonly ok: true; readonly matched: true; readonly direction: 'pub'; readonly frame: Uint8Array }
   | {
@@ -108,4 +109,4 @@ export interface ProbeStep {
 export type ProbeResult =
   | { readonly ok: true; readonly steps: readonly ProbeStep[] }
   | { readonly ok: false; readonly why: 'missing' | 'busy' }
-  | { readonly ok: false; readonly why: 'invalid'; readonly problems: readonly Problem[] };
+  | { readonly ok: false; readonly why: 'invalid'; readonly problems: readonly ApiProblem[] };

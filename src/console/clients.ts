@@ -5,7 +5,7 @@ import { isTopicName, matches, parseShare } from '../mqtt/topic.ts';
 import { type Answer, data, done, fail } from './answer.ts';
 import type { ConsoleOptions, Json } from './console.ts';
 import { collect, collectSorted, PAGE_QUERY, readPage } from './page.ts';
-import { type Call, get, param, type QueryParameter, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, type QueryParameter, write } from './route.ts';
 import { payloadFields } from './text.ts';
 
 const CLIENT_QUERY: readonly QueryParameter[] = [
@@ -208,7 +208,7 @@ const SUBSCRIPTION_QUERY: readonly QueryParameter[] = [
   ...PAGE_QUERY,
 ];
 
-export function clientRoutes(options: ConsoleOptions): Route[] {
+export function clientRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
     get('/api/v4/clients', 'clients and sessions', (c) => listClients(options, c, null), 'viewer', CLIENT_QUERY),
     get('/api/v4/clients/{id}', 'one client, or an empty list', (c) => oneClient(options, c)),

@@ -6,7 +6,7 @@ import { type Answer, CODES, changed, data, fail, isObject, json } from './answe
 import type { BridgeView, ChangeResult, ConsoleOptions, Json, JsonObject, ShownConfig } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
 import { bridgeNode } from './mqttbridge.ts';
-import { type Call, get, param, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, write } from './route.ts';
 
 /** What stands where a secret is. */
 export const MASK = '***';
@@ -235,7 +235,7 @@ async function reload({ config }: ConsoleOptions, call: Call): Promise<Answer> {
   return changed(await config.set(values, keep), 'unavailable');
 }
 
-export function configurationRoutes(options: ConsoleOptions): Route[] {
+export function configurationRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
     get('/api/v4/configuration', 'the configuration in the shape of NanoMQ, without secrets', () =>
       configuration(options),

@@ -81,7 +81,6 @@ import type { PastControl } from './pastcontrol.ts';
 export type {
   BridgeControl,
   BridgeRef,
-  BridgeState,
   BridgeView,
   NngDirection,
   ProbeRequest,
@@ -151,7 +150,7 @@ export interface MetricsSettings {
 }
 
 /** What is wrong with a document: a JSON pointer into it (RFC 6901) and a sentence that names the key. */
-export interface Problem {
+export interface ApiProblem {
   readonly pointer: string;
   readonly message: string;
 }
@@ -162,7 +161,7 @@ export type ChangeResult =
   | { readonly ok: false; readonly why: 'exists' }
   /** Nothing is wrong with what was asked for: a disk, for one, did not take it. */
   | { readonly ok: false; readonly why: 'unavailable'; readonly message: string }
-  | { readonly ok: false; readonly why: 'invalid'; readonly problems: readonly Problem[] };
+  | { readonly ok: false; readonly why: 'invalid'; readonly problems: readonly ApiProblem[] };
 
 /** One certificate key of the configuration: what its file says, or why it cannot be read. */
 export interface CertificateView extends Partial<CertificateFacts> {
@@ -175,7 +174,7 @@ export interface CertificateView extends Partial<CertificateFacts> {
 }
 
 /** A rule that runs. */
-export interface RuleView extends RuleStatus {
+export interface RunningRuleView extends RuleStatus {
   /** Its block, with the keys of the file. */
   readonly config: JsonObject;
 }
@@ -186,14 +185,14 @@ export interface RuleSampleTrial {
 }
 /** Rules at run time; as BridgeControl has it for bridges. */
 export interface RuleControl {
-  list(): RuleView[];
+  list(): RunningRuleView[];
   /** Adds a rule or takes another one's place. */
   put(name: string, document: JsonObject, keep?: boolean): Promise<ChangeResult>;
   remove(name: string, keep?: boolean): Promise<ChangeResult>;
   test(
     trial: RuleSampleTrial,
   ): Promise<
-    { readonly ok: true; readonly result: RuleTrial } | { readonly ok: false; readonly problems: readonly Problem[] }
+    { readonly ok: true; readonly result: RuleTrial } | { readonly ok: false; readonly problems: readonly ApiProblem[] }
   >;
   /** Tries a rule on messages that come within `ms`, at most `most` of them. */
   watch(
@@ -202,7 +201,7 @@ export interface RuleControl {
     most: number,
   ): Promise<
     | { readonly ok: true; readonly results: readonly { readonly sample: RuleSample; readonly result: RuleTrial }[] }
-    | { readonly ok: false; readonly problems: readonly Problem[] }
+    | { readonly ok: false; readonly problems: readonly ApiProblem[] }
   >;
 }
 
@@ -260,7 +259,7 @@ export interface LogLine {
   readonly fields: JsonObject;
 }
 /** The last log lines, kept in memory in a bounded number. */
-export interface LogTail {
+export interface LogTailView {
   /** Newest last. */
   recent(limit: number): readonly LogLine[];
   /** Calls `handler` for each new line until the returned function is called. */
@@ -329,7 +328,7 @@ export interface SecurityView {
 }
 
 /** One file of the console pages, held in memory. */
-export interface Page {
+export interface PageFile {
   readonly body: Uint8Array;
   readonly contentType: string;
   /** Quoted, as in the ETag header. */
@@ -341,7 +340,7 @@ export interface Page {
 }
 /** The console pages by exact path ("/", "/assets/app.js"): no path of a file is made from a request. */
 export interface PageSource {
-  page(path: string): Page | undefined | Promise<Page | undefined>;
+  page(path: string): PageFile | undefined | Promise<PageFile | undefined>;
 }
 
 export interface ConsoleOptions {
@@ -379,7 +378,7 @@ export interface ConsoleOptions {
   readonly security?: () => readonly SecurityView[];
   /** null: this gateway has no proxy, keeps no log lines, persists nothing, has no pages. */
   readonly proxy: ProxyControl | null;
-  readonly logTail: LogTail | null;
+  readonly logTail: LogTailView | null;
   readonly store: (() => JsonObject) | null;
   readonly pages: PageSource | null;
   /** True from GW-READY until stop begins: what /readyz tells first. */

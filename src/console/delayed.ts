@@ -3,7 +3,7 @@ import type { DelayedView } from '../broker/broker.ts';
 import { type Answer, data, done, fail } from './answer.ts';
 import type { ConsoleOptions, Json } from './console.ts';
 import { collect, PAGE_QUERY, readPage } from './page.ts';
-import { type Call, get, param, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, write } from './route.ts';
 
 function row({ clock }: ConsoleOptions, message: DelayedView): Json {
   const { id, topic, qos, retain, bytes, clientId, inMs } = message;
@@ -29,7 +29,7 @@ function remove({ broker }: ConsoleOptions, call: Call): Answer {
   return known ? done() : fail('message');
 }
 
-export function delayedRoutes(options: ConsoleOptions): Route[] {
+export function delayedRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
     get('/api/v4/delayed', 'pending delayed messages', (call) => list(options, call), 'viewer', [
       { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },

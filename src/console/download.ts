@@ -5,7 +5,7 @@ import { errorText } from '../base/errors.ts';
 import { type Answer, fail } from './answer.ts';
 import type { JsonObject } from './console.ts';
 
-export interface Page {
+export interface RowPage {
   readonly rows: readonly JsonObject[];
   /** Whether another page follows. */
   readonly more: boolean;
@@ -36,7 +36,12 @@ async function taken(response: ServerResponse, text: string): Promise<void> {
  * @param columns of CSV, in order @param next gives the next page; when it rejects the download is cut, so that nobody
  * takes a part for the whole
  */
-export function download(name: string, format: string, columns: readonly string[], next: () => Promise<Page>): Answer {
+export function download(
+  name: string,
+  format: string,
+  columns: readonly string[],
+  next: () => Promise<RowPage>,
+): Answer {
   if (format !== 'jsonl' && format !== 'csv') return fail('query', 'format must be jsonl or csv');
   const line =
     format === 'jsonl'

@@ -12,7 +12,7 @@ import type { ConsoleOptions, JsonObject } from './console.ts';
 import { Latency } from './latency.ts';
 import { total } from './metrics.ts';
 import { type ProcessMetrics, residentBytes } from './process.ts';
-import { type Call, get, type Route } from './route.ts';
+import { type ApiRoute, type Call, get } from './route.ts';
 
 const MAX_READERS = 32;
 /** Unsent bytes of a reader past which it is cut off: about 1,000 events. */
@@ -307,7 +307,7 @@ export class EventFeed {
   }
 }
 
-export function eventRoutes(feed: EventFeed): Route[] {
+export function eventRoutes(feed: EventFeed): ApiRoute[] {
   return [
     get('/api/v4/events', 'server-sent events: what happens, live', (call) => feed.open(call), 'viewer', [
       { name: 'kinds', text: `any of ${KINDS.join(', ')}, with commas`, type: 'string' },

@@ -3,7 +3,7 @@
 // kept anyway; costs nothing.
 import { type Answer, json } from './answer.ts';
 import type { BridgeView, ConsoleOptions } from './console.ts';
-import { type Call, get, type Route } from './route.ts';
+import { type ApiRoute, type Call, get } from './route.ts';
 
 type Part = 'gateway' | 'listeners' | 'store' | 'bridges';
 
@@ -33,7 +33,7 @@ function readiness(options: ConsoleOptions, call: Call): Answer {
   return json({ status: isReady ? 'ok' : 'unavailable', ...words }, isReady ? 200 : 503);
 }
 
-export function healthRoutes(options: ConsoleOptions): Route[] {
+export function healthRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
     get('/healthz', 'the process answers', () => json({ status: 'ok' }), 'public'),
     get(

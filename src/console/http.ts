@@ -19,7 +19,7 @@ import { EventFeed } from './events.ts';
 import { LoginFile } from './keptlogins.ts';
 import { addressText, Listening, SERVER_OPTIONS } from './listening.ts';
 import type { ProcessMetrics } from './process.ts';
-import type { Route } from './route.ts';
+import type { ApiRoute } from './route.ts';
 import { allRoutes } from './routes.ts';
 
 /** Connections at once, each costing about 20 KB; for one more the oldest that waits for no answer is closed. */
@@ -31,7 +31,7 @@ const KEEP_LOGINS_MS = 5000;
 
 export class HttpServer implements Service {
   /** All that is served; openapi.ts and tests read it. */
-  readonly routes: readonly Route[];
+  readonly routes: readonly ApiRoute[];
   private readonly options: ConsoleOptions;
   private readonly access: WebAccess;
   private readonly feed: EventFeed;

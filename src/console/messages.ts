@@ -9,7 +9,7 @@ import type { Publication } from '../mqtt/message.ts';
 import { isShared, isTopicFilter, matches } from '../mqtt/topic.ts';
 import { type Answer, fail } from './answer.ts';
 import type { ConsoleOptions, Json } from './console.ts';
-import { type Call, get, type Route } from './route.ts';
+import { type ApiRoute, type Call, get } from './route.ts';
 import { payloadFields } from './text.ts';
 
 const MAX_STREAMS = 16;
@@ -133,7 +133,7 @@ function readFilters(query: ReadonlyMap<string, string>): string[] | Answer {
   return wrong === undefined ? filters : fail('query', `${wrong} is not a topic filter`);
 }
 
-export function messageRoutes({ broker, clock }: ConsoleOptions): Route[] {
+export function messageRoutes({ broker, clock }: ConsoleOptions): ApiRoute[] {
   let open = 0;
   const stream = (call: Call): Answer => {
     const filters = readFilters(call.query);

@@ -5,7 +5,7 @@ import { type BridgeKind, bridgeRoutes, wrongName } from './bridgeapi.ts';
 import { wantedBlock } from './bridgedocument.ts';
 import type { BridgeRef, BridgeView, ChangeResult, ConsoleOptions, Json, JsonObject } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
-import { type Call, get, param, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, write } from './route.ts';
 
 function reference(name: string): BridgeRef {
   return { kind: 'mqtt', direction: null, name };
@@ -143,7 +143,7 @@ async function resubscribe(
   return changed(await bridges.change(ref, block, keep), 'bridge');
 }
 
-export function mqttBridgeRoutes(options: ConsoleOptions): Route[] {
+export function mqttBridgeRoutes(options: ConsoleOptions): ApiRoute[] {
   const about: BridgeKind = {
     kind: 'mqtt',
     path: '/api/v4/mqtt/bridges',
@@ -155,7 +155,7 @@ export function mqttBridgeRoutes(options: ConsoleOptions): Route[] {
   return [...bridgeRoutes(options, about), ...nanomqRoutes(options)];
 }
 
-function nanomqRoutes(options: ConsoleOptions): Route[] {
+function nanomqRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
     get('/api/v4/bridges', 'bridges to remote brokers', () => list(options)),
     get('/api/v4/bridges/{name}', 'one bridge, if it exists', (call) => one(options, call)),

@@ -5,7 +5,7 @@ import type { Properties } from '../mqtt/property.ts';
 import { type Answer, data, fail, isObject } from './answer.ts';
 import { type BridgeKind, bridgeRoutes } from './bridgeapi.ts';
 import type { BridgeRef, BridgeView, ConsoleOptions, Json, JsonObject, NngDirection, Trial } from './console.ts';
-import { type Call, param, type QueryParameter, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, param, type QueryParameter, write } from './route.ts';
 import { fromBase64, payloadFields } from './text.ts';
 
 const TYPE_QUERY: readonly QueryParameter[] = [
@@ -95,7 +95,7 @@ function placeOf(document: JsonObject): { direction: NngDirection } | Answer {
   return direction === undefined ? fail('value', TYPES, '/type') : { direction };
 }
 
-export function nngRoutes(options: ConsoleOptions): Route[] {
+export function nngRoutes(options: ConsoleOptions): ApiRoute[] {
   const about: BridgeKind = {
     kind: 'nng',
     path: '/api/v4/nng/bridges',

@@ -2,13 +2,13 @@
 // from routeshapes.ts. Called by routes.ts.
 import { CODES } from './answer.ts';
 import type { Json, JsonObject } from './console.ts';
-import type { Route } from './route.ts';
+import type { ApiRoute } from './route.ts';
 import { ROUTE_SHAPES, type RouteShape } from './routeshapes.ts';
 import { object, ref } from './shape.ts';
 import { SHAPES } from './shapes.ts';
 
 /** Names of the failures that a call may end in, by status, told by what it takes and who may call. */
-function failuresOf(route: Route): readonly number[] {
+function failuresOf(route: ApiRoute): readonly number[] {
   const found = [500];
   if (route.role !== 'public') found.push(401, 403, 429);
   if (route.body !== 'none' || route.query.length > 0) found.push(400);
@@ -60,13 +60,13 @@ function pathParameters(path: string): string[] {
     .map((part) => part.slice(1, -1));
 }
 
-function successType(route: Route): string {
+function successType(route: ApiRoute): string {
   if (route.path.endsWith('/events') || route.path === '/api/v4/mqtt/messages') return 'text/event-stream';
   if (route.path === '/api/v4/recording/export') return 'application/x-ndjson';
   return route.path === '/metrics' || route.path.endsWith('/prometheus') ? 'text/plain' : 'application/json';
 }
 
-function answersOf(route: Route): JsonObject {
+function answersOf(route: ApiRoute): JsonObject {
   const shape = ROUTE_SHAPES.get(`${route.method} ${route.path}`);
   const type = successType(route);
   const schema = shape === undefined || type !== 'application/json' ? {} : successSchema(shape);
@@ -78,7 +78,7 @@ function answersOf(route: Route): JsonObject {
   return { ...answers, default: failure('failed') };
 }
 
-function operation(route: Route): JsonObject {
+function operation(route: ApiRoute): JsonObject {
   const parameters: Json[] = [
     ...pathParameters(route.path).map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } })),
     ...route.query.map(({ name, text, type }) => ({ name, in: 'query', description: text, schema: { type } })),
@@ -101,7 +101,7 @@ function operation(route: Route): JsonObject {
  * @param documents schemas of bridges and rules, by name
  */
 export function describe(
-  routes: readonly Route[],
+  routes: readonly ApiRoute[],
   version: string,
   documents: Readonly<Record<string, JsonObject>> = {},
 ): JsonObject {

@@ -3,7 +3,7 @@
 // those of the console stay in memory. Only files that are listed are known; no path is made from a request.
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import type { Page, PageSource } from './console.ts';
+import type { PageFile, PageSource } from './console.ts';
 
 /** A row of pages.json. */
 interface Listed {
@@ -37,7 +37,7 @@ async function readList(folder: 'web/' | 'docs/'): Promise<Found | null> {
   return null;
 }
 
-async function readPage(base: URL, listed: Listed): Promise<Page> {
+async function readPage(base: URL, listed: Listed): Promise<PageFile> {
   const read = (name: string): Promise<Buffer> => readFile(fileURLToPath(new URL(name, base)));
   const { file, contentType, etag, immutable, gzip } = listed;
   const body = await read(file);
@@ -51,7 +51,7 @@ export async function loadPages(): Promise<PageSource | null> {
   const known = new Map<string, { readonly base: URL; readonly listed: Listed }>();
   for (const { base, list } of docs === null ? [web] : [web, docs])
     for (const listed of list) known.set(listed.path, { base, listed });
-  const kept = new Map<string, Promise<Page>>();
+  const kept = new Map<string, Promise<PageFile>>();
   return {
     page: (path) => {
       const found = known.get(path);

@@ -13,7 +13,7 @@ const MOST_WAITING = 32;
 const MOST_KNOWN = 256;
 
 /** busy: too many passwords are being compared. */
-export type Found = WebUser | 'none' | 'busy';
+export type PasswordResult = WebUser | 'none' | 'busy';
 
 export class Passwords {
   private readonly matchesHash: MatchesHash;
@@ -32,7 +32,7 @@ export class Passwords {
     username: string,
     password: string,
     stop: () => boolean = () => false,
-  ): Promise<Found> {
+  ): Promise<PasswordResult> {
     let plain: WebUser | null = null;
     let hashed: WebUser | null = null;
     // Every user is compared, so that the time does not tell which names exist.

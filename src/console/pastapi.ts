@@ -2,7 +2,7 @@
 import { type Answer, data, fail } from './answer.ts';
 import type { ConsoleOptions, JsonObject, PastControl } from './console.ts';
 import { download } from './download.ts';
-import { type Call, get, type QueryParameter, type Route } from './route.ts';
+import { type ApiRoute, type Call, get, type QueryParameter } from './route.ts';
 import { rangeQuery, readRange, readWhole, type TimeRange } from './timerange.ts';
 
 const EVENT_KINDS = ['gateway', 'configuration', 'bridge', 'alarm', 'login', 'clients'];
@@ -110,7 +110,7 @@ const EVENTS_QUERY: readonly QueryParameter[] = [
   { name: 'format', text: 'jsonl or csv: all of them as a file', type: 'string' },
 ];
 
-export function pastRoutes({ past, clock }: ConsoleOptions): Route[] {
+export function pastRoutes({ past, clock }: ConsoleOptions): ApiRoute[] {
   const control = past?.() ?? null;
   const none = (): Answer => fail('past');
   return [

@@ -5,7 +5,7 @@ import { type Answer, data, fail, isObject, refuse } from './answer.ts';
 import { wrongName } from './bridgeapi.ts';
 import { wantedBlock } from './bridgedocument.ts';
 import type { BridgeRef, ConsoleOptions, Json, JsonObject, NngDirection, ProbeStep } from './console.ts';
-import { type Call, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, write } from './route.ts';
 
 const TYPES: readonly (NngDirection | 'mqtt')[] = ['mqtt', 'pub', 'sub', 'push', 'pull', 'pair', 'req', 'rep'];
 
@@ -44,7 +44,7 @@ async function probe({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
   return result.why === 'missing' ? fail('bridge') : fail('unavailable', 'too many tests at once');
 }
 
-export function probeRoutes(options: ConsoleOptions): Route[] {
+export function probeRoutes(options: ConsoleOptions): ApiRoute[] {
   const text = 'tests the connection of a bridge: name, connection, TLS, handshake';
   return [write('POST', '/api/v4/test_connection', text, 'json', 'admin', (call) => probe(options, call))];
 }

@@ -2,7 +2,7 @@
 // The proxy decides; nothing here knows how it balances.
 import { type Answer, changed, data, fail, isObject } from './answer.ts';
 import type { ConsoleOptions } from './console.ts';
-import { type Call, get, param, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, write } from './route.ts';
 
 function drain({ proxy }: ConsoleOptions, call: Call): Answer {
   if (!isObject(call.body)) return fail('value', 'the body must be an object');
@@ -14,7 +14,7 @@ function drain({ proxy }: ConsoleOptions, call: Call): Answer {
   return changed(proxy.drain(param(call, 'name'), server, on), 'upstream');
 }
 
-export function proxyRoutes(options: ConsoleOptions): Route[] {
+export function proxyRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
     get('/api/v4/proxy/upstreams', 'upstream pools of the proxy and the health of their servers', () =>
       data(options.proxy?.upstreams() ?? []),

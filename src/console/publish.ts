@@ -9,7 +9,7 @@ import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { type Answer, CODES, data, done, fail, isObject } from './answer.ts';
 import type { ConsoleOptions, Json, JsonObject } from './console.ts';
-import { type Call, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, write } from './route.ts';
 import { fromBase64 } from './text.ts';
 
 /** The client id that subscribers' ACL and logs see when the call names none. */
@@ -248,7 +248,7 @@ function failureFields(failure: Answer, index: number): JsonObject {
   return { code: parsed.code, message: parsed.message, pointer: `/${index}${String(parsed.pointer)}` };
 }
 
-export function publishRoutes(options: ConsoleOptions): Route[] {
+export function publishRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
     write('POST', '/api/v4/mqtt/publish', 'publishes a message to one or more topics', 'json', 'operator', (call) =>
       publishOne(options, call),

@@ -2,9 +2,9 @@
 import { snakeKeys } from '../base/snakekeys.ts';
 import { data } from './answer.ts';
 import type { ConsoleOptions, JsonObject } from './console.ts';
-import { get, type Route } from './route.ts';
+import { type ApiRoute, get } from './route.ts';
 
-export function quotaRoutes({ broker }: ConsoleOptions): Route[] {
+export function quotaRoutes({ broker }: ConsoleOptions): ApiRoute[] {
   return [
     get('/api/v4/quotas', 'quotas: limits, how often each was exceeded, what their scopes use', () =>
       data(

@@ -6,7 +6,7 @@ import { type Answer, data, done, fail, json } from './answer.ts';
 import type { ConsoleOptions, Json, JsonObject, RecordingControl } from './console.ts';
 import { download } from './download.ts';
 import { asked } from './pastapi.ts';
-import { type Call, get, param, type QueryParameter, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, type QueryParameter, write } from './route.ts';
 import { payloadFields } from './text.ts';
 import { rangeQuery, readMoment, readRange, readWhole, type TimeRange } from './timerange.ts';
 
@@ -184,10 +184,10 @@ function stop(control: RecordingControl, call: Call): Answer {
 
 const TOPIC: QueryParameter = { name: 'topic', text: 'topic filter, # by default', type: 'string' };
 
-export function recordingRoutes({ past, clock }: ConsoleOptions): Route[] {
+export function recordingRoutes({ past, clock }: ConsoleOptions): ApiRoute[] {
   const control = past?.()?.recording ?? null;
   const using =
-    (handle: (control: RecordingControl, call: Call, nowMs: number) => Promise<Answer> | Answer): Route['handle'] =>
+    (handle: (control: RecordingControl, call: Call, nowMs: number) => Promise<Answer> | Answer): ApiRoute['handle'] =>
     (call) =>
       control === null ? fail('recording') : handle(control, call, clock.now());
   const path = '/api/v4/recording';

@@ -4,7 +4,7 @@ import type { Message } from '../mqtt/message.ts';
 import { type Answer, data, done, fail } from './answer.ts';
 import type { ConsoleOptions, Json } from './console.ts';
 import { collect, PAGE_QUERY, readPage } from './page.ts';
-import { type Call, get, param, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, write } from './route.ts';
 import { payloadFields } from './text.ts';
 
 /** Bytes of a payload that a list shows; one message shows all up to the second figure. */
@@ -61,7 +61,7 @@ function clear(options: ConsoleOptions, call: Call): Answer {
   return outcome === 'accepted' || outcome === 'no-subscribers' ? done() : fail('unavailable', `publish ${outcome}`);
 }
 
-export function retainedRoutes(options: ConsoleOptions): Route[] {
+export function retainedRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
     get('/api/v4/retained', 'retained messages', (call) => list(options, call), 'viewer', [
       { name: 'filter', text: 'topic filter, # by default', type: 'string' },

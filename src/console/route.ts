@@ -15,7 +15,7 @@ export interface Caller {
 }
 
 /** What is known of a request before anything of its body is read. */
-export interface Asking {
+export interface RequestHead {
   readonly headers: IncomingHttpHeaders;
   /** Address without port. */
   readonly remote: string;
@@ -33,7 +33,7 @@ export interface Call {
   /** The parsed body; null when there is none. */
   readonly body: Json;
   readonly caller: Caller;
-  readonly asking: Asking;
+  readonly asking: RequestHead;
 }
 
 export interface QueryParameter {
@@ -42,7 +42,7 @@ export interface QueryParameter {
   readonly type: 'string' | 'integer' | 'boolean';
 }
 
-export interface Route {
+export interface ApiRoute {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   /** As OpenAPI writes it: /api/v4/clients/{id}. */
   readonly path: string;
@@ -61,10 +61,10 @@ export interface Route {
 export function get(
   path: string,
   text: string,
-  handle: Route['handle'],
-  role: Route['role'] = 'viewer',
+  handle: ApiRoute['handle'],
+  role: ApiRoute['role'] = 'viewer',
   query: readonly QueryParameter[] = [],
-): Route {
+): ApiRoute {
   return { method: 'GET', path, role, text, query, body: 'none', handle };
 }
 
@@ -73,11 +73,11 @@ export function write(
   method: 'POST' | 'PUT' | 'DELETE',
   path: string,
   text: string,
-  body: Route['body'],
+  body: ApiRoute['body'],
   role: Role,
-  handle: Route['handle'],
+  handle: ApiRoute['handle'],
   query: readonly QueryParameter[] = [],
-): Route {
+): ApiRoute {
   return { method, path, role, text, query, body, handle };
 }
 

@@ -24,7 +24,7 @@ import { publishRoutes } from './publish.ts';
 import { quotaRoutes } from './quotas.ts';
 import { recordingRoutes } from './recordingapi.ts';
 import { retainedRoutes } from './retained.ts';
-import { get, type Route } from './route.ts';
+import { type ApiRoute, get } from './route.ts';
 import { ruleRoutes } from './ruleapi.ts';
 import { securityRoutes } from './security.ts';
 import { sessionRoutes } from './session.ts';
@@ -45,8 +45,8 @@ export interface RouteParts {
 /** Bridges and rules without shapes: what tests without a configuration see. */
 const NO_DOCUMENTS = {};
 
-export function allRoutes({ options, access, audit, feed, process }: RouteParts): readonly Route[] {
-  const routes: Route[] = [
+export function allRoutes({ options, access, audit, feed, process }: RouteParts): readonly ApiRoute[] {
+  const routes: ApiRoute[] = [
     ...healthRoutes(options),
     ...adminRoutes(options, audit),
     ...apiRoutes(options, process, () => routes),

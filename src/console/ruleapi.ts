@@ -2,16 +2,16 @@
 // A document has the keys of rules.<name>; the schema and the engine decide what is right, not this file.
 import { type Answer, changed, data, fail, isObject } from './answer.ts';
 import { wrongName } from './bridgeapi.ts';
-import type { ConsoleOptions, Json, JsonObject, RuleControl, RuleView } from './console.ts';
+import type { ConsoleOptions, Json, JsonObject, RuleControl, RunningRuleView } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
-import { type Call, get, param, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, write } from './route.ts';
 import { fromBase64, payloadFields } from './text.ts';
 
 /** Bounds of a trial on live messages. */
 const MOST_SECONDS = 60;
 const MOST_MESSAGES = 100;
 
-function shown({ name, enabled, from, to, matched, passed, dropped, lastError, config }: RuleView): JsonObject {
+function shown({ name, enabled, from, to, matched, passed, dropped, lastError, config }: RunningRuleView): JsonObject {
   const error: Json =
     lastError === null
       ? null
@@ -103,7 +103,7 @@ function refused(problems: readonly { readonly pointer: string; readonly message
   return fail('value', first?.message, `/rule${first?.pointer ?? ''}`);
 }
 
-export function ruleRoutes({ rules }: ConsoleOptions): Route[] {
+export function ruleRoutes({ rules }: ConsoleOptions): ApiRoute[] {
   if (rules === undefined) return [get('/api/v4/rules', 'lists the rules', () => fail('rules'))];
   const one = '/api/v4/rules/{name}';
   const find = (call: Call): Answer => {

@@ -2,12 +2,12 @@
 // never a secret.
 import { data } from './answer.ts';
 import type { ConsoleOptions, Json } from './console.ts';
-import { get, type Route } from './route.ts';
+import { type ApiRoute, get } from './route.ts';
 
 /** User names that one answer shows of one listener. */
 const MAX_USERS = 5000;
 
-export function securityRoutes(options: ConsoleOptions): Route[] {
+export function securityRoutes(options: ConsoleOptions): ApiRoute[] {
   const rows = (): Json =>
     (options.security?.() ?? []).map((view) => ({
       listener: view.listener,

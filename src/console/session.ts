@@ -4,7 +4,7 @@ import { COOKIE, type WebAccess } from './access.ts';
 import { type Answer, data, done, fail, isObject, json } from './answer.ts';
 import type { Audit } from './audit.ts';
 import type { LoginSession } from './login.ts';
-import { type Call, get, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, write } from './route.ts';
 
 function cookie(token: string, secure: boolean, more = ''): Record<string, string> {
   return { 'set-cookie': `${COOKIE}=${token}; Path=/; HttpOnly; SameSite=Strict${secure ? '; Secure' : ''}${more}` };
@@ -32,8 +32,8 @@ async function login(access: WebAccess, audit: Audit, call: Call): Promise<Answe
   return opened(access.sessions.open(user.username, user.role, access.credentialsOf(user)), asking.secure);
 }
 
-export function sessionRoutes(access: WebAccess, audit: Audit): Route[] {
-  const enter: Route = {
+export function sessionRoutes(access: WebAccess, audit: Audit): ApiRoute[] {
+  const enter: ApiRoute = {
     method: 'POST',
     path: '/api/v4/login',
     role: 'public',

@@ -4,7 +4,7 @@
 import { type Answer, changed, data, done, fail, isObject } from './answer.ts';
 import type { ConsoleOptions, Json, JsonObject } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
-import { type Call, get, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, write } from './route.ts';
 
 /** Keys of one call, and bytes of one of their values. */
 const MAX_KEYS = 256;
@@ -45,7 +45,7 @@ async function set({ config }: ConsoleOptions, call: Call): Promise<Answer> {
   return config.check === undefined ? done() : changed(config.check(values), 'unavailable');
 }
 
-export function settingRoutes(options: ConsoleOptions): Route[] {
+export function settingRoutes(options: ConsoleOptions): ApiRoute[] {
   const keys = (): Json => (options.config.keys?.() ?? []).map((key): Json => ({ ...key }));
   return [
     get('/api/v4/config/keys', 'every key of the configuration: type, text, default', () => data(keys())),

@@ -1,10 +1,10 @@
 // REST: Sparkplug B edge nodes, devices, their metrics, host applications, and single messages decoded, with the shapes
 // of these calls. Called by routes.ts and routeshapes.ts.
-import type { Address, Listed, SparkplugControl } from '../sparkplug/sparkplug.ts';
+import type { Listed, NodeAddress, SparkplugControl } from '../sparkplug/sparkplug.ts';
 import { type Answer, data, done, fail } from './answer.ts';
 import type { ConsoleOptions, Json, JsonObject } from './console.ts';
 import { collect, PAGE_QUERY, readPage } from './page.ts';
-import { type Call, get, param, type QueryParameter, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, type QueryParameter, write } from './route.ts';
 import type { RouteShape } from './routeshapes.ts';
 import { ANY, FLAG, INT, list, nullable, object, TEXT, words } from './shape.ts';
 
@@ -60,7 +60,7 @@ export const SPARKPLUG_SHAPES: readonly [string, RouteShape][] = [
   ],
 ];
 
-function addressOf(call: Call): Address {
+function addressOf(call: Call): NodeAddress {
   return { group: param(call, 'group'), node: param(call, 'node'), device: call.query.get('device') ?? '' };
 }
 
@@ -95,7 +95,7 @@ async function decode({ sparkplug, clock }: ConsoleOptions, { body }: Call): Pro
   return data(typeof found === 'string' ? { message: null, error: found } : { message: found, error: null });
 }
 
-export function sparkplugRoutes(options: ConsoleOptions): Route[] {
+export function sparkplugRoutes(options: ConsoleOptions): ApiRoute[] {
   const control = options.sparkplug?.control ?? null;
   const enabled = (handle: typeof metrics) => (call: Call) =>
     control === null ? fail('sparkplug') : handle(control, call);

@@ -1,7 +1,7 @@
 // The request target: checked before any router sees it. Called by app.ts. A path that is not plain is refused, never
 // repaired. Source: RFC 3986 sections 2.1 (escapes) and 3.3 (path), RFC 9112 section 3.2.1 (origin form).
 
-export interface Target {
+export interface RequestTarget {
   /** As sent, still escaped. */
   readonly path: string;
   /** Decoded once; for looking up pages. */
@@ -11,7 +11,7 @@ export interface Target {
 }
 
 /** null: not origin form, bad escapes, control characters, a backslash, an empty or dot segment. */
-export function readTarget(url: string): Target | null {
+export function readTarget(url: string): RequestTarget | null {
   const mark = url.indexOf('?');
   const path = mark < 0 ? url : url.slice(0, mark);
   const query = mark < 0 ? '' : url.slice(mark + 1);

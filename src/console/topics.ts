@@ -5,7 +5,7 @@ import { isTopicFilter, matches } from '../mqtt/topic.ts';
 import { type Answer, data, fail } from './answer.ts';
 import type { ConsoleOptions, JsonObject } from './console.ts';
 import { collectSorted, PAGE_QUERY, readPage } from './page.ts';
-import { type Call, get, param, type QueryParameter, type Route } from './route.ts';
+import { type ApiRoute, type Call, get, param, type QueryParameter } from './route.ts';
 import { payloadFields } from './text.ts';
 
 /** Bytes of a payload that a list shows. */
@@ -147,7 +147,7 @@ const QUERY: readonly QueryParameter[] = [
   ...PAGE_QUERY,
 ];
 
-export function topicRoutes(options: ConsoleOptions): Route[] {
+export function topicRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
     get(
       '/api/v4/topics',

@@ -4,7 +4,7 @@
 import { type Answer, changed, data, fail, isObject } from './answer.ts';
 import { type ConsoleOptions, type Json, ROLES, type Role, type WebUser } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
-import { type Call, get, param, type Route, write } from './route.ts';
+import { type ApiRoute, type Call, get, param, write } from './route.ts';
 
 /** A name that can be a key of the configuration. */
 const NAME = /^[A-Za-z0-9_-]{1,64}$/;
@@ -79,7 +79,7 @@ async function remove(options: ConsoleOptions, call: Call): Promise<Answer> {
   return changed(await options.config.set(new Map([[`http_server.users.${found.name}.enable`, false]]), keep), 'user');
 }
 
-export function userRoutes(options: ConsoleOptions): Route[] {
+export function userRoutes(options: ConsoleOptions): ApiRoute[] {
   const one = '/api/v4/users/{name}';
   return [
     get('/api/v4/users', 'users of console and API with their roles', () => list(options), 'admin'),

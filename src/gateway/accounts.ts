@@ -1,7 +1,7 @@
 // Users, groups and roles at run time, as the rest of the gateway has them: commands over MQTT
 // ($CONTROL/dynamic-security/v1) and REST go in, and what a change takes away ends at once. Made by gateway.ts; the
 // rules are auth/accounts/'s. Source: the interface of mosquitto's dynamic security plugin.
-import type { Accounts, Change, Changer, Outcome } from '../auth/accounts/accounts.ts';
+import type { Accounts, AccountsChange, Changer, CommandsOutcome } from '../auth/accounts/accounts.ts';
 import { MOST_COMMANDS, MOST_REQUEST_BYTES } from '../auth/accounts/accounts.ts';
 import { members } from '../auth/accounts/commands.ts';
 import { shownAccount, shownGroup, shownRole } from '../auth/accounts/shown.ts';
@@ -15,7 +15,7 @@ import type { AccountsControl, AccountsOutcome, JsonObject } from '../console/co
 import type { Publication } from '../mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 
-type Noted = (change: Change) => void;
+type Noted = (change: AccountsChange) => void;
 
 const NOT_JSON = { responses: [{ command: 'Unknown command', error: 'Payload not valid JSON' }] };
 
@@ -114,7 +114,7 @@ export class AccountsService {
     });
   }
 
-  private async changed(change: Change): Promise<void> {
+  private async changed(change: AccountsChange): Promise<void> {
     const enforced = this.enforce((listener, username) => this.access.ends(listener, username, change.ended));
     for (const note of this.noted) note(change);
     await enforced;
@@ -191,7 +191,7 @@ function commandsOf(text: string): unknown[] | object {
   return commands.length > MOST_COMMANDS ? failed(`More than ${MOST_COMMANDS} commands`) : commands;
 }
 
-function told(outcome: Outcome): AccountsOutcome {
+function told(outcome: CommandsOutcome): AccountsOutcome {
   if (!outcome.ok) return outcome;
   return { ok: true, responses: outcome.responses as readonly JsonObject[] };
 }

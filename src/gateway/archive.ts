@@ -6,7 +6,7 @@ import type { ReplayRequest, ReplayView } from '../archive/archive.ts';
 import type { Happenings } from '../archive/happenings.ts';
 import { Recorder } from '../archive/recorder.ts';
 import { Replay } from '../archive/replay.ts';
-import { Sampler, type Source } from '../archive/sampler.ts';
+import { FigureSampler, type FigureSource } from '../archive/sampler.ts';
 import { ArchiveThread } from '../archive/thread.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
@@ -31,12 +31,12 @@ export interface PastParts {
   readonly small: boolean;
 }
 
-export class Past {
+export class ArchiveWiring {
   private readonly parts: PastParts;
   private readonly thread: ArchiveThread | null;
   private config: RecordConfig;
   private recorder: Recorder | null = null;
-  private sampler: Sampler | null = null;
+  private sampler: FigureSampler | null = null;
   private readonly replays: Replay[] = [];
   private lastReplay = 0;
   private readonly endings: (() => void)[] = [];
@@ -71,8 +71,8 @@ export class Past {
   }
 
   /** Figures of the console, looked at from now on. */
-  sample(source: Source): void {
-    this.sampler = new Sampler(this.parts.clock, source);
+  sample(source: FigureSource): void {
+    this.sampler = new FigureSampler(this.parts.clock, source);
     this.sampler.start(this.thread);
   }
 

@@ -3,7 +3,7 @@
 // judged.
 import { type AclFile, loadAclFile } from '../auth/aclfile.ts';
 import type { Identity } from '../auth/auth.ts';
-import { Rules } from '../auth/rules.ts';
+import { AclRules } from '../auth/rules.ts';
 import { WRITE } from '../auth/ruletree.ts';
 import type { Config } from '../config/config.ts';
 import { nngBridges } from '../config/nngbridges.ts';
@@ -29,7 +29,7 @@ interface Inbound {
 export async function bridgeRights(config: Config): Promise<Problem[]> {
   const { aclFile, acl, noMatch } = config.auth;
   const file = aclFile === null ? null : await loadAclFile(aclFile).catch(() => null);
-  const rules = acl === null ? null : new Rules({ rules: acl, noMatch });
+  const rules = acl === null ? null : new AclRules({ rules: acl, noMatch });
   if (file === null && rules === null) return [];
   return inbound(config).flatMap((bridge) => {
     const { username, clientId, key, at, topics } = bridge;
@@ -41,7 +41,7 @@ export async function bridgeRights(config: Config): Promise<Problem[]> {
   });
 }
 
-function mayPublish(who: Identity, topic: string, file: AclFile | null, rules: Rules | null): boolean {
+function mayPublish(who: Identity, topic: string, file: AclFile | null, rules: AclRules | null): boolean {
   if (file !== null && !file.allows(who, topic, WRITE)) return false;
   return rules === null || rules.allows(who, 'publish', topic);
 }

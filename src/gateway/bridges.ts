@@ -36,7 +36,7 @@ interface Block {
 }
 
 /** Whoever writes changes that are to stay. */
-export interface Keeper {
+export interface ChangeWriter {
   keep(what: string, planner: Planner): Promise<ChangeResult>;
 }
 
@@ -60,11 +60,11 @@ function typeOf(ref: BridgeRef): BridgeType | null {
 export class BridgesControl implements BridgeControl {
   private readonly supervisor: Supervisor;
   private readonly blocks = new Map<string, Block>();
-  private readonly keeper: Keeper;
+  private readonly keeper: ChangeWriter;
   private compat: NngCompat = 'documented';
   private probing = 0;
 
-  constructor(supervisor: Supervisor, keeper: Keeper) {
+  constructor(supervisor: Supervisor, keeper: ChangeWriter) {
     this.supervisor = supervisor;
     this.keeper = keeper;
   }

@@ -89,7 +89,7 @@ export function daysLeft(validTo: number, nowMs: number): number {
   return Math.floor((validTo - nowMs) / DAY_MS);
 }
 
-export interface WatchParts {
+export interface CertificateWatchParts {
   readonly clock: Clock;
   readonly log: Log;
   readonly metrics: Metrics;
@@ -99,14 +99,14 @@ export interface WatchParts {
 
 /** Looks at start, at each reload and four times a day. */
 export class CertificateWatch {
-  private readonly parts: WatchParts;
+  private readonly parts: CertificateWatchParts;
   private timer: Timer | null = null;
   /** Keys in the registry. */
   private shown = new Set<string>();
   /** When each key was last warned of, wall-clock milliseconds. */
   private readonly warned = new Map<string, number>();
 
-  constructor(parts: WatchParts) {
+  constructor(parts: CertificateWatchParts) {
     this.parts = parts;
   }
 

@@ -11,13 +11,13 @@ import type { Metrics } from '../base/metrics.ts';
 import { snakeKeys } from '../base/snakekeys.ts';
 import type { Turn } from '../base/turn.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
-import type { CertificateView, JsonObject, LogTail as LogLines } from '../console/console.ts';
+import type { CertificateView, JsonObject, LogTailView } from '../console/console.ts';
 import type { HttpServer } from '../console/http.ts';
 import type { ProcessMetrics } from '../console/process.ts';
 import type { Proxies } from '../proxy/proxies.ts';
 import type { SparkplugAccess } from '../sparkplug/sparkplug.ts';
 import { version } from '../version.ts';
-import type { Past } from './archive.ts';
+import type { ArchiveWiring } from './archive.ts';
 import { explainer } from './explain.ts';
 import { httpSettings, loginsPath, metricsSettings, sessionLimits } from './options.ts';
 import type { Part, Running, RunningConfig } from './running.ts';
@@ -42,7 +42,7 @@ export interface WebParts {
   readonly controlFolder: string | null;
   readonly certificates: () => readonly CertificateView[];
   /** null: nothing of the past is kept. */
-  readonly past: () => Past | null;
+  readonly past: () => ArchiveWiring | null;
   readonly sparkplug: SparkplugAccess;
 }
 
@@ -165,7 +165,7 @@ export class Web {
     return snakeKeys(this.parts.proxies()?.upstreams() ?? []) as JsonObject[];
   }
 
-  private logLines(): LogLines | null {
+  private logLines(): LogTailView | null {
     const { tail } = this.parts;
     if (tail === null) return null;
     const plain = (line: ReturnType<LogTail['recent']>[number]) => ({

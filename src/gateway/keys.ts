@@ -1,6 +1,6 @@
 // The configuration's schema as a flat list of keys, for the console. Given to console/ by console.ts; called only when
 // somebody asks. Defaults are shown in the form that `check --print` shows values in, so that both can be compared.
-import type { Fields, Key } from '../config/schema/key.ts';
+import type { BlockKeys, Key } from '../config/schema/key.ts';
 import { SECTIONS } from '../config/schema/schema.ts';
 import { DEFAULTS, Sink } from '../config/sink.ts';
 import type { ConfigKey, Json } from '../console/console.ts';
@@ -12,7 +12,7 @@ function shownDefault(key: Key<unknown>): Json | undefined {
   return key.show(value, true) as Json | undefined;
 }
 
-function walk(fields: Fields, prefix: string, found: ConfigKey[]): void {
+function walk(fields: BlockKeys, prefix: string, found: ConfigKey[]): void {
   for (const [name, key] of Object.entries(fields)) {
     if (key.doc.ignored !== true) add(key, prefix === '' ? name : `${prefix}.${name}`, found);
   }

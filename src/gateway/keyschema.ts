@@ -2,7 +2,7 @@
 // Made from the same keys that validate a file and a document, so that both always agree. Called by console.ts when
 // somebody asks for the description. Pure.
 import { BRIDGE_KEYS } from '../config/documents.ts';
-import type { Fields, Key } from '../config/schema/key.ts';
+import type { BlockKeys, Key } from '../config/schema/key.ts';
 import { RULE } from '../config/schema/rules.ts';
 import type { Json, JsonObject } from '../console/console.ts';
 
@@ -46,7 +46,7 @@ function nullIfOptional(schema: JsonObject, fallback: unknown): JsonObject {
   return { ...schema, type: [...(Array.isArray(type) ? type : [type]), 'null'] };
 }
 
-function fieldsSchema(fields: Fields): JsonObject {
+function fieldsSchema(fields: BlockKeys): JsonObject {
   const properties: Record<string, Json> = Object.create(null);
   const required: string[] = [];
   for (const [name, key] of Object.entries(fields)) {

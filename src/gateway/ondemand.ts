@@ -14,7 +14,7 @@ import type { Proxies } from '../proxy/proxies.ts';
 import type { Sparkplug } from '../sparkplug/service.ts';
 import type { SparkplugAccess } from '../sparkplug/sparkplug.ts';
 import type { Webhook } from '../webhook/webhook.ts';
-import type { Past } from './archive.ts';
+import type { ArchiveWiring } from './archive.ts';
 import { proxiesOptions } from './options.ts';
 import { proxyTransports } from './transports.ts';
 
@@ -34,7 +34,7 @@ export interface OnDemandParts {
 
 export class OnDemand {
   webhook: Webhook | null = null;
-  past: Past | null = null;
+  past: ArchiveWiring | null = null;
   sparkplug: Sparkplug | null = null;
   proxies: Proxies | null = null;
   private readonly parts: OnDemandParts;
@@ -63,10 +63,10 @@ export class OnDemand {
   }
 
   async startPast(config: Config, broker: Engine): Promise<void> {
-    const { Past } = await import('./archive.ts');
+    const { ArchiveWiring } = await import('./archive.ts');
     const { clock, ledger, log, metrics, happenings } = this.parts;
     const small = config.broker.profile === 'small';
-    this.past = new Past(config, { broker, clock, ledger, log, metrics, happenings, small });
+    this.past = new ArchiveWiring(config, { broker, clock, ledger, log, metrics, happenings, small });
     this.past.start();
   }
 

@@ -20,7 +20,7 @@ export const PROBE_MS = 15_000;
 /** For one attempt to connect. */
 const CONNECT_MS = 6000;
 
-export interface Place {
+export interface ProbeAddress {
   readonly host: string;
   readonly port: number;
 }
@@ -42,7 +42,7 @@ export class Steps {
 }
 
 /** Addresses of a host. Gives false where there are none. */
-export async function resolveStep({ host }: Place, keys: Keys, steps: Steps): Promise<boolean> {
+export async function resolveStep({ host }: ProbeAddress, keys: Keys, steps: Steps): Promise<boolean> {
   if (isIP(host) !== 0) return true;
   const startedMs = performance.now();
   try {
@@ -62,7 +62,7 @@ function since(startedMs: number): number {
 }
 
 /** A connected socket, or null where it failed; the caller destroys it. */
-export async function connectStep(place: Place, keys: Keys, steps: Steps): Promise<Socket | null> {
+export async function connectStep(place: ProbeAddress, keys: Keys, steps: Steps): Promise<Socket | null> {
   const startedMs = performance.now();
   const about = place.host.includes(':') ? `[${place.host}]:${place.port}` : `${place.host}:${place.port}`;
   try {
@@ -76,7 +76,7 @@ export async function connectStep(place: Place, keys: Keys, steps: Steps): Promi
   }
 }
 
-function connected({ host, port }: Place): Promise<Socket> {
+function connected({ host, port }: ProbeAddress): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
     const timer = setTimeout(
@@ -158,7 +158,7 @@ export async function probeMqttBridge(options: MqttBridgeOptions, publishTo: str
 }
 
 /** Host and port of a target; null for those without. */
-export function placeOf(target: DialTarget): Place | null {
+export function placeOf(target: DialTarget): ProbeAddress | null {
   if (target.kind === 'tcp' || target.kind === 'tls') return { host: target.host, port: target.port };
   if (target.kind !== 'ws' && target.kind !== 'wss') return null;
   const { hostname, port } = new URL(target.url);

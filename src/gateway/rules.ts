@@ -14,14 +14,14 @@ import { same, valueAt, withNode, withoutNode } from '../config/keep.ts';
 import { ConfigError, type Problem } from '../config/problem.ts';
 import type { RuleConfig } from '../config/rules.ts';
 import type { Tree } from '../config/tree.ts';
-import type { ChangeResult, JsonObject, RuleControl, RuleSampleTrial, RuleView } from '../console/console.ts';
+import type { ChangeResult, JsonObject, RuleControl, RuleSampleTrial, RunningRuleView } from '../console/console.ts';
 import type { RuleProblem } from '../rules/compiler.ts';
 import type { Rules } from '../rules/engine.ts';
 import type { PayloadDecoder, RuleOptions } from '../rules/rules.ts';
 import type { Webhook } from '../webhook/webhook.ts';
-import type { Keeper } from './bridges.ts';
+import type { ChangeWriter } from './bridges.ts';
 
-export interface RulesParts {
+export interface RuleWiringParts {
   readonly broker: Broker;
   /** Those of now: they start after the rules. */
   readonly bridges: () => Supervisor | null;
@@ -32,7 +32,7 @@ export interface RulesParts {
   readonly turn: Turn;
   readonly log: Log;
   readonly metrics: Metrics;
-  readonly keeper: Keeper;
+  readonly keeper: ChangeWriter;
 }
 
 /** A rule without what says where it was written. */
@@ -61,12 +61,12 @@ export async function checkRules(config: Config): Promise<void> {
 }
 
 export class RulesControl implements RuleControl {
-  private readonly parts: RulesParts;
+  private readonly parts: RuleWiringParts;
   private engine: Rules | null = null;
   /** Documents of the rules that run, as they were written. */
   private readonly documents = new Map<string, JsonObject>();
 
-  constructor(parts: RulesParts) {
+  constructor(parts: RuleWiringParts) {
     this.parts = parts;
   }
 
@@ -93,7 +93,7 @@ export class RulesControl implements RuleControl {
     this.engine = null;
   }
 
-  list(): RuleView[] {
+  list(): RunningRuleView[] {
     return (this.engine?.list() ?? []).map((status) => ({ ...status, config: this.documents.get(status.name) ?? {} }));
   }
 

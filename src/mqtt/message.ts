@@ -344,3 +344,6 @@ export class Publication {
     this.kept = message;
   }
 }
+
+/** Gets a message of an NNG bridge: payload = bytes[start, end), valid until it returns. */
+export type Taker = (topic: string, bytes: Uint8Array, start: number, end: number, qos: Qos, retain: boolean) => void;

@@ -15,7 +15,7 @@ export type Status = 200 | 400 | 403 | 500 | 502 | 503;
 /** Of connections that reached no server. */
 export const FAULTS = [400, 403, 500, 502, 503] as const;
 
-export interface Entry {
+export interface AccessEntry {
   /** Wall-clock ms of the end. */
   readonly timeMs: number;
   readonly remoteAddress: string;
@@ -39,7 +39,7 @@ export interface Entry {
   readonly facts: Facts;
 }
 
-export function jsonFields(entry: Entry): Record<string, string | number | null> {
+export function jsonFields(entry: AccessEntry): Record<string, string | number | null> {
   return {
     time: new Date(entry.timeMs).toISOString(),
     remote_addr: entry.remoteAddress,
@@ -58,7 +58,7 @@ export function jsonFields(entry: Entry): Record<string, string | number | null>
   };
 }
 
-export function jsonLine(entry: Entry): string {
+export function jsonLine(entry: AccessEntry): string {
   return jsonText(jsonFields(entry));
 }
 
@@ -76,7 +76,7 @@ const ODD = /[\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/
 /**
  * remote [time] listener version "client id" "username" "rewritten id" "servers" status received sent seconds "reason"
  */
-export function textLine(entry: Entry): string {
+export function textLine(entry: AccessEntry): string {
   const remote = entry.remotePort === '' ? entry.remoteAddress : `${entry.remoteAddress}:${entry.remotePort}`;
   const servers = entry.upstreams.length === 0 ? null : entry.upstreams.join(', ');
   const words = [
@@ -119,7 +119,7 @@ const MAX_WAITING = 4 * 1024 * 1024;
 /** Readable by the service's group, not by everybody: addresses and client ids are in it. */
 const FILE_MODE = 0o640;
 
-export interface Rotation {
+export interface LogRotation {
   /** Bytes after which a file becomes <file>.1; 0 = never. */
   readonly size: number;
   /** Old files kept. */
@@ -128,7 +128,7 @@ export interface Rotation {
 
 export class AccessLog {
   private readonly file: string;
-  private rotation: Rotation;
+  private rotation: LogRotation;
   private readonly lost: Cell;
   private readonly onError: (text: string) => void;
   private fd = -1;
@@ -139,7 +139,7 @@ export class AccessLog {
   private failing = false;
 
   /** `onError` is told the first of a run of failures. */
-  constructor(file: string, rotation: Rotation, lost: Cell, onError: (text: string) => void) {
+  constructor(file: string, rotation: LogRotation, lost: Cell, onError: (text: string) => void) {
     this.file = path.resolve(file);
     this.rotation = rotation;
     this.lost = lost;
@@ -153,7 +153,7 @@ export class AccessLog {
     this.sizeBytes = fstatSync(this.fd).size;
   }
 
-  setRotation(rotation: Rotation): void {
+  setRotation(rotation: LogRotation): void {
     this.rotation = rotation;
   }
 

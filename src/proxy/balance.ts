@@ -2,13 +2,13 @@
 // lives for one client, from its first try to its last; pool.ts makes it, relay.ts asks it. Pure but for the peers'
 // counters. Source: NGINX, ngx_stream_upstream_{round_robin,least_conn,hash,random}_module.
 import { crc32 } from 'node:zlib';
-import type { Peer } from './peer.ts';
+import type { UpstreamPeer } from './peer.ts';
 import type { UpstreamOptions } from './proxy.ts';
 import { findPoint, type Ring } from './ring.ts';
 
 /** Peers that are tried together: the servers of a pool, or its backup servers. */
-export interface Group {
-  readonly peers: readonly Peer[];
+export interface PeerGroup {
+  readonly peers: readonly UpstreamPeer[];
   /** Of all peers, also those that are down. */
   readonly totalWeight: number;
 }
@@ -16,16 +16,16 @@ export interface Group {
 export interface Balanced {
   readonly balance: UpstreamOptions['balance'];
   readonly slowStartMs: number;
-  readonly primary: Group;
+  readonly primary: PeerGroup;
   /** Tried when no server of `primary` is left; null = there are none. */
-  readonly backup: Group | null;
+  readonly backup: PeerGroup | null;
   /** One peer in all: its failures do not count. */
   readonly single: boolean;
   /** Only for consistent_hash. */
   readonly ring: Ring | null;
 }
 
-export function makeGroup(peers: readonly Peer[]): Group {
+export function makeGroup(peers: readonly UpstreamPeer[]): PeerGroup {
   return { peers, totalWeight: peers.reduce((sum, peer) => sum + peer.server.weight, 0) };
 }
 
@@ -38,8 +38,8 @@ export class Selection {
   private readonly of: Balanced;
   private readonly key: string;
   private stuck: string | null;
-  private group: Group;
-  private readonly tried = new Set<Peer>();
+  private group: PeerGroup;
+  private readonly tried = new Set<UpstreamPeer>();
   private rehash = 0;
   private hash = 0;
   private misses = 0;
@@ -56,7 +56,7 @@ export class Selection {
     this.stuck = stuck;
     this.group = of.primary;
     this.random = random;
-    const up = (peers: readonly Peer[]): number => peers.filter((peer) => !peer.server.down).length;
+    const up = (peers: readonly UpstreamPeer[]): number => peers.filter((peer) => !peer.server.down).length;
     this.tries = up(of.primary.peers) + (of.backup === null ? 0 : up(of.backup.peers));
   }
 
@@ -64,7 +64,7 @@ export class Selection {
    * The next peer to try, counted as a connection of it; null when none can be used. O(peers), consistent hashing
    * O(points) at worst.
    */
-  next(nowMs: number): Peer | null {
+  next(nowMs: number): UpstreamPeer | null {
     const { of } = this;
     let peer = this.stuckPeer(nowMs) ?? (of.single ? this.only(nowMs) : this.byMethod(nowMs));
     if (peer === null && of.backup !== null && this.group !== of.backup) {
@@ -78,7 +78,7 @@ export class Selection {
   }
 
   /** Where the client was the last time; asked for once. */
-  private stuckPeer(nowMs: number): Peer | null {
+  private stuckPeer(nowMs: number): UpstreamPeer | null {
     const { of, stuck } = this;
     if (stuck === null) return null;
     this.stuck = null;
@@ -86,12 +86,12 @@ export class Selection {
     return peers.find((peer) => peer.address === stuck && peer.usable(nowMs, of.single)) ?? null;
   }
 
-  private only(nowMs: number): Peer | null {
+  private only(nowMs: number): UpstreamPeer | null {
     const peer = this.group.peers[0];
     return !this.tried.has(peer) && peer.usable(nowMs, true) ? peer : null;
   }
 
-  private byMethod(nowMs: number): Peer | null {
+  private byMethod(nowMs: number): UpstreamPeer | null {
     if (this.group !== this.of.primary)
       return this.of.balance === 'least_conn' ? this.leastConn(nowMs) : this.roundRobin(nowMs);
     if (this.group.peers.length === 0) return null;
@@ -110,18 +110,22 @@ export class Selection {
     }
   }
 
-  private free(peer: Peer, nowMs: number): boolean {
+  private free(peer: UpstreamPeer, nowMs: number): boolean {
     return !this.tried.has(peer) && peer.usable(nowMs, false);
   }
 
   /** Smooth weighted round robin: 5, 1, 1 gives a a b a c a a. */
-  private roundRobin(nowMs: number): Peer | null {
+  private roundRobin(nowMs: number): UpstreamPeer | null {
     return this.heaviest(this.group.peers, nowMs, null);
   }
 
   /** One round over those of `peers` that can be used and fit `like`; `best` starts as the choice so far. */
-  private heaviest(peers: readonly Peer[], nowMs: number, like: ((peer: Peer) => boolean) | null): Peer | null {
-    let best: Peer | null = null;
+  private heaviest(
+    peers: readonly UpstreamPeer[],
+    nowMs: number,
+    like: ((peer: UpstreamPeer) => boolean) | null,
+  ): UpstreamPeer | null {
+    let best: UpstreamPeer | null = null;
     let total = 0;
     for (const peer of peers) {
       if (!this.free(peer, nowMs) || (like !== null && !like(peer))) continue;
@@ -136,8 +140,8 @@ export class Selection {
   }
 
   /** Fewest connections for its weight; among equals smooth weighted round robin. */
-  private leastConn(nowMs: number): Peer | null {
-    let best: Peer | null = null;
+  private leastConn(nowMs: number): UpstreamPeer | null {
+    let best: UpstreamPeer | null = null;
     let many = false;
     for (const peer of this.group.peers) {
       if (!this.free(peer, nowMs)) continue;
@@ -148,7 +152,7 @@ export class Selection {
       } else if (mine === least) many = true;
     }
     if (best === null || !many) return best;
-    const first: Peer = best;
+    const first: UpstreamPeer = best;
     return this.heaviest(
       this.group.peers,
       nowMs,
@@ -157,7 +161,7 @@ export class Selection {
   }
 
   /** Connections of `peer` times the weight of `other`: what is compared instead of a quotient. */
-  private load(peer: Peer, other: Peer, nowMs: number): number {
+  private load(peer: UpstreamPeer, other: UpstreamPeer, nowMs: number): number {
     const { slowStartMs } = this.of;
     const weight = other.slowSinceMs < 0 ? other.server.weight : other.weightNow(nowMs, slowStartMs);
     return peer.conns * weight;
@@ -167,7 +171,7 @@ export class Selection {
    * Cache::Memcached's: a part of the hash, modulo the weights; again with a number before the key when that peer
    * cannot be used.
    */
-  private byHash(nowMs: number): Peer | null {
+  private byHash(nowMs: number): UpstreamPeer | null {
     while (this.misses <= MOST_TRIES) {
       const text = this.rehash > 0 ? `${this.rehash}${this.key}` : this.key;
       this.hash += (crc32(text) >>> 16) & 0x7fff;
@@ -179,7 +183,7 @@ export class Selection {
     return this.roundRobin(nowMs);
   }
 
-  private byRing(nowMs: number): Peer | null {
+  private byRing(nowMs: number): UpstreamPeer | null {
     const { ring } = this.of;
     if (ring === null || ring.hashes.length === 0) return null;
     if (this.point < 0) this.point = findPoint(ring, crc32(this.key));
@@ -201,10 +205,10 @@ export class Selection {
    * Two by chance, weighted; the one with fewer connections for its weight, the first where they are equal: its draw
    * was by weight.
    */
-  private byChance(nowMs: number): Peer | null {
+  private byChance(nowMs: number): UpstreamPeer | null {
     const { group } = this;
     if (group.peers.length < 2) return this.roundRobin(nowMs);
-    let first: Peer | null = null;
+    let first: UpstreamPeer | null = null;
     while (this.misses <= MOST_TRIES) {
       const peer = atWeight(group, Math.floor(this.random() * group.totalWeight));
       if (peer !== first && this.free(peer, nowMs)) {
@@ -218,7 +222,7 @@ export class Selection {
 }
 
 /** The peer in whose share of the total weight `w` lies. */
-function atWeight(group: Group, w: number): Peer {
+function atWeight(group: PeerGroup, w: number): UpstreamPeer {
   let last = group.peers[0];
   for (const peer of group.peers) {
     last = peer;

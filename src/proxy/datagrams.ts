@@ -5,13 +5,13 @@
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import type { Bound, DatagramSocket } from '../transport/transport.ts';
-import type { Entry, Status } from './accesslog.ts';
+import type { AccessEntry, Status } from './accesslog.ts';
 import type { EntranceContext } from './entrance.ts';
 import { addressFacts } from './facts.ts';
 import { ConnectionCount } from './limits.ts';
 import { compileLine, type LineOf } from './logformat.ts';
 import { PROXY_METRICS as M } from './metrics.ts';
-import type { Peer } from './peer.ts';
+import type { UpstreamPeer } from './peer.ts';
 import type { Pool } from './pool.ts';
 import type { ProxyOptions } from './proxy.ts';
 
@@ -26,7 +26,7 @@ interface Session {
   readonly port: number;
   readonly pool: Pool;
   readonly startMs: number;
-  peer: Peer | null;
+  peer: UpstreamPeer | null;
   server: DatagramSocket | null;
   /** What came before the server's socket was there. */
   waiting: Buffer[];
@@ -238,7 +238,7 @@ export class DatagramEntrance {
     else metrics.cell(M.refused, { proxy, status: String(status) }).value++;
     const { accessLog } = this.options;
     if (accessLog === null) return;
-    const entry: Entry = {
+    const entry: AccessEntry = {
       timeMs: clock.now(),
       remoteAddress: session.address,
       remotePort: String(session.port),

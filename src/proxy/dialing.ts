@@ -5,7 +5,7 @@ import type { Clock } from '../base/clock.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { Facts } from './facts.ts';
 import { outOfDescriptors } from './ownfault.ts';
-import type { Peer } from './peer.ts';
+import type { UpstreamPeer } from './peer.ts';
 import type { Pool } from './pool.ts';
 import type { ProxyOptions } from './proxy.ts';
 
@@ -56,7 +56,7 @@ export class Dialing {
     this.abort?.abort();
   }
 
-  private async dial(peer: Peer, timeoutMs: number): Promise<Connection | null> {
+  private async dial(peer: UpstreamPeer, timeoutMs: number): Promise<Connection | null> {
     const { pool } = this;
     this.abort = new AbortController();
     try {

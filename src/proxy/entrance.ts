@@ -5,7 +5,7 @@ import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import { hintFor } from '../codec/hint.ts';
 import type { Bound, Connection } from '../transport/transport.ts';
-import { type AccessLog, type Entry, FAULTS } from './accesslog.ts';
+import { type AccessEntry, type AccessLog, FAULTS } from './accesslog.ts';
 import { addressFacts } from './facts.ts';
 import type { InspectCells } from './inspect.ts';
 import { ConnectionCount, KeyedRate, Rate } from './limits.ts';
@@ -13,9 +13,9 @@ import { PROXY_METRICS as M } from './metrics.ts';
 import type { Pool } from './pool.ts';
 import type { ProxyListener, ProxyOptions, ProxyParts } from './proxy.ts';
 import { Relay } from './relay.ts';
-import { makeRules, type Rules } from './rules.ts';
+import { makeRules, type ProxyRules } from './rules.ts';
 import type { TopicCells } from './topics/ends.ts';
-import { Exchanges } from './topics/exchanges.ts';
+import { ProxyExchanges } from './topics/exchanges.ts';
 
 /** How often sessions are looked at: idle times are exact to this. */
 const SWEEP_MS = 500;
@@ -46,13 +46,13 @@ export class Entrance {
   readonly ratesOfIds = new KeyedRate();
   readonly byClientId = new ConnectionCount();
   readonly byUsername = new ConnectionCount();
-  readonly exchanges = new Exchanges();
+  readonly exchanges = new ProxyExchanges();
   readonly cells: Cells;
   private readonly byAddress = new ConnectionCount();
   private readonly ratesOfAddresses = new KeyedRate();
   private readonly name: string;
   private readonly context: EntranceContext;
-  private rules: Rules;
+  private rules: ProxyRules;
   /** One for each address; empty = closed. */
   private listeners: readonly ProxyListener[] = [];
   private bound: Bound[] = [];
@@ -166,7 +166,7 @@ export class Entrance {
   }
 
   /** A relay has come to its end. */
-  over(relay: Relay, rules: Rules, entry: Entry): void {
+  over(relay: Relay, rules: ProxyRules, entry: AccessEntry): void {
     this.relays.delete(relay);
     this.cells.active.value--;
     this.byAddress.leave(relay.remoteAddress);
@@ -258,7 +258,7 @@ export class Entrance {
     this.refusedAtDoor(remote, statusAtDoor(reason), reason);
   }
 
-  private refusedAtDoor(remote: string, status: Entry['status'], reason: string): void {
+  private refusedAtDoor(remote: string, status: AccessEntry['status'], reason: string): void {
     const colon = remote.lastIndexOf(':');
     const remoteAddress = remote.slice(0, Math.max(0, colon)).replace(/^\[|\]$/g, '');
     const remotePort = remote.slice(colon + 1);
@@ -281,7 +281,7 @@ export class Entrance {
     });
   }
 
-  private record(rules: Rules, entry: Entry): void {
+  private record(rules: ProxyRules, entry: AccessEntry): void {
     const { metrics, log } = this.parts;
     const { status, reason } = entry;
     if (status === 200) metrics.cell(M.closed, { proxy: this.name, reason: word(reason) }).value++;
@@ -311,7 +311,7 @@ export class Entrance {
 }
 
 /** The status of a connection that was rejected with this word before anything of MQTT was read. */
-function statusAtDoor(reason: string): Entry['status'] {
+function statusAtDoor(reason: string): AccessEntry['status'] {
   if (
     reason === 'full' ||
     reason === TOO_MANY ||

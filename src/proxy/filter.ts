@@ -6,12 +6,12 @@ import type { Will } from '../mqtt/packet.ts';
 import { matches } from '../mqtt/topic.ts';
 import type { Facts } from './facts.ts';
 import type { FilterOptions } from './proxy.ts';
-import { compileTemplate, type Template } from './template.ts';
+import { compileTemplate, type FactTemplate } from './template.ts';
 
 export interface CompiledFilter {
   readonly options: FilterOptions;
-  readonly prefix: Template;
-  readonly userProperties: readonly (readonly [string, Template])[];
+  readonly prefix: FactTemplate;
+  readonly userProperties: readonly (readonly [string, FactTemplate])[];
 }
 
 export function compileFilter(

@@ -25,7 +25,7 @@ export interface GuardParts {
   readonly onBroken: (error: ProtocolError) => void;
 }
 
-export class Guard {
+export class FilterGuard {
   private readonly parts: GuardParts;
   private readonly inspector: Inspector;
   private readonly rate = new Rate();

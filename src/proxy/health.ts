@@ -13,7 +13,7 @@ import { CONNACK, CONNECT } from '../mqtt/packet.ts';
 import type { Connection } from '../transport/transport.ts';
 import { UPSTREAM_METRICS as M } from './metrics.ts';
 import { ownFault } from './ownfault.ts';
-import type { Peer } from './peer.ts';
+import type { UpstreamPeer } from './peer.ts';
 import type { HealthOptions, ProxyParts, UpstreamOptions } from './proxy.ts';
 
 const DISCONNECT = Buffer.from([0xe0, 0]);
@@ -24,10 +24,10 @@ const PROBE_KEEP_ALIVE = 10;
 /** Checks of many peers are spread by up to this part of the interval. */
 const JITTER = 0.1;
 
-export interface Checked {
+export interface CheckedPool {
   readonly options: UpstreamOptions;
-  dial(peer: Peer, timeoutMs: number, client: null): Promise<Connection>;
-  healthChanged(peer: Peer, healthy: boolean, error: string | null): void;
+  dial(peer: UpstreamPeer, timeoutMs: number, client: null): Promise<Connection>;
+  healthChanged(peer: UpstreamPeer, healthy: boolean, error: string | null): void;
 }
 
 interface Watch {
@@ -39,21 +39,21 @@ interface Watch {
 }
 
 export class HealthCheck {
-  private readonly pool: Checked;
+  private readonly pool: CheckedPool;
   private readonly parts: ProxyParts;
-  private readonly watched = new Map<Peer, Watch>();
+  private readonly watched = new Map<UpstreamPeer, Watch>();
   /** Client ids of two gateways that check one server must differ, and those of two peers that are one server. */
   private readonly prefix = `hc${randomBytes(5).toString('hex')}`;
   private made = 0;
   private options: HealthOptions | null = null;
 
-  constructor(pool: Checked, parts: ProxyParts) {
+  constructor(pool: CheckedPool, parts: ProxyParts) {
     this.pool = pool;
     this.parts = parts;
   }
 
   /** Checks these peers from now on and no others; null = none. */
-  watch(options: HealthOptions | null, peers: readonly Peer[]): void {
+  watch(options: HealthOptions | null, peers: readonly UpstreamPeer[]): void {
     this.options = options;
     if (options !== null) for (const result of ['passed', 'failed'] as const) this.count(result);
     const wanted = new Set(options === null ? [] : peers.filter((peer) => !peer.server.down));
@@ -76,12 +76,12 @@ export class HealthCheck {
     this.watch(null, []);
   }
 
-  private later(peer: Peer, watch: Watch, afterMs: number): void {
+  private later(peer: UpstreamPeer, watch: Watch, afterMs: number): void {
     watch.timer = this.parts.clock.after(afterMs, () => void this.check(peer, watch));
   }
 
   /** Never rejects. */
-  private async check(peer: Peer, watch: Watch): Promise<void> {
+  private async check(peer: UpstreamPeer, watch: Watch): Promise<void> {
     const { options } = this;
     if (options === null) return;
     let ours = false;
@@ -110,7 +110,7 @@ export class HealthCheck {
     return this.parts.metrics.cell(M.checks, { upstream: this.pool.options.name, result });
   }
 
-  private async probe(peer: Peer, watch: Watch, options: HealthOptions): Promise<void> {
+  private async probe(peer: UpstreamPeer, watch: Watch, options: HealthOptions): Promise<void> {
     const { clock } = this.parts;
     const untilMs = clock.mono() + options.timeoutMs;
     const connection = await this.pool.dial(peer, options.timeoutMs, null);

@@ -2,11 +2,11 @@
 // object. Compiled once for each reload by entrance.ts and datagrams.ts. A missing value is "-" in a template and null
 // in JSON; values are escaped, so that no client can begin a line of its own or send anything to a terminal. Source:
 // NGINX, ngx_stream_log_module.
-import { type Entry, escapeText, jsonFields, jsonLine, jsonText, textLine } from './accesslog.ts';
+import { type AccessEntry, escapeText, jsonFields, jsonLine, jsonText, textLine } from './accesslog.ts';
 import { variable } from './facts.ts';
 import type { AccessLogOptions } from './proxy.ts';
 
-export type LineOf = (entry: Entry) => string;
+export type LineOf = (entry: AccessEntry) => string;
 
 const VARIABLE = /\$\{([^}]*)\}/;
 /** Numbers, where JSON has some. */
@@ -32,13 +32,13 @@ export function compileLine(format: AccessLogOptions['format']): LineOf {
 
 type Fields = ReturnType<typeof jsonFields>;
 
-function inText(known: Fields, entry: Entry, name: string): string {
+function inText(known: Fields, entry: AccessEntry, name: string): string {
   if (name === 'session_time') return (entry.sessionMs / 1000).toFixed(3);
   const value = fieldOf(known, entry, name);
   return value === null ? '-' : escapeText(String(value));
 }
 
-function fieldOf(known: Fields, entry: Entry, name: string): string | number | null {
+function fieldOf(known: Fields, entry: AccessEntry, name: string): string | number | null {
   if (Object.hasOwn(known, name)) return known[name];
   const value = variable(entry.facts, name);
   if (value === '') return null;

@@ -3,7 +3,7 @@
 // stay. Source: NGINX, ngx_stream_upstream_round_robin (effective weight, fails, checked, accessed).
 import type { PeerView, ServerOptions } from './proxy.ts';
 
-export class Peer {
+export class UpstreamPeer {
   server: ServerOptions;
   /** The address dialled; that of the server unless it is a name. "" for a Unix socket. */
   readonly host: string;

@@ -8,16 +8,16 @@ import type { Cell } from '../base/metrics.ts';
 import type { Connection, DialTarget } from '../transport/transport.ts';
 import { type Balanced, makeGroup, Selection } from './balance.ts';
 import { Discovery } from './discovery/discovery.ts';
-import type { Found } from './discovery/found.ts';
+import type { DiscoveredServer } from './discovery/found.ts';
 import type { Facts } from './facts.ts';
 import { HealthCheck } from './health.ts';
 import { UPSTREAM_METRICS as M } from './metrics.ts';
 import { ownFault } from './ownfault.ts';
-import { Peer } from './peer.ts';
+import { UpstreamPeer } from './peer.ts';
 import type { PeerView, ProxyParts, ServerOptions, UpstreamOptions, UpstreamView } from './proxy.ts';
 import { buildRing } from './ring.ts';
 import { StickyTable } from './sticky.ts';
-import { compileTemplate, type Template } from './template.ts';
+import { compileTemplate, type FactTemplate } from './template.ts';
 
 /** A name without an answer is asked for again after this time, or after dns_refresh when that is shorter. */
 const LOOKUP_RETRY_MS = 5000;
@@ -28,7 +28,7 @@ const LITERAL = /^[0-9]{1,3}(?:\.[0-9]{1,3}){3}$|:/;
 /** A server and the peers its name stands for now. */
 interface Place {
   server: ServerOptions;
-  peers: Peer[];
+  peers: UpstreamPeer[];
   readonly from: PeerView['from'];
   metadata: PeerView['metadata'];
 }
@@ -45,14 +45,14 @@ export class Pool {
   private readonly parts: ProxyParts;
   private places: Place[] = [];
   private balanced: Balanced;
-  private hashKey: Template;
+  private hashKey: FactTemplate;
   /** null = balance alone decides. */
-  private sticky: { readonly key: Template; readonly table: StickyTable } | null;
+  private sticky: { readonly key: FactTemplate; readonly table: StickyTable } | null;
   private readonly health: HealthCheck;
   private lookupTimer: Timer | null = null;
   private stopped = false;
   private discovery: Discovery | null = null;
-  private found: readonly Found[] = [];
+  private found: readonly DiscoveredServer[] = [];
   private readonly connects: Cell;
   private readonly failures: Cell;
 
@@ -108,7 +108,7 @@ export class Pool {
   }
 
   /** A client is connected to a peer that select() has given; the result is called when it has left it. */
-  join(peer: Peer, facts: Facts): () => void {
+  join(peer: UpstreamPeer, facts: Facts): () => void {
     const { sticky } = this;
     const { clock } = this.parts;
     const key = sticky?.key.fill(facts) ?? '';
@@ -125,7 +125,7 @@ export class Pool {
    * Dials a peer that select() has given. Rejects as the transport does; the outcome has to be told by connected() or
    * failed().
    */
-  dial(peer: Peer, timeoutMs: number, client: Connection | null, signal?: AbortSignal): Promise<Connection> {
+  dial(peer: UpstreamPeer, timeoutMs: number, client: Connection | null, signal?: AbortSignal): Promise<Connection> {
     const { sendProxyProtocol } = this.options;
     const preface =
       sendProxyProtocol === 'off'
@@ -135,7 +135,7 @@ export class Pool {
   }
 
   /** The connection is there. */
-  connected(peer: Peer): void {
+  connected(peer: UpstreamPeer): void {
     this.connects.value++;
     peer.served++;
     peer.lastError = null;
@@ -146,7 +146,7 @@ export class Pool {
   }
 
   /** It could not be made; the peer is no longer counted as connected. What is our own fault is not held against it. */
-  failed(peer: Peer, error: unknown): void {
+  failed(peer: UpstreamPeer, error: unknown): void {
     const nowMs = this.parts.clock.mono();
     peer.conns--;
     if (ownFault(error) !== null) return;
@@ -166,12 +166,12 @@ export class Pool {
   }
 
   /** A connection that connected() was told of has ended. */
-  release(peer: Peer): void {
+  release(peer: UpstreamPeer): void {
     peer.conns--;
   }
 
   /** Called by health checks when a peer changes sides. */
-  healthChanged(peer: Peer, healthy: boolean, error: string | null): void {
+  healthChanged(peer: UpstreamPeer, healthy: boolean, error: string | null): void {
     peer.healthy = healthy;
     if (healthy) {
       peer.fails = 0;
@@ -202,11 +202,11 @@ export class Pool {
     return { name, balance, health: health?.type ?? null, discovery: this.discovery?.view() ?? null, servers };
   }
 
-  private recovered(peer: Peer): void {
+  private recovered(peer: UpstreamPeer): void {
     if (this.options.slowStartMs > 0) peer.slowSinceMs = this.parts.clock.mono();
   }
 
-  private target(peer: Peer): DialTarget {
+  private target(peer: UpstreamPeer): DialTarget {
     const { path, host, port } = peer.server;
     if (path !== null) return { kind: 'unix', path };
     const { tls, protocol, path: request } = this.options;
@@ -216,11 +216,11 @@ export class Pool {
     return { kind: 'tls', host: peer.host, port, tls: { ...tls, serverName: tls.serverName ?? host } };
   }
 
-  private allPeers(): Peer[] {
+  private allPeers(): UpstreamPeer[] {
     return this.places.flatMap((place) => place.peers);
   }
 
-  private sum(of: (peer: Peer) => number): number {
+  private sum(of: (peer: UpstreamPeer) => number): number {
     return this.allPeers().reduce((total, peer) => total + of(peer), 0);
   }
 
@@ -241,7 +241,7 @@ export class Pool {
 
   private balance(): Balanced {
     const { balance, slowStartMs } = this.options;
-    const of = (backup: boolean): Peer[] =>
+    const of = (backup: boolean): UpstreamPeer[] =>
       this.places.filter((place) => place.server.backup === backup).flatMap((place) => place.peers);
     const primary = makeGroup(of(false));
     const backups = of(true);
@@ -350,7 +350,7 @@ export class Pool {
 
 /** The address is dialled, the configured name is asked for: in the Host header and, with TLS, for the certificate. */
 function webTarget(
-  { host: address, server: { host, port } }: Peer,
+  { host: address, server: { host, port } }: UpstreamPeer,
   tls: UpstreamOptions['tls'],
   path: string,
 ): DialTarget {
@@ -361,8 +361,8 @@ function webTarget(
     : { kind: 'wss', ...web, tls: { ...tls, serverName: tls.serverName ?? host } };
 }
 
-function newPeer(server: ServerOptions, address: string, { from, metadata }: Wanted): Peer {
-  const peer = new Peer(server, address, from);
+function newPeer(server: ServerOptions, address: string, { from, metadata }: Wanted): UpstreamPeer {
+  const peer = new UpstreamPeer(server, address, from);
   peer.metadata = metadata;
   return peer;
 }
@@ -390,6 +390,6 @@ function keep(place: Place, { server, metadata }: Wanted): Place {
 }
 
 /** What a source does not say is as in a configuration that does not say it. */
-function serverOf({ addr, host, port, weight, backup }: Found): ServerOptions {
+function serverOf({ addr, host, port, weight, backup }: DiscoveredServer): ServerOptions {
   return { addr, host, port, weight, backup, path: null, down: false, maxFails: 1, failTimeoutMs: 10_000, maxConns: 0 };
 }

@@ -15,20 +15,20 @@ import { encodeDisconnect } from '../codec/session.ts';
 import { CONNACK, DISCONNECT, type Version } from '../mqtt/packet.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE, UNSUPPORTED_PROTOCOL_VERSION } from '../mqtt/reason.ts';
 import type { Connection } from '../transport/transport.ts';
-import type { Entry, Status } from './accesslog.ts';
+import type { AccessEntry, Status } from './accesslog.ts';
 import { helloName } from './clienthello.ts';
 import { Dialing } from './dialing.ts';
 import type { Entrance } from './entrance.ts';
 import { connectionFacts, type Facts, takeConnect } from './facts.ts';
-import { Guard } from './guard.ts';
+import { FilterGuard } from './guard.ts';
 import { type ConnectLayout, readLayout } from './layout.ts';
 import type { Out } from './packetstream.ts';
 import type { Pool } from './pool.ts';
 import { Preread, UNTAKEN } from './preread.ts';
 import { LOCAL } from './proxy.ts';
-import type { Rules } from './rules.ts';
-import { type Load, Session } from './session.ts';
-import { Tally } from './tally.ts';
+import type { ProxyRules } from './rules.ts';
+import { type Load, ProxySession } from './session.ts';
+import { ByteTally } from './tally.ts';
 import { Tap } from './tap.ts';
 import { Exchange } from './topics/exchange.ts';
 import type { TopicRules } from './topics/table.ts';
@@ -41,7 +41,7 @@ type State = 'reading' | 'dialing' | 'open' | 'local' | 'over';
 export class Relay {
   private state: State = 'reading';
   private readonly home: Entrance;
-  private readonly rules: Rules;
+  private readonly rules: ProxyRules;
   private readonly client: Connection;
   private readonly facts: Facts;
   private readonly startMs: number;
@@ -49,22 +49,22 @@ export class Relay {
   private timer: Timer | null = null;
   private rewrittenId: string | null = null;
   private tried: readonly string[] = [];
-  private readonly tally: Tally;
+  private readonly tally: ByteTally;
   /** Gives the server back to its pool. */
   private release: (() => void) | null = null;
   private dialing: Dialing | null = null;
-  private session: Session | Exchange | null = null;
+  private session: ProxySession | Exchange | null = null;
   private tap: Tap | null = null;
-  private guard: Guard | null = null;
+  private guard: FilterGuard | null = null;
 
-  constructor(home: Entrance, rules: Rules, client: Connection) {
+  constructor(home: Entrance, rules: ProxyRules, client: Connection) {
     this.home = home;
     this.rules = rules;
     this.client = client;
     this.facts = connectionFacts(rules.options.name, client);
     this.startMs = home.parts.clock.mono();
     this.counted = new Counted(home);
-    this.tally = new Tally(home.cells.bytesIn, home.cells.bytesOut);
+    this.tally = new ByteTally(home.cells.bytesIn, home.cells.bytesOut);
   }
 
   get remoteAddress(): string {
@@ -292,7 +292,7 @@ export class Relay {
     const { client, facts, home, rewrittenId } = this;
     const { idleTimeoutMs, halfClose } = this.rules.options;
     this.state = 'open';
-    const session = new Session({
+    const session = new ProxySession({
       home,
       client,
       server,
@@ -309,10 +309,15 @@ export class Relay {
   }
 
   /** Reads every packet of this client from now on; null = nothing is to be looked at. */
-  private guarding(passage: Passage | null, toServer: Out, toClient: Out, hold: (on: boolean) => void): Guard | null {
+  private guarding(
+    passage: Passage | null,
+    toServer: Out,
+    toClient: Out,
+    hold: (on: boolean) => void,
+  ): FilterGuard | null {
     const { home, version } = this;
     if (passage === null || passage.filter === null || version === null) return null;
-    this.guard = new Guard({
+    this.guard = new FilterGuard({
       filter: passage.filter,
       version,
       connectBytes: passage.connect.length,
@@ -371,7 +376,7 @@ export class Relay {
     this.home.over(this, this.rules, this.entry(status, reason));
   }
 
-  private entry(status: Status, reason: string): Entry {
+  private entry(status: Status, reason: string): AccessEntry {
     const { facts } = this;
     const { clock } = this.home.parts;
     return {

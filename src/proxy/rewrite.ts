@@ -10,18 +10,18 @@ import { varintBytes, writeVarint } from '../mqtt/varint.ts';
 import type { Facts } from './facts.ts';
 import type { ConnectLayout } from './layout.ts';
 import type { SetOptions } from './proxy.ts';
-import { compileTemplate, type Template } from './template.ts';
+import { compileTemplate, type FactTemplate } from './template.ts';
 
 /** undefined = leave the field, null = remove it. */
 export interface Replacements {
-  readonly clientId: Template | null | undefined;
-  readonly username: Template | null | undefined;
-  readonly password: Template | null | undefined;
+  readonly clientId: FactTemplate | null | undefined;
+  readonly username: FactTemplate | null | undefined;
+  readonly password: FactTemplate | null | undefined;
 }
 
 export function compileSet(set: SetOptions, env: Readonly<Record<string, string | undefined>>): Replacements | null {
   if (set.clientId === undefined && set.username === undefined && set.password === undefined) return null;
-  const compile = (text: string | null | undefined): Template | null | undefined =>
+  const compile = (text: string | null | undefined): FactTemplate | null | undefined =>
     typeof text === 'string' ? compileTemplate(text, env) : text;
   return { clientId: compile(set.clientId), username: compile(set.username), password: compile(set.password) };
 }
@@ -87,7 +87,7 @@ function oldField(bytes: Buffer, start: number, end: number): Field {
   return start < 0 ? null : bytes.subarray(start, end);
 }
 
-function newField(template: Template | null | undefined, facts: Facts, old: Field): Field {
+function newField(template: FactTemplate | null | undefined, facts: Facts, old: Field): Field {
   if (template === undefined) return old;
   return template === null ? null : Buffer.from(template.fill(facts));
 }

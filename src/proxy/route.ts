@@ -4,10 +4,10 @@
 import { type Facts, fact } from './facts.ts';
 import { chooseShare } from './map.ts';
 import type { ConditionOptions } from './proxy.ts';
-import type { Rules } from './rules.ts';
+import type { ProxyRules } from './rules.ts';
 
 /** Name of an upstream, "local", or null: nothing takes the client. Sets facts.captures. */
-export function chooseUpstream(rules: Rules, facts: Facts): string | null {
+export function chooseUpstream(rules: ProxyRules, facts: Facts): string | null {
   const { options, map, splitKey } = rules;
   for (const { match, upstream, split } of options.routes) {
     if (!fits(match, facts)) continue;
@@ -20,7 +20,7 @@ export function chooseUpstream(rules: Rules, facts: Facts): string | null {
 }
 
 /** Whether the lists let a client in: none of deny fits, and one of allow where there are some. */
-export function isAllowed(rules: Rules, facts: Facts): boolean {
+export function isAllowed(rules: ProxyRules, facts: Facts): boolean {
   const { deny, allow } = rules.options;
   if (deny.some((match) => fits(match, facts))) return false;
   return allow.length === 0 || allow.some((match) => fits(match, facts));

@@ -5,15 +5,15 @@ import { compileLine, type LineOf } from './logformat.ts';
 import { compileMap, type LookupTable } from './map.ts';
 import type { ProxyOptions } from './proxy.ts';
 import { compileSet, type Replacements } from './rewrite.ts';
-import { compileTemplate, type Template } from './template.ts';
+import { compileTemplate, type FactTemplate } from './template.ts';
 import { TopicRules } from './topics/table.ts';
 
-export interface Rules {
+export interface ProxyRules {
   readonly options: ProxyOptions;
   /** null = CONNECT goes on as it came. */
   readonly set: Replacements | null;
-  readonly map: { readonly source: Template; readonly table: LookupTable } | null;
-  readonly splitKey: Template;
+  readonly map: { readonly source: FactTemplate; readonly table: LookupTable } | null;
+  readonly splitKey: FactTemplate;
   /** null = a client has one server. */
   readonly topics: TopicRules | null;
   /** null = packets are not looked at. */
@@ -24,7 +24,7 @@ export interface Rules {
 
 const UNCHANGED: Replacements = { clientId: undefined, username: undefined, password: undefined };
 
-export function makeRules(options: ProxyOptions, env: Readonly<Record<string, string | undefined>>): Rules {
+export function makeRules(options: ProxyOptions, env: Readonly<Record<string, string | undefined>>): ProxyRules {
   const { map, filter } = options;
   return {
     options,

@@ -6,7 +6,7 @@ import type { Status } from './accesslog.ts';
 import { ConnackWatch } from './connack.ts';
 import type { Entrance } from './entrance.ts';
 import type { Facts } from './facts.ts';
-import type { Guard } from './guard.ts';
+import type { FilterGuard } from './guard.ts';
 import type { Out } from './packetstream.ts';
 import { Splice, type SpliceEnd } from './splice.ts';
 import type { Counts } from './tally.ts';
@@ -31,7 +31,7 @@ export interface Load {
   readonly passage: Passage | null;
 }
 
-export interface SessionParts {
+export interface ProxySessionParts {
   readonly home: Entrance;
   readonly client: Connection;
   readonly server: Connection;
@@ -42,20 +42,20 @@ export interface SessionParts {
   /** The client id that the server got, null when it is the client's own. */
   readonly rewrittenId: string | null;
   /** Makes the filter of this client where it has one. */
-  readonly guarding: (toServer: Out, toClient: Out, hold: (on: boolean) => void) => Guard | null;
+  readonly guarding: (toServer: Out, toClient: Out, hold: (on: boolean) => void) => FilterGuard | null;
   /** Called once, when the session ends by itself; both sides are closing then. */
   readonly onOver: (status: Status, reason: string) => void;
 }
 
-export class Session implements Counts {
-  private readonly parts: SessionParts;
+export class ProxySession implements Counts {
+  private readonly parts: ProxySessionParts;
   private readonly splice: Splice;
   /** Milliseconds without a byte that end it; 0 = never. */
   private idleMs: number;
   private seenMark = 0;
   private seenMs: number;
 
-  constructor(parts: SessionParts) {
+  constructor(parts: ProxySessionParts) {
     const { client, server, halfClose, home, idleTimeoutMs, facts } = parts;
     this.parts = parts;
     this.seenMs = home.parts.clock.mono();
@@ -124,7 +124,7 @@ export class Session implements Counts {
   }
 
   /** The server's first packet is looked at; what is behind it only by a filter. */
-  private watchConnack(server: Connection, filter: Guard | null): void {
+  private watchConnack(server: Connection, filter: FilterGuard | null): void {
     const { splice } = this;
     const { facts, home, rewrittenId, idleTimeoutMs } = this.parts;
     if (facts.version === 0) return;

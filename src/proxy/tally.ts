@@ -8,7 +8,7 @@ export interface Counts {
   readonly bytesOut: number;
 }
 
-export class Tally {
+export class ByteTally {
   /** Bytes of no stage: CONNECT with what came along, and what was answered here. */
   ownIn = 0;
   ownOut = 0;

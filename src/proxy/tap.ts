@@ -3,7 +3,7 @@
 // on both ways; else nothing is changed.
 
 import type { CloseReason, Connection, TlsInfo, TransportKind } from '../transport/transport.ts';
-import type { Guard } from './guard.ts';
+import type { FilterGuard } from './guard.ts';
 import type { Out } from './packetstream.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -19,7 +19,7 @@ export class Tap implements Connection {
   private readonly below: Connection;
   private handler: ((reason: CloseReason) => void) | null = null;
   private reader: ((chunk: Buffer) => void) | null = null;
-  private guard: Guard | null = null;
+  private guard: FilterGuard | null = null;
   private paused = false;
   private held = false;
 
@@ -45,7 +45,7 @@ export class Tap implements Connection {
    * Has everything filtered from now on if there is something to filter by: `make` gets where bytes for the broker and
    * for the client go.
    */
-  filter(make: (toBroker: Out, toClient: Out) => Guard | null): void {
+  filter(make: (toBroker: Out, toClient: Out) => FilterGuard | null): void {
     this.guard = make(
       (bytes) => this.reader?.(bytes),
       (bytes) => {

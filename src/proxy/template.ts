@@ -5,7 +5,7 @@ import { type Facts, variable } from './facts.ts';
 
 const VARIABLE = /\$\{([^}]*)\}/;
 
-export interface Template {
+export interface FactTemplate {
   /** Whether ${clientid} is in it. */
   readonly usesClientId: boolean;
   /** A variable in it that the client's certificate should give and does not; null = none. */
@@ -16,7 +16,7 @@ export interface Template {
 }
 
 /** `env` is read now: a variable that changes later counts from the next reload on. */
-export function compileTemplate(text: string, env: Readonly<Record<string, string | undefined>>): Template {
+export function compileTemplate(text: string, env: Readonly<Record<string, string | undefined>>): FactTemplate {
   // split() with a group gives text, name, text, name ... text.
   const words = text.split(VARIABLE).map((word, i) => {
     const isEnv = i % 2 === 1 && word.startsWith('env.');

@@ -22,9 +22,9 @@ import type { ConnectLayout } from './layout.ts';
 import type { ConnectionCount, KeyedRate, Rate } from './limits.ts';
 import { type Replacements, type RewriteFailure, rewriteConnect } from './rewrite.ts';
 import { chooseUpstream, isAllowed } from './route.ts';
-import type { Rules } from './rules.ts';
+import type { ProxyRules } from './rules.ts';
 
-export interface Refusal {
+export interface ProxyRefusal {
   readonly refused: true;
   readonly status: Status;
   readonly reason: string;
@@ -86,11 +86,11 @@ export class Counted {
   }
 }
 
-function refuse(status: Status, reason: string, code: number): Refusal {
+function refuse(status: Status, reason: string, code: number): ProxyRefusal {
   return { refused: true, status, reason, code };
 }
 
-const REWRITE_REFUSALS: Readonly<Record<RewriteFailure, Refusal>> = {
+const REWRITE_REFUSALS: Readonly<Record<RewriteFailure, ProxyRefusal>> = {
   'bad-value': refuse(500, 'a value of set cannot be in CONNECT', CLIENT_IDENTIFIER_NOT_VALID),
   'empty-clientid': refuse(400, 'set leaves no client id', CLIENT_IDENTIFIER_NOT_VALID),
   'password-without-username': refuse(
@@ -104,7 +104,7 @@ const NOT_ALLOWED = refuse(403, 'client is not allowed', NOT_AUTHORIZED);
 const TOO_LONG = refuse(400, 'a text of the client is too long for a pattern', CLIENT_IDENTIFIER_NOT_VALID);
 
 /** What `decide` says; a refusal where a pattern does not read a text of the client. */
-function decided<T>(decide: () => T): T | Refusal {
+function decided<T>(decide: () => T): T | ProxyRefusal {
   try {
     return decide();
   } catch (error) {
@@ -116,28 +116,28 @@ function decided<T>(decide: () => T): T | Refusal {
 /** `facts` must have the fields of the CONNECT; the name of a certificate takes the place of the username in them. */
 export function judge(
   layout: ConnectLayout,
-  rules: Rules,
+  rules: ProxyRules,
   facts: Facts,
   counted: Counted,
   limits: Limits,
   nowMs: number,
-): Refusal | Passage {
+): ProxyRefusal | Passage {
   return decided(() => admit(layout, rules, facts, counted, limits, nowMs) ?? pass(layout, rules, facts));
 }
 
 /** The upstream of a client of another protocol, null = none, of which no more is known than where it comes from. */
-export function judgeForeign(rules: Rules, facts: Facts): Refusal | { readonly upstream: string | null } {
+export function judgeForeign(rules: ProxyRules, facts: Facts): ProxyRefusal | { readonly upstream: string | null } {
   return decided(() => (isAllowed(rules, facts) ? { upstream: chooseUpstream(rules, facts) } : NOT_ALLOWED));
 }
 
 function admit(
   layout: ConnectLayout,
-  rules: Rules,
+  rules: ProxyRules,
   facts: Facts,
   counted: Counted,
   limits: Limits,
   nowMs: number,
-): Refusal | null {
+): ProxyRefusal | null {
   const { packet } = layout;
   const { useIdentityAsUsername, limitRate, limitConn } = rules.options;
   // [MQTT-3.1.3-8 of 3.1.1]; 3.1 wants at least one character.
@@ -160,7 +160,7 @@ function admit(
   return null;
 }
 
-function pass(layout: ConnectLayout, rules: Rules, facts: Facts): Refusal | Passage {
+function pass(layout: ConnectLayout, rules: ProxyRules, facts: Facts): ProxyRefusal | Passage {
   const upstream = chooseUpstream(rules, facts);
   if (upstream === null) return refuse(403, 'no route matches', NOT_AUTHORIZED);
   const original = layout.bytes.subarray(0, layout.end);
@@ -198,7 +198,7 @@ function missingOf(set: Replacements | null, facts: Facts): string | null {
 }
 
 /** The same packet with the will where the server has to publish it. */
-function withFilteredWill(connect: Buffer, layout: ConnectLayout, filter: ClientFilter): Buffer | Refusal {
+function withFilteredWill(connect: Buffer, layout: ConnectLayout, filter: ClientFilter): Buffer | ProxyRefusal {
   // 3.1 alone allows a user name that is no text; it would not survive being decoded.
   if (layout.usernameStart >= 0 && layout.username === null)
     return refuse(400, 'username is not well-formed UTF-8', SERVER_UNAVAILABLE);

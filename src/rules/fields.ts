@@ -42,7 +42,7 @@ interface Field {
   textBytes: Uint8Array;
 }
 
-export class FieldReader {
+export class PayloadFieldReader {
   private readonly fields: readonly Field[];
   private bytes: Uint8Array = new Uint8Array(0);
   private at = 0;
@@ -56,9 +56,9 @@ export class FieldReader {
   }
 
   /** Null where these fields cannot be read on their own. */
-  static of(names: ReadonlySet<string>): FieldReader | null {
+  static of(names: ReadonlySet<string>): PayloadFieldReader | null {
     const usual = [...names].every((name) => /^[ !#-[\]-~]+$/.test(name) && name !== '__proto__');
-    return usual && names.size > 0 && names.size <= MOST_FIELDS ? new FieldReader([...names]) : null;
+    return usual && names.size > 0 && names.size <= MOST_FIELDS ? new PayloadFieldReader([...names]) : null;
   }
 
   /** The object in bytes[start, end) with these fields alone; null: read the whole. O(bytes). */

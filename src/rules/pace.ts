@@ -41,7 +41,7 @@ export class Changes {
  * `throttle`: the first message of a topic goes at once, of those that follow within the time the last one when it is
  * over.
  */
-export class Throttle<T> {
+export class TopicThrottle<T> {
   private readonly ms: number;
   private readonly clock: Clock;
   private readonly send: (kept: T) => void;

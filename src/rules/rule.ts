@@ -6,14 +6,14 @@ import type { Log } from '../base/log.ts';
 import type { Cell, Metrics } from '../base/metrics.ts';
 import type { Flushable, Turn } from '../base/turn.ts';
 import type { Broker, LocalClient, LocalReceiver, LocalSubscription } from '../broker/broker.ts';
-import { type Hold, type Origin, Publication } from '../mqtt/message.ts';
+import { type Hold, type Origin, Publication, type Taker } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import { type Chain, type Chains, LONGEST_CHAIN } from './chain.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import { RULE_METRICS } from './metrics.ts';
-import { Changes, Throttle } from './pace.ts';
+import { Changes, TopicThrottle } from './pace.ts';
 import type { RuleOptions, RuleStatus } from './rules.ts';
 import { type RuleInput, Transform } from './transform.ts';
 
@@ -34,9 +34,6 @@ export interface RuleTargets {
   /** Has `taker` called for each message that comes in through an NNG bridge; gives the function that ends it. */
   tap(name: string, taker: Taker): () => void;
 }
-
-/** Gets a message of an NNG bridge: payload = bytes[start, end), valid until it returns. */
-export type Taker = (topic: string, bytes: Uint8Array, start: number, end: number, qos: Qos, retain: boolean) => void;
 
 export interface RuleParts {
   readonly broker: Pick<Broker, 'attach'>;
@@ -74,7 +71,7 @@ export class RunningRule implements Flushable {
   private readonly passed: Cell;
   private readonly reasons = new Map<string, Cell>();
   private readonly changes: Changes | null;
-  private readonly throttle: Throttle<Kept> | null;
+  private readonly throttle: TopicThrottle<Kept> | null;
   private client: LocalClient | null = null;
   private readonly subscriptions: LocalSubscription[] = [];
   private readonly taps: (() => void)[] = [];
@@ -100,7 +97,9 @@ export class RunningRule implements Flushable {
       parts.metrics.cell(RULE_METRICS.dropped, { rule: options.name, reason });
     this.changes = rule.changed === null ? null : new Changes(options.by);
     this.throttle =
-      options.throttleMs > 0 ? new Throttle(options.throttleMs, parts.clock, (kept) => this.sendLater(kept)) : null;
+      options.throttleMs > 0
+        ? new TopicThrottle(options.throttleMs, parts.clock, (kept) => this.sendLater(kept))
+        : null;
   }
 
   /** Subscribes. A message that several filters match comes in by the first of them alone. */

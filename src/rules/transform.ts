@@ -9,7 +9,7 @@ import { capturesOf, fillFromJson, fillTemplate } from '../mqtt/template.ts';
 import { isTopicName } from '../mqtt/topic.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
 import type { Expression, Scope } from './expression.ts';
-import { FieldReader } from './fields.ts';
+import { PayloadFieldReader } from './fields.ts';
 
 /** A message as a rule looks at it. */
 export interface RuleInput {
@@ -62,7 +62,7 @@ export class Transform {
   private readonly keys: readonly string[];
   private readonly needs: { readonly payload: boolean; readonly properties: boolean; readonly now: boolean };
   /** Where fields of the payload are all that is read of it. */
-  private readonly fields: FieldReader | null;
+  private readonly fields: PayloadFieldReader | null;
   /** Whether results may be used after the next run(): a bridge sends from their own bytes. */
   private readonly keeps: boolean;
   /** Made when the first object is built. */
@@ -79,7 +79,7 @@ export class Transform {
     this.keeps = options.toNng !== '' || options.toWebhook;
     const payload = names.has('payload') || options.payload === 'json';
     const isJson = options.payload === 'auto' || options.payload === 'json';
-    this.fields = isJson && rule.fields !== null ? FieldReader.of(rule.fields) : null;
+    this.fields = isJson && rule.fields !== null ? PayloadFieldReader.of(rule.fields) : null;
     this.needs = { payload, properties: names.has('properties'), now: names.has('now') };
   }
 

@@ -2,7 +2,7 @@
 // it lives is settled. Called by connect.ts for a client that has passed every check. Sends nothing.
 import type { Identity } from '../auth/auth.ts';
 import type { ConnectPacket } from '../mqtt/packet.ts';
-import type { Peer } from './peer.ts';
+import type { ClientLink } from './peer.ts';
 import { enterScopes } from './quotas.ts';
 import type { Registry } from './registry.ts';
 import type { Core, SessionLimits } from './session.ts';
@@ -47,7 +47,7 @@ export interface Opened {
 export function openSession(
   core: Core,
   registry: Registry,
-  client: Peer,
+  client: ClientLink,
   packet: ConnectPacket,
   identity: Identity,
 ): Opened {
@@ -81,7 +81,7 @@ function mountAt(core: Core, session: Session, mount: string): void {
 }
 
 /** Another connection with the same client id has to go [MQTT-3.1.4-3]. */
-function takeOver(core: Core, registry: Registry, client: Peer, packet: ConnectPacket, identity: Identity): void {
+function takeOver(core: Core, registry: Registry, client: ClientLink, packet: ConnectPacket, identity: Identity): void {
   const before = registry.get(identity.clientId);
   if (before === undefined || before.client === null) return;
   core.stats.takeovers++;

@@ -5,7 +5,7 @@ import type { ListenerContext } from '../broker/broker.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { Opened } from './opening.ts';
 
-export interface Peer {
+export interface ClientLink {
   readonly connection: Connection;
   readonly listener: ListenerContext;
   readonly writer: Writer;
@@ -23,7 +23,7 @@ export interface Peer {
 }
 
 /** A connection whose client is on its way in. */
-export interface Arriving extends Peer {
+export interface Arriving extends ClientLink {
   /** Writes the CONNACK and serves the client from here on. */
   opened(opened: Opened, connack: Buffer): void;
   /** Closes a connection that is not let in: nothing of it has any effect. */
@@ -31,7 +31,7 @@ export interface Arriving extends Peer {
 }
 
 /** A connection whose client is in. */
-export interface ServedPeer extends Peer {
+export interface ServedPeer extends ClientLink {
   /** The client has sent DISCONNECT. `afterCommit`: the connection closes when the store has its effects. */
   leaves(reasonCode: number, withWill: boolean, afterCommit: boolean): void;
 }

@@ -9,7 +9,7 @@ import type { Version, Will } from '../mqtt/packet.ts';
 import type { Usage } from '../policy/policy.ts';
 import type { StoredSubscription } from '../store/store.ts';
 import { lasting, originOf, sameArrival } from './origin.ts';
-import type { Peer } from './peer.ts';
+import type { ClientLink } from './peer.ts';
 import type { Core } from './session.ts';
 import { Unreleased } from './unreleased.ts';
 import { Verdicts } from './verdicts.ts';
@@ -37,7 +37,7 @@ export class Session implements OutboxOwner {
   keepAlive = 0;
   /** Seconds; NEVER = does not end. */
   expiryInterval = 0;
-  client: Peer | null = null;
+  client: ClientLink | null = null;
   /** Made by the configuration: the first user that continues it owns it. */
   unclaimed = false;
   will: Will | null = null;

@@ -12,7 +12,7 @@ import type { Session } from './state.ts';
 import { type Subscribed, type Unsubscribed, unsubscribe } from './subscribe.ts';
 
 /** The connection that is answered; it may have gone by then. */
-export interface Answered {
+export interface SubackReceiver {
   isOpen(): boolean;
   send(packet: Buffer): void;
   disconnect(reasonCode: number, why: string): void;
@@ -22,11 +22,11 @@ export class SubscriptionAnswers {
   private readonly core: Core;
   private readonly session: Session;
   private readonly version: Version;
-  private readonly client: Answered;
+  private readonly client: SubackReceiver;
   private readonly reasonStrings: boolean;
 
   /** @param reasonStrings the client takes them */
-  constructor(core: Core, session: Session, version: Version, client: Answered, reasonStrings: boolean) {
+  constructor(core: Core, session: Session, version: Version, client: SubackReceiver, reasonStrings: boolean) {
     this.core = core;
     this.session = session;
     this.version = version;

@@ -10,12 +10,11 @@ import { WordView } from '../base/words.ts';
 import type { BlockPool } from '../base/writer.ts';
 import type { Connection } from '../transport/transport.ts';
 import { DialEndpoint, type Endpoint, type EndpointContext, ListenEndpoint } from './endpoint.ts';
-import type { Host, Pattern, Peer, ProtocolRow } from './pattern.ts';
+import type { Host, Pattern, ProtocolRow, SpPeer } from './pattern.ts';
 import { Pipe } from './pipe.ts';
 import type { Framing, PipeContext, PipeOwner } from './pipeowner.ts';
 import { PROTOCOLS } from './protocol.ts';
 import {
-  type Asking,
   type EndpointView,
   noStats,
   type OnMessage,
@@ -25,6 +24,7 @@ import {
   type PipeView,
   type Protocol,
   type Receipt,
+  type ReplyHandler,
   type SpDriver,
   type SpEvent,
   type SpOptions,
@@ -180,7 +180,7 @@ class NativeSocket implements SpSocket, PipeOwner, Host {
     return this.pattern.receipt();
   }
 
-  request(body: Uint8Array, timeoutMs: number, asking: Asking): (() => void) | null {
+  request(body: Uint8Array, timeoutMs: number, asking: ReplyHandler): (() => void) | null {
     if (this.state !== 'open') return null;
     return this.pattern.request?.(body, timeoutMs, asking) ?? null;
   }
@@ -223,7 +223,7 @@ class NativeSocket implements SpSocket, PipeOwner, Host {
 
   // Host
 
-  deliver(bytes: Uint8Array, start: number, end: number, peer: Peer): void {
+  deliver(bytes: Uint8Array, start: number, end: number, peer: SpPeer): void {
     this.handler(bytes, start, end, peer);
   }
 

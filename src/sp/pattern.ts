@@ -22,7 +22,7 @@ export interface PipeView {
 }
 
 /** One peer as a pattern uses it. */
-export interface Peer extends PipeView {
+export interface SpPeer extends PipeView {
   /** Where the last message ends in all that was sent to this peer: what settled() takes. */
   readonly position: number;
   settled(position: number): 'waiting' | 'taken' | 'lost';
@@ -47,7 +47,7 @@ export interface Receipt {
 }
 
 /** The other end of a request: gets the reply (of a survey: each response), then how it ended. */
-export interface Asking {
+export interface ReplyHandler {
   /** bytes[start, end) is valid until it returns. */
   reply(bytes: Uint8Array, start: number, end: number): void;
   /** Once, last. `answered`: a request has its reply. `stopped`: the socket was closed. */
@@ -55,15 +55,15 @@ export interface Asking {
 }
 
 /** Answers one request; false when its peer is gone or was answered already. Copies before it returns. */
-export type Answer = (body: Uint8Array) => boolean;
+export type SendReply = (body: Uint8Array) => boolean;
 
 /** A request that came: bytes[start, end), valid until the handler returns; `answer` may be called later. */
-export type OnRequest = (bytes: Uint8Array, start: number, end: number, answer: Answer) => void;
+export type OnRequest = (bytes: Uint8Array, start: number, end: number, answer: SendReply) => void;
 
 /** What a socket gives its pattern. */
 export interface Host {
   /** Peers that have greeted, in the order they came. */
-  readonly peers: readonly Peer[];
+  readonly peers: readonly SpPeer[];
   readonly stats: { messagesSent: number; bytesSent: number; dropped: number };
   readonly overflow: Overflow;
   /** Bytes that may wait for one peer; also what requests without an answer may hold. */
@@ -72,7 +72,7 @@ export interface Host {
   /** Set by a pattern that has refused a message: the socket calls onRoom once there may be room. */
   waiting: boolean;
   /** Gives a body to the socket's message handler. */
-  deliver(bytes: Uint8Array, start: number, end: number, peer: Peer): void;
+  deliver(bytes: Uint8Array, start: number, end: number, peer: SpPeer): void;
 }
 
 export interface Pattern {
@@ -84,13 +84,13 @@ export interface Pattern {
   ready(bytes: number): boolean;
   receipt(): Receipt;
   /** A message came, where `plain` is false. */
-  received(peer: Peer, bytes: Uint8Array, start: number, end: number): void;
+  received(peer: SpPeer, bytes: Uint8Array, start: number, end: number): void;
   /** A peer is there, or has room again. */
   peerReady?(): void;
-  peerGone?(peer: Peer): void;
+  peerGone?(peer: SpPeer): void;
   subscribe?(prefix: Uint8Array): void;
   unsubscribe?(prefix: Uint8Array): void;
-  request?(body: Uint8Array, timeoutMs: number, asking: Asking): (() => void) | null;
+  request?(body: Uint8Array, timeoutMs: number, asking: ReplyHandler): (() => void) | null;
   onRequest?(handler: OnRequest): void;
   /** The socket stops: timers end, who waits learns it. */
   stop?(): void;

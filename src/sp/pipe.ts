@@ -12,7 +12,7 @@ import { CountingSink } from './countingsink.ts';
 import { FrameQueue } from './framequeue.ts';
 import { appendFrames } from './frames.ts';
 import { MessageWriter } from './messagewriter.ts';
-import type { Peer, PipeView } from './pattern.ts';
+import type { PipeView, SpPeer } from './pattern.ts';
 import type { Framing, PipeContext } from './pipeowner.ts';
 import { PipeReader } from './pipereader.ts';
 
@@ -24,7 +24,7 @@ const WINDOW_BYTES = 262_144;
 /** And what one turn may bring beyond that to a peer that had taken everything, where it shows only afterwards. */
 const TURN_BYTES = 1_048_576;
 
-export class Pipe implements Peer, Flushable {
+export class Pipe implements SpPeer, Flushable {
   readonly id: number;
   readonly url: string;
   readonly since: number;

@@ -1,7 +1,7 @@
 // The receiving half of a pipe: the peer's greeting, then its frames as messages for the socket. Made by pipe.ts. A
 // peer that is too slow with either, or sends what may not be, is refused. Sources: sp-tcp-mapping, sp-ipc-mapping.
 import type { Timer } from '../base/clock.ts';
-import { encodeGreeting, type FrameFault, FrameReader, GreetingReader } from '../codec/sp.ts';
+import { encodeGreeting, type FrameFault, GreetingReader, SpFrameReader } from '../codec/sp.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { Pipe } from './pipe.ts';
 import type { Framing, PipeContext } from './pipeowner.ts';
@@ -20,7 +20,7 @@ export class PipeReader {
   private readonly framing: Framing;
   private readonly context: PipeContext;
   private readonly greeting: GreetingReader;
-  private readonly reader: FrameReader;
+  private readonly reader: SpFrameReader;
   private greetingTimer: Timer | null = null;
   /** Runs while a frame is under way. */
   private frameTimer: Timer | null = null;
@@ -33,7 +33,7 @@ export class PipeReader {
     const { row } = context;
     this.greeting = new GreetingReader(row.peer);
     const { recvMaxSize } = context.options;
-    this.reader = new FrameReader(
+    this.reader = new SpFrameReader(
       framing === 'ipc',
       recvMaxSize > 0 ? recvMaxSize + row.headerBytes : 0,
       (bytes, start, end) => this.received(bytes, start, end),

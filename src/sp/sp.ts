@@ -36,10 +36,10 @@
 //   protocols/sub.ts         sub0: what publishers send, as far as it begins with a subscribed prefix
 //   protocols/surveyor.ts    surveyor0: asks all its peers; what they answer comes in until the time is over
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
-import type { Asking, OnRequest, Overflow, PipeView, Receipt } from './pattern.ts';
+import type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler } from './pattern.ts';
 import type { PROTOCOLS } from './protocol.ts';
 
-export type { Answer, Asking, OnRequest, Overflow, PipeView, Receipt } from './pattern.ts';
+export type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler, SendReply } from './pattern.ts';
 /** Names of the table of protocols. */
 export type Protocol = keyof typeof PROTOCOLS;
 
@@ -163,7 +163,7 @@ export interface SpSocket {
    * function that gives up silently; null when requests without an answer fill `sendBuffer`, or when the protocol or
    * driver has no requests.
    */
-  request?(body: Uint8Array, timeoutMs: number, asking: Asking): (() => void) | null;
+  request?(body: Uint8Array, timeoutMs: number, asking: ReplyHandler): (() => void) | null;
   /** rep0, respondent0: requests go here instead of onMessage; each may be answered later, in any order. */
   onRequest?(handler: OnRequest): void;
   /** Stops reading from every peer soon, for a receiver that is behind; peers then wait or drop by their own policy. */

@@ -3,8 +3,8 @@
 import { BUFFER_BYTES, textBytes } from '../base/ledger.ts';
 import type { Payload, WireMetric } from './payload.ts';
 import type { Listed, MetricRow } from './sparkplug.ts';
-import { type Raw, shown, typedValue, typeName } from './value.ts';
-import { Budget, type Integer } from './wire.ts';
+import { shown, typedValue, typeName, type WireValue } from './value.ts';
+import { DecodeBudget, type Integer } from './wire.ts';
 
 const LONGEST_NAME = 512;
 const LONGEST_UNIT = 64;
@@ -15,14 +15,18 @@ const SHOWN_ELEMENTS = 256;
 const METRIC_BYTES = 280;
 
 /** Memory of a value beside its metric; Infinity for one that is never kept. */
-export function rawBytes(raw: Raw): number {
+export function rawBytes(raw: WireValue): number {
   if (typeof raw !== 'string' && !(raw instanceof Uint8Array)) return 0;
   if (raw.length > LONGEST_VALUE) return Number.POSITIVE_INFINITY;
   return typeof raw === 'string' ? textBytes(raw) : BUFFER_BYTES + raw.length;
 }
 
 /** The fields of a row that show a value. */
-export function valueFields(raw: Raw, type: number, budget: Budget): Pick<MetricRow, 'type' | 'value' | 'omitted'> {
+export function valueFields(
+  raw: WireValue,
+  type: number,
+  budget: DecodeBudget,
+): Pick<MetricRow, 'type' | 'value' | 'omitted'> {
   try {
     return { type: typeName(type), value: shown(typedValue(raw, type, budget)), omitted: false };
   } catch {
@@ -36,7 +40,7 @@ export class Metric implements Listed<MetricRow> {
   readonly type: number;
   readonly unit: string | null;
   readonly isTemplate: boolean;
-  raw: Raw = null;
+  raw: WireValue = null;
   omitted = false;
   quality: number | null = null;
   timestamp: number | null = null;
@@ -51,7 +55,7 @@ export class Metric implements Listed<MetricRow> {
 
   row(): MetricRow {
     const { name, unit, quality, timestamp } = this;
-    const { type, value, omitted } = valueFields(this.raw, this.type, new Budget(SHOWN_ELEMENTS));
+    const { type, value, omitted } = valueFields(this.raw, this.type, new DecodeBudget(SHOWN_ELEMENTS));
     return { name, alias: shown(this.alias), type, value, omitted: omitted || this.omitted, unit, quality, timestamp };
   }
 }

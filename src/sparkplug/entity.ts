@@ -1,15 +1,15 @@
 // What is known of one edge node or device. Kept by inventory.ts, changed by tracker.ts.
 import type { Catalog, Metric } from './catalog.ts';
-import type { Problem } from './metrics.ts';
-import type { Address, Listed, NodeRow, Shown } from './sparkplug.ts';
+import type { SparkplugProblem } from './metrics.ts';
+import type { Listed, NodeAddress, NodeRow, Shown } from './sparkplug.ts';
 
-export function nameOf({ group, node, device }: Address): string {
+export function nameOf({ group, node, device }: NodeAddress): string {
   return device === '' ? `${group}/${node}` : `${group}/${node}/${device}`;
 }
 
 export class Entity implements Listed<NodeRow> {
   readonly name: string;
-  readonly address: Address;
+  readonly address: NodeAddress;
   /** The edge node of a device; that of an edge node is itself. */
   readonly node: Entity;
   state: NodeRow['state'] = 'unknown';
@@ -19,7 +19,7 @@ export class Entity implements Listed<NodeRow> {
   lastMessageAt = 0;
   /** Of its last birth; stays after its death. */
   catalog: Catalog | null = null;
-  problem: Problem | null = null;
+  problem: SparkplugProblem | null = null;
   /** Its last birth could not be read or kept, so asking for it again would not help. */
   birthFailed = false;
 
@@ -32,7 +32,7 @@ export class Entity implements Listed<NodeRow> {
   /** Monotonic milliseconds. */
   rebirthAskedMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ group, node, device }: Address, parent: Entity | null) {
+  constructor({ group, node, device }: NodeAddress, parent: Entity | null) {
     this.address = { group, node, device };
     this.name = nameOf(this.address);
     this.node = parent ?? this;

@@ -3,7 +3,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { parseJson } from '../base/json.ts';
 import type { Metrics } from '../base/metrics.ts';
-import { type Problem, SPARKPLUG_METRICS } from './metrics.ts';
+import { SPARKPLUG_METRICS, type SparkplugProblem } from './metrics.ts';
 import type { HostRow } from './sparkplug.ts';
 import { LONGEST_TOPIC, NAMESPACE } from './topic.ts';
 
@@ -49,7 +49,7 @@ export class Hosts {
   }
 
   /** Takes a STATE message; an empty one forgets the host. Gives what is wrong with it. */
-  take(topic: string, bytes: Uint8Array): Problem | null {
+  take(topic: string, bytes: Uint8Array): SparkplugProblem | null {
     const { metrics, ownId } = this.parts;
     const host = topic.slice(topic.lastIndexOf('/') + 1);
     const state = readState(bytes);

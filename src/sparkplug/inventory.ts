@@ -7,7 +7,7 @@ import type { Catalog } from './catalog.ts';
 import { Entity, nameOf } from './entity.ts';
 import { SPARKPLUG_METRICS } from './metrics.ts';
 import { SeriesExport } from './series.ts';
-import type { Address, SparkplugOptions } from './sparkplug.ts';
+import type { NodeAddress, SparkplugOptions } from './sparkplug.ts';
 
 /** The object, its sets, an empty catalog, and its entries here. */
 const ENTITY_BYTES = 1300;
@@ -39,7 +39,7 @@ export class Inventory {
     this.counts = { node: cells('node'), device: cells('device') };
   }
 
-  find(address: Address): Entity | undefined {
+  find(address: NodeAddress): Entity | undefined {
     return this.entities.get(nameOf(address));
   }
 
@@ -53,7 +53,7 @@ export class Inventory {
   }
 
   /** The known one or a new one; undefined when there is no room. */
-  meet(address: Address): Entity | undefined {
+  meet(address: NodeAddress): Entity | undefined {
     const known = this.find(address);
     if (known !== undefined) return known;
     const parent = address.device === '' ? null : this.meet({ ...address, device: '' });

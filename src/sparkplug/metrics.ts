@@ -10,7 +10,7 @@ export const PROBLEMS = [
   'memory',
   'not-published',
 ] as const;
-export type Problem = (typeof PROBLEMS)[number];
+export type SparkplugProblem = (typeof PROBLEMS)[number];
 
 export const SPARKPLUG_METRICS = {
   messages: {

@@ -8,8 +8,8 @@
 //   PropertySet  1 keys, 2 values (3-8 scalar)
 import { unzipSync } from 'node:zlib';
 import protobuf from 'protobufjs/minimal.js';
-import { BOOLEAN, type Raw } from './value.ts';
-import { Budget, BYTES, Fields, type Integer, type Scalar, tag, VARINT } from './wire.ts';
+import { BOOLEAN, type WireValue } from './value.ts';
+import { BYTES, DecodeBudget, type Integer, ProtobufFields, type Scalar, tag, VARINT } from './wire.ts';
 
 /** Templates inside each other. */
 const DEEPEST = 8;
@@ -27,7 +27,7 @@ export class WireMetric {
   type = 0;
   historical = false;
   /** Bytes are a view into the payload. */
-  raw: Raw = null;
+  raw: WireValue = null;
   unit: string | null = null;
   quality: number | null = null;
   /** Of a template; a definition has none here, since it holds no values. */
@@ -42,7 +42,7 @@ export interface Payload {
   body: Uint8Array | null;
 }
 
-function readProperties(fields: Fields, metric: WireMetric): void {
+function readProperties(fields: ProtobufFields, metric: WireMetric): void {
   const keys: string[] = [];
   const values: (Scalar | null)[] = [];
   while (fields.next()) {
@@ -56,7 +56,7 @@ function readProperties(fields: Fields, metric: WireMetric): void {
   }
 }
 
-function readMembers(fields: Fields, depth: number): WireMetric[] {
+function readMembers(fields: ProtobufFields, depth: number): WireMetric[] {
   if (depth > DEEPEST) throw new Error('templates are nested too deeply');
   const members: WireMetric[] = [];
   let definition = false;
@@ -68,7 +68,7 @@ function readMembers(fields: Fields, depth: number): WireMetric[] {
   return definition ? [] : members;
 }
 
-function readMetric(fields: Fields, depth = 0): WireMetric {
+function readMetric(fields: ProtobufFields, depth = 0): WireMetric {
   const { reader } = fields;
   const metric = new WireMetric();
   let isNull = false;
@@ -89,7 +89,7 @@ function readMetric(fields: Fields, depth = 0): WireMetric {
   return metric;
 }
 
-function readPayload(fields: Fields): Payload {
+function readPayload(fields: ProtobufFields): Payload {
   const payload: Payload = { timestamp: null, seq: null, metrics: [], uuid: '', body: null };
   while (fields.next()) {
     if (fields.is(2, BYTES)) payload.metrics.push(fields.inside(readMetric));
@@ -106,10 +106,10 @@ function readPayload(fields: Fields): Payload {
 export function decodePayload(bytes: Uint8Array, maxBytes: number): Payload {
   if (bytes.length > maxBytes) throw new Error('larger than sparkplug.max_payload');
   const maxOutputLength = Math.min(maxBytes, bytes.length * MOST_INFLATION);
-  const budget = new Budget(maxOutputLength / BYTES_A_FIELD);
-  const payload = readPayload(new Fields(bytes, budget));
+  const budget = new DecodeBudget(maxOutputLength / BYTES_A_FIELD);
+  const payload = readPayload(new ProtobufFields(bytes, budget));
   if (payload.uuid !== COMPRESSED || payload.body === null) return payload;
-  const inner = readPayload(new Fields(unzipSync(payload.body, { maxOutputLength }), budget));
+  const inner = readPayload(new ProtobufFields(unzipSync(payload.body, { maxOutputLength }), budget));
   inner.seq ??= payload.seq;
   return inner;
 }

@@ -4,8 +4,8 @@ import { errorText } from '../base/errors.ts';
 import { Catalog, valueFields } from './catalog.ts';
 import { decodePayload } from './payload.ts';
 import type { Preview } from './sparkplug.ts';
-import { shown, typedValue, type Value } from './value.ts';
-import { Budget } from './wire.ts';
+import { type MetricValue, shown, typedValue } from './value.ts';
+import { DecodeBudget } from './wire.ts';
 
 /** Elements of all arrays and data sets of one message. */
 const MOST_ELEMENTS = 65_536;
@@ -15,10 +15,10 @@ const PREVIEWED_METRICS = 1000;
  * The current values of a message by name; historical ones are left out. Throws where a name or type would have to be
  * guessed, and for a malformed payload. @param catalog null: no birth is known, or this is one
  */
-export function readValues(bytes: Uint8Array, catalog: Catalog | null, maxBytes: number): Record<string, Value> {
-  const values: [string, Value][] = [];
+export function readValues(bytes: Uint8Array, catalog: Catalog | null, maxBytes: number): Record<string, MetricValue> {
+  const values: [string, MetricValue][] = [];
   // As many as the bits of the payload, so that a compressed one buys no more work than another.
-  const budget = new Budget(Math.min(MOST_ELEMENTS, bytes.length * 8));
+  const budget = new DecodeBudget(Math.min(MOST_ELEMENTS, bytes.length * 8));
   (catalog ?? new Catalog()).walk(decodePayload(bytes, maxBytes).metrics, (wire, name, declared) => {
     const type = declared?.type ?? wire.type;
     if (name === null) throw new Error(`no birth has declared the alias ${wire.alias}`);
@@ -32,7 +32,7 @@ export function readValues(bytes: Uint8Array, catalog: Catalog | null, maxBytes:
 /** All that can be said of a message; a string says why it is not Sparkplug B. */
 export function preview(bytes: Uint8Array, catalog: Catalog | null, maxBytes: number): Preview | string {
   const metrics: Preview['metrics'][number][] = [];
-  const budget = new Budget(MOST_ELEMENTS);
+  const budget = new DecodeBudget(MOST_ELEMENTS);
   let count = 0;
   try {
     const payload = decodePayload(bytes, maxBytes);

@@ -12,10 +12,10 @@ import type { Catalog } from './catalog.ts';
 import { type Entity, nameOf } from './entity.ts';
 import { Hosts, STATE_FILTERS } from './hosts.ts';
 import { Inventory } from './inventory.ts';
-import { PROBLEMS, type Problem, SPARKPLUG_METRICS } from './metrics.ts';
+import { PROBLEMS, SPARKPLUG_METRICS, type SparkplugProblem } from './metrics.ts';
 import { encodeRebirth } from './payload.ts';
 import { readValues } from './reading.ts';
-import type { Address, HostRow, SparkplugControl, SparkplugOptions } from './sparkplug.ts';
+import type { HostRow, NodeAddress, SparkplugControl, SparkplugOptions } from './sparkplug.ts';
 import { isBirth, LONGEST_TOPIC, NAMESPACE, parseTopic, TYPES } from './topic.ts';
 import { Tracker } from './tracker.ts';
 
@@ -87,7 +87,7 @@ export class Sparkplug implements SparkplugControl {
     return this.inventory.all();
   }
 
-  find(address: Address): Entity | undefined {
+  find(address: NodeAddress): Entity | undefined {
     return this.inventory.find(address);
   }
 
@@ -95,7 +95,7 @@ export class Sparkplug implements SparkplugControl {
     return this.states.list();
   }
 
-  rebirth({ group, node }: Address): boolean {
+  rebirth({ group, node }: NodeAddress): boolean {
     return this.publish(`${NAMESPACE}/${group}/NCMD/${node}`, encodeRebirth(this.parts.clock.now()), false);
   }
 
@@ -166,7 +166,7 @@ export class Sparkplug implements SparkplugControl {
     return outcome === 'accepted';
   }
 
-  private report(reason: Problem, of: string, detail?: string): void {
+  private report(reason: SparkplugProblem, of: string, detail?: string): void {
     const { count, warn } = this.problems[PROBLEMS.indexOf(reason)];
     count.value++;
     warn('warn', 'SPB-PROBLEM', { reason, of: of.slice(0, LONGEST_TOPIC), detail });

@@ -32,7 +32,7 @@ export interface SparkplugOptions {
 }
 
 /** An edge node (device = "") or one of its devices. */
-export interface Address {
+export interface NodeAddress {
   readonly group: string;
   readonly node: string;
   readonly device: string;
@@ -42,7 +42,7 @@ export interface Address {
 export type Shown = null | boolean | number | string | readonly Shown[] | { readonly [key: string]: Shown };
 
 /** As REST answers it. Times are milliseconds since the epoch, by the clock of the gateway. */
-export type NodeRow = Pick<Address, keyof Address> & {
+export type NodeRow = Pick<NodeAddress, keyof NodeAddress> & {
   /** unknown: no birth has been read. */
   readonly state: 'online' | 'offline' | 'unknown';
   readonly since: number;
@@ -99,10 +99,10 @@ export interface Listed<Row> {
 export interface SparkplugControl {
   /** Each edge node, followed by its devices. */
   nodes(): Iterable<Listed<NodeRow>>;
-  find(address: Address): (Listed<NodeRow> & { listMetrics(): Iterable<Listed<MetricRow>> }) | undefined;
+  find(address: NodeAddress): (Listed<NodeRow> & { listMetrics(): Iterable<Listed<MetricRow>> }) | undefined;
   hosts(): HostRow[];
   /** Sends the command Node Control/Rebirth; false when no subscriber takes it. */
-  rebirth(address: Address): boolean;
+  rebirth(address: NodeAddress): boolean;
 }
 
 export interface SparkplugAccess {

@@ -1,12 +1,12 @@
 // The topics of Sparkplug B: spBv1.0/group/type/node[/device]. Pure. Source: Sparkplug 3.0.0 section 4.1.
-import type { Address } from './sparkplug.ts';
+import type { NodeAddress } from './sparkplug.ts';
 
 export const NAMESPACE = 'spBv1.0';
 /** Ids are kept, logged and used as labels. */
 export const LONGEST_TOPIC = 512;
 export const TYPES = ['NBIRTH', 'NDATA', 'NDEATH', 'NCMD', 'DBIRTH', 'DDATA', 'DDEATH', 'DCMD'] as const;
 
-export interface SparkplugTopic extends Address {
+export interface SparkplugTopic extends NodeAddress {
   readonly type: (typeof TYPES)[number];
 }
 

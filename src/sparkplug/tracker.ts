@@ -6,11 +6,11 @@ import { errorText } from '../base/errors.ts';
 import { Catalog, type Metric, rawBytes } from './catalog.ts';
 import type { Entity } from './entity.ts';
 import type { Inventory } from './inventory.ts';
-import type { Problem } from './metrics.ts';
+import type { SparkplugProblem } from './metrics.ts';
 import { decodePayload, type Payload } from './payload.ts';
-import type { Address, Shown, SparkplugOptions } from './sparkplug.ts';
+import type { NodeAddress, Shown, SparkplugOptions } from './sparkplug.ts';
 import { isBirth, type SparkplugTopic } from './topic.ts';
-import { type Raw, shown } from './value.ts';
+import { shown, type WireValue } from './value.ts';
 
 /** seq goes from 255 to 0. */
 const SEQUENCE = 256;
@@ -19,7 +19,7 @@ export interface TrackerParts {
   readonly inventory: Inventory;
   readonly clock: Clock;
   readonly options: () => SparkplugOptions;
-  readonly report: (problem: Problem, address: Address, detail?: string) => void;
+  readonly report: (problem: SparkplugProblem, address: NodeAddress, detail?: string) => void;
   /** Only new births of this edge node can complete what is known. */
   readonly outOfStep: (node: Entity) => void;
 }
@@ -126,7 +126,7 @@ export class Tracker {
   }
 
   /** Gives the change in bytes. Without room for the new value, the old one goes too. */
-  private keep(entity: Entity, metric: Metric, raw: Raw): number {
+  private keep(entity: Entity, metric: Metric, raw: WireValue): number {
     const { inventory } = this.parts;
     const before = rawBytes(metric.raw);
     inventory.reserve(-before, entity);
@@ -137,7 +137,7 @@ export class Tracker {
     return rawBytes(metric.raw) - before;
   }
 
-  private miss(entity: Entity, problem: Problem, detail?: string): void {
+  private miss(entity: Entity, problem: SparkplugProblem, detail?: string): void {
     // The reason why its birth failed stays on show.
     if (entity.birthFailed || entity.node.birthFailed) this.parts.report(problem, entity.address, detail);
     else {
@@ -146,7 +146,7 @@ export class Tracker {
     }
   }
 
-  private note(entity: Entity, problem: Problem, detail?: string): void {
+  private note(entity: Entity, problem: SparkplugProblem, detail?: string): void {
     entity.problem = problem;
     this.parts.report(problem, entity.address, detail);
   }

@@ -3,10 +3,10 @@
 //
 //   DataSet  2 columns, 3 types, 4 rows (1 elements (1-6 scalar))
 import type { Shown } from './sparkplug.ts';
-import { type Budget, BYTES, Fields, narrow, type Scalar, VARINT } from './wire.ts';
+import { BYTES, type DecodeBudget, narrow, ProtobufFields, type Scalar, VARINT } from './wire.ts';
 
-export type Raw = Scalar | Uint8Array | null;
-export type Value = Raw | Value[] | { readonly columns: string[]; readonly rows: Value[][] };
+export type WireValue = Scalar | Uint8Array | null;
+export type MetricValue = WireValue | MetricValue[] | { readonly columns: string[]; readonly rows: MetricValue[][] };
 
 /** By their numbers. */
 const TYPE_NAMES = `Unknown Int8 Int16 Int32 Int64 UInt8 UInt16 UInt32 UInt64 Float Double Boolean String DateTime Text
@@ -54,7 +54,7 @@ export function scalarOf(raw: Scalar | null, type: number): Scalar | null {
   return narrow(BigInt.asIntN(bits, BigInt(raw)));
 }
 
-function readRow(fields: Fields): (Scalar | null)[] {
+function readRow(fields: ProtobufFields): (Scalar | null)[] {
   const row: (Scalar | null)[] = [];
   while (fields.next()) {
     if (fields.is(1, BYTES)) row.push(fields.wrapped(1));
@@ -63,8 +63,8 @@ function readRow(fields: Fields): (Scalar | null)[] {
   return row;
 }
 
-function readDataSet(bytes: Buffer, budget: Budget): Value {
-  const fields = new Fields(bytes, budget);
+function readDataSet(bytes: Buffer, budget: DecodeBudget): MetricValue {
+  const fields = new ProtobufFields(bytes, budget);
   const columns: string[] = [];
   const types: number[] = [];
   const rows: (Scalar | null)[][] = [];
@@ -82,7 +82,7 @@ function readDataSet(bytes: Buffer, budget: Budget): Value {
 }
 
 /** A count of four bytes, then bits, the highest of each byte first. */
-function readBooleans(bytes: Buffer, budget: Budget): boolean[] {
+function readBooleans(bytes: Buffer, budget: DecodeBudget): boolean[] {
   const length = bytes.readUInt32LE(0);
   budget.spend(length);
   if (length > (bytes.length - 4) * 8) throw new Error('an array ends early');
@@ -90,7 +90,7 @@ function readBooleans(bytes: Buffer, budget: Budget): boolean[] {
 }
 
 /** Each ends with a NUL. */
-function readStrings(bytes: Buffer, budget: Budget): string[] {
+function readStrings(bytes: Buffer, budget: DecodeBudget): string[] {
   const strings: string[] = [];
   for (let at = 0; at < bytes.length; budget.spend(1)) {
     const end = bytes.indexOf(0, at);
@@ -102,7 +102,7 @@ function readStrings(bytes: Buffer, budget: Budget): string[] {
 }
 
 /** Throws for an array or data set that is malformed or has more elements than the budget. Bytes are copied. */
-export function typedValue(raw: Raw, type: number, budget: Budget): Value {
+export function typedValue(raw: WireValue, type: number, budget: DecodeBudget): MetricValue {
   if (!(raw instanceof Uint8Array)) return scalarOf(raw, type);
   const name = typeName(type);
   const bytes = Buffer.from(raw.buffer, raw.byteOffset, raw.length);
@@ -116,7 +116,7 @@ export function typedValue(raw: Raw, type: number, budget: Budget): Value {
   return Array.from({ length: bytes.length / size }, (_, i) => read(bytes, i * size));
 }
 
-export function shown(value: Value): Shown {
+export function shown(value: MetricValue): Shown {
   if (typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value))) return String(value);
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Uint8Array) return Buffer.from(value).toString('base64');

@@ -15,7 +15,7 @@ export type Integer = number | bigint;
 export type Scalar = Integer | boolean | string;
 
 /** Fields and array elements that may still be decoded. */
-export class Budget {
+export class DecodeBudget {
   private left: number;
 
   constructor(count: number) {
@@ -38,13 +38,13 @@ export function tag(field: number, wireType: number): number {
 }
 
 /** Every method throws for malformed input. */
-export class Fields {
+export class ProtobufFields {
   readonly reader: protobuf.Reader;
   /** Of the field that next() has found. */
   tag = 0;
-  private readonly budget: Budget;
+  private readonly budget: DecodeBudget;
 
-  constructor(bytes: Uint8Array, budget: Budget) {
+  constructor(bytes: Uint8Array, budget: DecodeBudget) {
     this.reader = protobuf.Reader.create(bytes);
     this.budget = budget;
   }
@@ -70,7 +70,7 @@ export class Fields {
   }
 
   /** Reads the field as a message of its own; `read` must read it to its end. */
-  inside<T>(read: (fields: Fields) => T): T {
+  inside<T>(read: (fields: ProtobufFields) => T): T {
     const { reader } = this;
     const outer = reader.len;
     const end = reader.uint32() + reader.pos;

@@ -12,7 +12,7 @@ import { type Event, GONE, release, STATE, sizeOf } from './event.ts';
 import { FrameWriter } from './frame.ts';
 import type { Link } from './link.ts';
 import { Batch, OpenLog } from './log.ts';
-import type { Found } from './opening.ts';
+import type { StoreContents } from './opening.ts';
 import type { SqliteOptions } from './options.ts';
 import type { FromWriter } from './protocol.ts';
 import { StoreStats } from './stats.ts';
@@ -86,7 +86,7 @@ export class Committer {
   // ---- start and stop
 
   /** Opens and reads everything. Throws GatewayError STORE-OPEN. */
-  async load(): Promise<Found> {
+  async load(): Promise<StoreContents> {
     if (this.state !== 'closed') throw new GatewayError('GW-STATE', 'the store is open');
     this.state = 'opening';
     const found = await this.thread.load().catch((error: unknown) => {

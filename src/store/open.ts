@@ -40,7 +40,7 @@ export interface OpenOptions {
   readonly small?: boolean;
 }
 
-export interface Opened {
+export interface OpenDatabase {
   readonly db: Database;
   readonly pageBytes: number;
   /** Format in the file; 0: nothing is in it. */
@@ -66,7 +66,7 @@ export class OpenError extends Error {
  * Opens and checks; an older format is left as it is. Throws OpenError. O(file size): PRAGMA quick_check reads every
  * page.
  */
-export function openStore(options: OpenOptions): Opened {
+export function openStore(options: OpenOptions): OpenDatabase {
   const path = resolve(options.path);
   const made = prepare(path);
   try {
@@ -146,7 +146,7 @@ function number(db: Database, pragma: string): number {
   return Number(db.prepare(`PRAGMA ${pragma}`, true).get([])?.[0] ?? 0);
 }
 
-function tryOpen(path: string, options: OpenOptions): Opened {
+function tryOpen(path: string, options: OpenOptions): OpenDatabase {
   const db = openDatabase(path, options.driver);
   try {
     // One process owns the file for as long as it runs; the index of the write-ahead log then lives in memory, without

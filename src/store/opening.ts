@@ -4,7 +4,7 @@ import type { Pack } from './restore.ts';
 import { Restorer } from './restore.ts';
 
 /** What a start found. */
-export interface Found {
+export interface StoreContents {
   readonly restorer: Restorer;
   /** The steady time now; null: nothing is stored, and there is no room for a file. */
   readonly steadyMs: number | null;
@@ -12,9 +12,9 @@ export interface Found {
 
 export class Opening {
   /** What was read, or null when the file is damaged. */
-  readonly answer: Promise<Found | null>;
+  readonly answer: Promise<StoreContents | null>;
   private readonly restorer = new Restorer();
-  private resolve: (found: Found | null) => void = () => {};
+  private resolve: (found: StoreContents | null) => void = () => {};
   private reject: (error: unknown) => void = () => {};
 
   constructor() {

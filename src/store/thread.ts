@@ -4,7 +4,7 @@ import { GatewayError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { type Link, openLink } from './link.ts';
 import { setAside } from './open.ts';
-import { type Found, Opening } from './opening.ts';
+import { Opening, type StoreContents } from './opening.ts';
 import type { SqliteOptions } from './options.ts';
 import type { FromWriter } from './protocol.ts';
 
@@ -33,7 +33,7 @@ export class WriterThread {
   }
 
   /** Opens the file and reads everything; a damaged one is set aside where that is allowed. Throws STORE-OPEN. */
-  async load(): Promise<Found> {
+  async load(): Promise<StoreContents> {
     // SQLite reports a read that fails (EIO) as damage: only what a second reading finds too costs the stored data.
     let found = (await this.open(true)) ?? (await this.open(true));
     if (found === null) {
@@ -52,7 +52,7 @@ export class WriterThread {
   }
 
   /** Starts a writer and reads everything. Null when the file is damaged and may be set aside. */
-  private async open(mayBeDamaged: boolean): Promise<Found | null> {
+  private async open(mayBeDamaged: boolean): Promise<StoreContents | null> {
     this.opening = new Opening();
     const { answer } = this.opening;
     this.start(true);

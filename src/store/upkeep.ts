@@ -6,7 +6,7 @@ import { readFileSync, statfsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as after } from 'node:timers';
 import type { Statement } from './driver.ts';
-import type { Opened } from './open.ts';
+import type { OpenDatabase } from './open.ts';
 import type { Space, WriterOptions } from './protocol.ts';
 
 /** Idle for so long, and a log of at least a quarter of its limit is copied: the next burst finds it empty. */
@@ -35,10 +35,10 @@ export interface KeeperUser {
   makeUp(): void;
 }
 
-export class Keeper {
+export class Upkeep {
   private readonly path: string;
   private readonly options: WriterOptions;
-  private readonly opened: Opened;
+  private readonly opened: OpenDatabase;
   private readonly user: KeeperUser;
   private readonly pages: Statement;
   private readonly freePages: Statement;
@@ -51,7 +51,7 @@ export class Keeper {
   private writtenAtCheckpoint = 0;
   private lastWorkMs = 0;
 
-  constructor(opened: Opened, options: WriterOptions, user: KeeperUser) {
+  constructor(opened: OpenDatabase, options: WriterOptions, user: KeeperUser) {
     this.path = resolve(options.path);
     this.options = options;
     this.opened = opened;

@@ -6,13 +6,13 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { Applier } from './apply.ts';
 import { type Database, SQLITE_FULL, SQLITE_IOERR, SqliteError } from './driver.ts';
 import { readNote, writeNote } from './note.ts';
-import { OpenError, type Opened, openStore, refusal } from './open.ts';
+import { type OpenDatabase, OpenError, openStore, refusal } from './open.ts';
 import { Place } from './place.ts';
 import type { FromWriter, ToWriter, WriterOptions } from './protocol.ts';
 import { readPacks, sweep } from './restore.ts';
 import { migrate } from './schema.ts';
 import { type Noted, resumedMs } from './time.ts';
-import { Keeper } from './upkeep.ts';
+import { Upkeep } from './upkeep.ts';
 
 /** How often an idle writer looks whether its files are still there. */
 const LOOK_MS = 2000;
@@ -20,9 +20,9 @@ const LOOK_MS = 2000;
 class Writer {
   private readonly options: WriterOptions;
   private readonly send: (message: FromWriter, transfer?: ArrayBuffer[]) => void;
-  private opened: Opened | null = null;
+  private opened: OpenDatabase | null = null;
   private applier: Applier | null = null;
-  private keeper: Keeper | null = null;
+  private keeper: Upkeep | null = null;
   private place: Place | null = null;
   /** What the start could not write yet. */
   private preparation: (() => void) | null = null;
@@ -43,7 +43,7 @@ class Writer {
       const steadyMs = this.read(opened);
       if (this.preparation === null) this.place = new Place(this.options.path);
       setInterval(() => this.look(), LOOK_MS).unref();
-      this.keeper = new Keeper(opened, this.options, {
+      this.keeper = new Upkeep(opened, this.options, {
         tell: (space) => this.send({ kind: 'space', space }),
         mayTake: () => this.preparation === null,
         makeUp: () => this.makeUp(),
@@ -62,7 +62,7 @@ class Writer {
    * Brings the tables up to date and sends what is in them, in one transaction: on a disk without room it is read all
    * the same, taken back, and made up for as soon as something can be written. Gives the steady time now.
    */
-  private read(opened: Opened): number {
+  private read(opened: OpenDatabase): number {
     const { db, version } = opened;
     const { load, now } = this.options;
     // Until the commit everything stays in memory, so that there is something to read on a full disk.

@@ -11,7 +11,7 @@ import { listenErrorText } from '../base/systemerror.ts';
 import { formatHostPort } from './address.ts';
 import { ACCEPT_RESERVE, Descriptors } from './descriptors.ts';
 import { Handshake } from './handshake.ts';
-import type { Peer } from './stream.ts';
+import type { PeerAddress } from './stream.ts';
 import { errorName, peerOf } from './stream.ts';
 import type { ListenerOptions } from './transport.ts';
 
@@ -20,9 +20,9 @@ export interface AcceptorOptions extends Omit<ListenerOptions, 'accept'> {
   readonly keepAliveDelayMs?: number;
   readonly backlog?: number;
   /** Names a new socket's ends; TCP addresses when left out. */
-  readonly nameOf?: (socket: Socket) => Peer;
+  readonly nameOf?: (socket: Socket) => PeerAddress;
   /** Takes a socket on which nothing is left to wait for. */
-  readonly onSocket: (socket: Socket, peer: Peer) => void;
+  readonly onSocket: (socket: Socket, peer: PeerAddress) => void;
   /** The listener has a handshake of its own: it gets the sockets this way, and never through onSocket. */
   readonly onHandshake?: (handshake: Handshake) => void;
 }
@@ -172,7 +172,7 @@ export class Acceptor {
     else this.shakeHands(socket, peer);
   }
 
-  private shakeHands(socket: Socket, peer: Peer): void {
+  private shakeHands(socket: Socket, peer: PeerAddress): void {
     const { handshakeTimeoutMs, reject, proxyProtocol } = this.options;
     const handshake = new Handshake(socket, peer, handshakeTimeoutMs, reject, this.handshakes);
     if (proxyProtocol) handshake.readProxyHeader(this.options.proxyTls ?? 'ignored', () => this.handOn(handshake));

@@ -10,7 +10,7 @@ import { GatewayError } from '../base/errors.ts';
 import { systemErrorText } from '../base/systemerror.ts';
 import { formatHostPort } from './address.ts';
 import type { MemoryNetwork } from './memory.ts';
-import { type Peer, peerOf, StreamConnection } from './stream.ts';
+import { type PeerAddress, peerOf, StreamConnection } from './stream.ts';
 import type { Connection, DialTarget, TlsClientOptions, TlsInfo } from './transport.ts';
 import { printablePath } from './unix.ts';
 
@@ -103,7 +103,7 @@ type WsTarget = Extract<DialTarget, { kind: 'ws' | 'wss' }>;
 interface Secured {
   readonly socket: Socket;
   readonly secured: Socket;
-  readonly peer: Peer;
+  readonly peer: PeerAddress;
   readonly info: TlsInfo;
 }
 

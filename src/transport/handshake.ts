@@ -6,7 +6,7 @@ import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
 import { formatHostPort } from './address.ts';
 import { PROXY_HEADER_LONGEST, parseProxyHeader } from './proxyline.ts';
-import type { Peer } from './stream.ts';
+import type { PeerAddress } from './stream.ts';
 import type { ProxyTls, Reject } from './transport.ts';
 
 type Stage = 'proxy' | 'tls' | 'ws';
@@ -14,7 +14,7 @@ type Stage = 'proxy' | 'tls' | 'ws';
 export class Handshake {
   readonly socket: Socket;
   /** Who the peer is; a PROXY header changes it. */
-  peer: Peer;
+  peer: PeerAddress;
   /** What the peer is expected to send now; part of the reason when it goes away instead. */
   stage: Stage = 'proxy';
   private state: 'waiting' | 'finished' | 'failed' = 'waiting';
@@ -32,7 +32,7 @@ export class Handshake {
   };
 
   /** Counts itself in `all` until it is over. `timeoutMs` runs from now to finish(). */
-  constructor(socket: Socket, peer: Peer, timeoutMs: number, reject: Reject, all: Set<Handshake>) {
+  constructor(socket: Socket, peer: PeerAddress, timeoutMs: number, reject: Reject, all: Set<Handshake>) {
     this.socket = socket;
     this.peer = peer;
     this.reject = reject;

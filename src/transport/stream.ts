@@ -10,7 +10,7 @@ import { ReadBuffer, readInto } from './readbuffers.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
 
 /** Who is at the other end, as it will be shown. */
-export interface Peer {
+export interface PeerAddress {
   readonly remote: string;
   readonly remoteAddress: string;
   readonly local: string;
@@ -19,7 +19,7 @@ export interface Peer {
 }
 
 /** The names of both ends of a TCP socket, taken while it is connected. */
-export function peerOf(socket: Socket): Peer {
+export function peerOf(socket: Socket): PeerAddress {
   const remoteAddress = plainAddress(socket.remoteAddress);
   return {
     remote: formatHostPort(remoteAddress, socket.remotePort ?? 0),
@@ -66,7 +66,13 @@ export class StreamConnection implements Connection {
   private timer: Timer | null = null;
 
   /** `socket` must be open and allow half-open; `carrier` is the socket below it where there is one. */
-  constructor(kind: TransportKind, socket: Socket, peer: Peer, tls: TlsInfo | null = null, carrier: Socket = socket) {
+  constructor(
+    kind: TransportKind,
+    socket: Socket,
+    peer: PeerAddress,
+    tls: TlsInfo | null = null,
+    carrier: Socket = socket,
+  ) {
     this.kind = kind;
     this.socket = socket;
     this.carrier = carrier;

@@ -3,7 +3,7 @@
 import type { Socket } from 'node:net';
 import { Acceptor } from './acceptor.ts';
 import { formatHostPort, plainAddress } from './address.ts';
-import type { Peer } from './stream.ts';
+import type { PeerAddress } from './stream.ts';
 import { StreamConnection } from './stream.ts';
 import type { Bound, Listener, ListenerOptions } from './transport.ts';
 
@@ -37,7 +37,7 @@ class TcpListener implements Listener {
     return this.acceptor.close();
   }
 
-  private take(socket: Socket, peer: Peer): void {
+  private take(socket: Socket, peer: PeerAddress): void {
     this.options.accept(new StreamConnection('tcp', socket, peer, peer.tls ?? null));
   }
 }

@@ -19,7 +19,7 @@ import { connect } from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { GatewayError } from '../base/errors.ts';
 import { Acceptor, bindError } from './acceptor.ts';
-import { errorName, type Peer, StreamConnection } from './stream.ts';
+import { errorName, type PeerAddress, StreamConnection } from './stream.ts';
 import type { Bound, Listener, ListenerOptions } from './transport.ts';
 
 export interface UnixListenerOptions extends ListenerOptions {
@@ -81,7 +81,7 @@ class UnixListener implements Listener {
     await this.acceptor.close();
   }
 
-  private nextName(): Peer {
+  private nextName(): PeerAddress {
     const local = printablePath(this.options.path);
     return { remote: `unix:${++this.count}`, remoteAddress: '', local };
   }

@@ -3,7 +3,7 @@
 import { randomBytes } from 'node:crypto';
 import { type IncomingHttpHeaders, request } from 'node:http';
 import type { Socket } from 'node:net';
-import { type Peer, StreamConnection } from './stream.ts';
+import { type PeerAddress, StreamConnection } from './stream.ts';
 import type { Connection, TlsInfo } from './transport.ts';
 import { acceptValue, WebSocketConnection, type WebSocketOptions } from './websocket.ts';
 
@@ -19,7 +19,7 @@ export interface WsClientOptions extends WebSocketOptions {
 export function openWebSocket(
   socket: Socket,
   carrier: Socket,
-  peer: Peer,
+  peer: PeerAddress,
   tls: TlsInfo | null,
   options: WsClientOptions,
 ): Promise<Connection> {

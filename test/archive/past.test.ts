@@ -9,7 +9,7 @@ import { Bounds, openArchive } from '../../src/archive/file.ts';
 import { Happenings } from '../../src/archive/happenings.ts';
 import { Past } from '../../src/archive/past.ts';
 import type { Questions, Written } from '../../src/archive/protocol.ts';
-import { Sampler } from '../../src/archive/sampler.ts';
+import { FigureSampler } from '../../src/archive/sampler.ts';
 import type { BrokerEvent } from '../../src/broker/broker.ts';
 import type { Database } from '../../src/store/driver.ts';
 import { FakeClock } from '../harness/clock.ts';
@@ -79,7 +79,7 @@ describe('figures', () => {
     ['thirty days', 30 * DAY_MS, 10 * MINUTE_MS],
   ])('%s are answered in the finest step that is kept for all of it', async (_name, backMs, stepMs) => {
     const clock = new FakeClock();
-    const sampler = new Sampler(clock, source);
+    const sampler = new FigureSampler(clock, source);
     sampler.start(archive);
     await pass(clock, 2 * HOUR_MS);
     const { times, values } = await sampler.find(['sent', 'clients', 'none'], clock.now() - backMs, clock.now(), 1);
@@ -93,14 +93,14 @@ describe('figures', () => {
 
   test('after a restart there is what was before it, and the time away is a gap and not a fall', async () => {
     const clock = new FakeClock();
-    const first = new Sampler(clock, source);
+    const first = new FigureSampler(clock, source);
     first.start(archive);
     await pass(clock, 5 * MINUTE_MS);
     await first.stop();
     const stoppedAt = clock.now();
     clock.advance(10 * MINUTE_MS);
     total = 0;
-    const second = new Sampler(clock, source);
+    const second = new FigureSampler(clock, source);
     second.start(archive);
     await pass(clock, 5 * MINUTE_MS);
     const { times, values } = await second.find(['sent'], clock.now() - HOUR_MS, clock.now(), 1);
@@ -112,7 +112,7 @@ describe('figures', () => {
 
   test('where the file does not answer, the last hour comes from memory and more is an error', async () => {
     const clock = new FakeClock();
-    const sampler = new Sampler(clock, source);
+    const sampler = new FigureSampler(clock, source);
     broken = true;
     sampler.start(archive);
     await pass(clock, 10 * MINUTE_MS);

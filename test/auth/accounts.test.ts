@@ -1,7 +1,7 @@
 // Users, groups and roles at run time: the file, what roles allow, who may log in, and changes that cannot be written.
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { Draft } from '../../src/auth/accounts/draft.ts';
+import { BookDraft } from '../../src/auth/accounts/draft.ts';
 import { Judge } from '../../src/auth/accounts/judge.ts';
 import { KeptText } from '../../src/auth/accounts/kepttext.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
@@ -310,7 +310,7 @@ describe('a listener with accounts', () => {
 
 describe('a draft', () => {
   it('forgets roles and groups everywhere when they are removed', () => {
-    const draft = new Draft(EMPTY_BOOK);
+    const draft = new BookDraft(EMPTY_BOOK);
     const right: Right = { kind: 'publishClientSend', topic: 'a', priority: 0, allow: true };
     draft.addRole('r', { rights: [right] });
     draft.addGroup('g', { roles: [{ name: 'r', priority: -1 }] });
@@ -324,11 +324,11 @@ describe('a draft', () => {
 
   it('ends connections for a password, a binding, a disabled or removed user, not for a role', () => {
     const account = { hash: null, clientId: null };
-    const ended = (change: (draft: Draft) => void): string[] => {
-      const first = new Draft(EMPTY_BOOK);
+    const ended = (change: (draft: BookDraft) => void): string[] => {
+      const first = new BookDraft(EMPTY_BOOK);
       first.addRole('r', {});
       first.addAccount('u', account);
-      const draft = new Draft(first.book);
+      const draft = new BookDraft(first.book);
       change(draft);
       return [...draft.ended];
     };

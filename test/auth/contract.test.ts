@@ -5,7 +5,7 @@ import { SignJWT } from 'jose';
 import { loadArgon2, makeArgon2, makePbkdf2 } from '../../src/auth/hash.ts';
 import type { HttpAuthOptions } from '../../src/auth/http.ts';
 import { JWT_DEFAULTS } from '../../src/auth/jwt.ts';
-import type { RuleOptions } from '../../src/auth/rules.ts';
+import type { AclRuleOptions } from '../../src/auth/rules.ts';
 import { makeScram } from '../../src/auth/scram.ts';
 import { authenticatorContract } from '../contract/authenticator.ts';
 import { authorizerContract } from '../contract/authorizer.ts';
@@ -119,7 +119,7 @@ authorizerContract('a truthful ACL file', {
   done: () => aclFolder.done(),
 });
 
-const ALLOW: RuleOptions = {
+const ALLOW: AclRuleOptions = {
   permit: 'allow',
   action: 'pubsub',
   topics: ['yes/#'],

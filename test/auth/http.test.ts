@@ -4,7 +4,7 @@ import { type AddressInfo, createServer as createTcpServer, type Socket } from '
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../src/auth/chain.ts';
 import type { HttpAuthOptions } from '../../src/auth/http.ts';
-import type { RequestOptions } from '../../src/auth/httprequest.ts';
+import type { HttpRequestOptions } from '../../src/auth/httprequest.ts';
 import type { MsgId } from '../../src/base/messages.ts';
 import { build, credentials, deps, Folder, identity, line7, OFF, word } from './support.ts';
 
@@ -91,7 +91,7 @@ const PARAMS = [
   ['password', '%P'],
 ] as const;
 
-function request(path: string, more: Partial<RequestOptions> = {}): RequestOptions {
+function request(path: string, more: Partial<HttpRequestOptions> = {}): HttpRequestOptions {
   return { url: web.url + path, method: 'post', headers: [], params: PARAMS, ...more };
 }
 

@@ -1,9 +1,9 @@
 // NanoMQ's acl.rules: who, what, placeholders, order, and what a wide subscription may not bring.
 import { describe, expect, it } from 'vitest';
-import { type Action, type RuleOptions, Rules } from '../../src/auth/rules.ts';
+import { type AclRuleOptions, AclRules, type Action } from '../../src/auth/rules.ts';
 import { identity } from './support.ts';
 
-const ANY: RuleOptions = {
+const ANY: AclRuleOptions = {
   permit: 'allow',
   action: 'pubsub',
   topics: [],
@@ -15,11 +15,11 @@ const ANY: RuleOptions = {
 };
 const NOBODY = { username: null, clientId: null, ipaddrs: [] };
 
-function rules(noMatch: 'allow' | 'deny', ...list: Partial<RuleOptions>[]): Rules {
-  return new Rules({ noMatch, rules: list.map((rule) => ({ ...ANY, ...rule })) });
+function rules(noMatch: 'allow' | 'deny', ...list: Partial<AclRuleOptions>[]): AclRules {
+  return new AclRules({ noMatch, rules: list.map((rule) => ({ ...ANY, ...rule })) });
 }
 
-function ask(set: Rules, action: Action, topic: string, username: string | null = 'u', more = {}): boolean {
+function ask(set: AclRules, action: Action, topic: string, username: string | null = 'u', more = {}): boolean {
   return set.allows(identity(username, more), action, topic);
 }
 

@@ -1,7 +1,7 @@
 // Runs of PUBLISH packets of clients inside the process: src/broker/batch.ts.
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { Batch } from '../../src/broker/batch.ts';
+import { PublishBatch } from '../../src/broker/batch.ts';
 import { encodePublish } from '../../src/codec/publish.ts';
 
 const packetOf = (topic: string, payload: Uint8Array): Buffer =>
@@ -11,7 +11,7 @@ test('a batch holds the packets that a client would send', () => {
   const payload = fc.uint8Array({ maxLength: 400 });
   fc.assert(
     fc.property(fc.string({ minLength: 1, maxLength: 40 }), fc.array(payload, { maxLength: 60 }), (topic, payloads) => {
-      const batch = new Batch();
+      const batch = new PublishBatch();
       // All in one chunk, the last one at its very end: nothing beyond may be read.
       const chunk = Buffer.concat(payloads);
       for (let round = 0; round < 2; round++) {
@@ -31,7 +31,7 @@ test('a batch holds the packets that a client would send', () => {
   );
 });
 test('a batch takes nothing that does not fit, and nothing large', () => {
-  const batch = new Batch();
+  const batch = new PublishBatch();
   const chunk = Buffer.alloc(10_000);
   const topic = Buffer.from('t');
   expect(batch.add(topic, chunk, 0, 9000)).toBe(false);
@@ -50,7 +50,7 @@ test('a batch takes payloads that lie in a row as it takes each of them', () => 
       ({ bytes, gap }, count, topic) => {
         const stride = bytes + gap;
         const chunk = Buffer.from(Array.from({ length: stride * count - gap }, (_, i) => (i * 31 + (i >> 8)) & 255));
-        const [one, many] = [new Batch(), new Batch()];
+        const [one, many] = [new PublishBatch(), new PublishBatch()];
         const utf8 = Buffer.from(topic);
         for (let i = 0; i < count; i++) one.add(utf8, chunk, i * stride, i * stride + bytes);
         for (let i = 0; i < count; ) {

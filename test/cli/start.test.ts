@@ -6,7 +6,8 @@ import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import type { Fields, Level } from '../../src/base/log.ts';
-import { type GatewayParts, type RunnableGateway, type StartParts, start } from '../../src/cli/start.ts';
+import { type RunnableGateway, type StartParts, start } from '../../src/cli/start.ts';
+import type { GatewayParts } from '../../src/gateway/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
 
 let folder: string;

@@ -3,7 +3,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ProtocolError } from '../../src/base/errors.ts';
-import { newFrame, type Sender } from '../../src/codec/codec.ts';
+import { newFrame, type SendingSide } from '../../src/codec/codec.ts';
 import { readFrame } from '../../src/codec/frame.ts';
 import type { Version } from '../../src/mqtt/packet.ts';
 import { varintBytes, writeVarint } from '../../src/mqtt/varint.ts';
@@ -12,7 +12,7 @@ import { outcome } from '../harness/outcome.ts';
 import { decodeAny, encodeAny, shown } from '../harness/packets.ts';
 
 const VERSIONS: Version[] = [3, 4, 5];
-const SENDERS: Sender[] = ['client', 'server'];
+const SENDERS: SendingSide[] = ['client', 'server'];
 
 describe.each(VERSIONS)('packets of version %i', (version) => {
   it.each(SENDERS)('from a %s are decoded to what was encoded', (from) => {

@@ -4,9 +4,9 @@ import { describe, expect, test } from 'vitest';
 import {
   encodeGreeting,
   type FrameFault,
-  FrameReader,
   GreetingReader,
   readLength,
+  SpFrameReader,
   writeFrameHeader,
 } from '../../src/codec/sp.ts';
 import vectors from '../vectors/sp-wire.json' with { type: 'json' };
@@ -18,9 +18,9 @@ function read(
   ipc: boolean,
   max: number,
   chunks: Uint8Array[],
-): { bodies: string[]; fault: FrameFault | null; reader: FrameReader } {
+): { bodies: string[]; fault: FrameFault | null; reader: SpFrameReader } {
   const bodies: string[] = [];
-  const reader = new FrameReader(ipc, max, (bytes, start, end) => {
+  const reader = new SpFrameReader(ipc, max, (bytes, start, end) => {
     bodies.push(Buffer.from(bytes.subarray(start, end)).toString('hex'));
     return true;
   });
@@ -109,7 +109,7 @@ describe('frames', () => {
   test('reader hands whole frames out in place', () => {
     const chunk = Buffer.concat([frame(false, Buffer.from('one')), frame(false, Buffer.from('two'))]);
     const seen: [boolean, number, number][] = [];
-    const reader = new FrameReader(false, 0, (bytes, start, end) => {
+    const reader = new SpFrameReader(false, 0, (bytes, start, end) => {
       seen.push([bytes === chunk, start, end]);
       return true;
     });
@@ -121,7 +121,7 @@ describe('frames', () => {
   });
   test('reader stops when its user says so', () => {
     let count = 0;
-    const reader = new FrameReader(false, 0, () => ++count < 2);
+    const reader = new SpFrameReader(false, 0, () => ++count < 2);
     reader.push(Buffer.concat([1, 2, 3].map(() => frame(false, Buffer.from('x')))), 0);
     expect(count).toBe(2);
   });

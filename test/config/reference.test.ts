@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { referenceHocon, referenceMarkdown, referenceToml } from '../../scripts/reference.ts';
 import { diffConfig } from '../../src/config/reload.ts';
 import { FOREIGN } from '../../src/config/schema/foreign.ts';
-import type { Fields, Key } from '../../src/config/schema/key.ts';
+import type { BlockKeys, Key } from '../../src/config/schema/key.ts';
 import { SECTIONS } from '../../src/config/schema/schema.ts';
 import { config, load, warnings } from '../harness/configfiles.ts';
 
@@ -18,7 +18,7 @@ function switchedOn(text: string): string {
   return text;
 }
 
-function every(fields: Fields, path: string, see: (key: Key<unknown>, path: string) => void): void {
+function every(fields: BlockKeys, path: string, see: (key: Key<unknown>, path: string) => void): void {
   for (const [name, key] of Object.entries(fields)) {
     see(key, `${path}${name}`);
     const inside = key.inside?.kind === 'list' || key.inside?.kind === 'named' ? key.inside.item.inside : key.inside;

@@ -7,13 +7,13 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { Ledger } from '../../src/base/ledger.ts';
-import type { Page } from '../../src/console/console.ts';
+import type { PageFile } from '../../src/console/console.ts';
 import { Hold } from '../../src/mqtt/message.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { ask, basic, raw } from './request.ts';
 import { ADMIN, ConsoleStage } from './standins.ts';
 
-const PAGE: Page = {
+const PAGE: PageFile = {
   body: Buffer.from('<p>hi'),
   contentType: 'text/html; charset=utf-8',
   etag: '"1"',

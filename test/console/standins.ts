@@ -26,7 +26,7 @@ import type {
   Json,
   JsonObject,
   LogLine,
-  LogTail,
+  LogTailView,
   ProbeRequest,
   ProbeResult,
   RuleControl,
@@ -313,7 +313,7 @@ export class ConfigStandIn implements ConfigControl {
   }
 }
 
-export class LogTailStandIn implements LogTail {
+export class LogTailStandIn implements LogTailView {
   readonly lines: LogLine[] = [];
   readonly handlers = new Set<(line: LogLine) => void>();
 

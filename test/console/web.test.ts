@@ -23,7 +23,7 @@ import { ANSWERS } from '../../src/console/web/lib/chineseanswers.ts';
 import { KEY_TEXTS } from '../../src/console/web/lib/chinesekeys.ts';
 import { bytes, count, duration, percent, short } from '../../src/console/web/lib/format.ts';
 import { cut, cutPayload, indexOf, partAt } from '../../src/console/web/lib/frame.ts';
-import { Series } from '../../src/console/web/lib/rates.ts';
+import { SampleSeries } from '../../src/console/web/lib/rates.ts';
 import { KeyBook, type KeyInfo, settings } from '../../src/console/web/lib/settings.ts';
 import { isTopicFilter } from '../../src/console/web/lib/topicfilter.ts';
 import {
@@ -35,7 +35,7 @@ import {
   sorted,
 } from '../../src/console/web/lib/topictree.ts';
 import { directionOf, tracksOf } from '../../src/console/web/lib/tracks.ts';
-import type { Bridge, BridgeState, Traffic } from '../../src/console/web/lib/types.ts';
+import type { Bridge, BridgeActivity, Traffic } from '../../src/console/web/lib/types.ts';
 import { configKeys } from '../../src/gateway/keys.ts';
 import { isTopicFilter as isFilter } from '../../src/mqtt/topic.ts';
 
@@ -205,7 +205,7 @@ describe('rates', () => {
   const at = (time: number, n: number) => ({ time, values: { n, g: n } });
 
   test('a counter becomes a rate, the first sample has none', () => {
-    const series = new Series(10);
+    const series = new SampleSeries(10);
     for (const sample of [at(0, 100), at(2000, 120), at(4000, 120)]) series.add(sample, ['n']);
     expect(series.rates('n')).toEqual([null, 10, 0]);
     expect([series.rate('n'), series.latest('n'), series.times()]).toEqual([0, 120, [0, 2, 4]]);
@@ -213,20 +213,20 @@ describe('rates', () => {
   });
 
   test('a gap has no rate', () => {
-    const series = new Series(10);
+    const series = new SampleSeries(10);
     for (const sample of [at(0, 0), at(60_000, 60)]) series.add(sample, ['n']);
     expect(series.rate('n')).toBeNull();
   });
 
   test('a counter that falls begins anew, a sample from the past is left out', () => {
-    const series = new Series(10);
+    const series = new SampleSeries(10);
     for (const sample of [at(0, 100), at(2000, 5), at(1000, 50)]) series.add(sample, ['n']);
     expect(series.length).toBe(1);
     expect(series.latest('n')).toBe(5);
   });
 
   test('a series keeps a bounded number', () => {
-    const series = new Series(3);
+    const series = new SampleSeries(3);
     for (let i = 0; i < 10; i++) series.add(at(i * 1000, i), ['n']);
     expect(series.times()).toEqual([7, 8, 9]);
   });
@@ -379,7 +379,7 @@ describe('tracks', () => {
   const state = { name: 'x', enable: true, state: 'listening', last_error: null };
 
   test('rules of every kind of bridge are found with the way they carry', () => {
-    const found = (bridge: BridgeState): string[] => tracksOf(bridge).map(({ key }) => key);
+    const found = (bridge: BridgeActivity): string[] => tracksOf(bridge).map(({ key }) => key);
     expect(found({ ...state, kind: 'nng', type: 'pull', rules: [counters(0)] })).toEqual(['nng/pull/x/in/0']);
     expect(found({ ...state, kind: 'nng', type: 'pair', rules: [counters(0)], taking: [counters(0)] })).toEqual([
       'nng/pair/x/out/0',
@@ -390,7 +390,7 @@ describe('tracks', () => {
   });
 
   test('the direction is told in arrows', () => {
-    const told = (kind: 'nng' | 'mqtt', type: BridgeState['type']): string => directionOf({ kind, type });
+    const told = (kind: 'nng' | 'mqtt', type: BridgeActivity['type']): string => directionOf({ kind, type });
     expect([told('nng', 'pub'), told('nng', 'pull'), told('nng', 'pair'), told('mqtt', null)]).toEqual([
       'MQTT → NNG',
       'NNG → MQTT (pull)',

@@ -3,7 +3,7 @@
 import { request } from 'node:http';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
-import type { Page } from '../../src/console/console.ts';
+import type { PageFile } from '../../src/console/console.ts';
 import { ask } from './request.ts';
 import { ConsoleStage } from './standins.ts';
 
@@ -11,7 +11,7 @@ let stage: ConsoleStage;
 afterEach(() => stage.stop());
 
 const body = Buffer.from('<!doctype html>'.repeat(50));
-const PAGE: Page = { body, contentType: 'text/html', etag: '"1"', immutable: false, gzip: gzipSync(body) };
+const PAGE: PageFile = { body, contentType: 'text/html', etag: '"1"', immutable: false, gzip: gzipSync(body) };
 
 /** The head and the bytes of the body as they came. */
 function fetchBytes(accepts: string | null): Promise<{ encoding: string | undefined; vary: unknown; bytes: Buffer }> {

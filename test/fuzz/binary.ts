@@ -4,7 +4,7 @@ import assert from 'node:assert/strict';
 import { isIP } from 'node:net';
 import { GatewayError } from '../../src/base/errors.ts';
 import { decodeSpooled, encodeSpooled } from '../../src/bridge/mqtt/spool.ts';
-import { Guard } from '../../src/broker/aedes/guard.ts';
+import { PacketGuard } from '../../src/broker/aedes/guard.ts';
 import { readMosquittoDb } from '../../src/cli/store/mosquittodb.ts';
 import { unpackProperties } from '../../src/codec/property.ts';
 import { unpackArrival } from '../../src/mqtt/arrival.ts';
@@ -77,7 +77,7 @@ export const greeting: ByteTarget = {
       assert.equal(preread.end, first.end);
       assert.deepEqual(readLayout(bytes, 4096).packet, first.packet);
     }
-    new Guard().check(bytes, 1000);
+    new PacketGuard().check(bytes, 1000);
     const seen = new ConnackWatch(5, 'given').push(bytes);
     if (seen?.reasonCode !== 0 || bytes[0] >> 4 !== CONNACK || bytes[1] !== bytes.length - 2) return;
     const connack = decodeAny(5, seen.bytes, 'server');

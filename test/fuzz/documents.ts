@@ -3,7 +3,7 @@
 import assert from 'node:assert/strict';
 import { numberIn } from '../../src/archive/number.ts';
 import { answerAll } from '../../src/auth/accounts/commands.ts';
-import { Draft } from '../../src/auth/accounts/draft.ts';
+import { BookDraft } from '../../src/auth/accounts/draft.ts';
 import { BookError, bookText, parseBook } from '../../src/base/accountsfile.ts';
 import { parseJson } from '../../src/base/json.ts';
 import { decodePayload } from '../../src/bridge/nng/transform.ts';
@@ -14,7 +14,7 @@ import { fillFromJson, parseTemplate } from '../../src/mqtt/template.ts';
 import { compileSchema } from '../../src/policy/jsonschema.ts';
 import { isRecord } from '../../src/proxy/discovery/found.ts';
 import { listedServers } from '../../src/proxy/discovery/listed.ts';
-import { FieldReader } from '../../src/rules/fields.ts';
+import { PayloadFieldReader } from '../../src/rules/fields.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import { type ByteTarget, unless } from '../harness/fuzz.ts';
 
@@ -23,7 +23,7 @@ function texts(...documents: unknown[]): string[] {
 }
 
 const FIELDS = new Set(['a', 'b']);
-const fields = FieldReader.of(FIELDS);
+const fields = PayloadFieldReader.of(FIELDS);
 const TOPIC = parseTemplate('t/{json:a}', 0, ['json']);
 
 /** The quick reader of fields agrees with JSON.parse; a field becomes one level of a topic and no wildcard. */
@@ -79,7 +79,7 @@ export const accounts: ByteTarget = {
     }),
   ],
   async read(bytes) {
-    const draft = new Draft((unless(BookError, () => parseBook(bytes.toString())) ?? parseBook(BOOK)).book);
+    const draft = new BookDraft((unless(BookError, () => parseBook(bytes.toString())) ?? parseBook(BOOK)).book);
     const requests = parseJson(bytes.toString(), false);
     if (Array.isArray(requests)) await answerAll(draft, requests, new Array(requests.length).fill(null));
     const written = bookText(draft.book, new WeakMap());

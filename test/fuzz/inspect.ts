@@ -7,7 +7,7 @@ import { CONNACK, PUBLISH, SUBACK, SUBSCRIBE, type Version } from '../../src/mqt
 import { EXCLUSIVE_PREFIX, matches, parseShare } from '../../src/mqtt/topic.ts';
 import { parseDelayed } from '../../src/policy/delayedtopic.ts';
 import { ClientFilter, compileFilter } from '../../src/proxy/filter.ts';
-import { Guard } from '../../src/proxy/guard.ts';
+import { FilterGuard } from '../../src/proxy/guard.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { type FuzzTarget, pieces, unless } from '../harness/fuzz.ts';
 import { type AnyPacket, encodeAny } from '../harness/packets.ts';
@@ -46,7 +46,7 @@ function relay(
   const out = { server: [] as Buffer[], client: [] as Buffer[] };
   const connect = connectBytes({ version });
   const options = { ...OPEN_FILTER, prefix, publish: RULES, subscribe: RULES };
-  const guard = new Guard({
+  const guard = new FilterGuard({
     filter: new ClientFilter(compileFilter(options, {}), facts({ version })),
     version,
     connectBytes: connect.length,

@@ -1,6 +1,6 @@
 // Well-formed MQTT packets over few topics and packet ids, so that they meet each other, and a strict reader of
 // streams. Used by the targets that hold conversations.
-import type { Sender } from '../../src/codec/codec.ts';
+import type { SendingSide } from '../../src/codec/codec.ts';
 import { PacketCutter } from '../../src/codec/cutter.ts';
 import * as types from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
@@ -65,7 +65,7 @@ export function clientPacket(version: types.Version, random: Random): AnyPacket 
  */
 export function reader(
   version: types.Version,
-  from: Sender,
+  from: SendingSide,
   take: (packet: AnyPacket) => void,
   maxBytes = 1 << 20,
 ): (chunk: Buffer) => void {

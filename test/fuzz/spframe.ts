@@ -1,6 +1,6 @@
 // Fuzz target: SP streams, greeting and frames, valid or damaged. Holds: nothing is thrown; however the bytes are cut, bodies and fault are
 // those of a plain reading of the whole; no body is larger than the limit; what is in order is taken, all of it.
-import { FrameReader, GreetingReader, writeFrameHeader } from '../../src/codec/sp.ts';
+import { GreetingReader, SpFrameReader, writeFrameHeader } from '../../src/codec/sp.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
 import type { Random } from '../harness/random.ts';
 
@@ -30,7 +30,7 @@ function plain(bytes: Buffer, ipc: boolean): Reading {
 
 function inPieces(bytes: Buffer, ipc: boolean, random: Random): Reading {
   const bodies: string[] = [];
-  const reader = new FrameReader(ipc, LIMIT, (chunk, start, end) => {
+  const reader = new SpFrameReader(ipc, LIMIT, (chunk, start, end) => {
     bodies.push(Buffer.from(chunk.subarray(start, end)).toString('latin1'));
     return true;
   });

@@ -4,11 +4,11 @@
 import assert from 'node:assert/strict';
 import { Turn } from '../../src/base/turn.ts';
 import { BlockPool } from '../../src/base/writer.ts';
-import { FrameReader } from '../../src/codec/sp.ts';
+import { SpFrameReader } from '../../src/codec/sp.ts';
 import { spTransports } from '../../src/gateway/transports.ts';
 import { nativeDriver } from '../../src/sp/native.ts';
 import { PROTOCOLS } from '../../src/sp/protocol.ts';
-import type { Answer, Protocol, SpSocket } from '../../src/sp/sp.ts';
+import type { Protocol, SendReply, SpSocket } from '../../src/sp/sp.ts';
 import { MemoryNetwork } from '../../src/transport/memory.ts';
 import type { Connection } from '../../src/transport/transport.ts';
 import { FakeClock } from '../harness/clock.ts';
@@ -36,7 +36,7 @@ class Peer {
 
   constructor(connection: Connection, protocol: Protocol) {
     this.connection = connection;
-    const frames = new FrameReader(false, LARGEST_SENT + 100, (bytes, start, end) => {
+    const frames = new SpFrameReader(false, LARGEST_SENT + 100, (bytes, start, end) => {
       this.last = Buffer.from(bytes.subarray(start, end)).toString('latin1');
       return true;
     });
@@ -65,7 +65,7 @@ class Peer {
 
 /** What the owner of the socket may do. `ends` counts how often each request has ended. */
 function ownerSteps(socket: SpSocket, ends: number[], random: Random): (() => unknown)[] {
-  const answers: Answer[] = [];
+  const answers: SendReply[] = [];
   const check = (bytes: Uint8Array, start: number, end: number): void =>
     assert(start <= end && end <= bytes.length && end - start <= LIMIT + PROTOCOLS[socket.protocol].headerBytes);
   const body = (): string => 'b'.repeat(random.pick([1, 0, 150, LARGEST_SENT]));

@@ -1,6 +1,6 @@
 // What a decoder makes of bytes that may be anything: for property tests and fuzzing.
 import { ProtocolError } from '../../src/base/errors.ts';
-import type { Sender } from '../../src/codec/codec.ts';
+import type { SendingSide } from '../../src/codec/codec.ts';
 import type { Version } from '../../src/mqtt/packet.ts';
 import { decodeAny, shown } from './packets.ts';
 
@@ -12,7 +12,7 @@ const POISON_BYTES = 70_000;
  * Decodes the one packet `wire` three times with different bytes behind it. Returns what came out as text, the decoded packet or the
  * refusal. Throws when it depends on bytes behind the packet, or when anything but ProtocolError was thrown.
  */
-export function outcome(version: Version, wire: Buffer, from: Sender, poisonBytes = POISON_BYTES): string {
+export function outcome(version: Version, wire: Buffer, from: SendingSide, poisonBytes = POISON_BYTES): string {
   let first: string | null = null;
   for (const poison of POISON) {
     const chunk = Buffer.concat([wire, Buffer.alloc(poisonBytes, poison)]);
@@ -23,7 +23,7 @@ export function outcome(version: Version, wire: Buffer, from: Sender, poisonByte
   return first ?? '';
 }
 
-function once(version: Version, chunk: Buffer, from: Sender, end: number): string {
+function once(version: Version, chunk: Buffer, from: SendingSide, end: number): string {
   try {
     return JSON.stringify(shown(decodeAny(version, chunk, from, 0, end)));
   } catch (error) {

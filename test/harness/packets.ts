@@ -2,7 +2,7 @@
 // (type by name, bytes as hex, defaults left out), and one decode/encode pair for every packet type.
 // Used by test/codec, test/fuzz and test/e2e. The expectations come from the specifications, not from the code.
 import { readdirSync, readFileSync } from 'node:fs';
-import { type Frame, newFrame, type Sender } from '../../src/codec/codec.ts';
+import { type Frame, newFrame, type SendingSide } from '../../src/codec/codec.ts';
 import { readFrame } from '../../src/codec/frame.ts';
 import { checkFrame, decodePacket, encodePacket } from '../../src/codec/packet.ts';
 import { decodePublish, encodePublish, newScan } from '../../src/codec/publish.ts';
@@ -27,7 +27,7 @@ interface VectorBase {
   /** [MQTT-x.y.z-n] of the version without brackets, or a section: v5:2.2.2.2, 3.1.1:3.4, 3.1:3.8. */
   clause: string[];
   version: types.Version;
-  from?: Sender;
+  from?: SendingSide;
   hex: string;
 }
 export interface PacketVector extends VectorBase {
@@ -142,7 +142,7 @@ const LIMIT = 300_000_000;
 export function decodeAny(
   version: types.Version,
   buffer: Buffer,
-  from: Sender = 'client',
+  from: SendingSide = 'client',
   start = 0,
   end = buffer.length,
 ): AnyPacket {
@@ -152,7 +152,7 @@ export function decodeAny(
 }
 
 /** Decodes the packet in `frame`, whatever it is. Throws ProtocolError. */
-export function decodeFrame(version: types.Version, buffer: Buffer, frame: Frame, from: Sender): AnyPacket {
+export function decodeFrame(version: types.Version, buffer: Buffer, frame: Frame, from: SendingSide): AnyPacket {
   if (frame.type !== types.PUBLISH) return decodePacket(version, buffer, frame, from);
   checkFrame(version, frame, from);
   const publication = new Publication(NOBODY);

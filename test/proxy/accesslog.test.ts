@@ -5,11 +5,11 @@ import os from 'node:os';
 import path from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { LOG_FIELDS } from '../../src/config/schema/logformat.ts';
-import { AccessLog, type Entry, jsonLine, textLine } from '../../src/proxy/accesslog.ts';
+import { type AccessEntry, AccessLog, jsonLine, textLine } from '../../src/proxy/accesslog.ts';
 import { compileLine } from '../../src/proxy/logformat.ts';
 import { facts } from '../harness/proxyparts.ts';
 
-const entry = (fields: Partial<Entry> = {}): Entry => ({
+const entry = (fields: Partial<AccessEntry> = {}): AccessEntry => ({
   timeMs: Date.UTC(2024, 0, 2, 3, 4, 5, 6),
   remoteAddress: '10.0.0.7',
   remotePort: '50312',

@@ -1,7 +1,7 @@
 // Which server is next: the sequences and hash places of NGINX 1.22, and what failures, weights and limits do to them.
 import { describe, expect, it } from 'vitest';
 import { type Balanced, makeGroup, Selection } from '../../src/proxy/balance.ts';
-import { Peer } from '../../src/proxy/peer.ts';
+import { UpstreamPeer } from '../../src/proxy/peer.ts';
 import type { ServerOptions, UpstreamOptions } from '../../src/proxy/proxy.ts';
 import { buildRing } from '../../src/proxy/ring.ts';
 import { serverOptions } from '../harness/proxyparts.ts';
@@ -12,9 +12,9 @@ function pool(
   balance: UpstreamOptions['balance'],
   rows: readonly Row[],
   slowStartMs = 0,
-): { of: Balanced; peers: Peer[] } {
+): { of: Balanced; peers: UpstreamPeer[] } {
   const servers = rows.map(([addr, fields]) => serverOptions(addr, fields));
-  const peers = servers.map((server) => new Peer(server, server.host));
+  const peers = servers.map((server) => new UpstreamPeer(server, server.host));
   const backups = peers.filter((peer) => peer.server.backup);
   const primary = makeGroup(peers.filter((peer) => !peer.server.backup));
   return {
@@ -131,7 +131,7 @@ describe('hash', () => {
   it.each(VECTORS)('%j goes where NGINX sends it', (key, plain, ketama) => {
     const chosen = (balance: 'hash' | 'consistent_hash'): number => {
       const { of, peers } = pool(balance, SERVERS);
-      return peers.indexOf(new Selection(of, key).next(0) as Peer);
+      return peers.indexOf(new Selection(of, key).next(0) as UpstreamPeer);
     };
     expect([chosen('hash'), chosen('consistent_hash')]).toEqual([plain, ketama]);
   });
@@ -145,8 +145,8 @@ describe('hash', () => {
   ])('%j goes where NGINX sends it among names', (key, plain, ketama) => {
     const { of, peers } = pool('hash', NAMES);
     const ring = pool('consistent_hash', NAMES);
-    expect(peers.indexOf(new Selection(of, key).next(0) as Peer)).toBe(plain);
-    expect(ring.peers.indexOf(new Selection(ring.of, key).next(0) as Peer)).toBe(ketama);
+    expect(peers.indexOf(new Selection(of, key).next(0) as UpstreamPeer)).toBe(plain);
+    expect(ring.peers.indexOf(new Selection(ring.of, key).next(0) as UpstreamPeer)).toBe(ketama);
   });
 
   it('reaches every server that is left when the first choices fail', () => {
@@ -164,8 +164,8 @@ describe('hash', () => {
     const after = pool('consistent_hash', NAMES);
     after.peers[1].healthy = false;
     for (let i = 0; i < 200; i++) {
-      const was = before.peers.indexOf(new Selection(before.of, `id-${i}`).next(0) as Peer);
-      const is = after.peers.indexOf(new Selection(after.of, `id-${i}`).next(0) as Peer);
+      const was = before.peers.indexOf(new Selection(before.of, `id-${i}`).next(0) as UpstreamPeer);
+      const is = after.peers.indexOf(new Selection(after.of, `id-${i}`).next(0) as UpstreamPeer);
       if (was !== 1) expect(is).toBe(was);
       else expect(is).not.toBe(1);
     }

@@ -8,7 +8,7 @@ import type { Properties } from '../../src/mqtt/property.ts';
 import { matches } from '../../src/mqtt/topic.ts';
 import { Proxies } from '../../src/proxy/proxies.ts';
 import type { ProxyOptions, TopicRoutingOptions } from '../../src/proxy/proxy.ts';
-import { TopicTable } from '../../src/proxy/topics/table.ts';
+import { UpstreamTable } from '../../src/proxy/topics/table.ts';
 import { listenMemory } from '../../src/transport/memory.ts';
 import type { Connection, Listener } from '../../src/transport/transport.ts';
 import { type AnyPacket, decodeFrame, encodeAny, type PublishPacket } from '../harness/packets.ts';
@@ -227,7 +227,7 @@ async function stage(routing: Partial<TopicRoutingOptions> = {}, fields: Partial
 }
 
 describe('a table of topics', () => {
-  const table = new TopicTable([...RULES, { filter: '$SYS/x/#', upstream: 'sys', clientId: null }], 'main');
+  const table = new UpstreamTable([...RULES, { filter: '$SYS/x/#', upstream: 'sys', clientId: null }], 'main');
   const names = (list: readonly number[]): string[] => list.map((index) => table.upstreams[index]);
 
   it.each([
@@ -259,7 +259,7 @@ describe('a table of topics', () => {
 
 describe('owners of topics', () => {
   it('are those of the rules for more topics than are remembered, whichever comes again, and for long ones', () => {
-    const table = new TopicTable(RULES, 'main');
+    const table = new UpstreamTable(RULES, 'main');
     const random = new Random(5);
     const expected = (topic: string): string => RULES.find(({ filter }) => matches(filter, topic))?.upstream ?? 'main';
     for (let i = 0; i < 20_000; i++) {

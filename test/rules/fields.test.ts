@@ -1,11 +1,11 @@
 // What a rule reads of a JSON object by names alone is what JSON.parse gives for them, on any bytes.
 import { describe, expect, test } from 'vitest';
-import { FieldReader } from '../../src/rules/fields.ts';
+import { PayloadFieldReader } from '../../src/rules/fields.ts';
 
 const NAMES = new Set(['temp', 'unit', 'k', 'a b']);
 
-function reader(): FieldReader {
-  const made = FieldReader.of(NAMES);
+function reader(): PayloadFieldReader {
+  const made = PayloadFieldReader.of(NAMES);
   if (made === null) throw new Error('these names are usual');
   return made;
 }
@@ -78,9 +78,9 @@ describe('fields of a JSON object', () => {
   ])('%s is left to JSON.parse', (_, text) => expect(read(text)).toBeNull());
 
   test('names that objects cannot have like others are left to JSON.parse', () => {
-    expect(FieldReader.of(new Set(['__proto__']))).toBeNull();
-    expect(FieldReader.of(new Set(['é']))).toBeNull();
-    expect(FieldReader.of(new Set([]))).toBeNull();
+    expect(PayloadFieldReader.of(new Set(['__proto__']))).toBeNull();
+    expect(PayloadFieldReader.of(new Set(['é']))).toBeNull();
+    expect(PayloadFieldReader.of(new Set([]))).toBeNull();
   });
 
   test('a text that is remembered does not stand for another one', () => {

@@ -160,3 +160,21 @@ it('a comment wider than 120 columns is refused, code is left to the formatter',
   );
   expect(breaches({ 'base/a.ts': `export const a = '${'x'.repeat(150)}';\n` })).toEqual([]);
 });
+
+describe('the name of an exported type', () => {
+  it.each(['class A {}', 'interface A {}', 'type A = 1;'])('is refused in a second file: %s', (declared) => {
+    expect(one({ 'base/a.ts': 'export class A {}\n', 'console/web/b.tsx': `\nexport ${declared}\n` })).toMatch(
+      /^console\/web\/b\.tsx:2 A is also exported by base\/a\.ts/,
+    );
+  });
+
+  it('may be passed on by the seam and used privately elsewhere', () => {
+    expect(
+      breaches({
+        'sp/a.ts': 'export class A {}\n',
+        'sp/sp.ts': "export type { A } from './a.ts';\n",
+        'base/b.ts': 'type A = 1;\n',
+      }),
+    ).toEqual([]);
+  });
+});

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../src/auth/chain.ts';
 import { JWT_DEFAULTS } from '../../src/auth/jwt.ts';
 import type { AuthOptions } from '../../src/auth/options.ts';
-import type { RuleOptions } from '../../src/auth/rules.ts';
+import type { AclRuleOptions } from '../../src/auth/rules.ts';
 import type { Journal } from '../../src/store/store.ts';
 import { build, deps, Folder, line7, OFF } from '../auth/support.ts';
 import { Diary } from '../broker/diary.ts';
@@ -54,7 +54,7 @@ function will(topicName: string, delayInterval = 0) {
   return { topicName, payload: Buffer.from('w'), qos: 1, retain: false, properties: null, delayInterval } as const;
 }
 
-function allow(topics: string[], more: Partial<RuleOptions> = {}): RuleOptions {
+function allow(topics: string[], more: Partial<AclRuleOptions> = {}): AclRuleOptions {
   const nobody = { username: null, clientId: null, ipaddrs: [], and: [], or: [] };
   return { permit: 'allow', action: 'pubsub', topics, ...nobody, ...more };
 }

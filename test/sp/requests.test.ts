@@ -1,7 +1,7 @@
 // Requests, surveys and buses of the native driver: bytes on the wire, many requests at once, peers that go away; and the same with libnng.
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
-import type { Answer, Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import type { Protocol, SendReply, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { NngPeers } from '../harness/nngpeer.ts';
 import { frameHex, RawSp } from '../harness/rawsp.ts';
 import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/spsockets.ts';
@@ -106,7 +106,7 @@ describe('req0 and rep0', () => {
   });
   test('a thousand requests are under way at once, answered in any order', async () => {
     const rep = await listening('rep0');
-    const waiting: [string, Answer][] = [];
+    const waiting: [string, SendReply][] = [];
     const { socket } = await dialing('req0', rep.url);
     const all = Promise.all(Array.from({ length: 1000 }, (_, i) => ask(socket, String(i))));
     await new Promise<void>((resolve) => {

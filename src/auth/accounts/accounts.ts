@@ -11,9 +11,9 @@ import { parseHash } from '../../base/passwordhash.ts';
 import type { Explanation } from '../aclfile.ts';
 import type { Gate } from '../gate.ts';
 import { DEFAULT_ITERATIONS, makePbkdf2 } from '../hash.ts';
-import { type Answered, answerAll } from './commands.ts';
-import { Draft } from './draft.ts';
-import { type AccountAction, type Asking, Judge } from './judge.ts';
+import { answerAll, type CommandResult } from './commands.ts';
+import { BookDraft } from './draft.ts';
+import { type AccountAction, type ClientNames, Judge } from './judge.ts';
 import { KeptText, type ReadText } from './kepttext.ts';
 import type { Hashed } from './request.ts';
 
@@ -31,15 +31,15 @@ export interface Changer {
 }
 
 /** What came of a request; `ended`: users whose connections have to end. */
-export interface Change {
+export interface AccountsChange {
   readonly ended: ReadonlySet<string>;
   /** What was done, for whoever keeps a record. */
   readonly done: readonly { readonly command: string; readonly name: string }[];
   readonly by: Changer | null;
 }
 
-export type Outcome =
-  | { readonly ok: true; readonly responses: readonly Answered['response'][] }
+export type CommandsOutcome =
+  | { readonly ok: true; readonly responses: readonly CommandResult['response'][] }
   /** Nothing has been changed. */
   | { readonly ok: false; readonly why: 'busy' | 'unwritable'; readonly message: string };
 
@@ -60,7 +60,7 @@ export class Accounts {
   /** Whether clients with the right to do so may send commands over MQTT. */
   served = false;
   /** Called after each change, when it holds; its answer waits until what it takes away has ended. Never rejects. */
-  onChange: (change: Change) => Promise<void> = async () => {};
+  onChange: (change: AccountsChange) => Promise<void> = async () => {};
   private readonly deps: AccountsDeps;
   private readonly file: KeptText;
   private current: Book = EMPTY_BOOK;
@@ -108,7 +108,7 @@ export class Accounts {
     for (const warning of warnings) this.deps.log('warn', 'AUTH-WARNING', { text: `${this.path}: ${warning}` });
     if (text.text !== null && (text.mode & 0o007) !== 0)
       this.deps.log('warn', 'AUTH-WARNING', { text: `${this.path}: every user of this machine can read or change it` });
-    const draft = new Draft(this.current);
+    const draft = new BookDraft(this.current);
     draft.replace(book);
     this.file.take(text);
     this.hold(book);
@@ -116,7 +116,7 @@ export class Accounts {
   }
 
   /** What is decided here; null: nothing is, others may say. */
-  verdict(who: Asking, action: AccountAction, topic: string): Explanation | null {
+  verdict(who: ClientNames, action: AccountAction, topic: string): Explanation | null {
     return this.judge.judge(who, action, topic);
   }
 
@@ -131,11 +131,11 @@ export class Accounts {
   /**
    * Does the commands of one request, in order. Each answers for itself; `whole`: one that is refused undoes them all.
    */
-  run(requests: readonly unknown[], by: Changer, whole = false): Promise<Outcome> {
+  run(requests: readonly unknown[], by: Changer, whole = false): Promise<CommandsOutcome> {
     return this.inLine(async () => {
       const hashes = await this.hashesOf(requests);
       const before = this.current;
-      const draft = new Draft(before);
+      const draft = new BookDraft(before);
       const answered = await answerAll(draft, requests, hashes);
       if (this.current !== before) return { ok: false, why: 'busy', message: 'the file was reloaded meanwhile' };
       const responses = answered.map(({ response }) => response);
@@ -147,10 +147,10 @@ export class Accounts {
   }
 
   /** Takes the place of everything. Throws BookError for what cannot be read. */
-  replace(text: string, by: Changer): Promise<Outcome> {
+  replace(text: string, by: Changer): Promise<CommandsOutcome> {
     const { book } = parseBook(text);
     return this.inLine(() => {
-      const draft = new Draft(this.current);
+      const draft = new BookDraft(this.current);
       draft.replace(book);
       return this.keep(draft, { ended: draft.ended, done: [{ command: 'replace', name: '' }], by }, []);
     });
@@ -163,7 +163,11 @@ export class Accounts {
 
   // ---- inside
 
-  private async keep(draft: Draft, change: Change, responses: Answered['response'][]): Promise<Outcome> {
+  private async keep(
+    draft: BookDraft,
+    change: AccountsChange,
+    responses: CommandResult['response'][],
+  ): Promise<CommandsOutcome> {
     const { book } = draft;
     try {
       await this.file.write(bookText(book, this.texts));
@@ -183,7 +187,7 @@ export class Accounts {
     this.judge = new Judge(book);
   }
 
-  private inLine(work: () => Promise<Outcome>): Promise<Outcome> {
+  private inLine(work: () => Promise<CommandsOutcome>): Promise<CommandsOutcome> {
     if (this.waiting >= MOST_WAITING)
       return Promise.resolve({ ok: false, why: 'busy', message: `more than ${MOST_WAITING} requests are waiting` });
     this.waiting++;

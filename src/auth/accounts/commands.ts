@@ -3,38 +3,38 @@
 // mosquitto's words; one that is refused changes nothing. Passwords come here hashed already. Sources: the plugin's
 // documentation; mosquitto 2.0.11 on the wire; docs/from-mosquitto.md lists the differences.
 import {
+  type AccountRole,
   type Book,
   DEFAULTS,
   type DefaultKind,
-  type Json,
+  type JsonRecord,
   membersOf,
   objectOf,
-  type Role,
   readRight,
   type Use,
 } from '../../base/accounts.ts';
-import { type Draft, Refused, refuse } from './draft.ts';
+import { type BookDraft, Refused, refuse } from './draft.ts';
 import { accountOf, clientId, described, type Hashed, name, priority, rights, uses } from './request.ts';
 import { shownAccount, shownGroup, shownRole } from './shown.ts';
 
-export interface Answered {
-  readonly response: Json;
+export interface CommandResult {
+  readonly response: JsonRecord;
   /** The name of what was changed, for the log; null: nothing was, or it was refused. */
   readonly changed: { readonly command: string; readonly name: string } | null;
 }
 
-type Command = (draft: Draft, request: Json, hash: Hashed | null) => Json | undefined;
+type Command = (draft: BookDraft, request: JsonRecord, hash: Hashed | null) => JsonRecord | undefined;
 
 /** Characters of answers after which a request reads nothing more: one list of 50,000 users has about as many. */
 const MOST_ANSWERED = 8 * 1024 * 1024;
 
 /** The commands of one request in order. Each may walk the whole book, so other work gets its turn between them. */
 export async function answerAll(
-  draft: Draft,
+  draft: BookDraft,
   requests: readonly unknown[],
   hashes: readonly (Hashed | null)[],
-): Promise<Answered[]> {
-  const all: Answered[] = [];
+): Promise<CommandResult[]> {
+  const all: CommandResult[] = [];
   let characters = 0;
   for (const [i, request] of requests.entries()) {
     if (i > 0) {
@@ -47,7 +47,7 @@ export async function answerAll(
 }
 
 /** One command; `hash` is that of its password. */
-function answer(draft: Draft, request: unknown, hash: Hashed | null, mayRead: boolean): Answered {
+function answer(draft: BookDraft, request: unknown, hash: Hashed | null, mayRead: boolean): CommandResult {
   const json = objectOf(request);
   if (json === null) return failed('Unknown command', 'Command not an object', {});
   const { command, correlationData } = json;
@@ -70,12 +70,12 @@ function answer(draft: Draft, request: unknown, hash: Hashed | null, mayRead: bo
 
 const READING = /^(?:get|list)/;
 
-function failed(command: string, error: string, more: Json): Answered {
+function failed(command: string, error: string, more: JsonRecord): CommandResult {
   return { response: { command, error, ...more }, changed: null };
 }
 
 /** Names only. */
-function subjectOf({ username, groupname, rolename, acltype, topic }: Json): string {
+function subjectOf({ username, groupname, rolename, acltype, topic }: JsonRecord): string {
   const words = [username, groupname, rolename, acltype, topic].filter((word) => typeof word === 'string');
   return words.join(' ');
 }
@@ -91,7 +91,7 @@ export function members(book: Book, groupname: string): Use[] {
 }
 
 /** Names in the order of their bytes, as far as count and offset reach; mosquitto takes a count of 0 for 1. */
-function page(names: Iterable<string>, { count, offset }: Json): string[] {
+function page(names: Iterable<string>, { count, offset }: JsonRecord): string[] {
   const from = typeof offset === 'number' && offset > 0 ? Math.floor(offset) : 0;
   const most = typeof count === 'number' && count >= 0 ? Math.max(1, Math.floor(count)) : Number.POSITIVE_INFINITY;
   return [...names].sort().slice(from, from + most);
@@ -253,7 +253,7 @@ const GROUPS: Record<string, Command> = {
 };
 
 /** The role was there, or mosquitto's words for that. */
-function roleToChange(draft: Draft, rolename: string): Role {
+function roleToChange(draft: BookDraft, rolename: string): AccountRole {
   return draft.book.roles.get(rolename) ?? refuse('Role does not exist');
 }
 

@@ -3,6 +3,7 @@
 // nothing. The words of a refusal are mosquitto's where it has some: tools show them.
 import {
   type Account,
+  type AccountRole,
   type Book,
   byPriority,
   type Group,
@@ -10,7 +11,6 @@ import {
   MOST_NAMES,
   MOST_RIGHTS,
   type Right,
-  type Role,
   type Use,
   wrongName,
 } from '../../base/accounts.ts';
@@ -18,7 +18,7 @@ import {
 /** A command that cannot be done; the message is the answer. */
 export class Refused extends Error {}
 
-type Described<T> = Partial<Pick<Account & Group & Role, 'textName' | 'textDescription'>> & T;
+type Described<T> = Partial<Pick<Account & Group & AccountRole, 'textName' | 'textDescription'>> & T;
 
 const NO_TEXT = { textName: null, textDescription: null };
 export const NEW_ACCOUNT: Account = {
@@ -31,10 +31,10 @@ export const NEW_ACCOUNT: Account = {
   groups: [],
 };
 
-export class Draft {
+export class BookDraft {
   private accounts: Map<string, Account> | null = null;
   private groups: Map<string, Group> | null = null;
-  private roles: Map<string, Role> | null = null;
+  private roles: Map<string, AccountRole> | null = null;
   private defaults: Book['defaults'];
   private anonymousGroup: string | null;
   private readonly before: Book;
@@ -153,7 +153,7 @@ export class Draft {
 
   // ---- roles
 
-  role(name: string): Role {
+  role(name: string): AccountRole {
     return this.book.roles.get(name) ?? refuse('Role not found');
   }
 
@@ -163,7 +163,7 @@ export class Draft {
     this.setRole(name, { ...NO_TEXT, rights: [], ...role });
   }
 
-  changeRole(name: string, change: Partial<Role>): void {
+  changeRole(name: string, change: Partial<AccountRole>): void {
     this.setRole(name, { ...this.role(name), ...change });
   }
 
@@ -178,7 +178,7 @@ export class Draft {
     }
   }
 
-  private setRole(name: string, role: Role): void {
+  private setRole(name: string, role: AccountRole): void {
     if (role.rights.length > MOST_RIGHTS) refuse(`A role has at most ${MOST_RIGHTS} ACLs`);
     const seen = new Set<string>();
     for (const { kind, topic } of role.rights) {
@@ -227,7 +227,7 @@ export class Draft {
     return this.groups;
   }
 
-  private writableRoles(): Map<string, Role> {
+  private writableRoles(): Map<string, AccountRole> {
     this.changed = true;
     this.roles ??= new Map(this.before.roles);
     return this.roles;

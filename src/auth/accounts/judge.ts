@@ -2,7 +2,7 @@
 // that matches decides. Made by accounts.ts for each book, asked by authorizer.ts. Pure but for what it has worked out.
 // Order as in mosquitto 2.0 and 2.1: roles of the account before those of its groups, higher priority first; in a role,
 // literal filters before patterns.
-import type { Account, Book, DefaultKind, RightKind, Role, Use } from '../../base/accounts.ts';
+import type { Account, AccountRole, Book, DefaultKind, RightKind, Use } from '../../base/accounts.ts';
 import { levels } from '../../mqtt/topic.ts';
 import type { Explanation } from '../aclfile.ts';
 import { covers, sharedFilter } from '../filter.ts';
@@ -10,7 +10,7 @@ import { covers, sharedFilter } from '../filter.ts';
 export type AccountAction = 'publish' | 'deliver' | 'subscribe' | 'unsubscribe';
 
 /** Who asks: a client by its names. */
-export interface Asking {
+export interface ClientNames {
   readonly username: string | null;
   readonly clientId: string;
 }
@@ -49,7 +49,7 @@ export class Judge {
   }
 
   /** What is decided here; null: nothing is, others may say. O(entries). */
-  judge(who: Asking, action: AccountAction, topic: string): Explanation | null {
+  judge(who: ClientNames, action: AccountAction, topic: string): Explanation | null {
     const { username } = who;
     // The book says nothing of users that are not in it.
     if (username !== null && !this.book.accounts.has(username)) return null;
@@ -61,7 +61,7 @@ export class Judge {
     return { allowed: true, rule: `defaultACLAccess ${fallback}` };
   }
 
-  private find(who: Asking, action: AccountAction, topic: string): Explanation | null {
+  private find(who: ClientNames, action: AccountAction, topic: string): Explanation | null {
     const lines = this.linesOf(who.username)?.[action] ?? [];
     if (lines.length === 0) return null;
     const parts = levels(topic);
@@ -100,7 +100,7 @@ export class Judge {
     ]);
   }
 
-  private rolesOf(uses: readonly Use[], group: string | null): { role: Role; name: string }[] {
+  private rolesOf(uses: readonly Use[], group: string | null): { role: AccountRole; name: string }[] {
     return uses.flatMap(({ name }) => {
       const role = this.book.roles.get(name);
       return role === undefined ? [] : [{ role, name: group === null ? name : `${name} of group ${group}` }];
@@ -108,7 +108,7 @@ export class Judge {
   }
 }
 
-function linesFor(roles: readonly { readonly role: Role; readonly name: string }[]): Lines {
+function linesFor(roles: readonly { readonly role: AccountRole; readonly name: string }[]): Lines {
   const of = (action: AccountAction): Line[] =>
     roles.flatMap(({ role, name }) =>
       KINDS[action].flatMap((kind) =>
@@ -126,7 +126,13 @@ function linesFor(roles: readonly { readonly role: Role; readonly name: string }
   return { publish: of('publish'), deliver: of('deliver'), subscribe: of('subscribe'), unsubscribe: of('unsubscribe') };
 }
 
-function matchesLine(line: Line, who: Asking, topic: string, parts: readonly string[], isFilter: boolean): boolean {
+function matchesLine(
+  line: Line,
+  who: ClientNames,
+  topic: string,
+  parts: readonly string[],
+  isFilter: boolean,
+): boolean {
   const outer = filled(line.parts, who);
   // A name that would change what the entry means: it gives nothing and denies everything.
   if (outer === null) return !line.allow;
@@ -141,7 +147,7 @@ function same(a: readonly string[], b: readonly string[]): boolean {
 }
 
 /** With %u and %c as whole levels replaced; null where the name cannot stand there. */
-function filled(parts: readonly string[], { username, clientId }: Asking): readonly string[] | null {
+function filled(parts: readonly string[], { username, clientId }: ClientNames): readonly string[] | null {
   let made: string[] | null = null;
   for (let i = 0; i < parts.length; i++) {
     if (parts[i] !== '%u' && parts[i] !== '%c') continue;

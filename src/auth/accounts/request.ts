@@ -1,27 +1,35 @@
 // The keys of one request of dynamic security, read one by one: what is not of its type is refused, in mosquitto's
 // words. Called by commands.ts for each command. Pure.
-import { type Account, type Json, objectOf, priorityOf, type Right, readRight, type Use } from '../../base/accounts.ts';
+import {
+  type Account,
+  type JsonRecord,
+  objectOf,
+  priorityOf,
+  type Right,
+  readRight,
+  type Use,
+} from '../../base/accounts.ts';
 import { refuse } from './draft.ts';
 
 /** A hash in the place of a request's password, made by accounts.ts. */
 export type Hashed = NonNullable<Account['hash']>;
 
-export function name(request: Json, key: 'username' | 'groupname' | 'rolename'): string {
+export function name(request: JsonRecord, key: 'username' | 'groupname' | 'rolename'): string {
   const value = request[key];
   return typeof value === 'string' && value !== '' ? value : refuse(`Invalid/missing ${key}`);
 }
 
-function optionalText(request: Json, key: string, error: string): string | undefined {
+function optionalText(request: JsonRecord, key: string, error: string): string | undefined {
   const value = request[key];
   if (value === undefined) return undefined;
   return typeof value === 'string' && value.length <= 4096 ? value : refuse(`Invalid/missing ${error}`);
 }
 
-export function priority(request: Json): number {
+export function priority(request: JsonRecord): number {
   return priorityOf(request, -1) ?? refuse('Invalid/missing priority');
 }
 
-export function described(request: Json): Partial<Pick<Account, 'textName' | 'textDescription'>> {
+export function described(request: JsonRecord): Partial<Pick<Account, 'textName' | 'textDescription'>> {
   const textName = optionalText(request, 'textname', 'textname');
   const textDescription = optionalText(request, 'textdescription', 'textdescription');
   return {
@@ -30,7 +38,7 @@ export function described(request: Json): Partial<Pick<Account, 'textName' | 'te
   };
 }
 
-export function uses(request: Json, list: string, key: 'username' | 'groupname' | 'rolename'): Use[] | undefined {
+export function uses(request: JsonRecord, list: string, key: 'username' | 'groupname' | 'rolename'): Use[] | undefined {
   const value = request[list];
   if (value === undefined) return undefined;
   const wrong = `'${list}' not an array or missing/invalid ${key}`;
@@ -43,7 +51,7 @@ export function uses(request: Json, list: string, key: 'username' | 'groupname' 
   });
 }
 
-export function rights(request: Json): Right[] | undefined {
+export function rights(request: JsonRecord): Right[] | undefined {
   const { acls } = request;
   if (acls === undefined) return undefined;
   if (!Array.isArray(acls)) refuse('Invalid/missing acls');
@@ -54,19 +62,19 @@ export function rights(request: Json): Right[] | undefined {
 }
 
 /** Empty = no longer bound to one. */
-export function clientId(request: Json, error: string): Partial<Account> {
+export function clientId(request: JsonRecord, error: string): Partial<Account> {
   const pattern = optionalText(request, 'clientid_pattern', 'client id pattern');
   if (pattern) return { clientId: pattern, isPattern: true };
   const id = optionalText(request, 'clientid', error) ?? pattern;
   return id === undefined ? {} : { clientId: id === '' ? null : id, isPattern: false };
 }
 
-function password({ password: given }: Json, hash: Hashed | null): Partial<Account> {
+function password({ password: given }: JsonRecord, hash: Hashed | null): Partial<Account> {
   if (given !== undefined && typeof given !== 'string') refuse('Invalid/missing password');
   return hash === null ? {} : { hash };
 }
 
-export function accountOf(request: Json, hash: Hashed | null): Partial<Account> {
+export function accountOf(request: JsonRecord, hash: Hashed | null): Partial<Account> {
   const groups = uses(request, 'groups', 'groupname');
   const roles = uses(request, 'roles', 'rolename');
   return {

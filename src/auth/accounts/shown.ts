@@ -2,16 +2,16 @@
 // REST API. Pure.
 import {
   type Account,
+  type AccountRole,
   type Group,
-  type Json,
-  type Role,
+  type JsonRecord,
   shownRight,
   shownUse,
   trimmed,
   type Use,
 } from '../../base/accounts.ts';
 
-export function shownAccount(username: string, account: Account): Json {
+export function shownAccount(username: string, account: Account): JsonRecord {
   const { clientId: id, isPattern, textName, textDescription, disabled, roles, groups } = account;
   return trimmed({
     username,
@@ -25,7 +25,7 @@ export function shownAccount(username: string, account: Account): Json {
   });
 }
 
-export function shownGroup(groupname: string, group: Group, members: readonly Use[]): Json {
+export function shownGroup(groupname: string, group: Group, members: readonly Use[]): JsonRecord {
   return trimmed({
     groupname,
     textname: group.textName,
@@ -35,7 +35,7 @@ export function shownGroup(groupname: string, group: Group, members: readonly Us
   });
 }
 
-export function shownRole(rolename: string, role: Role): Json {
+export function shownRole(rolename: string, role: AccountRole): JsonRecord {
   return trimmed({
     rolename,
     textname: role.textName,

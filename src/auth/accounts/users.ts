@@ -7,11 +7,11 @@ import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';
 import type { Credentials, EnhancedExchange, EnhancedMethod, EnhancedStep } from '../auth.ts';
 import type { Asker, Gate } from '../gate.ts';
 import { type Argon2, DEFAULT_ITERATIONS, verifyHash } from '../hash.ts';
-import type { Answer } from '../source.ts';
+import type { SourceAnswer } from '../source.ts';
 import type { UserTable } from '../users.ts';
 import type { Accounts } from './accounts.ts';
 
-function refused(why: string, reasonCode = NOT_AUTHORIZED): Answer {
+function refused(why: string, reasonCode = NOT_AUTHORIZED): SourceAnswer {
   return { kind: 'refuse', reasonCode, why };
 }
 
@@ -54,7 +54,7 @@ export class AccountUsers implements UserTable {
     last: boolean,
     asker: Asker,
     clientId: string,
-  ): Answer | Promise<Answer> {
+  ): SourceAnswer | Promise<SourceAnswer> {
     const account = this.accounts.get(username);
     if (account === undefined && this.others !== null)
       return this.others.check(username, password, last, asker, clientId);

@@ -20,7 +20,7 @@ export interface Server {
 }
 
 /** What is done on a connection. It may find it bound as any user, so it binds first. */
-export type Work<T> = (client: Pick<Client, 'bind' | 'search'>) => Promise<T>;
+export type LdapWork<T> = (client: Pick<Client, 'bind' | 'search'>) => Promise<T>;
 
 export class LdapConnection {
   closed = false;
@@ -37,7 +37,7 @@ export class LdapConnection {
   }
 
   /** Connects if necessary and does the work; one at a time. Any failure closes the connection and rejects. */
-  run<T>(work: Work<T>, limitMs: number): Promise<T> {
+  run<T>(work: LdapWork<T>, limitMs: number): Promise<T> {
     this.readBytes = 0;
     const timer = this.clock.after(limitMs, () => this.close(new Error('no answer in time')));
     return new Promise<T>((resolve, reject) => {

@@ -11,9 +11,9 @@ import type { Explanation } from '../aclfile.ts';
 import type { Credentials, Identity } from '../auth.ts';
 import type { Rights } from '../realm.ts';
 import type { RuleSubject } from '../rules.ts';
-import type { Answer, Source } from '../source.ts';
+import type { SourceAnswer, UserSource } from '../source.ts';
 import { readTextFile } from '../textfile.ts';
-import { Lookup } from './lookup.ts';
+import { UserLookup } from './lookup.ts';
 import type { LdapOptions } from './options.ts';
 import { LdapPool } from './pool.ts';
 
@@ -58,9 +58,9 @@ async function contextOf({ cacertfile, certfile, keyfile }: LdapOptions): Promis
   }
 }
 
-export class Directory implements Source, Rights {
+export class Directory implements UserSource, Rights {
   private readonly deps: DirectoryDeps;
-  private readonly lookup: Lookup;
+  private readonly lookup: UserLookup;
   private readonly pool: LdapPool;
   private readonly required: readonly string[];
   private readonly recheckMs: number;
@@ -71,7 +71,7 @@ export class Directory implements Source, Rights {
   private constructor(options: LdapOptions, secureContext: SecureContext, deps: DirectoryDeps) {
     const servers = options.url.map((url) => ({ url, startTls: options.startTls, secureContext }));
     this.deps = deps;
-    this.lookup = new Lookup(options);
+    this.lookup = new UserLookup(options);
     this.pool = new LdapPool(servers, options, deps.clock, deps.log);
     this.required = options.requireGroups.map((group) => group.toLowerCase());
     this.recheckMs = options.recheckMs;
@@ -95,7 +95,7 @@ export class Directory implements Source, Rights {
     this.pool.close();
   }
 
-  async check({ username, password, remoteAddress, gone }: Credentials): Promise<Answer> {
+  async check({ username, password, remoteAddress, gone }: Credentials): Promise<SourceAnswer> {
     if (username === null || password === null || username.length > LONGEST_NAME) return { kind: 'unknown' };
     const asker = { key: remoteAddress, gone };
     const found = await this.pool.run((client) => this.lookup.find(client, username, password), asker);

@@ -4,7 +4,7 @@
 import { isUtf8 } from 'node:buffer';
 import { AndFilter, type Entry, EqualityFilter, Filter, FilterParser, ResultCodeError } from 'ldapts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import type { Work } from './connection.ts';
+import type { LdapWork } from './connection.ts';
 import type { LdapOptions } from './options.ts';
 
 /** Active Directory allows a user about as many. */
@@ -15,9 +15,9 @@ const SIZE_LIMIT_EXCEEDED = 4;
 const REFUSALS: readonly number[] = [19, 48, 49, 50, 53];
 
 /** The groups of the user, in lower case and sorted, or why there is no such user. */
-export type Found = readonly string[] | 'unknown' | 'bad-password' | 'ldap-ambiguous' | 'ldap-groups-incomplete';
+export type LookupResult = readonly string[] | 'unknown' | 'bad-password' | 'ldap-ambiguous' | 'ldap-groups-incomplete';
 
-type Client = Parameters<Work<Found>>[0];
+type Client = Parameters<LdapWork<LookupResult>>[0];
 
 /** The values of the one attribute that was asked for: a server may answer with another of its names. */
 function valuesOf({ dn: _, ...attributes }: Entry): string[] {
@@ -42,7 +42,7 @@ function parseFilter(key: string, text: string): Filter {
   }
 }
 
-export class Lookup {
+export class UserLookup {
   private readonly options: LdapOptions;
   private readonly userFilter: Filter;
 
@@ -54,7 +54,7 @@ export class Lookup {
   }
 
   /** Rejects when the server fails. @param password null: only entry and groups are looked up */
-  async find(client: Client, username: string, password: Uint8Array | null): Promise<Found> {
+  async find(client: Client, username: string, password: Uint8Array | null): Promise<LookupResult> {
     const { baseDn, usernameAttribute: attribute, groupBaseDn } = this.options;
     await this.bindService(client);
     const filter = new AndFilter({ filters: [new EqualityFilter({ attribute, value: username }), this.userFilter] });
@@ -82,7 +82,7 @@ export class Lookup {
   }
 
   /** All groups or none: a missing one may be the one that a rule denies. */
-  private async groups(client: Client, base: string, filter: Filter): Promise<Found> {
+  private async groups(client: Client, base: string, filter: Filter): Promise<LookupResult> {
     try {
       const found = await client.search(base, { scope: 'sub', filter, attributes: [this.options.groupAttribute] });
       const names = found.searchEntries.map(valuesOf);

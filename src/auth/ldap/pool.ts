@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import { type Asker, Gate } from '../gate.ts';
-import { LdapConnection, type Server, type Work } from './connection.ts';
+import { LdapConnection, type LdapWork, type Server } from './connection.ts';
 import type { LdapOptions } from './options.ts';
 
 /** Logins that may wait for each connection. */
@@ -45,7 +45,7 @@ export class LdapPool {
   }
 
   /** Does the work on the first server that completes it; it may be started more than once. */
-  async run<T>(work: Work<T>, asker: Asker): Promise<T | Unavailable> {
+  async run<T>(work: LdapWork<T>, asker: Asker): Promise<T | Unavailable> {
     const endsAt = this.clock.mono() + this.timeoutMs;
     return (await this.gate.run(() => this.onAny(work, endsAt), asker)) ?? 'source-busy';
   }
@@ -56,7 +56,7 @@ export class LdapPool {
     for (const replica of this.replicas) while (replica.idle.size > 0) takeIdle(replica)?.close();
   }
 
-  private async onAny<T>(work: Work<T>, endsAt: number): Promise<T | Unavailable> {
+  private async onAny<T>(work: LdapWork<T>, endsAt: number): Promise<T | Unavailable> {
     const { replicas, preferred, clock, log } = this;
     if (clock.mono() >= endsAt) return 'source-busy';
     for (let tried = 0; tried < replicas.length; tried++) {
@@ -78,7 +78,7 @@ export class LdapPool {
     return 'source-down';
   }
 
-  private async on<T>(replica: Replica, work: Work<T>, limitMs: number): Promise<T> {
+  private async on<T>(replica: Replica, work: LdapWork<T>, limitMs: number): Promise<T> {
     const endsAt = this.clock.mono() + limitMs;
     const used = takeIdle(replica);
     try {
@@ -90,7 +90,7 @@ export class LdapPool {
     return this.use(replica, new LdapConnection(replica.server, this.clock), work, endsAt - this.clock.mono());
   }
 
-  private async use<T>({ idle }: Replica, connection: LdapConnection, work: Work<T>, limitMs: number): Promise<T> {
+  private async use<T>({ idle }: Replica, connection: LdapConnection, work: LdapWork<T>, limitMs: number): Promise<T> {
     const result = await connection.run(work, limitMs);
     const close = (): void => {
       idle.delete(connection);

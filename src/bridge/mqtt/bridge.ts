@@ -31,11 +31,11 @@ import { noteHere, noteThere } from './notice.ts';
 import type { MqttParts } from './options.ts';
 import type { MqttOutbox } from './outbox.ts';
 import { type EndKind, Remote, type RemoteUser } from './remote.ts';
-import { describeFetch, describeForward, type Forwarder, ForwardRule } from './rules.ts';
+import { describeFetch, describeForward, type Forwarder, RemoteForwardRule } from './rules.ts';
 import { Servers, type ServersUser } from './servers.ts';
 import type { RemoteSession } from './session.ts';
 import type { HeldForward } from './trial.ts';
-import { Via } from './via.ts';
+import { BridgeTrail } from './via.ts';
 
 const WARN_EVERY_MS = 1000;
 /** Looks at the outbox while a stop waits for it. */
@@ -46,7 +46,7 @@ const GOODBYE_MS = 500;
 const USERNAME = 'mqtt_bridge';
 
 /** What belongs to a bridge and outlives its workers: bridges.ts keeps it. */
-export interface Kept {
+export interface BridgeHoldings {
   readonly outbox: MqttOutbox;
   readonly session: RemoteSession;
 }
@@ -63,17 +63,17 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
   private readonly connects: Cell;
   private readonly servers: Servers;
   private client: LocalClient | null = null;
-  private forwards: ForwardRule[] = [];
+  private forwards: RemoteForwardRule[] = [];
   private readonly fetcher: Fetcher;
   private readonly condition: Condition;
   private stopped = false;
   private remote: Remote | null = null;
   private openedMs = 0;
-  private readonly via = new Via();
+  private readonly via = new BridgeTrail();
   private readonly guard: LoopGuard;
   private readonly loops: Cell;
   /** @param kept what outlives this worker */
-  constructor(options: MqttBridgeOptions, parts: MqttParts, kept: Kept) {
+  constructor(options: MqttBridgeOptions, parts: MqttParts, kept: BridgeHoldings) {
     const { outbox, session } = kept;
     this.options = options;
     this.parts = parts;
@@ -375,7 +375,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
   private takeRules(): void {
     const { client, options, outbox, parts } = this;
     const { name } = options;
-    this.forwards = options.forwards.map((rule, i) => new ForwardRule(i, rule, name, this, parts.metrics));
+    this.forwards = options.forwards.map((rule, i) => new RemoteForwardRule(i, rule, name, this, parts.metrics));
     outbox.maxLength = options.maxSendQueueLen;
     outbox.maxInflight = options.maxInflight;
     outbox.tally.rules = this.forwards.map((rule) => rule.counters);

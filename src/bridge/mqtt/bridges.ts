@@ -6,7 +6,7 @@ import { BRIDGE_SESSION } from '../../mqtt/clientid.ts';
 import type { Restored, RestoredSession, SpoolEntry } from '../../store/store.ts';
 import type { BridgeWorker, MqttBridgeOptions } from '../bridge.ts';
 import type { MqttWorkers } from '../nng/link.ts';
-import type { Kept } from './bridge.ts';
+import type { BridgeHoldings } from './bridge.ts';
 import type { MqttParts } from './options.ts';
 
 export interface MqttBridgesOptions extends MqttParts {
@@ -27,7 +27,7 @@ const sessionKey = (bridge: string): string => `${BRIDGE_SESSION}mqtt:${bridge}`
 
 export class MqttBridges implements MqttWorkers {
   private readonly options: MqttBridgesOptions;
-  private readonly kept = new Map<string, Kept>();
+  private readonly kept = new Map<string, BridgeHoldings>();
   private readonly spools: Map<string, readonly SpoolEntry[]>;
   private readonly sessions: Map<string, RestoredSession>;
 
@@ -69,7 +69,7 @@ export class MqttBridges implements MqttWorkers {
     if (this.sessions.delete(sessionKey(name))) this.options.journal.sessionDelete(sessionKey(name));
   }
 
-  private async of(bridge: string): Promise<Kept> {
+  private async of(bridge: string): Promise<BridgeHoldings> {
     const known = this.kept.get(bridge);
     if (known !== undefined) return known;
     const { MqttOutbox } = await import('./outbox.ts');

@@ -6,7 +6,7 @@ import type { Clock } from '../../base/clock.ts';
 /** Time after a QoS 2 exchange in which acknowledgements of QoS 1 may be in doubt. */
 const MIXED_MS = 10_000;
 
-export class Exchanges {
+export class RemoteExchanges {
   private readonly clock: Clock;
   /** Under way on this connection. */
   private count = 0;

@@ -4,7 +4,7 @@
 import type { LocalClient } from '../../broker/broker.ts';
 import type { Will } from '../../mqtt/packet.ts';
 import type { MqttBridgeOptions } from './options.ts';
-import type { Outgoing } from './outmessage.ts';
+import type { PublishContent } from './outmessage.ts';
 
 const UP = Buffer.from('1');
 const DOWN = Buffer.from('0');
@@ -40,7 +40,7 @@ export function noteHere(options: NoticeOptions, clientId: string, client: Local
 }
 
 /** The state as a message for the remote broker, or null. */
-export function noteThere(options: NoticeOptions, clientId: string, up: boolean): Outgoing | null {
+export function noteThere(options: NoticeOptions, clientId: string, up: boolean): PublishContent | null {
   const topic = noticeTopic(options, clientId);
   if (topic === null || isLocalOnly(options)) return null;
   return { topic, payload: up ? UP : DOWN, qos: 0, retain: retains(options), properties: null, expiresAt: 0 };

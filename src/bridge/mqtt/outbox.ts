@@ -20,7 +20,7 @@ import type { SpoolEntry } from '../../store/store.ts';
 import type { DropReason } from '../counters.ts';
 import { Crowd } from './crowd.ts';
 import { Doubts } from './doubt.ts';
-import { Exchanges } from './exchanges.ts';
+import { RemoteExchanges } from './exchanges.ts';
 import {
   isOpen,
   type OutLink,
@@ -36,7 +36,7 @@ import { encodeSpooled } from './spool.ts';
 import { RuleTally } from './tally.ts';
 import { Window } from './window.ts';
 
-export interface OutboxOptions extends Omit<RecordsOptions<OutMessage>, 'stored'> {
+export interface RemoteOutboxOptions extends Omit<RecordsOptions<OutMessage>, 'stored'> {
   /** Bytes of all messages together. */
   readonly maxBytes: number;
 }
@@ -55,7 +55,7 @@ export class MqttOutbox {
   readonly tally = new RuleTally();
   /** Spooled messages that could not be read. */
   damaged = 0;
-  private readonly options: OutboxOptions;
+  private readonly options: RemoteOutboxOptions;
   private readonly waiting = new Fifo<OutMessage>();
   /** In the order sent; 'done' ones stay until all before them are done. */
   private flying = new Fifo<OutMessage>();
@@ -65,7 +65,7 @@ export class MqttOutbox {
   private readonly passing = new Passing();
   private resumed = false;
   private held = false;
-  private readonly exchanges: Exchanges;
+  private readonly exchanges: RemoteExchanges;
   private readonly crowd: Crowd;
   private link: OutLink | null = null;
   private openedMs = 0;
@@ -74,7 +74,7 @@ export class MqttOutbox {
   private readonly doubts: Doubts<OutMessage>;
 
   /** Takes up what an earlier process has left: messages, and marks of those that the remote had received. */
-  constructor(options: OutboxOptions, restored: readonly SpoolEntry[], marks: readonly SpoolEntry[] = []) {
+  constructor(options: RemoteOutboxOptions, restored: readonly SpoolEntry[], marks: readonly SpoolEntry[] = []) {
     this.options = options;
     const stored = (messages: readonly OutMessage[]): void => this.stored(messages);
     this.records = new Records({ ...options, stored }, restored, marks);
@@ -83,7 +83,7 @@ export class MqttOutbox {
       this.settle();
     });
     this.crowd = new Crowd(options.clock);
-    this.exchanges = new Exchanges(options.clock);
+    this.exchanges = new RemoteExchanges(options.clock);
     this.crowd.expect();
     this.restore(restored, new Set(marks.map(({ sequence }) => sequence)));
   }

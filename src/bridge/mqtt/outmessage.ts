@@ -8,9 +8,9 @@ import { decodeSpooled, type SpooledMessage } from './spool.ts';
 export const PUBLISH_IDS = 65_000;
 
 /** What a PUBLISH is made of. */
-export type Outgoing = Omit<SpooledMessage, 'rule'>;
+export type PublishContent = Omit<SpooledMessage, 'rule'>;
 
-export interface OutMessage extends Outgoing {
+export interface OutMessage extends PublishContent {
   readonly sequence: number;
   /** Memory it stands for. */
   readonly bytes: number;
@@ -33,7 +33,7 @@ export interface OutLink {
   /** False while as many bytes are unsent as may be. */
   readonly room: boolean;
   /** Sends it; gives the QoS it went with, -1 when the remote does not take packets of its size. */
-  publish(message: Outgoing, packetId: number, dup: boolean): Qos | -1;
+  publish(message: PublishContent, packetId: number, dup: boolean): Qos | -1;
   release(packetId: number): void;
 }
 

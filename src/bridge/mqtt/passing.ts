@@ -1,9 +1,9 @@
 // A message of QoS 0 on its way to a remote broker, which is not kept: one object for all of them. Made by outbox.ts.
 import type { Publication } from '../../mqtt/message.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import type { Outgoing } from './outmessage.ts';
+import type { PublishContent } from './outmessage.ts';
 
-export class Passing implements Outgoing {
+export class Passing implements PublishContent {
   topic = '';
   payload: Uint8Array = new Uint8Array(0);
   readonly qos = 0;

@@ -44,7 +44,7 @@ import { RemoteAcks } from './acks.ts';
 import { connackText, subscribePacket } from './connect.ts';
 import { type Receiving, RemoteInbox } from './inbox.ts';
 import type { MqttBridgeOptions, MqttParts } from './options.ts';
-import { type Outgoing, type OutLink, PUBLISH_IDS } from './outmessage.ts';
+import { type OutLink, PUBLISH_IDS, type PublishContent } from './outmessage.ts';
 import { Pulse } from './pulse.ts';
 import { Requests } from './requests.ts';
 import type { RemoteSession } from './session.ts';
@@ -193,7 +193,7 @@ export class Remote implements OutLink {
 
   // ---- OutLink
 
-  publish(message: Outgoing, packetId: number, dup: boolean): Qos | -1 {
+  publish(message: PublishContent, packetId: number, dup: boolean): Qos | -1 {
     const { out, writer } = this;
     const version = out.version;
     out.qos = message.qos < this.maximumQos ? message.qos : this.maximumQos; // [MQTT-3.2.2-11]
@@ -324,7 +324,7 @@ export class Remote implements OutLink {
     this.pulse.spoke = true;
   }
 
-  private propertiesOf(message: Outgoing): Properties | null {
+  private propertiesOf(message: PublishContent): Properties | null {
     if (message.expiresAt === 0) return message.properties;
     const left = Math.max(1, Math.ceil((message.expiresAt - this.parts.clock.steady()) / 1000));
     return { ...message.properties, messageExpiryInterval: left }; // [MQTT-3.3.2-6]

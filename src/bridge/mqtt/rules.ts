@@ -22,7 +22,7 @@ export interface Forwarder {
 }
 
 /** Local to remote. */
-export class ForwardRule implements LocalReceiver {
+export class RemoteForwardRule implements LocalReceiver {
   subscription: LocalSubscription;
   readonly counters: RuleCounters;
   private readonly index: number;

@@ -12,7 +12,7 @@ const MARK_BYTES = 6;
 /** Of a mark in base64url. */
 const MARK_CHARACTERS = 8;
 
-export class Via {
+export class BridgeTrail {
   /** One bridge in one process; nobody else can guess it. */
   readonly mark = randomBytes(MARK_BYTES).toString('base64url');
   /** What a message without properties leaves with. */

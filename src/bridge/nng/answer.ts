@@ -11,7 +11,7 @@ import type { LocalClient } from '../../broker/broker.ts';
 import type { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
-import type { Answer, SpSocket } from '../../sp/sp.ts';
+import type { SendReply, SpSocket } from '../../sp/sp.ts';
 import type { RepBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, RuleCounters } from '../counters.ts';
 import type { BridgeParts } from './link.ts';
@@ -57,7 +57,7 @@ export class NngAnswer {
     return [`requests for ${topics.join(', ')}${publish ? ', publishing' : ''}`];
   }
 
-  private request(body: Uint8Array, answer: Answer): void {
+  private request(body: Uint8Array, answer: SendReply): void {
     this.counters.matched.value++;
     if (!isUtf8(body)) {
       this.refuse(answer, 'the request is not UTF-8 text');
@@ -77,7 +77,7 @@ export class NngAnswer {
   }
 
   /** The payload of one retained message. */
-  private value(topic: string, answer: Answer): void {
+  private value(topic: string, answer: SendReply): void {
     if (!isTopicName(topic)) {
       this.refuse(answer, 'the request is neither a topic nor a JSON object');
       return;
@@ -91,7 +91,7 @@ export class NngAnswer {
     this.refuse(answer, 'not found');
   }
 
-  private list(filter: string, answer: Answer): void {
+  private list(filter: string, answer: SendReply): void {
     if (!isTopicFilter(filter) || filter.startsWith('$share/')) {
       this.refuse(answer, 'topic is not a topic filter');
       return;
@@ -110,7 +110,7 @@ export class NngAnswer {
     this.give(answer, Buffer.from(`{"messages":[${rows.join(',')}]${more ? ',"more":true' : ''}}`));
   }
 
-  private publish(topic: string, fields: Readonly<Record<string, unknown>>, answer: Answer): void {
+  private publish(topic: string, fields: Readonly<Record<string, unknown>>, answer: SendReply): void {
     const { client } = this;
     const { payload, qos = 0, retain = false } = fields;
     if (!this.options.publish) this.refuse(answer, 'publishing is not allowed');
@@ -120,7 +120,14 @@ export class NngAnswer {
     else if (client !== null) this.send(client, topic, payload, qos, retain, answer);
   }
 
-  private send(client: LocalClient, topic: string, payload: unknown, qos: Qos, retain: boolean, answer: Answer): void {
+  private send(
+    client: LocalClient,
+    topic: string,
+    payload: unknown,
+    qos: Qos,
+    retain: boolean,
+    answer: SendReply,
+  ): void {
     const bytes = Buffer.from(typeof payload === 'string' ? payload : writeJson(payload));
     const outcome = client.publish(topic, bytes, 0, bytes.length, qos, retain);
     if (outcome !== 'accepted' && outcome !== 'no-subscribers') {
@@ -147,7 +154,7 @@ export class NngAnswer {
     return this.options.topics.some((filter) => matches(filter, topic));
   }
 
-  private give(answer: Answer, body: Uint8Array): void {
+  private give(answer: SendReply, body: Uint8Array): void {
     const { turn } = this.parts;
     turn.enter();
     if (answer(body)) {
@@ -157,7 +164,7 @@ export class NngAnswer {
     turn.leave();
   }
 
-  private refuse(answer: Answer, error: string): void {
+  private refuse(answer: SendReply, error: string): void {
     this.counters.drop('refused');
     answer(Buffer.from(JSON.stringify({ error })));
   }

@@ -40,7 +40,7 @@ export interface BacklogOptions {
   readonly countersOf: (rule: number) => RuleCounters;
 }
 
-export class Backlog {
+export class FrameBacklog {
   /** Bytes of the frames in memory alone. */
   bytes = 0;
   /** Whether frames stay while nobody is there; else they are dropped, as a publisher does. */

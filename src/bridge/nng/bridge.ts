@@ -21,14 +21,14 @@ import {
 import { NngAnswer } from './answer.ts';
 import { NngAsk } from './ask.ts';
 import { NngIn } from './in.ts';
-import { type BridgeParts, Link, sameSocket } from './link.ts';
+import { type BridgeParts, SpLink, sameSocket } from './link.ts';
 import { NngOut } from './out.ts';
 
 export class NngBridge implements BridgeWorker {
   options: NngBridgeOptions;
   readonly clientId: string;
   private readonly parts: BridgeParts;
-  private readonly link: Link;
+  private readonly link: SpLink;
   private readonly out: NngOut | null;
   private readonly in: NngIn | null;
   private readonly asks: NngAsk | null;
@@ -39,7 +39,7 @@ export class NngBridge implements BridgeWorker {
     this.options = options;
     this.parts = parts;
     this.clientId = options.clientId ?? `nng-${options.name}-${randomBytes(4).toString('hex')}`;
-    this.link = new Link(
+    this.link = new SpLink(
       options,
       parts,
       () => this.out?.waitingBytes ?? 0,

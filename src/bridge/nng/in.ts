@@ -5,6 +5,7 @@
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';
+import type { Taker } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import type { PipeView, SpSocket } from '../../sp/sp.ts';
@@ -14,7 +15,6 @@ import { RateLimit } from '../rate.ts';
 import { Incoming, needsWork } from './incoming.ts';
 import type { BridgeParts } from './link.ts';
 import { Extractor } from './rules.ts';
-import type { Taker } from './taps.ts';
 
 /**
  * Publishes, and bytes of them, that may wait for an acknowledgement before reading stops; it goes on at half of that.

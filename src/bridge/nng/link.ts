@@ -52,7 +52,7 @@ const REFUSALS = [
   ...['too-large', 'bad-frame', 'unexpected-message', 'second-peer'],
 ];
 
-export class Link {
+export class SpLink {
   /** null until the driver is there and after stop(). */
   socket: SpSocket | null = null;
   /** Peers that are up: what a publisher asks before it bothers. */

@@ -10,9 +10,9 @@ import { QUOTA_EXCEEDED, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
 import type { SpSocket } from '../../sp/sp.ts';
 import type { ForwardOptions, RuleView, SendingBridgeOptions } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
-import { Backlog } from './backlog.ts';
+import { FrameBacklog } from './backlog.ts';
 import { describe, type Forwarding, ForwardRule } from './forward.ts';
-import type { BridgeParts, Link } from './link.ts';
+import type { BridgeParts, SpLink } from './link.ts';
 import { joinFrame } from './rules.ts';
 import { Spool, spoolCost } from './spool.ts';
 
@@ -29,10 +29,10 @@ const WARN_EVERY_MS = 1000;
 export class NngOut implements Forwarding {
   options: SendingBridgeOptions;
   private readonly parts: BridgeParts;
-  private readonly link: Link;
+  private readonly link: SpLink;
   private readonly warn: Log;
   private readonly spool: Spool;
-  private readonly backlog: Backlog;
+  private readonly backlog: FrameBacklog;
   private client: LocalClient | null = null;
   private rules: { readonly rule: ForwardRule; readonly subscription: LocalSubscription }[] = [];
   private socket: SpSocket | null = null;
@@ -42,12 +42,12 @@ export class NngOut implements Forwarding {
   /** Where the payloads of a run lie. */
   private readonly spans = new Int32Array(2 * MOST_SPANS);
 
-  constructor(options: SendingBridgeOptions, parts: BridgeParts, link: Link) {
+  constructor(options: SendingBridgeOptions, parts: BridgeParts, link: SpLink) {
     this.options = options;
     this.parts = parts;
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.spool = parts.spools?.of(options) ?? new Spool(options.name, null, parts.clock, []);
-    this.backlog = new Backlog({
+    this.backlog = new FrameBacklog({
       clock: parts.clock,
       spool: this.spool,
       away: () => link.away,

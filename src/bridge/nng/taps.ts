@@ -1,9 +1,4 @@
-// Who wants the messages that come in through NNG bridges, by the name of the bridge, whether it runs or not. Made by
-// gateway/; in.ts looks at its list for each frame it publishes, rules put their takers in. A taker must not throw.
-import type { Qos } from '../../mqtt/packet.ts';
-
-/** Gets payload = bytes[start, end), valid until it returns. */
-export type Taker = (topic: string, bytes: Uint8Array, start: number, end: number, qos: Qos, retain: boolean) => void;
+import type { Taker } from '../../mqtt/message.ts';
 
 export class Taps {
   private readonly byName = new Map<string, Taker[]>();

@@ -18,16 +18,16 @@ import type { Connection } from '../../transport/transport.ts';
 import { EngineBase, type EngineOptions } from '../base.ts';
 import type { ClientView, Engine, ListenerContext } from '../broker.ts';
 import { Front } from './front.ts';
-import { Incoming } from './incoming.ts';
+import { IncomingQos2 } from './incoming.ts';
 import { REDIS_METRICS } from './metrics.ts';
 import { listenTo, overrideBroker, overrideExchanges, overridePersistence } from './overrides.ts';
 import { Packets, tell } from './packets.ts';
-import { type Aedes, type AedesClient, loadAedes, MOST_LEVELS } from './parts.ts';
+import { type AedesInstance, type EngineClient, loadAedes, MOST_LEVELS } from './parts.ts';
 import { Publishing } from './publishing.ts';
-import { Relay } from './relay.ts';
+import { MessageRelay } from './relay.ts';
 import { AedesRights } from './rights.ts';
 import { AedesRouter } from './router.ts';
-import type { AedesSession, SessionParts } from './session.ts';
+import type { AedesSession, AedesSessionParts } from './session.ts';
 import { AedesSessions } from './sessions.ts';
 import { Sharing } from './sharing.ts';
 
@@ -72,7 +72,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     this.publishing = new Publishing(this.core, packets, (packet) => this.rights.settled(packet));
     this.queueLog = limitLog(options.log, () => options.clock.mono(), 10_000);
     const { delivery, router } = this.core;
-    const session: SessionParts = {
+    const session: AedesSessionParts = {
       stats: delivery,
       limits: () => this.core.limits.outbox,
       mayReceive: (of, topic) => this.mayReceive(of, topic),
@@ -112,12 +112,12 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     const open = overrideBroker(aedes, overriding);
     listenTo(aedes, overriding);
     await aedes.listen();
-    const refuse = (client: AedesClient): void => (client.conn as Front).refuse('its packet ids cannot be stored');
-    const incoming = sharing === null ? new Incoming(aedes.persistence, refuse) : null;
+    const refuse = (client: EngineClient): void => (client.conn as Front).refuse('its packet ids cannot be stored');
+    const incoming = sharing === null ? new IncomingQos2(aedes.persistence, refuse) : null;
     overridePersistence(aedes.persistence, overriding);
     if (sharing !== null) overrideExchanges(aedes);
     core.router.sharing = sharing !== null;
-    const relay = new Relay({
+    const relay = new MessageRelay({
       aedes,
       stats: core.delivery,
       limits: () => core.limits.outbox,
@@ -272,7 +272,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     });
   }
 
-  private async closeAedes(aedes: Aedes, deadlineMs: number): Promise<void> {
+  private async closeAedes(aedes: AedesInstance, deadlineMs: number): Promise<void> {
     let timer: Timer | null = null;
     await new Promise<void>((resolve) => {
       timer = this.options.clock.after(deadlineMs, resolve);

@@ -13,9 +13,9 @@ import { readFirstPacket } from '../../session/firstpacket.ts';
 import type { SessionLimits } from '../../session/session.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
-import { Guard } from './guard.ts';
+import { PacketGuard } from './guard.ts';
 import type { Inbox } from './inbox.ts';
-import type { Outbox } from './outbox.ts';
+import type { SharedOutbox } from './outbox.ts';
 import type { AedesSession } from './session.ts';
 
 const NOTHING = Buffer.alloc(0);
@@ -50,12 +50,12 @@ export class Front extends Duplex {
   session: AedesSession | null = null;
   /** Of a shared broker; the outbox only for a kept session. */
   inbox: Inbox | null = null;
-  outbox: Outbox | null = null;
+  outbox: SharedOutbox | null = null;
   /** Resolves when what came before has been judged; null = nothing waits. */
   judging: Promise<void> | null = null;
   why = '';
   private readonly options: FrontOptions;
-  private readonly guard = new Guard();
+  private readonly guard = new PacketGuard();
   private head: Buffer = NOTHING;
   private timer: Timer | null = null;
   private paused = false;

@@ -11,7 +11,7 @@ import { VARINT_MAX } from '../../mqtt/varint.ts';
 /** The longest fixed header. */
 const HEADER_BYTES = 5;
 
-export class Guard {
+export class PacketGuard {
   private readonly frame = newFrame();
   /** The fixed header that has begun. */
   private readonly header = new Uint8Array(HEADER_BYTES);

@@ -2,7 +2,7 @@
 // aedes stores the identifier first and takes the message for known when its publish failed, and answers PUBREL
 // whatever its store says; both can lose messages. Wraps the persistence of engine.ts. Sources: 3.1.1
 // section 4.3.3, aedes lib/handlers/publish.js and pubrel.js.
-import type { AedesClient, AedesPacket, Persistence } from './parts.ts';
+import type { EngineClient, EnginePacket, Persistence } from './parts.ts';
 
 /** What the persistences say when they have been asked and there is nothing: any other failure is no answer. */
 const NOTHING_STORED = 'no such packet';
@@ -11,18 +11,18 @@ function isNothing(error: unknown): boolean {
   return error instanceof Error && error.message === NOTHING_STORED;
 }
 
-function keyOf(client: AedesClient, packet: AedesPacket): string {
+function keyOf(client: EngineClient, packet: EnginePacket): string {
   return `${packet.messageId} ${client.id}`;
 }
 
-export class Incoming {
+export class IncomingQos2 {
   /** Messages on their way to where they have to be. */
   private readonly coming = new Map<string, Promise<void>>();
   private readonly remember: Persistence['incomingStorePacket'];
-  private readonly refuse: (client: AedesClient) => void;
+  private readonly refuse: (client: EngineClient) => void;
 
   /** @param refuse closes a connection that can get no answer */
-  constructor(persistence: Persistence, refuse: (client: AedesClient) => void) {
+  constructor(persistence: Persistence, refuse: (client: EngineClient) => void) {
     this.refuse = refuse;
     this.remember = persistence.incomingStorePacket.bind(persistence);
     const get = persistence.incomingGetPacket.bind(persistence);
@@ -46,7 +46,7 @@ export class Incoming {
    * Remembers the identifier of a message when `taken` has resolved. Rejects when either fails: there is no PUBREC
    * then.
    */
-  published(client: AedesClient, packet: AedesPacket, taken: Promise<void>): Promise<void> {
+  published(client: EngineClient, packet: EnginePacket, taken: Promise<void>): Promise<void> {
     const key = keyOf(client, packet);
     const done = taken.then(async () => {
       await this.remember(client, packet);
@@ -61,8 +61,8 @@ export class Incoming {
 
   private async find(
     get: Persistence['incomingGetPacket'],
-    client: AedesClient,
-    packet: AedesPacket,
+    client: EngineClient,
+    packet: EnginePacket,
   ): Promise<unknown> {
     // The same message again while the first one is on its way: its end is the answer to both.
     const first = this.coming.get(keyOf(client, packet));

@@ -6,7 +6,7 @@ import { randomUUID } from 'node:crypto';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
-import type { AedesSubscription } from './parts.ts';
+import type { EngineSubscription } from './parts.ts';
 
 /** What every gateway's persistence hears of new subscriptions (aedes-persistence, broadcastPersistence.js). */
 const ADDED = '$SYS/sub/add';
@@ -22,7 +22,7 @@ export interface InStepParts {
   readonly ready: () => boolean;
   /** Client ids with kept subscriptions, of all gateways. */
   readonly clients: () => Promise<readonly string[]>;
-  readonly subscriptions: (clientId: string) => Promise<readonly AedesSubscription[]>;
+  readonly subscriptions: (clientId: string) => Promise<readonly EngineSubscription[]>;
   /** Tells all gateways, this one included. */
   readonly tell: (topic: string, payload: string) => Promise<void>;
   /** It has caught up. */

@@ -8,7 +8,7 @@ import { PUBREL } from '../../mqtt/packet.ts';
 import type { Core } from '../../session/session.ts';
 import type { Front } from './front.ts';
 import { asBuffer } from './packets.ts';
-import type { Owner, Queues, Sent } from './queues.ts';
+import type { Owner, Queues, SentMessage } from './queues.ts';
 import type { AedesSession } from './session.ts';
 
 /** Messages in flight at most, also where no limit is configured: Redis reads them all in one step at CONNECT. */
@@ -24,17 +24,17 @@ export interface OutboxParts {
   readonly front: Front;
 }
 
-export class Outbox {
+export class SharedOutbox {
   private readonly parts: OutboxParts;
   private state: 'connecting' | 'idle' | 'filling' = 'connecting';
   /** The queue may hold something. */
   private due = true;
   private readonly inflight: Set<number>;
   /** What an earlier connection has left open, until it is sent again. */
-  private readonly resend: Map<number, Sent>;
+  private readonly resend: Map<number, SentMessage>;
   private readonly retained: { readonly topic: string; readonly resume: (() => void) | null }[] = [];
 
-  constructor(parts: OutboxParts, open: readonly Sent[]) {
+  constructor(parts: OutboxParts, open: readonly SentMessage[]) {
     this.parts = parts;
     this.resend = new Map(open.map((sent) => [sent.packetId, sent]));
     this.inflight = new Set(this.resend.keys());
@@ -117,7 +117,7 @@ export class Outbox {
   }
 
   /** Resolves when the connection has taken the bytes. */
-  private async send(all: readonly Sent[], dup: boolean): Promise<void> {
+  private async send(all: readonly SentMessage[], dup: boolean): Promise<void> {
     const { front, session } = this.parts;
     if (front.destroyed) return;
     const packets = all.flatMap((sent) => this.packetOf(sent, dup) ?? []);
@@ -126,7 +126,7 @@ export class Outbox {
   }
 
   /** null for a message that has expired or may not be read any more; it is counted. */
-  private packetOf({ packetId, qos, retain, released, body }: Sent, dup: boolean): Buffer | null {
+  private packetOf({ packetId, qos, retain, released, body }: SentMessage, dup: boolean): Buffer | null {
     const { core, session, front } = this.parts;
     if (body !== null && session.mayReceive(body.topic) && (dup || session.qosOf(body.topic) >= 0)) {
       const packet = encodePublish(session.version, { ...body, qos, retain, dup, packetId, properties: null });

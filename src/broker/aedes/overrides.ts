@@ -8,7 +8,7 @@ import type { Core } from '../../session/session.ts';
 import type { BrokerEvent } from '../broker.ts';
 import type { Front } from './front.ts';
 import { asBuffer } from './packets.ts';
-import type { Aedes, AedesClient, AedesPacket, Persistence } from './parts.ts';
+import type { AedesInstance, EngineClient, EnginePacket, Persistence } from './parts.ts';
 import type { Publishing } from './publishing.ts';
 import type { AedesRouter } from './router.ts';
 import type { AedesSessions } from './sessions.ts';
@@ -28,7 +28,7 @@ export interface Overriding {
  * Subscriptions of clients are in the router; those of the persistence stay in aedes: they are made before the function
  * that is given back has been called.
  */
-export function overrideBroker(aedes: Aedes, parts: Overriding): () => void {
+export function overrideBroker(aedes: AedesInstance, parts: Overriding): () => void {
   let open = false;
   const { publishing } = parts;
   aedes.publish = (packet, client, done) => publishing.published(packet, client, done);
@@ -47,13 +47,13 @@ export function overrideBroker(aedes: Aedes, parts: Overriding): () => void {
 }
 
 /** Counts and tells what happens to clients. */
-export function listenTo(aedes: Aedes, { core, sessions, refusals, stopping, emit }: Overriding): void {
+export function listenTo(aedes: AedesInstance, { core, sessions, refusals, stopping, emit }: Overriding): void {
   aedes.on('client', (client) => {
     const { session } = client.conn as Front;
     if (session === null || session.client !== client) return;
     sessions.entered(session);
   });
-  const failed = (client: AedesClient, error: Error): void => {
+  const failed = (client: EngineClient, error: Error): void => {
     const front = client.conn as Front;
     if (front.why === '') front.why = errorText(error);
     if (front.session !== null && !stopping()) core.stats.protocolErrors++;
@@ -104,7 +104,7 @@ export function overridePersistence(persistence: Persistence, { core, sessions, 
 }
 
 /** For a shared broker: exchanges and queues belong to each connection's inbox and outbox. */
-export function overrideExchanges(aedes: Aedes): void {
+export function overrideExchanges(aedes: AedesInstance): void {
   const { persistence } = aedes;
   // Repetitions are found by the inbox, when aedes publishes them.
   const unknown = new Error('no such packet');
@@ -119,7 +119,7 @@ export function overrideExchanges(aedes: Aedes): void {
   persistence.outgoingStream = () => Readable.from([]);
   persistence.outgoingUpdate = async ({ conn }, { messageId = 0 }) => (conn as Front).outbox?.received(messageId);
   persistence.outgoingClearMessageId = async (client, { messageId = 0 }) =>
-    ((client as AedesClient).conn as Front).outbox?.completed(messageId);
+    ((client as EngineClient).conn as Front).outbox?.completed(messageId);
   aedes.on('clientReady', ({ conn }) => (conn as Front).outbox?.start());
   aedes.on('client', (client) => {
     const { outbox, session } = client.conn as Front;
@@ -148,7 +148,7 @@ async function* retainedPackets(core: Overriding['core'], filters: readonly stri
 }
 
 /** What has had a packet id goes out as a duplicate [MQTT-3.3.1-1]. */
-async function* sentBefore(packets: AsyncIterable<AedesPacket>): AsyncIterable<AedesPacket> {
+async function* sentBefore(packets: AsyncIterable<EnginePacket>): AsyncIterable<EnginePacket> {
   for await (const packet of packets) {
     if (packet.cmd === 'publish' && packet.messageId !== undefined) packet.dup = true;
     yield packet;

@@ -2,11 +2,11 @@
 // engine.ts, router.ts, publishing.ts and sharing.ts. Sends nothing itself but what gateways tell each other.
 import { packArrival } from '../../mqtt/arrival.ts';
 import type { Publication } from '../../mqtt/message.ts';
-import type { Aedes, AedesPacket } from './parts.ts';
+import type { AedesInstance, EnginePacket } from './parts.ts';
 
 export class Packets {
   /** null until the broker has started. */
-  aedes: Aedes | null = null;
+  aedes: AedesInstance | null = null;
   /** Other gateways share the broker. */
   shared = false;
 
@@ -15,10 +15,10 @@ export class Packets {
   }
 
   /** The packet of a publication, at QoS 0. */
-  of(publication: Publication): AedesPacket {
+  of(publication: Publication): EnginePacket {
     const { aedes } = this;
     const { kind, clientId, username, bridge, arrival } = publication.origin;
-    const packet: AedesPacket = {
+    const packet: EnginePacket = {
       cmd: 'publish',
       topic: publication.topic,
       payload: asBuffer(publication.message().payload),
@@ -39,7 +39,7 @@ export class Packets {
 }
 
 /** Tells all gateways of the broker something, this one included. Rejects when Redis does not take it. */
-export function tell(aedes: Aedes, topic: string, payload: Buffer): Promise<void> {
+export function tell(aedes: AedesInstance, topic: string, payload: Buffer): Promise<void> {
   const brokerId = aedes.id;
   const brokerCounter = ++aedes.counter;
   return broadcast(aedes, {
@@ -55,7 +55,7 @@ export function tell(aedes: Aedes, topic: string, payload: Buffer): Promise<void
 }
 
 /** Sends a packet to all gateways. Rejects when Redis does not take it. */
-export function broadcast(aedes: Aedes, packet: AedesPacket): Promise<void> {
+export function broadcast(aedes: AedesInstance, packet: EnginePacket): Promise<void> {
   return new Promise((resolve, reject) => {
     aedes.mq.emit(packet, (error) => (error ? reject(error) : resolve()));
   });

@@ -12,7 +12,7 @@ export const MOST_LEVELS = 100;
 export type Callback = (error?: Error | null) => void;
 
 /** A PUBLISH as aedes, its persistence and its emitter pass it on. */
-export interface AedesPacket {
+export interface EnginePacket {
   cmd: 'publish';
   topic: string;
   payload: Buffer;
@@ -33,21 +33,21 @@ export interface AedesPacket {
   counters?: readonly number[];
 }
 
-export interface AedesSubscription {
+export interface EngineSubscription {
   topic: string;
   qos: Qos;
   clientId?: string;
 }
 
-export interface AedesClient {
+export interface EngineClient {
   readonly id: string;
   readonly clean: boolean;
   readonly closed: boolean;
   readonly conn: Duplex;
   /** Counters of other brokers' messages: what has a lower one is taken for a duplicate. */
   duplicates: object;
-  deliver0(packet: AedesPacket, done: () => void): void;
-  deliverQoS(packet: AedesPacket, done: () => void): void;
+  deliver0(packet: EnginePacket, done: () => void): void;
+  deliverQoS(packet: EnginePacket, done: () => void): void;
   close(done?: () => void): void;
 }
 
@@ -55,30 +55,30 @@ export interface Persistence {
   setup(broker: unknown): Promise<void>;
   createRetainedStream(filter: string): Readable;
   createRetainedStreamCombi(filters: string[]): Readable;
-  addSubscriptions(client: { id: string }, subscriptions: AedesSubscription[]): Promise<unknown>;
+  addSubscriptions(client: { id: string }, subscriptions: EngineSubscription[]): Promise<unknown>;
   cleanSubscriptions(client: { id: string }): Promise<unknown>;
-  subscriptionsByTopic(topic: string): Promise<AedesSubscription[]>;
-  outgoingEnqueueCombi(subscriptions: AedesSubscription[], packet: AedesPacket): Promise<unknown>;
-  outgoingUpdate(client: AedesClient, packet: AedesPacket): Promise<unknown>;
+  subscriptionsByTopic(topic: string): Promise<EngineSubscription[]>;
+  outgoingEnqueueCombi(subscriptions: EngineSubscription[], packet: EnginePacket): Promise<unknown>;
+  outgoingUpdate(client: EngineClient, packet: EnginePacket): Promise<unknown>;
   outgoingStream(client: { id: string }): Readable;
-  putWill(client: { id: string }, packet: AedesPacket): Promise<unknown>;
+  putWill(client: { id: string }, packet: EnginePacket): Promise<unknown>;
   delWill(client: { id: string }): Promise<unknown>;
-  outgoingClearMessageId(client: { id: string }, packet: AedesPacket): Promise<unknown>;
-  subscriptionsByClient(client: { id: string }): Promise<AedesSubscription[]>;
+  outgoingClearMessageId(client: { id: string }, packet: EnginePacket): Promise<unknown>;
+  subscriptionsByClient(client: { id: string }): Promise<EngineSubscription[]>;
   /** Packet ids of QoS 2 publishes that are not released yet. */
-  incomingStorePacket(client: AedesClient, packet: AedesPacket): Promise<unknown>;
-  incomingGetPacket(client: AedesClient, packet: AedesPacket): Promise<unknown>;
-  incomingDelPacket(client: AedesClient, packet: AedesPacket): Promise<unknown>;
+  incomingStorePacket(client: EngineClient, packet: EnginePacket): Promise<unknown>;
+  incomingGetPacket(client: EngineClient, packet: EnginePacket): Promise<unknown>;
+  incomingDelPacket(client: EngineClient, packet: EnginePacket): Promise<unknown>;
 }
 
 export interface Emitter {
   /** Of the one over Redis. */
   readonly state?: { on(event: 'error', handler: (error: Error) => void): unknown };
-  on(topic: string, handler: (packet: AedesPacket, done: () => void) => void, done?: () => void): unknown;
-  emit(packet: AedesPacket, done?: Callback): unknown;
+  on(topic: string, handler: (packet: EnginePacket, done: () => void) => void, done?: () => void): unknown;
+  emit(packet: EnginePacket, done?: Callback): unknown;
 }
 
-export interface AedesOptions {
+export interface AedesSettings {
   readonly id?: string;
   readonly mq?: Emitter;
   readonly persistence?: Persistence;
@@ -89,42 +89,42 @@ export interface AedesOptions {
   readonly maxTopicLevels: number;
   readonly maxInflightInbound: number;
   readonly authenticate: (
-    client: AedesClient,
+    client: EngineClient,
     username: string | undefined,
     password: Buffer | undefined,
     done: (error: Error | null, accepted: boolean) => void,
   ) => void;
-  readonly authorizePublish: (client: AedesClient | null, packet: AedesPacket, done: Callback) => void;
+  readonly authorizePublish: (client: EngineClient | null, packet: EnginePacket, done: Callback) => void;
   readonly authorizeSubscribe: (
-    client: AedesClient,
-    subscription: AedesSubscription,
-    done: (error: Error | null, subscription: AedesSubscription | null) => void,
+    client: EngineClient,
+    subscription: EngineSubscription,
+    done: (error: Error | null, subscription: EngineSubscription | null) => void,
   ) => void;
-  readonly authorizeForward: (client: AedesClient, packet: AedesPacket) => AedesPacket | null;
+  readonly authorizeForward: (client: EngineClient, packet: EnginePacket) => EnginePacket | null;
 }
 
 export type AedesPublish = (
-  packet: AedesPacket,
-  client: AedesClient | Callback | null | undefined,
+  packet: EnginePacket,
+  client: EngineClient | Callback | null | undefined,
   done?: Callback,
 ) => void;
 
-export interface Aedes {
+export interface AedesInstance {
   readonly id: string;
   counter: number;
   readonly mq: Emitter;
   readonly persistence: Persistence;
   publish: AedesPublish;
-  subscribe: (topic: string, handler: (packet: AedesPacket, done: () => void) => void, done: Callback) => void;
-  unsubscribe: (topic: string, handler: (packet: AedesPacket, done: () => void) => void, done?: Callback) => void;
+  subscribe: (topic: string, handler: (packet: EnginePacket, done: () => void) => void, done: Callback) => void;
+  unsubscribe: (topic: string, handler: (packet: EnginePacket, done: () => void) => void, done?: Callback) => void;
   listen(): Promise<void>;
-  handle(connection: Duplex): AedesClient;
+  handle(connection: Duplex): EngineClient;
   close(done: () => void): void;
-  on(event: 'client' | 'clientReady', handler: (client: AedesClient) => void): unknown;
-  on(event: 'clientError' | 'connectionError', handler: (client: AedesClient, error: Error) => void): unknown;
-  on(event: 'ack', handler: (packet: AedesPacket | undefined, client: AedesClient) => void): unknown;
-  on(event: 'subscribe', handler: (subscriptions: AedesSubscription[], client: AedesClient) => void): unknown;
-  on(event: 'unsubscribe', handler: (filters: string[], client: AedesClient) => void): unknown;
+  on(event: 'client' | 'clientReady', handler: (client: EngineClient) => void): unknown;
+  on(event: 'clientError' | 'connectionError', handler: (client: EngineClient, error: Error) => void): unknown;
+  on(event: 'ack', handler: (packet: EnginePacket | undefined, client: EngineClient) => void): unknown;
+  on(event: 'subscribe', handler: (subscriptions: EngineSubscription[], client: EngineClient) => void): unknown;
+  on(event: 'unsubscribe', handler: (filters: string[], client: EngineClient) => void): unknown;
   on(event: 'error', handler: (error: Error) => void): unknown;
 }
 
@@ -158,9 +158,9 @@ function missing(packages: string, error: unknown): GatewayError {
 }
 
 /** @param name for tests: a package that is not there. Throws BROKER-ENGINE. */
-export async function loadAedes(name = 'aedes'): Promise<new (options: AedesOptions) => Aedes> {
+export async function loadAedes(name = 'aedes'): Promise<new (options: AedesSettings) => AedesInstance> {
   try {
-    const loaded = (await import(name)) as { Aedes?: new (options: AedesOptions) => Aedes };
+    const loaded = (await import(name)) as { Aedes?: new (options: AedesSettings) => AedesInstance };
     if (typeof loaded.Aedes !== 'function') throw new Error('version 1 expected');
     return loaded.Aedes;
   } catch (error) {

@@ -5,34 +5,34 @@ import { errorText } from '../../base/errors.ts';
 import { type Origin, Publication } from '../../mqtt/message.ts';
 import type { Core } from '../../session/session.ts';
 import type { Front } from './front.ts';
-import type { Incoming } from './incoming.ts';
+import type { IncomingQos2 } from './incoming.ts';
 import { asBuffer, type Packets, tell } from './packets.ts';
-import type { Aedes, AedesClient, AedesPacket, Callback } from './parts.ts';
+import type { AedesInstance, Callback, EngineClient, EnginePacket } from './parts.ts';
 import type { Ticket } from './queues.ts';
-import type { Relay } from './relay.ts';
+import type { MessageRelay } from './relay.ts';
 import type { AedesRouter, Later } from './router.ts';
 import { foreignOrigin } from './whose.ts';
 
 /** What is there once the broker has started. */
 export interface Started {
-  readonly aedes: Aedes;
-  readonly relay: Relay;
+  readonly aedes: AedesInstance;
+  readonly relay: MessageRelay;
   /** null for a shared broker: each connection has an inbox there. */
-  readonly incoming: Incoming | null;
+  readonly incoming: IncomingQos2 | null;
 }
 
 export class Publishing {
   private readonly core: Core & { readonly router: AedesRouter };
   private readonly packets: Packets;
   /** Whether a packet was taken or dropped when it was judged. */
-  private readonly settled: (packet: AedesPacket) => boolean;
+  private readonly settled: (packet: EnginePacket) => boolean;
   private readonly tickets = new WeakMap<Publication, Ticket>();
   private started: Started | null = null;
 
   constructor(
     core: Core & { readonly router: AedesRouter },
     packets: Packets,
-    settled: (packet: AedesPacket) => boolean,
+    settled: (packet: EnginePacket) => boolean,
   ) {
     this.core = core;
     this.packets = packets;
@@ -45,7 +45,7 @@ export class Publishing {
   }
 
   /** In the place of aedes' own publish. */
-  published(packet: AedesPacket, client: AedesClient | Callback | null | undefined, callback?: Callback): void {
+  published(packet: EnginePacket, client: EngineClient | Callback | null | undefined, callback?: Callback): void {
     const done = (typeof client === 'function' ? client : callback) ?? (() => {});
     const from = typeof client === 'function' || client === undefined ? null : client;
     const { aedes } = this.packets;
@@ -68,13 +68,13 @@ export class Publishing {
   }
 
   /** A message of a client: routed at once; `done` when its receivers in this process and the queues have it. */
-  take(packet: AedesPacket, front: Front | null, done: Callback): void {
+  take(packet: EnginePacket, front: Front | null, done: Callback): void {
     const ticket = packet.qos === 1 && packet.messageId !== undefined ? front?.inbox?.ticket(0) : null;
     this.route(packet, front, ticket ?? null, front === null ? done : front.acknowledge(done));
   }
 
   private route(
-    packet: AedesPacket,
+    packet: EnginePacket,
     from: Front | null,
     ticket: Ticket | null,
     settle: (error: Error | null) => void,
@@ -98,7 +98,7 @@ export class Publishing {
   }
 
   /** A message of another gateway, which has queued it. */
-  takeForeign(packet: AedesPacket): void {
+  takeForeign(packet: EnginePacket): void {
     const { topic, payload, qos } = packet;
     const publication = publicationOf({ ...packet, topic, payload: asBuffer(payload), qos }, foreignOrigin(packet));
     this.core.router.publishForeign(publication, packet);
@@ -108,7 +108,7 @@ export class Publishing {
    * PUBREC leaves when the message and then its identifier are where they have to be, in the order of the packets
    * [MQTT-4.6.0-3].
    */
-  private exactlyOnce(packet: AedesPacket, client: AedesClient, settled: boolean, done: Callback): void {
+  private exactlyOnce(packet: EnginePacket, client: EngineClient, settled: boolean, done: Callback): void {
     const front = client.conn as Front;
     const answer = front.acknowledge((error) => done(error));
     const take = (ticket: Ticket | null): Promise<void> =>
@@ -127,7 +127,7 @@ export class Publishing {
   }
 
   /** What goes on to queues, to clients at QoS 1 and 2, and to other gateways. */
-  private onward(publication: Publication, later: readonly Later[], foreign: AedesPacket | null): void {
+  private onward(publication: Publication, later: readonly Later[], foreign: EnginePacket | null): void {
     if (this.started === null || publication.origin.kind === 'server') return;
     const { aedes, relay } = this.started;
     const away = this.packets.shared && foreign === null;
@@ -156,14 +156,14 @@ export class Publishing {
   }
 
   /** What is to be kept for a topic after a retained publish: limits may have refused it. */
-  private retainedNow(topic: string, packet: AedesPacket): AedesPacket {
+  private retainedNow(topic: string, packet: EnginePacket): EnginePacket {
     const kept = this.core.router.retained(topic).next();
     const payload = kept.done === true ? Buffer.alloc(0) : asBuffer(kept.value.payload);
     return { ...packet, payload };
   }
 }
 
-function publicationOf(packet: AedesPacket, origin: Origin): Publication {
+function publicationOf(packet: EnginePacket, origin: Origin): Publication {
   const publication = new Publication(origin);
   publication.topic = packet.topic;
   publication.qos = packet.qos;

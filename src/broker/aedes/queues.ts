@@ -3,7 +3,7 @@
 // Calls reach Redis in their order. One that rejects may have been carried out all the same.
 import { randomUUID } from 'node:crypto';
 import type { Qos } from '../../mqtt/packet.ts';
-import type { AedesPacket, Redis } from './parts.ts';
+import type { EnginePacket, Redis } from './parts.ts';
 import { SCRIPTS } from './scripts.ts';
 
 /** Payload bytes after which take() stops. */
@@ -28,7 +28,7 @@ export interface Ticket {
 }
 
 /** A message whose packet id is stored. */
-export interface Sent {
+export interface SentMessage {
   readonly packetId: number;
   readonly qos: Qos;
   readonly retain: boolean;
@@ -41,14 +41,14 @@ export interface Sent {
 /** What is open in a session: packet ids that wait for the client's PUBREL, and messages in the order of sending. */
 export interface Open {
   readonly received: readonly number[];
-  readonly sent: readonly Sent[];
+  readonly sent: readonly SentMessage[];
 }
 
 export interface Published {
-  readonly packet: AedesPacket;
+  readonly packet: EnginePacket;
   readonly ticket: Ticket | null;
   /** What is retained for the topic from now on, nothing if its payload is empty; null: no change. */
-  readonly retained: AedesPacket | null;
+  readonly retained: EnginePacket | null;
 }
 
 type SentReply = [packetId: number, serial: number, flags: number, topic: Buffer | null, payload: Buffer];
@@ -56,7 +56,7 @@ type Argument = string | number | Buffer;
 
 const NOBODY: Owner = { clientId: '', token: '' };
 
-function sentOf([packetId, , flags, topic, payload]: SentReply): Sent {
+function sentOf([packetId, , flags, topic, payload]: SentReply): SentMessage {
   const body = topic === null ? null : { topic: topic.toString(), payload };
   return { packetId, qos: (flags & 3) === 1 ? 1 : 2, retain: flags >= RETAIN, released: flags === 0, body };
 }
@@ -115,7 +115,7 @@ export class Queues {
   }
 
   /** Moves at most `count` messages into flight; `left` still wait. */
-  async take(owner: Owner, count: number): Promise<{ left: number; taken: Sent[] }> {
+  async take(owner: Owner, count: number): Promise<{ left: number; taken: SentMessage[] }> {
     const [left, taken] = await this.run<[number, SentReply[]]>('take', owner, [count, TAKE_BYTES]);
     return { left, taken: taken.map(sentOf) };
   }

@@ -8,14 +8,14 @@ import type { Hold, Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { IMPLEMENTATION_SPECIFIC_ERROR } from '../../mqtt/reason.ts';
 import { broadcast } from './packets.ts';
-import type { Aedes, AedesPacket, AedesSubscription } from './parts.ts';
+import type { AedesInstance, EnginePacket, EngineSubscription } from './parts.ts';
 import type { Published } from './queues.ts';
 import type { SharedStore } from './redis.ts';
 import type { Later } from './router.ts';
 import type { AedesSession } from './session.ts';
 
 export interface RelayParts {
-  readonly aedes: Aedes;
+  readonly aedes: AedesInstance;
   readonly stats: DeliveryStats;
   readonly limits: () => OutboxLimits;
   readonly session: (clientId: string) => AedesSession | undefined;
@@ -27,7 +27,7 @@ export interface RelayParts {
   readonly mono: () => number;
 }
 
-export interface Entry extends Published {
+export interface RelayEntry extends Published {
   readonly message: Message;
   readonly later: readonly Later[];
   readonly hold: Hold | null;
@@ -41,10 +41,10 @@ export interface Entry extends Published {
 const NO_COUNTERS = [0, 0, 0] as const;
 const NO_RECEIVERS: ReadonlyMap<string, Qos> = new Map();
 
-export class Relay {
+export class MessageRelay {
   /** Messages not told to other gateways because Redis was away. */
   unshared = 0;
-  private entries: Entry[] = [];
+  private entries: RelayEntry[] = [];
   private first = 0;
   /** Resolves when the last message has been handed to Redis. */
   private turn: Promise<void> | null = null;
@@ -56,7 +56,7 @@ export class Relay {
     this.log = limitLog(parts.log, parts.mono, 1000);
   }
 
-  push(entry: Entry): void {
+  push(entry: RelayEntry): void {
     const { stats } = this.parts;
     entry.hold?.add();
     stats.queuedBytes += entry.message.bytes;
@@ -71,7 +71,7 @@ export class Relay {
     );
   }
 
-  private settle(entry: Entry, state: Entry['state']): void {
+  private settle(entry: RelayEntry, state: RelayEntry['state']): void {
     entry.state = state;
     const { entries } = this;
     while (this.first < entries.length && entries[this.first].state !== 'working') {
@@ -86,7 +86,7 @@ export class Relay {
     }
   }
 
-  private async work(entry: Entry): Promise<void> {
+  private async work(entry: RelayEntry): Promise<void> {
     if (entry.foreign) return;
     const { store } = this.parts;
     if (store !== null) await this.share(entry, store);
@@ -94,7 +94,7 @@ export class Relay {
   }
 
   /** Hands a message to Redis, behind those before it. */
-  private async share(entry: Entry, store: SharedStore): Promise<void> {
+  private async share(entry: RelayEntry, store: SharedStore): Promise<void> {
     const { aedes, inStep } = this.parts;
     const { packet } = entry;
     if (packet.qos > 0 && !inStep()) throw new Error('out of sync with the other gateways');
@@ -109,7 +109,7 @@ export class Relay {
   }
 
   /** The kept sessions that get a message, by client id, each at the QoS it asked for. */
-  private async receivers(packet: AedesPacket): Promise<ReadonlyMap<string, Qos>> {
+  private async receivers(packet: EnginePacket): Promise<ReadonlyMap<string, Qos>> {
     const best = new Map<string, Qos>();
     for (const { clientId, topic, qos } of await this.parts.aedes.persistence.subscriptionsByTopic(packet.topic)) {
       if (clientId === undefined || qos <= (best.get(clientId) ?? 0)) continue;
@@ -123,10 +123,10 @@ export class Relay {
   }
 
   /** Into the queues in memory of a gateway that is alone. */
-  private async enqueue(entry: Entry): Promise<void> {
+  private async enqueue(entry: RelayEntry): Promise<void> {
     const { packet } = entry;
     const { limit } = this;
-    const groups: AedesSubscription[][] = [[], [], []];
+    const groups: EngineSubscription[][] = [[], [], []];
     for (const [clientId, qos] of await this.receivers(packet)) {
       const session = this.parts.session(clientId);
       if (limit > 0 && (session?.stored ?? 0) >= limit) {
@@ -154,8 +154,8 @@ export class Relay {
     this.parts.session(clientId)?.drop('queue-full');
   }
 
-  private deliver(entry: Entry): void {
-    const copies: (AedesPacket | null)[] = [null, null, null];
+  private deliver(entry: RelayEntry): void {
+    const copies: (EnginePacket | null)[] = [null, null, null];
     for (const { session, qos } of entry.later) {
       if (this.parts.store !== null && session.kept) {
         // Also after a failure: only the answer of Redis may have been lost.
@@ -169,10 +169,10 @@ export class Relay {
   }
 
   /** Each QoS is a packet of its own: what is queued under one number has one QoS. */
-  private copy(packet: AedesPacket, qos: Qos): AedesPacket {
+  private copy(packet: EnginePacket, qos: Qos): EnginePacket {
     const brokerCounter = (packet.counters ?? NO_COUNTERS)[qos];
     const { topic, payload, brokerId } = packet;
-    const made: AedesPacket = {
+    const made: EnginePacket = {
       cmd: 'publish',
       topic,
       payload,

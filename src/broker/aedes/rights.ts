@@ -4,7 +4,7 @@
 import { exceedsLevels, hasWildcard, isShared, isTopicFilter, isTopicName } from '../../mqtt/topic.ts';
 import type { Core } from '../../session/session.ts';
 import type { Front } from './front.ts';
-import type { AedesClient, AedesPacket, AedesSubscription, Callback } from './parts.ts';
+import type { Callback, EngineClient, EnginePacket, EngineSubscription } from './parts.ts';
 import type { AedesSession } from './session.ts';
 import { willOwner } from './whose.ts';
 
@@ -13,7 +13,7 @@ export interface RightsParts {
   /** Of this gateway. */
   readonly brokerId: () => string;
   /** Takes a message that may be published; `done` when it is where it has to be. */
-  readonly take: (packet: AedesPacket, front: Front, done: Callback) => void;
+  readonly take: (packet: EnginePacket, front: Front, done: Callback) => void;
   /** Whether a session may read a topic now. */
   readonly mayReceive: (session: AedesSession, topic: string) => boolean;
 }
@@ -29,7 +29,7 @@ export class AedesRights {
   private readonly core: Core;
   private readonly parts: RightsParts;
   /** Packets that need nothing more when aedes publishes them: taken already, or dropped. */
-  private readonly handled = new WeakSet<AedesPacket>();
+  private readonly handled = new WeakSet<EnginePacket>();
 
   constructor(parts: RightsParts) {
     this.parts = parts;
@@ -37,11 +37,11 @@ export class AedesRights {
   }
 
   /** Whether a packet was taken or dropped when it was judged. */
-  settled(packet: AedesPacket): boolean {
+  settled(packet: EnginePacket): boolean {
     return this.handled.has(packet);
   }
 
-  authorizePublish(client: AedesClient | null, packet: AedesPacket, done: Callback): void {
+  authorizePublish(client: EngineClient | null, packet: EnginePacket, done: Callback): void {
     const front = client === null ? null : (client.conn as Front);
     const { topic } = packet;
     const levels = this.core.limits.maxTopicLevels;
@@ -80,7 +80,7 @@ export class AedesRights {
   }
 
   /** The will of a client whose gateway has gone. */
-  private judgeKept(packet: AedesPacket, done: Callback): void {
+  private judgeKept(packet: EnginePacket, done: Callback): void {
     const { absentees } = this.core;
     const identity = willOwner(packet, absentees);
     const access = absentees.access(identity);
@@ -101,7 +101,7 @@ export class AedesRights {
     else void verdict.then(decided);
   }
 
-  private judged(front: Front, packet: AedesPacket, allowed: boolean, done: Callback): void {
+  private judged(front: Front, packet: EnginePacket, allowed: boolean, done: Callback): void {
     if (allowed) {
       // PUBACK leaves when aedes is told to go on: that is after the message is where it has to be, not before.
       if (packet.qos !== 1) done(null);
@@ -122,9 +122,9 @@ export class AedesRights {
   }
 
   authorizeSubscribe(
-    client: AedesClient,
-    subscription: AedesSubscription,
-    done: (error: Error | null, subscription: AedesSubscription | null) => void,
+    client: EngineClient,
+    subscription: EngineSubscription,
+    done: (error: Error | null, subscription: EngineSubscription | null) => void,
   ): void {
     const front = client.conn as Front;
     const { session, identity } = front;
@@ -172,7 +172,7 @@ export class AedesRights {
     return false;
   }
 
-  private subscribe(session: AedesSession, { topic, qos }: AedesSubscription): void {
+  private subscribe(session: AedesSession, { topic, qos }: EngineSubscription): void {
     const request = {
       topicFilter: topic,
       qos,
@@ -191,7 +191,7 @@ export class AedesRights {
   }
 
   /** The last word before a packet leaves: rights as they are now, and the QoS that was asked for [MQTT-3.8.4-6]. */
-  authorizeForward(client: AedesClient, packet: AedesPacket): AedesPacket | null {
+  authorizeForward(client: EngineClient, packet: EnginePacket): EnginePacket | null {
     const { session } = client.conn as Front;
     if (session === null) return null;
     const qos = session.qosOf(packet.topic);

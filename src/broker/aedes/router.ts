@@ -9,7 +9,7 @@ import type { Route } from '../../router/router.ts';
 import { Routes } from '../../router/routes.ts';
 import type { Journal } from '../../store/store.ts';
 import type { Packets } from './packets.ts';
-import type { AedesPacket } from './parts.ts';
+import type { EnginePacket } from './parts.ts';
 import type { AedesSession } from './session.ts';
 
 /** A receiver at QoS 1 or 2. */
@@ -25,11 +25,11 @@ export class AedesRouter extends Routes {
    * Called for each publication after its receivers in this process have it; `later` are those at QoS 1 and 2,
    * `foreign` is the packet of another gateway that brought it.
    */
-  onward: (publication: Publication, later: readonly Later[], foreign: AedesPacket | null) => void = () => {};
+  onward: (publication: Publication, later: readonly Later[], foreign: EnginePacket | null) => void = () => {};
   /** Whether messages of QoS 0 go on to other gateways. */
   sharing = false;
   private pending: Later[] = [];
-  private shared: AedesPacket | null = null;
+  private shared: EnginePacket | null = null;
   private readonly packets: Packets;
 
   constructor(journal: Journal, clock: Clock, ledger: Ledger, packets: Packets) {
@@ -43,18 +43,18 @@ export class AedesRouter extends Routes {
   };
 
   /** The QoS 0 packet of the publication that is being routed. */
-  readonly packet = (publication: Publication): AedesPacket => (this.shared ??= this.packets.of(publication));
+  readonly packet = (publication: Publication): EnginePacket => (this.shared ??= this.packets.of(publication));
 
   override publish(publication: Publication, route: Route): number {
     return this.spread(publication, route, null);
   }
 
   /** A message of another gateway. */
-  publishForeign(publication: Publication, packet: AedesPacket): void {
+  publishForeign(publication: Publication, packet: EnginePacket): void {
     this.spread(publication, this.route(publication.topic), packet);
   }
 
-  private spread(publication: Publication, route: Route, foreign: AedesPacket | null): number {
+  private spread(publication: Publication, route: Route, foreign: EnginePacket | null): number {
     const [pending, shared] = [this.pending, this.shared];
     const mine: Later[] = [];
     this.pending = mine;

@@ -9,16 +9,16 @@ import { matches } from '../../mqtt/topic.ts';
 import { originOf, sameArrival } from '../../session/origin.ts';
 import type { ClientView } from '../broker.ts';
 import type { Front } from './front.ts';
-import type { AedesClient, AedesPacket } from './parts.ts';
+import type { EngineClient, EnginePacket } from './parts.ts';
 
-export interface SessionParts {
+export interface AedesSessionParts {
   readonly stats: DeliveryStats;
   readonly limits: () => OutboxLimits;
   readonly mayReceive: (session: AedesSession, topic: string) => boolean;
   /** The packet of a publication that is delivered at QoS 0: made once for all. */
-  readonly packet: (publication: Publication) => AedesPacket;
+  readonly packet: (publication: Publication) => EnginePacket;
   /** The same for one of a run. */
-  readonly fresh: (publication: Publication) => AedesPacket;
+  readonly fresh: (publication: Publication) => EnginePacket;
   /** The session takes this message at QoS 1 or 2: it is delivered once it is stored where it has to be. */
   readonly later: (session: AedesSession, qos: Qos) => void;
   readonly onTrouble: (session: AedesSession, reason: 'queue-full' | 'slow') => void;
@@ -29,7 +29,7 @@ export class AedesSession implements Receiver {
   identity: Identity;
   /** Of its messages. */
   origin: Origin;
-  client: AedesClient | null = null;
+  client: EngineClient | null = null;
   front: Front | null = null;
   clean = true;
   version: Version = 4;
@@ -54,9 +54,9 @@ export class AedesSession implements Receiver {
   dropped = 0;
   lastError: string | null = null;
   private troubled = false;
-  private readonly parts: SessionParts;
+  private readonly parts: AedesSessionParts;
 
-  constructor(clientId: string, identity: Identity, parts: SessionParts) {
+  constructor(clientId: string, identity: Identity, parts: AedesSessionParts) {
     this.clientId = clientId;
     this.identity = identity;
     this.origin = originOf(identity);
@@ -117,7 +117,7 @@ export class AedesSession implements Receiver {
   }
 
   /** Sends at QoS 1 or 2 what is stored if it has to be. */
-  send(packet: AedesPacket): void {
+  send(packet: EnginePacket): void {
     const { client } = this;
     if (client === null) return;
     const { inflight, queueLength } = this.parts.limits();
@@ -176,7 +176,7 @@ export class AedesSession implements Receiver {
 
   // ---- inside
 
-  private now(packet: AedesPacket): void {
+  private now(packet: EnginePacket): void {
     const { client } = this;
     const { stats, limits } = this.parts;
     if (client === null) {
@@ -192,7 +192,7 @@ export class AedesSession implements Receiver {
     this.pass(client, packet);
   }
 
-  private pass(client: AedesClient, packet: AedesPacket): void {
+  private pass(client: EngineClient, packet: EnginePacket): void {
     const bytes = packet.payload.length + packet.topic.length + 8;
     const { stats } = this.parts;
     this.unsentBytes += bytes;

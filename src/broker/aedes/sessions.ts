@@ -11,10 +11,10 @@ import { credentialsOf } from '../../session/connect.ts';
 import type { Core } from '../../session/session.ts';
 import type { Front } from './front.ts';
 import { Inbox } from './inbox.ts';
-import { Outbox } from './outbox.ts';
-import type { AedesClient, AedesPacket, Persistence } from './parts.ts';
+import { SharedOutbox } from './outbox.ts';
+import type { EngineClient, EnginePacket, Persistence } from './parts.ts';
 import type { Open, Owner, Queues } from './queues.ts';
-import { AedesSession, type SessionParts } from './session.ts';
+import { AedesSession, type AedesSessionParts } from './session.ts';
 
 /** Return codes of CONNACK, 3.1.1 section 3.2.2.3. */
 const IDENTIFIER_REJECTED = 2;
@@ -35,7 +35,7 @@ function refusal(returnCode: number, text: string): Error {
 
 export interface SessionsParts {
   readonly core: Core;
-  readonly session: SessionParts;
+  readonly session: AedesSessionParts;
   /** null until the broker has started. */
   readonly persistence: () => Persistence | null;
   /** null unless other gateways share the broker. */
@@ -68,7 +68,7 @@ export class AedesSessions {
     return this.byId.get(clientId);
   }
 
-  authenticate(client: AedesClient, done: (error: Error | null, accepted: boolean) => void): void {
+  authenticate(client: EngineClient, done: (error: Error | null, accepted: boolean) => void): void {
     const front = client.conn as Front;
     const { connect, connection, listener } = front;
     if (connect === null) {
@@ -117,7 +117,7 @@ export class AedesSessions {
 
   /** Ends the older connection, finds or makes the session. Why it cannot be, or null. */
   private async admit(
-    client: AedesClient,
+    client: EngineClient,
     front: Front,
     packet: ConnectPacket,
     identity: Identity,
@@ -180,7 +180,7 @@ export class AedesSessions {
   private resume(session: AedesSession, front: Front, queues: Queues, open: Open): void {
     const owner = session.kept ? { clientId: session.clientId, token: session.token } : null;
     front.inbox = new Inbox(queues, owner, open.received);
-    if (owner !== null) front.outbox = new Outbox({ core: this.core, queues, owner, session, front }, open.sent);
+    if (owner !== null) front.outbox = new SharedOutbox({ core: this.core, queues, owner, session, front }, open.sent);
   }
 
   /** aedes has let the client in. */
@@ -254,7 +254,7 @@ export class AedesSessions {
     const client = { id: session.clientId };
     await persistence.cleanSubscriptions(client);
     for await (const packet of persistence.outgoingStream(client))
-      await persistence.outgoingClearMessageId(client, packet as AedesPacket);
+      await persistence.outgoingClearMessageId(client, packet as EnginePacket);
   }
 
   /** Sessions that have been away for too long end. */

@@ -11,7 +11,7 @@ import { Elsewhere } from './elsewhere.ts';
 import { IN_STEP, InStep } from './instep.ts';
 import { REDIS_METRICS } from './metrics.ts';
 import { tell } from './packets.ts';
-import { type Aedes, type AedesPacket, MOST_LEVELS } from './parts.ts';
+import { type AedesInstance, type EnginePacket, MOST_LEVELS } from './parts.ts';
 import { openShared, type SharedStore } from './redis.ts';
 import { reserved } from './rights.ts';
 
@@ -25,7 +25,7 @@ export interface SharingParts {
   /** For failures of Redis: at most one line a second. */
   readonly refusals: Log;
   /** Another gateway has published this. */
-  readonly takeForeign: (packet: AedesPacket) => void;
+  readonly takeForeign: (packet: EnginePacket) => void;
   /** The client is at another gateway now. */
   readonly moved: (clientId: string) => void;
   /** Changes may have been missed, and are known now. */
@@ -72,7 +72,7 @@ export class Sharing {
   }
 
   /** Takes what is retained, and from now on what the others publish. */
-  async join(aedes: Aedes): Promise<void> {
+  async join(aedes: AedesInstance): Promise<void> {
     const { clock, log, metrics, caughtUp } = this.parts;
     this.inStep = new InStep({
       clock,
@@ -87,7 +87,7 @@ export class Sharing {
     this.timer = clock.every(LOOK_MS, () => void this.look());
     await this.look();
     await new Promise<void>((resolve) => {
-      const hear = (packet: AedesPacket, done: () => void): void => {
+      const hear = (packet: EnginePacket, done: () => void): void => {
         try {
           this.heard(aedes, packet);
         } catch (error) {
@@ -98,7 +98,7 @@ export class Sharing {
       aedes.mq.on('#', hear, resolve);
     });
     for await (const packet of aedes.persistence.createRetainedStream('#')) {
-      const kept = packet as AedesPacket;
+      const kept = packet as EnginePacket;
       if (isTopicName(kept.topic) && !kept.topic.startsWith('$SYS/')) this.parts.takeForeign(kept);
     }
     // The persistence reads subscriptions before it listens for new ones: those made in between are missing.
@@ -126,7 +126,7 @@ export class Sharing {
     }
   }
 
-  private heard(aedes: Aedes, packet: AedesPacket): void {
+  private heard(aedes: AedesInstance, packet: EnginePacket): void {
     const { topic, payload } = packet;
     if (topic === IN_STEP) this.inStep?.heard(payload.toString());
     if (packet.brokerId === aedes.id || typeof topic !== 'string') return;

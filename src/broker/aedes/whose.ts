@@ -5,19 +5,19 @@ import type { Absentees, Identity } from '../../auth/auth.ts';
 import { packArrival, unpackArrival } from '../../mqtt/arrival.ts';
 import type { Origin } from '../../mqtt/message.ts';
 import { publisherOf } from '../../session/origin.ts';
-import type { AedesPacket } from './parts.ts';
+import type { EnginePacket } from './parts.ts';
 
 /** The fields with which a will is stored for other gateways. */
-export function willFields({ username, arrival }: Origin): Pick<AedesPacket, 'username' | 'arrival'> {
+export function willFields({ username, arrival }: Origin): Pick<EnginePacket, 'username' | 'arrival'> {
   return { username, arrival: arrival ? packArrival(arrival) : '' };
 }
 
-export function foreignOrigin(packet: AedesPacket): Origin {
+export function foreignOrigin(packet: EnginePacket): Origin {
   const { kind = 'client', clientId = '', username = null, bridge = null, arrival } = packet;
   return { kind, clientId, username, bridge, arrival: typeof arrival === 'string' ? unpackArrival(arrival) : null };
 }
 
 /** The client that left this will. */
-export function willOwner(packet: AedesPacket, absentees: Absentees): Identity {
+export function willOwner(packet: EnginePacket, absentees: Absentees): Identity {
   return publisherOf({ ...foreignOrigin(packet), kind: 'client' }, absentees);
 }

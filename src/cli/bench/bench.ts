@@ -8,7 +8,7 @@ import type { Qos, Version } from '../../mqtt/packet.ts';
 import { SYSTEM_TLS } from '../../transport/dial.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 import type { Context, Io } from '../cli.ts';
-import type { LoadOptions, SpTarget } from './load.ts';
+import type { SpTarget, WorkloadOptions } from './load.ts';
 import { MIN_PAYLOAD } from './payload.ts';
 import { type LoadResult, LoadRun, type Progress } from './run.ts';
 
@@ -124,7 +124,7 @@ function brokerAt(url: string | undefined, { host, port, unix, cafile }: BenchOp
   return target;
 }
 
-function loadOptions(options: BenchOptions): LoadOptions {
+function loadOptions(options: BenchOptions): WorkloadOptions {
   const { publishTo, receiveFrom } = { publishTo: options.pubUrl ?? null, receiveFrom: options.subUrl ?? null };
   if (publishTo !== null && options.pubs !== 1) throw new GatewayError('CLI-USAGE', '--pub-url has one publisher');
   if (options.pair === true && publishTo === null && receiveFrom === null)
@@ -210,7 +210,7 @@ function progressLine(io: Io): { show: (progress: Progress) => void; clear: () =
 }
 
 /** Runs one load and prints what it measured; gives the exit code. */
-export async function bench(options: LoadOptions, json: boolean, io: Io): Promise<number> {
+export async function bench(options: WorkloadOptions, json: boolean, io: Io): Promise<number> {
   const line = json ? null : progressLine(io);
   const result = await new LoadRun(options, line === null ? null : line.show).run();
   line?.clear();

@@ -3,7 +3,7 @@
 import type { Qos, Version } from '../../mqtt/packet.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 
-export interface LoadOptions {
+export interface WorkloadOptions {
   readonly broker: DialTarget;
   /** Where the subscribers connect: the same, or the far end of a bridge. */
   readonly subscribersBroker: DialTarget;
@@ -65,7 +65,7 @@ export interface LoadEvents {
   failed(why: string): void;
 }
 
-export interface Publisher {
+export interface LoadPublisher {
   /** Resolves when it may send. */
   readonly ready: Promise<void>;
   /** Messages of one block. */
@@ -89,7 +89,7 @@ export interface Subscriber {
 }
 
 /** What the topics of publisher `index` begin with. */
-export function prefixOf({ apart, topicPrefix }: LoadOptions, index: number): string {
+export function prefixOf({ apart, topicPrefix }: WorkloadOptions, index: number): string {
   return apart ? `${topicPrefix}${index}/` : topicPrefix;
 }
 

@@ -6,7 +6,7 @@ import { isOurs, publisherOf, readU32 } from './payload.ts';
 const FINE = 100_000;
 const COARSE_US = 100;
 
-export class Latency {
+export class LatencyHistogram {
   private readonly counts = new Uint32Array(2 * FINE + 1);
   private total = 0;
   private largestUs = 0;
@@ -54,10 +54,10 @@ export class Meter {
   /** Missing between two that were seen; only known when all are looked at. */
   gaps = 0;
   private readonly last: Float64Array;
-  private readonly latency: Latency;
+  private readonly latency: LatencyHistogram;
   private readonly all: boolean;
 
-  constructor(publishers: number, latency: Latency, all: boolean) {
+  constructor(publishers: number, latency: LatencyHistogram, all: boolean) {
     this.last = new Float64Array(publishers).fill(-1);
     this.latency = latency;
     this.all = all;

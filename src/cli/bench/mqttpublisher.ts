@@ -9,7 +9,14 @@ import { readFrame } from '../../codec/frame.ts';
 import { encodePublish } from '../../codec/publish.ts';
 import { CONNACK, CONNECT, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet.ts';
 import { Block } from './block.ts';
-import { BLOCK_BYTES, blockCount, type LoadEvents, type LoadOptions, type Publisher, prefixOf } from './load.ts';
+import {
+  BLOCK_BYTES,
+  blockCount,
+  type LoadEvents,
+  type LoadPublisher,
+  prefixOf,
+  type WorkloadOptions,
+} from './load.ts';
 import { makePayload } from './payload.ts';
 import { Wire } from './wire.ts';
 
@@ -20,7 +27,7 @@ const MAX_PACKET = 65_536;
 const SESSION_EXPIRY = 3600;
 
 /** The CONNECT of a load client; `cleanStart` false goes on with its session and keeps it. */
-export function connectPacket(options: LoadOptions, clientId: string, cleanStart = true): Buffer {
+export function connectPacket(options: WorkloadOptions, clientId: string, cleanStart = true): Buffer {
   return encodeConnect({
     type: CONNECT,
     version: options.version,
@@ -36,12 +43,12 @@ export function connectPacket(options: LoadOptions, clientId: string, cleanStart
 }
 
 /** Topic of message `n`: numbers have one width, so that all packets have one size. */
-export function topicOf(options: LoadOptions, n: number, publisher = 0): string {
+export function topicOf(options: WorkloadOptions, n: number, publisher = 0): string {
   const width = String(Math.max(0, options.topics - 1)).length;
   return prefixOf(options, publisher) + String(n % options.topics).padStart(width, '0');
 }
 
-export class MqttPublisher implements Publisher {
+export class MqttPublisher implements LoadPublisher {
   readonly ready: Promise<void>;
   blockCount = 1;
   sent = 0;
@@ -50,14 +57,14 @@ export class MqttPublisher implements Publisher {
   private next = 0;
   private readonly written: (() => void)[] = [];
   private readonly wire: Wire;
-  private readonly options: LoadOptions;
+  private readonly options: WorkloadOptions;
   private readonly events: LoadEvents;
   private readonly index: number;
   private readonly frame = newFrame();
   private becomeReady: () => void = () => {};
   private connected = false;
 
-  constructor(options: LoadOptions, index: number, clientId: string, events: LoadEvents) {
+  constructor(options: WorkloadOptions, index: number, clientId: string, events: LoadEvents) {
     this.options = options;
     this.events = events;
     this.index = index;

@@ -8,8 +8,8 @@ import { decodeConnack } from '../../codec/connect.ts';
 import { readFrame } from '../../codec/frame.ts';
 import { decodeSuback, encodeSubscribe } from '../../codec/subscribe.ts';
 import { CONNACK, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SUBACK, SUBSCRIBE } from '../../mqtt/packet.ts';
-import { type LoadEvents, type LoadOptions, prefixOf, type Subscriber } from './load.ts';
-import { type Latency, Meter } from './meter.ts';
+import { type LoadEvents, prefixOf, type Subscriber, type WorkloadOptions } from './load.ts';
+import { type LatencyHistogram, Meter } from './meter.ts';
 import { connectPacket } from './mqttpublisher.ts';
 import { nowUs } from './payload.ts';
 import { Wire } from './wire.ts';
@@ -22,7 +22,7 @@ export class MqttSubscriber implements Subscriber {
   readonly ready: Promise<void>;
   readonly meter: Meter;
   private readonly wire: Wire;
-  private readonly options: LoadOptions;
+  private readonly options: WorkloadOptions;
   private readonly events: LoadEvents;
   private readonly index: number;
   private readonly clientId: string;
@@ -36,7 +36,13 @@ export class MqttSubscriber implements Subscriber {
   private acks: Buffer = Buffer.alloc(0);
   private ackBytes = 0;
 
-  constructor(options: LoadOptions, index: number, clientId: string, latency: Latency, events: LoadEvents) {
+  constructor(
+    options: WorkloadOptions,
+    index: number,
+    clientId: string,
+    latency: LatencyHistogram,
+    events: LoadEvents,
+  ) {
     this.options = options;
     this.events = events;
     this.index = index;

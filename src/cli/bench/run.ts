@@ -3,8 +3,8 @@
 // is measured, not flooded. Throughput counts from the end of the warm-up to the last message received.
 import { randomBytes } from 'node:crypto';
 import { GatewayError } from '../../base/errors.ts';
-import type { LoadEvents, LoadOptions, Publisher, Subscriber } from './load.ts';
-import { Latency } from './meter.ts';
+import type { LoadEvents, LoadPublisher, Subscriber, WorkloadOptions } from './load.ts';
+import { LatencyHistogram } from './meter.ts';
 import { MqttPublisher } from './mqttpublisher.ts';
 import { MqttSubscriber } from './mqttsubscriber.ts';
 import { nowUs } from './payload.ts';
@@ -46,9 +46,9 @@ interface Mark {
 }
 
 export class LoadRun implements LoadEvents {
-  private readonly options: LoadOptions;
-  private readonly latency = new Latency();
-  private readonly publishers: Publisher[] = [];
+  private readonly options: WorkloadOptions;
+  private readonly latency = new LatencyHistogram();
+  private readonly publishers: LoadPublisher[] = [];
   private readonly subscribers: Subscriber[] = [];
   private readonly onProgress: ((progress: Progress) => void) | null;
   private running = false;
@@ -62,7 +62,7 @@ export class LoadRun implements LoadEvents {
   private watch: NodeJS.Timeout | null = null;
   private settle: { done: (result: LoadResult) => void; fail: (error: Error) => void } | null = null;
 
-  constructor(options: LoadOptions, onProgress: ((progress: Progress) => void) | null) {
+  constructor(options: WorkloadOptions, onProgress: ((progress: Progress) => void) | null) {
     this.options = options;
     this.onProgress = onProgress;
   }

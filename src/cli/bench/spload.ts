@@ -16,12 +16,12 @@ import {
   BLOCK_BYTES,
   blockCount,
   type LoadEvents,
-  type LoadOptions,
-  type Publisher,
+  type LoadPublisher,
   type SpTarget,
   type Subscriber,
+  type WorkloadOptions,
 } from './load.ts';
-import { type Latency, Meter } from './meter.ts';
+import { type LatencyHistogram, Meter } from './meter.ts';
 import { makePayload, nowUs } from './payload.ts';
 import { Wire, type WireUser } from './wire.ts';
 
@@ -68,12 +68,12 @@ abstract class SpWire implements WireUser {
 }
 
 /** What stands before the payload of frame `n`: {topic} in it is the number of a topic, in one width. */
-function prefixOf({ framePrefix, topics }: LoadOptions, n: number): string {
+function prefixOf({ framePrefix, topics }: WorkloadOptions, n: number): string {
   const width = String(Math.max(0, topics - 1)).length;
   return framePrefix.replaceAll('{topic}', String(n % topics).padStart(width, '0'));
 }
 
-export class SpPublisher extends SpWire implements Publisher {
+export class SpPublisher extends SpWire implements LoadPublisher {
   readonly blockCount: number;
   sent = 0;
   acknowledged = 0;
@@ -82,7 +82,7 @@ export class SpPublisher extends SpWire implements Publisher {
   private next = 0;
   private readonly events: LoadEvents;
 
-  constructor(options: LoadOptions, target: SpTarget, index: number, events: LoadEvents) {
+  constructor(options: WorkloadOptions, target: SpTarget, index: number, events: LoadEvents) {
     super(target, options.pair ? PAIR0 : PUB0, options.pair ? PAIR0 : SUB0, BLOCK_BYTES);
     this.events = events;
     const payload = makePayload(options.size, index);
@@ -136,7 +136,7 @@ export class SpSubscriber extends SpWire implements Subscriber {
   /** Bytes of each frame with its header, known from the first one. */
   private stride = 0;
 
-  constructor(options: LoadOptions, target: SpTarget, latency: Latency, events: LoadEvents) {
+  constructor(options: WorkloadOptions, target: SpTarget, latency: LatencyHistogram, events: LoadEvents) {
     super(target, options.pair ? PAIR0 : SUB0, options.pair ? PAIR0 : PUB0, READ_BYTES);
     this.events = events;
     this.size = options.size;

@@ -5,7 +5,7 @@ import { type Command, Option } from 'commander';
 import { RIGHTS } from '../../base/accounts.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { askPassword } from '../secret.ts';
-import { type Column, column, facts, type Row } from './table.ts';
+import { type Column, column, facts, type TableRow } from './table.ts';
 import { type Adder, documentOf, pages, rowOf, rowsOf, say, show, type Work } from './work.ts';
 
 /** Names of a list of uses, with their priorities: "admin (5), reader". */
@@ -65,7 +65,7 @@ function collect(value: string, list: readonly string[] = []): string[] {
 }
 
 /** "name" or "name:priority" as commands have it; a name may hold colons before the last. */
-function uses(list: readonly string[] | undefined, key: string): Row[] | undefined {
+function uses(list: readonly string[] | undefined, key: string): TableRow[] | undefined {
   return list?.map((word) => {
     const parts = /^(.+):(-?\d{1,9})$/.exec(word);
     return parts === null ? { [key]: word } : { [key]: parts[1], priority: Number(parts[2]) };
@@ -73,7 +73,7 @@ function uses(list: readonly string[] | undefined, key: string): Row[] | undefin
 }
 
 /** One command of dynamic security. Throws CLI-FAILED with what it is refused for. */
-async function command(work: Work, request: Row): Promise<void> {
+async function command(work: Work, request: TableRow): Promise<void> {
   const { data } = await work.client.call('POST', '/mqtt/dynamic_security/commands', { commands: [request] });
   const { error } = rowsOf(data)[0] ?? {};
   if (error !== undefined) throw new GatewayError('CLI-FAILED', String(error));

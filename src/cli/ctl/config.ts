@@ -2,7 +2,7 @@
 // Called by ctl.ts. Each asks the REST API, which decides what may be seen and changed.
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
-import { column, facts, type Row } from './table.ts';
+import { column, facts, type TableRow } from './table.ts';
 import {
   type Adder,
   KEEP_OPTION,
@@ -62,7 +62,7 @@ async function setKeys(work: Work, { check, ...options }: SetOptions, pairs: rea
 }
 
 /** A log line's fields as text. */
-function fieldsText(row: Row): string {
+function fieldsText(row: TableRow): string {
   return Object.entries(rowOf(row.fields))
     .map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`)
     .join(' ');
@@ -70,20 +70,20 @@ function fieldsText(row: Row): string {
 
 const TIME = {
   title: 'TIME',
-  value: ({ time }: Row) => (typeof time === 'number' ? new Date(time).toISOString() : time),
+  value: ({ time }: TableRow) => (typeof time === 'number' ? new Date(time).toISOString() : time),
 };
 const LOG_COLUMNS = [
   TIME,
   column('LEVEL', 'level'),
   column('ID', 'msgid'),
-  { title: 'TEXT', value: (row: Row) => `${String(row.text)} ${fieldsText(row)}`.trimEnd() },
+  { title: 'TEXT', value: (row: TableRow) => `${String(row.text)} ${fieldsText(row)}`.trimEnd() },
 ];
 const AUDIT_COLUMNS = [
   TIME,
   column('USER', 'user'),
   column('ADDRESS', 'remote'),
   column('STATUS', 'status', true),
-  { title: 'CALL', value: (row: Row) => `${String(row.method)} ${String(row.path)}` },
+  { title: 'CALL', value: (row: TableRow) => `${String(row.method)} ${String(row.path)}` },
 ];
 const SUBSCRIPTION_COLUMNS = [
   column('CLIENT', 'clientid'),
@@ -91,11 +91,11 @@ const SUBSCRIPTION_COLUMNS = [
   column('TOPIC FILTER', 'topic'),
 ];
 const ACCESS_COLUMNS = [
-  { title: 'LISTENER', value: ({ listener }: Row) => (listener === '' ? '(all others)' : listener) },
-  { title: 'ANONYMOUS', value: ({ anonymous }: Row) => (anonymous === true ? 'allowed' : 'refused') },
+  { title: 'LISTENER', value: ({ listener }: TableRow) => (listener === '' ? '(all others)' : listener) },
+  { title: 'ANONYMOUS', value: ({ anonymous }: TableRow) => (anonymous === true ? 'allowed' : 'refused') },
   column('USERS', 'users_count', true),
   column('OTHER SOURCES', 'sources'),
-  { title: 'RIGHTS', value: ({ acl_file, rules }: Row) => acl_file ?? (rules === true ? 'auth.acl.rules' : null) },
+  { title: 'RIGHTS', value: ({ acl_file, rules }: TableRow) => acl_file ?? (rules === true ? 'auth.acl.rules' : null) },
 ];
 
 interface SubscriptionOptions {

@@ -11,7 +11,7 @@ import { addEventsCommand } from './events.ts';
 import { addRecordingCommands } from './recording.ts';
 import { addRuleCommands } from './rule.ts';
 import { addSparkplugCommands } from './sparkplug.ts';
-import { type Column, column, facts, mqttVersion, type Row, sizeColumn, sizeText, uptimeText } from './table.ts';
+import { type Column, column, facts, mqttVersion, sizeColumn, sizeText, type TableRow, uptimeText } from './table.ts';
 import { top } from './top.ts';
 import { addTopicCommand } from './topics.ts';
 import { addUserCommands } from './user.ts';
@@ -77,8 +77,8 @@ async function bridges(work: Work): Promise<void> {
   const nng = rowsOf((await work.client.call('GET', '/nng/bridges')).data);
   const mqtt = rowsOf(rowOf(rowOf((await work.client.call('GET', '/bridges')).data).bridge).nodes);
   const rows = [
-    ...nng.map((row): Row => ({ ...row, kind: `nng ${String(row.type)}` })),
-    ...mqtt.map((row): Row => ({ ...row, kind: 'mqtt' })),
+    ...nng.map((row): TableRow => ({ ...row, kind: `nng ${String(row.type)}` })),
+    ...mqtt.map((row): TableRow => ({ ...row, kind: 'mqtt' })),
   ];
   show(work, rows, BRIDGE_COLUMNS);
 }
@@ -181,7 +181,9 @@ async function upstreams(work: Work, { drain, undrain }: UpstreamOptions, pool: 
   const pools = rowsOf((await work.client.call('GET', '/proxy/upstreams')).data);
   const wanted = pools.filter(({ name }) => pool === '' || name === pool);
   if (pool !== '' && wanted.length === 0) throw new GatewayError('CLI-FAILED', `there is no upstream named ${pool}`);
-  const rows = wanted.flatMap(({ name, servers }) => rowsOf(servers).map((row): Row => ({ upstream: name, ...row })));
+  const rows = wanted.flatMap(({ name, servers }) =>
+    rowsOf(servers).map((row): TableRow => ({ upstream: name, ...row })),
+  );
   show(work, rows, UPSTREAM_COLUMNS);
 }
 
@@ -199,7 +201,7 @@ interface ExplainOptions {
 /** What a reload answers when something could not be applied or needs a restart. */
 const NOT_ALL = 209;
 
-function identityText({ username, listener, address }: Row): string {
+function identityText({ username, listener, address }: TableRow): string {
   const user = username === null || username === undefined ? 'no user name' : `user ${username}`;
   const through = listener === '' ? 'any listener' : `listener ${listener}`;
   return `${user}, ${through}, ${address === '' ? 'any address' : `address ${address}`}`;
@@ -231,7 +233,7 @@ async function explain(
   if (allowed !== true) context.exit(1);
 }
 
-function reloadText(report: Row): string {
+function reloadText(report: TableRow): string {
   const list = (value: unknown): string => (Array.isArray(value) && value.length > 0 ? value.join(' ') : '-');
   return facts([
     ['reloaded', list(report.failed) === '-' && list(report.need_restart) === '-' ? 'yes' : 'in part'],

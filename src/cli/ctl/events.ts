@@ -1,7 +1,7 @@
 // `tidegate ctl events`: what happened on a gateway, over its restarts. Called by ctl.ts. The list, its kinds and the
 // files are those of GET /api/v4/happenings.
 import type { Command } from 'commander';
-import { type Column, column, type Row } from './table.ts';
+import { type Column, column, type TableRow } from './table.ts';
 import { type Adder, query, rowOf, rowsOf, show, type Work } from './work.ts';
 
 /** Rows asked for at once, the most that the gateway gives. */
@@ -30,7 +30,7 @@ const COLUMNS: readonly Column[] = [
 
 /** Newest first, as the gateway gives them; pages go on from the last row. */
 async function events(work: Work, { from, to, kind, search, limit }: EventOptions): Promise<void> {
-  const rows: Row[] = [];
+  const rows: TableRow[] = [];
   let before: string | undefined;
   while (rows.length < limit) {
     const size = String(Math.min(PAGE_ROWS, limit - rows.length));

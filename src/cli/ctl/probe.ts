@@ -2,7 +2,7 @@
 // by bridge.ts. Exit code 1 when a step failed. Changes nothing.
 import { GatewayError } from '../../base/errors.ts';
 import type { Context } from '../cli.ts';
-import { column, type Row } from './table.ts';
+import { column, type TableRow } from './table.ts';
 import { documentOf, rowOf, rowsOf, show, type Work } from './work.ts';
 
 export interface ConnectOptions {
@@ -22,7 +22,7 @@ function days(value: unknown): string {
   return typeof end === 'number' ? new Date(end).toISOString().slice(0, 10) : '';
 }
 
-function wordsOf(row: Row): string {
+function wordsOf(row: TableRow): string {
   const certificate = rowOf(row.certificate);
   if (certificate.subject === undefined) return String(row.text ?? '');
   const names = Array.isArray(certificate.names) ? certificate.names.join(' ') : '';

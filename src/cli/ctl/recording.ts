@@ -3,7 +3,7 @@
 import { pipeline } from 'node:stream/promises';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { type Column, column, durationText, facts, type Row, sizeColumn, sizeText } from './table.ts';
+import { type Column, column, durationText, facts, sizeColumn, sizeText, type TableRow } from './table.ts';
 import { type Adder, query, rowOf, rowsOf, say, show, type Work } from './work.ts';
 
 /** Rows asked for at once. */
@@ -55,7 +55,7 @@ async function messages(
   { from, to, limit, oldest }: RangeOptions & { limit: number; oldest?: boolean },
   topic: string,
 ): Promise<void> {
-  const rows: Row[] = [];
+  const rows: TableRow[] = [];
   for (let after: string | undefined; rows.length < limit; ) {
     const page = { limit: String(Math.min(PAGE_ROWS, limit - rows.length)), order: oldest === true ? 'asc' : 'desc' };
     const reply = await work.client.call('GET', `/recording/messages${query({ topic, from, to, after, ...page })}`);

@@ -2,7 +2,7 @@
 // /api/v4/sparkplug.
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
-import { type Column, column, type Row } from './table.ts';
+import { type Column, column, type TableRow } from './table.ts';
 import { type Adder, pages, rowOf, rowsOf, say, show, type Work } from './work.ts';
 
 const SEARCH = ['--search <text>', 'part of the name'] as const;
@@ -15,7 +15,7 @@ function time(title: string, key: string): Column {
   return { title, value: (row) => (row[key] === null ? null : new Date(Number(row[key])).toJSON()) };
 }
 
-function note({ stale, omitted, quality }: Row): string {
+function note({ stale, omitted, quality }: TableRow): string {
   return [stale && 'stale', omitted && 'omitted', quality !== null && `quality ${quality}`].filter(Boolean).join(', ');
 }
 

@@ -1,12 +1,12 @@
 // Tables and values for people, on a terminal or not. Called by ctl.ts and top.ts.
 // Client ids, topics and errors come from outside: control characters are shown, never sent to the terminal.
 
-export type Row = Readonly<Record<string, unknown>>;
+export type TableRow = Readonly<Record<string, unknown>>;
 
 export interface Column {
   readonly title: string;
   readonly right?: boolean;
-  value(row: Row): unknown;
+  value(row: TableRow): unknown;
 }
 
 /** A column that shows one member of a row. */
@@ -32,7 +32,7 @@ export function shown(value: unknown): string {
 }
 
 /** Lines of a table with a title line; the last column is not padded. */
-export function table(columns: readonly Column[], rows: readonly Row[]): string {
+export function table(columns: readonly Column[], rows: readonly TableRow[]): string {
   const cells = rows.map((row) => columns.map(({ value }) => shown(value(row))));
   const widths = columns.map(({ title }, i) =>
     cells.reduce((max, line) => Math.max(max, line[i].length), title.length),

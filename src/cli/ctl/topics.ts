@@ -3,7 +3,7 @@
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
 import type { CtlClient } from './client.ts';
-import { column, type Row, sizeColumn, sizeText, table } from './table.ts';
+import { column, sizeColumn, sizeText, type TableRow, table } from './table.ts';
 import { type Adder, query, rowOf, rowsOf, say } from './work.ts';
 
 /** Rows asked for at once, the most that the gateway gives. */
@@ -16,8 +16,8 @@ function perSecond(value: unknown): string {
 
 const RATES = [
   column('TOPIC', 'topic'),
-  { title: 'MSGS/S', right: true, value: (row: Row) => perSecond(row.messages_rate) },
-  { title: 'BYTES/S', right: true, value: (row: Row) => sizeText(Math.round(Number(row.bytes_rate))) },
+  { title: 'MSGS/S', right: true, value: (row: TableRow) => perSecond(row.messages_rate) },
+  { title: 'BYTES/S', right: true, value: (row: TableRow) => sizeText(Math.round(Number(row.bytes_rate))) },
 ];
 const COLUMNS = [...RATES, column('MESSAGES', 'messages', true), sizeColumn('BYTES', 'bytes')];
 
@@ -31,11 +31,11 @@ interface TopicOptions {
 }
 
 /** Rows may change their places from one page to the next: each topic is taken once. */
-async function list(client: CtlClient, options: TopicOptions): Promise<{ rows: Row[]; meta: Row }> {
+async function list(client: CtlClient, options: TopicOptions): Promise<{ rows: TableRow[]; meta: TableRow }> {
   const { filter, prefix, search, sort, limit } = options;
   const path = options.values === true ? '/values' : '/topics';
-  const found = new Map<unknown, Row>();
-  let meta: Row = {};
+  const found = new Map<unknown, TableRow>();
+  let meta: TableRow = {};
   for (let page = 1; page === 1 || found.size < limit; page++) {
     const paged = { page: String(page), limit: String(Math.max(1, Math.min(limit, PAGE_ROWS))) };
     const reply = await client.call('GET', `${path}${query({ filter, prefix, search, sort, ...paged })}`);
@@ -46,7 +46,7 @@ async function list(client: CtlClient, options: TopicOptions): Promise<{ rows: R
   return { rows: [...found.values()].slice(0, limit), meta };
 }
 
-function sumLine(title: string, sum: Row): string {
+function sumLine(title: string, sum: TableRow): string {
   const rates = `${perSecond(sum.messages_rate)} messages and ${sizeText(Math.round(Number(sum.bytes_rate)))} a second`;
   return `${title}: ${rates}, ${String(sum.messages)} messages in all\n`;
 }

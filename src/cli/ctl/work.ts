@@ -7,7 +7,7 @@ import { errorText, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/systemerror.ts';
 import type { Io } from '../cli.ts';
 import type { CtlClient } from './client.ts';
-import { type Column, type Row, table } from './table.ts';
+import { type Column, type TableRow, table } from './table.ts';
 
 /** Rows asked for at once; lists longer than that are fetched page by page. */
 const PAGE_ROWS = 1000;
@@ -19,11 +19,11 @@ export interface Work {
   readonly json: boolean;
 }
 
-export function rowsOf(data: unknown): Row[] {
+export function rowsOf(data: unknown): TableRow[] {
   return Array.isArray(data) ? data.filter((row) => typeof row === 'object' && row !== null) : [];
 }
 
-export function rowOf(data: unknown): Row {
+export function rowOf(data: unknown): TableRow {
   return typeof data === 'object' && data !== null && !Array.isArray(data) ? { ...data } : {};
 }
 
@@ -31,7 +31,7 @@ export function say({ io, json }: Work, data: unknown, text: string): void {
   io.stdout.write(json ? `${JSON.stringify(data)}\n` : text);
 }
 
-export function show(work: Work, rows: readonly Row[], columns: readonly Column[]): void {
+export function show(work: Work, rows: readonly TableRow[], columns: readonly Column[]): void {
   say(work, rows, table(columns, rows));
 }
 
@@ -48,8 +48,8 @@ export async function pages(
   path: string,
   values: Record<string, string | undefined>,
   limit: number,
-): Promise<Row[]> {
-  const rows: Row[] = [];
+): Promise<TableRow[]> {
+  const rows: TableRow[] = [];
   for (let page = 1; rows.length < limit; page++) {
     const asked = query({ ...values, page: String(page), limit: String(PAGE_ROWS) });
     const reply = await work.client.call('GET', path + asked);

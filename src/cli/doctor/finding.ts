@@ -1,12 +1,12 @@
 // One thing that `tidegate doctor` found: good, doubtful or wrong, and what to do. Made by the checks beside this file,
 // printed by doctor.ts. Types and small helpers only.
 
-export type State = 'ok' | 'warn' | 'fail' | 'skip';
+export type FindingState = 'ok' | 'warn' | 'fail' | 'skip';
 
 export interface Finding {
   /** The check: ports, files, limits ... */
   readonly check: string;
-  readonly state: State;
+  readonly state: FindingState;
   readonly text: string;
   /** What to do; absent where nothing has to be done. */
   readonly advice?: string;

@@ -8,16 +8,16 @@ import type { Config } from '../../config/config.ts';
 import { nngBridges } from '../../config/nngbridges.ts';
 import { type Finding, Findings } from './finding.ts';
 
-export interface Wanted {
+export interface WantedPort {
   readonly key: string;
   readonly host: string;
   readonly port: number;
 }
 
 /** TCP addresses that a gateway with this configuration listens on; port 0 is any. */
-export function wantedPorts(config: Config): Wanted[] {
+export function wantedPorts(config: Config): WantedPort[] {
   const { listeners, httpServer, metrics, bridges } = config;
-  const wanted: Wanted[] = listeners
+  const wanted: WantedPort[] = listeners
     .filter(({ kind }) => kind !== 'unix')
     .map(({ name, host, port }) => ({ key: `listeners.${name}`, host, port }));
   if (httpServer !== null) wanted.push({ key: 'http_server', host: httpServer.ipAddr, port: httpServer.port });

@@ -3,7 +3,7 @@
 
 export type DraftKind = 'local' | 'ekuiper' | 'central' | 'mosquitto';
 
-export interface Draft {
+export interface StarterConfig {
   readonly about: string;
   readonly text: string;
   readonly next: readonly string[];
@@ -135,7 +135,7 @@ log { level = info }
 
 const CHECKED = ['tidegate doctor -c FILE', 'tidegate start -c FILE'];
 
-export const DRAFTS: Readonly<Record<DraftKind, Draft>> = {
+export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
   local: { about: 'this machine only: MQTT and two NNG bridges', text: LOCAL, next: CHECKED },
   ekuiper: { about: 'MQTT with eKuiper on the same machine', text: EKUIPER, next: CHECKED },
   central: {

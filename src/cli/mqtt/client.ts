@@ -69,7 +69,7 @@ function showPackets(client: MqttClient, settings: ClientSettings, io: Io): void
   client.on('packetreceive', (packet) => line('received', packet));
 }
 
-export interface Opened {
+export interface OpenClient {
   readonly client: MqttClient;
   /** Rejects with CLI-FAILED when the connection is lost and not tried again. Never resolves. */
   readonly lost: Promise<never>;
@@ -86,7 +86,7 @@ export async function openClient(
   reconnect: boolean,
   io: Io,
   prepare: (client: MqttClient) => void = () => {},
-): Promise<Opened> {
+): Promise<OpenClient> {
   const { MqttClient } = (await import('mqtt')).default;
   let why = 'the connection was closed';
   let state: 'connecting' | 'connected' | 'closing' = 'connecting';

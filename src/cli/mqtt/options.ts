@@ -7,11 +7,10 @@ import { rootCertificates, type SecureVersion } from 'node:tls';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/systemerror.ts';
+import type { Qos } from '../../mqtt/packet.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import { usage } from '../usage.ts';
 import { type PropertyCommand, type PropertySet, parseProperties } from './property.ts';
-
-export type Qos = 0 | 1 | 2;
 
 /** What commander hands over. */
 export interface MqttFlags {

@@ -10,7 +10,7 @@ import type { TlsClientOptions, TlsServerOptions } from '../../transport/transpo
 import { usage } from '../usage.ts';
 
 /** What a message is: topic + delimiter + payload, or the payload alone. */
-export type Frame = 'topic' | 'payload';
+export type FrameFormat = 'topic' | 'payload';
 /** The 26 bytes of a trace in front of a payload: taken off, left as they are, put on. */
 export type Trace = 'strip' | 'keep' | 'add';
 
@@ -20,7 +20,7 @@ export interface NngCommon {
   readonly protocol: Protocol;
   readonly raw: boolean;
   readonly hex: boolean;
-  readonly frame: Frame;
+  readonly frame: FrameFormat;
   readonly trace: Trace;
   /** Milliseconds until it gives up, 0 = never. */
   readonly timeoutMs: number;
@@ -145,8 +145,8 @@ export function commonOf(flags: NngFlags, allowed: readonly Protocol[]): NngComm
   };
 }
 
-function frameOf(flags: NngFlags): Frame {
-  const frame = word<Frame>(flags.frame, '--frame', ['topic', 'payload']);
+function frameOf(flags: NngFlags): FrameFormat {
+  const frame = word<FrameFormat>(flags.frame, '--frame', ['topic', 'payload']);
   if (frame === 'payload' && (flags.topic !== undefined || flags.delimiter !== undefined))
     throw usage('--frame payload cannot be combined with --topic and --delimiter');
   return frame;

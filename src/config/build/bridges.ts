@@ -4,7 +4,7 @@
 // bridge keys.
 import { type BrokerUrl, parseBrokerUrl } from '../../base/brokerurl.ts';
 import type {
-  ForwardRule,
+  ForwardRuleConfig,
   MqttBridgeConfig,
   NngCompat,
   NngConfig,
@@ -179,7 +179,7 @@ function needsNative(block: ReqKeys | RepKeys, sink: Sink): void {
   if (block.driver === 'nanomsg') sink.refuse(block, 'driver', 'driver = nanomsg has no requests');
 }
 
-function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Sink): ForwardRule[] {
+function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Sink): ForwardRuleConfig[] {
   if (needed && block.forwards.length === 0) sink.doubt(block, 'forwards', 'there are no rules, so nothing is sent');
   const { spool, driver } = block;
   if (spool > 0 && driver === 'nanomsg')

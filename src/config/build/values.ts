@@ -1,15 +1,15 @@
 // Small steps that the files build*.ts share: addresses, QoS, the server side of TLS, PROXY protocol, URLs.
 // Pure: problems go to the sink. Values have been checked one by one by the schema before.
 import type { QosLevel } from '../config.ts';
-import type { TlsClientConfig, TlsNameConfig, TlsServerConfig, TlsVersion } from '../listeners.ts';
+import type { MinTlsVersion, TlsClientConfig, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
 import type { Checked } from '../schema/key.ts';
 import { type CERTIFICATES, TLS_CLIENT, TLS_SERVER } from '../schema/listeners.ts';
 import type { Sink } from '../sink.ts';
-import { type Address, isLoopback, parseAddress } from '../values.ts';
+import { type ConfiguredAddress, isLoopback, parseAddress } from '../values.ts';
 
 /** The address of a value the schema has checked already. */
-export function address(text: string): Address {
+export function address(text: string): ConfiguredAddress {
   const parsed = parseAddress(text);
   return typeof parsed === 'string' ? { host: '', port: 0, path: '' } : parsed;
 }
@@ -18,7 +18,7 @@ export function qos(value: number): QosLevel {
   return value === 2 ? 2 : value === 1 ? 1 : 0;
 }
 
-export function tlsVersion(word: 'tlsv1.2' | 'tlsv1.3'): TlsVersion {
+export function tlsVersion(word: 'tlsv1.2' | 'tlsv1.3'): MinTlsVersion {
   return word === 'tlsv1.3' ? 'TLSv1.3' : 'TLSv1.2';
 }
 

@@ -5,14 +5,14 @@ import type { Report } from '../report.ts';
 import { append, child, put } from '../text/grow.ts';
 import type { BlockNode } from '../text/node.ts';
 import { parseDuration } from '../values.ts';
-import type { Draft, Settings } from './draft.ts';
+import type { ConversionDraft, Settings } from './draft.ts';
 import { words } from './lines.ts';
 
 /** In flight to one client, and the Receive Maximum of 5.0, where mosquitto.conf says nothing. */
 const INFLIGHT = 20;
 const QUEUED = 1000;
 
-export function placeBroker(draft: Draft, root: BlockNode, report: Report): void {
+export function placeBroker(draft: ConversionDraft, root: BlockNode, report: Report): void {
   const { global, at } = draft;
   placeLimits(global, root, at, report);
   placeAliases(draft, root, report);
@@ -68,7 +68,7 @@ function placeLimits(global: Settings, root: BlockNode, at: Position, report: Re
 /** Of a listener that says nothing. */
 const TOPIC_ALIASES = 10;
 
-function placeAliases({ first, listeners }: Draft, root: BlockNode, report: Report): void {
+function placeAliases({ first, listeners }: ConversionDraft, root: BlockNode, report: Report): void {
   const all = [...listeners, first].map(({ settings }) => settings);
   const lines = all.flatMap((settings) => settings.line('max_topic_alias') ?? []);
   if (lines.length === 0) return;
@@ -150,7 +150,7 @@ const LEVELS: ReadonlyMap<string, string> = new Map([
 ]);
 const SEVERITY = ['debug', 'info', 'warn', 'error', 'fatal'];
 
-function placeLog(draft: Draft, root: BlockNode, report: Report): void {
+function placeLog(draft: ConversionDraft, root: BlockNode, report: Report): void {
   const { at, logTypes, logDests } = draft;
   let level = logTypes.length === 0 ? 'info' : 'fatal';
   for (const { at: place, key, value } of logTypes) {

@@ -69,7 +69,7 @@ export interface BridgeDraft {
   readonly topics: Line[];
 }
 
-export interface Draft {
+export interface ConversionDraft {
   readonly at: Position;
   perListener: boolean;
   readonly global: Settings;
@@ -92,7 +92,7 @@ export function newListener(at: Position, port: number, host: string | null): Li
   return { at, port, host, settings: new Settings(), origins: [], security: newSecurity() };
 }
 
-export function newDraft(at: Position): Draft {
+export function newDraft(at: Position): ConversionDraft {
   return {
     at,
     perListener: false,

@@ -3,22 +3,22 @@
 // and scripts/moving.ts makes docs/from-mosquitto.md of them.
 
 /** Whose setting it is: a listener's security stands for all listeners unless per_listener_settings is on. */
-export type Scope = 'global' | 'listener' | 'security' | 'bridge' | 'plugin' | 'structure';
+export type OptionScope = 'global' | 'listener' | 'security' | 'bridge' | 'plugin' | 'structure';
 
 /**
  * carried: means the same here. changed: carried, with a difference that is told. lost: left out, the consequence is
  * told. cosmetic: left out, no client sees a difference. refused: without it security would be weaker.
  */
-export type Verdict = 'carried' | 'changed' | 'lost' | 'cosmetic' | 'refused';
+export type OptionVerdict = 'carried' | 'changed' | 'lost' | 'cosmetic' | 'refused';
 
 export interface Option {
   readonly key: string;
   /** Older names of the same. */
   readonly aliases?: readonly string[];
-  readonly scope: Scope;
+  readonly scope: OptionScope;
   /** text: the rest of the line; words: read by whoever builds with it. */
   readonly kind: 'flag' | 'int' | 'text' | 'words';
-  readonly verdict: Verdict;
+  readonly verdict: OptionVerdict;
   /** What it becomes here. */
   readonly to?: string;
   /** For changed: the difference. For lost and refused: what holds without it. For others: a remark, or ''. */
@@ -35,9 +35,9 @@ export interface Option {
 type More = Omit<Option, 'key' | 'scope' | 'kind' | 'verdict' | 'text'>;
 
 /** Rows of one scope, in short: verdict(key, kind, text, more). */
-export function rows(scope: Scope) {
+export function rows(scope: OptionScope) {
   const row =
-    (verdict: Verdict) =>
+    (verdict: OptionVerdict) =>
     (key: string, kind: Option['kind'], text: string, more: More = {}): Option => ({
       key,
       scope,

@@ -7,7 +7,7 @@ import type { Report } from '../report.ts';
 import { child, listOf, put } from '../text/grow.ts';
 import { type BlockNode, blockNode } from '../text/node.ts';
 import { parseDuration } from '../values.ts';
-import type { Draft, ListenerDraft, Settings } from './draft.ts';
+import type { ConversionDraft, ListenerDraft, Settings } from './draft.ts';
 import type { Line } from './lines.ts';
 
 /** A listener in the making. */
@@ -43,7 +43,7 @@ const OPENING: ReadonlyMap<string, string | null> = new Map<string, string | nul
 const OPENING_SECURITY = ['password_file', 'psk_file', 'allow_zero_length_clientid'];
 
 /** Whether what stands before the first listener opens one of its own. */
-function opensFirst(draft: Draft): boolean {
+function opensFirst(draft: ConversionDraft): boolean {
   const { settings, security } = draft.first;
   for (const [key, harmless] of OPENING) {
     const value = settings.text(key);
@@ -57,7 +57,7 @@ function opensFirst(draft: Draft): boolean {
 }
 
 /** Every listener mosquitto would open, in its order. */
-export function placeListeners(draft: Draft, root: BlockNode, report: Report): PlacedListener[] {
+export function placeListeners(draft: ConversionDraft, root: BlockNode, report: Report): PlacedListener[] {
   const { first, listeners } = draft;
   const own = opensFirst(draft);
   const all: PlacedListener[] = [];

@@ -6,7 +6,7 @@ import type { Report } from '../report.ts';
 import { nearest } from '../values.ts';
 import {
   type BridgeDraft,
-  type Draft,
+  type ConversionDraft,
   type ListenerDraft,
   newDraft,
   newListener,
@@ -27,7 +27,7 @@ export interface Files {
 }
 
 /** Reads a whole configuration. Throws what `files.read` throws. */
-export function readDraft(text: string, file: string, files: Files, report: Report): Draft {
+export function readDraft(text: string, file: string, files: Files, report: Report): ConversionDraft {
   const draft = newDraft({ file, line: 1, column: 1 });
   new FileReader(draft, files, report, true).read(text, file);
   return draft;
@@ -46,7 +46,7 @@ export function includedNames(names: readonly string[]): string[] {
 
 /** One file: what it says goes to the listener and the bridge that it has named last. */
 class FileReader {
-  private readonly draft: Draft;
+  private readonly draft: ConversionDraft;
   private readonly files: Files;
   private readonly report: Report;
   private readonly isMain: boolean;
@@ -54,7 +54,7 @@ class FileReader {
   private bridge: BridgeDraft | null = null;
   private plugin: PluginDraft | null = null;
 
-  constructor(draft: Draft, files: Files, report: Report, isMain: boolean) {
+  constructor(draft: ConversionDraft, files: Files, report: Report, isMain: boolean) {
     this.draft = draft;
     this.files = files;
     this.report = report;

@@ -6,11 +6,11 @@ import type { Report } from '../report.ts';
 import { append, child, listOf, put } from '../text/grow.ts';
 import { type BlockNode, blockNode } from '../text/node.ts';
 import { checkTopicFilter } from '../values.ts';
-import type { BridgeDraft, Draft, Settings } from './draft.ts';
+import type { BridgeDraft, ConversionDraft, Settings } from './draft.ts';
 import { type Line, words } from './lines.ts';
 import { placeVersion, seconds } from './place.ts';
 
-export function placeBridges(draft: Draft, root: BlockNode, hostname: string, report: Report): void {
+export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: string, report: Report): void {
   for (const bridge of draft.bridges) {
     const block = child(child(child(root, 'bridges', bridge.at), 'mqtt', bridge.at), bridge.name, bridge.at);
     placeServers(bridge, block, report);

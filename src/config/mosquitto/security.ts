@@ -5,7 +5,7 @@ import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { put } from '../text/grow.ts';
 import type { BlockNode } from '../text/node.ts';
-import type { Draft, PluginDraft, SecurityDraft, Settings } from './draft.ts';
+import type { ConversionDraft, PluginDraft, SecurityDraft, Settings } from './draft.ts';
 import type { PlacedListener } from './place.ts';
 
 /**
@@ -15,7 +15,7 @@ import type { PlacedListener } from './place.ts';
 export type PluginImport = (plugin: PluginDraft, root: BlockNode, report: Report) => 'taken' | 'reported' | 'unknown';
 
 export function placeSecurity(
-  draft: Draft,
+  draft: ConversionDraft,
   listeners: readonly PlacedListener[],
   root: BlockNode,
   report: Report,
@@ -27,7 +27,7 @@ export function placeSecurity(
 
 /** Gives whether a plugin guarded everything and is not here. */
 function placeShared(
-  draft: Draft,
+  draft: ConversionDraft,
   listeners: readonly PlacedListener[],
   root: BlockNode,
   report: Report,
@@ -57,7 +57,7 @@ function placeShared(
 }
 
 function placeOwn(
-  draft: Draft,
+  draft: ConversionDraft,
   listener: PlacedListener,
   isClosed: boolean,
   report: Report,
@@ -88,7 +88,7 @@ function placeOwn(
   put(block, 'allow_anonymous', (said ?? byDefault) && !unasked, line?.at ?? at);
 }
 
-function isFirst(draft: Draft, { draft: listener }: PlacedListener): boolean {
+function isFirst(draft: ConversionDraft, { draft: listener }: PlacedListener): boolean {
   return listener.settings === draft.first.settings;
 }
 

@@ -3,7 +3,7 @@
 // NanoMQ's documentation of 0.13.
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
-import { append, child, listOf, put, type Value } from '../text/grow.ts';
+import { append, child, listOf, type NodeValue, put } from '../text/grow.ts';
 import { type BlockNode, blockNode, FORBIDDEN_KEY, type Node, textNode } from '../text/node.ts';
 
 const SETTING = /^[ \t]*([a-z][A-Za-z0-9_.-]*)[ \t]*=[ \t]*(.*?)[ \t\r]*$/;
@@ -70,13 +70,13 @@ function isTrue(value: string | undefined): boolean {
 }
 
 /** Numbers and flags as such, the rest as text. */
-function typed(value: string): Value {
+function typed(value: string): NodeValue {
   if (/^(?:true|false)$/.test(value)) return value === 'true';
   return /^(?:0|[1-9]\d{0,14})$/.test(value) ? Number(value) : value;
 }
 
 const to =
-  (path: string, read: (value: string) => Value = typed): Place =>
+  (path: string, read: (value: string) => NodeValue = typed): Place =>
   ({ at, value }, root) =>
     put(root, path, read(value), at);
 const needless: Place = ({ at }, _root, key, report) => report.cosmetic(at, key);
@@ -86,8 +86,8 @@ const lost =
     report.change(at, key, `not carried over: ${what}`);
 const done: Place = () => {};
 const address = (value: string): string => value.replace(/^[a-z+-]+:\/\//, '');
-const kilobytes = (value: string): Value => (/^\d+$/.test(value) ? `${value}KB` : value);
-const multiplier = (value: string): Value => (Number(value) > 100 ? Number(value) / 1000 : Number(value));
+const kilobytes = (value: string): NodeValue => (/^\d+$/.test(value) ? `${value}KB` : value);
+const multiplier = (value: string): NodeValue => (Number(value) > 100 ? Number(value) / 1000 : Number(value));
 
 const PLACES: readonly (readonly [RegExp, Place])[] = [
   [/^url$/, placeUrl],

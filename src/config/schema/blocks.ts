@@ -5,7 +5,7 @@ import type { Sink } from '../sink.ts';
 import { type BlockNode, isNull, joinPath, type Member, type Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { nearest } from '../values.ts';
-import { type Checked, type Fields, type Ignored, type Key, kindOf, required } from './key.ts';
+import { type BlockKeys, type Checked, type Ignored, type Key, kindOf, required } from './key.ts';
 
 /** A list; one value stands for a list of one where `single` allows it. */
 export function list<T>(
@@ -45,7 +45,7 @@ export function list<T>(
 }
 
 /** The same keys where a change of them takes a restart. */
-export function needRestart<F extends Fields>(fields: F): F {
+export function needRestart<F extends BlockKeys>(fields: F): F {
   const marked = Object.entries(fields).map(([name, key]) => [name, { ...key, doc: { ...key.doc, restart: true } }]);
   return Object.fromEntries(marked) as F;
 }
@@ -64,7 +64,7 @@ type Unknown = 'error' | 'warn' | 'foreign';
 
 const GUARDS = /auth|acl|access|secur|user|passw|tls|ssl|cert/i;
 
-function readFields<F extends Fields>(
+function readFields<F extends BlockKeys>(
   fields: F,
   node: BlockNode,
   path: string,
@@ -102,7 +102,7 @@ function reportUnknown(
   else sink.warn(at, joinPath(path, key), `${message}${close === null ? '; it has no effect' : ' It has no effect'}`);
 }
 
-function showFields(fields: Fields, value: Readonly<Record<string, unknown>>, mask: boolean): TreeValue {
+function showFields(fields: BlockKeys, value: Readonly<Record<string, unknown>>, mask: boolean): TreeValue {
   const out = Object.create(null) as Record<string, TreeValue>;
   for (const [key, spec] of Object.entries(fields)) {
     const shown = spec.show(value[key], mask);
@@ -112,7 +112,7 @@ function showFields(fields: Fields, value: Readonly<Record<string, unknown>>, ma
 }
 
 /** A block that is always there: absent means all defaults. */
-export function block<F extends Fields>(fields: F, options: BlockOptions): Key<Checked<F>> {
+export function block<F extends BlockKeys>(fields: F, options: BlockOptions): Key<Checked<F>> {
   return {
     doc: { type: 'block', default: null, text: options.text },
     inside: { kind: 'fields', fields, optional: false },
@@ -128,7 +128,7 @@ export function block<F extends Fields>(fields: F, options: BlockOptions): Key<C
 }
 
 /** A block whose presence turns something on; null when it is absent. */
-export function optional<F extends Fields>(fields: F, options: BlockOptions): Key<Checked<F> | null> {
+export function optional<F extends BlockKeys>(fields: F, options: BlockOptions): Key<Checked<F> | null> {
   const inner = block(fields, options);
   return {
     doc: inner.doc,
@@ -165,14 +165,14 @@ export function named<T>(item: Key<T>, options: { readonly text: string; readonl
 }
 
 /** `tcp { ... }`, `tcp.second { ... }` or both: one block without a name and any number with names. */
-export interface Group<T> {
+export interface NamedBlocks<T> {
   readonly own: T | null;
   readonly named: ReadonlyMap<string, T>;
 }
-export function group<F extends Fields>(
+export function group<F extends BlockKeys>(
   fields: F,
   options: BlockOptions & { readonly example: string },
-): Key<Group<Checked<F>>> {
+): Key<NamedBlocks<Checked<F>>> {
   const item = block(fields, options);
   const isName = (key: string, value: Node) => value.kind === 'block' && !Object.hasOwn(fields, key);
   return {

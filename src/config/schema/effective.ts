@@ -5,7 +5,7 @@
 // that users choose stay as they are.
 import type { AddressTest } from '../../base/networks.ts';
 import type { Position } from '../problem.ts';
-import type { Checked, Fields, Ignored, Key, KeyDoc, Quantity } from './key.ts';
+import type { BlockKeys, Checked, Ignored, Key, KeyDoc, Quantity } from './key.ts';
 
 /** Words of the file that are more than one word, or misspelt, and how code spells them. */
 const WORDS = {
@@ -68,7 +68,7 @@ export function effective<T, V extends T>(key: Key<T>, value: V): Effective<V> {
 }
 
 /** The effective form of those members of `block` that are in `fields`. */
-export function effectiveFields<F extends Fields>(fields: F, block: Checked<F>): Effective<Checked<F>> {
+export function effectiveFields<F extends BlockKeys>(fields: F, block: Checked<F>): Effective<Checked<F>> {
   return convertFields(fields, block) as Effective<Checked<F>>;
 }
 
@@ -81,7 +81,7 @@ function convert(key: Key<unknown>, value: unknown): unknown {
   return inside.group ? value : new Map([...named].map(([name, item]) => [name, convert(inside.item, item)]));
 }
 
-function convertFields(fields: Fields, block: Readonly<Record<string, unknown>>): object {
+function convertFields(fields: BlockKeys, block: Readonly<Record<string, unknown>>): object {
   const out: Record<string, unknown> = {};
   for (const [name, key] of Object.entries(fields)) {
     if (key.doc.ignored !== true) out[codeName(name, key.doc)] = convert(key, block[name]);

@@ -37,7 +37,7 @@ export interface KeyDoc {
 
 /** What a key holds inside, for the reference. */
 export type Inside =
-  | { readonly kind: 'fields'; readonly fields: Fields; readonly optional: boolean }
+  | { readonly kind: 'fields'; readonly fields: BlockKeys; readonly optional: boolean }
   | { readonly kind: 'named'; readonly item: Key<unknown>; readonly example: string; readonly group: boolean }
   | { readonly kind: 'list'; readonly item: Key<unknown> };
 
@@ -53,9 +53,9 @@ export interface Key<T> {
   /** The value as `check --print` shows it; undefined = not shown. */
   show(value: T, mask: boolean): TreeValue | undefined;
 }
-export type Fields = Readonly<Record<string, Key<unknown>>>;
+export type BlockKeys = Readonly<Record<string, Key<unknown>>>;
 /** The checked form of a block. */
-export type Checked<F extends Fields> = { readonly [K in keyof F]: F[K] extends Key<infer T> ? T : never };
+export type Checked<F extends BlockKeys> = { readonly [K in keyof F]: F[K] extends Key<infer T> ? T : never };
 /** The checked form of a key. */
 export type ValueOf<K> = K extends Key<infer T> ? T : never;
 

@@ -3,9 +3,9 @@
 import type { Position } from '../problem.ts';
 import { type BlockNode, blockNode, type Node, textNode } from './node.ts';
 
-export type Value = string | number | boolean | Node;
+export type NodeValue = string | number | boolean | Node;
 
-export function nodeOf(value: Value, at: Position): Node {
+export function nodeOf(value: NodeValue, at: Position): Node {
   if (typeof value === 'string') return textNode(value, at);
   if (typeof value === 'object') return value;
   return { kind: 'scalar', value, text: String(value), quoted: false, at };
@@ -21,7 +21,7 @@ export function child(block: BlockNode, key: string, at: Position): BlockNode {
 }
 
 /** Sets `path` below `root`, blocks on the way included. */
-export function put(root: BlockNode, path: string, value: Value, at: Position): void {
+export function put(root: BlockNode, path: string, value: NodeValue, at: Position): void {
   const keys = path.split('.');
   const last = keys.pop() ?? path;
   let block = root;
@@ -29,12 +29,12 @@ export function put(root: BlockNode, path: string, value: Value, at: Position): 
   block.fields.set(last, { at, value: nodeOf(value, at) });
 }
 
-export function listOf(values: readonly Value[], at: Position): Node {
+export function listOf(values: readonly NodeValue[], at: Position): Node {
   return { kind: 'list', items: values.map((value) => nodeOf(value, at)), at };
 }
 
 /** Adds one to the list `key` of a block. */
-export function append(block: BlockNode, key: string, value: Value, at: Position): void {
+export function append(block: BlockNode, key: string, value: NodeValue, at: Position): void {
   const before = block.fields.get(key)?.value;
   const items = before?.kind === 'list' ? before.items : [];
   block.fields.set(key, { at, value: { kind: 'list', items: [...items, nodeOf(value, at)], at } });

@@ -10,7 +10,7 @@ import { joinText, put, type Raw, type RawBlock, type RawList, type RawReference
 import { Scanner } from './scanner.ts';
 
 /** Opens files for includes: null = not there. Throws GatewayError CFG-READ when it may not or cannot be read. */
-export interface Source {
+export interface IncludeSource {
   /** `path` is absolute; `at` and `key` tell where the include stands. */
   open(path: string, at: Position, key: string): string | null;
   /** The path as it is shown in messages. */
@@ -26,13 +26,13 @@ const INCLUDE = /include(?=[\s"])[^\S\n]*(?="|required\s*\(|file\s*\(|url\s*\(|c
  * Parses the text of the file at `path` (absolute), includes included. Throws ConfigError at the first mistake; what is
  * odd and still clear goes to `warnings`.
  */
-export function parseHocon(text: string, path: string, source: Source, warnings: Problem[]): RawBlock {
+export function parseHocon(text: string, path: string, source: IncludeSource, warnings: Problem[]): RawBlock {
   return new Parser(text, path, { source, warnings, nodes: 0 }, [], [], 0).parseRoot();
 }
 
 /** A key path as in `--set`: `a."b.c".d` -> [a, b.c, d]; null when it is none. */
 export function parsePath(text: string): string[] | null {
-  const source: Source = { open: () => null, show: () => '' };
+  const source: IncludeSource = { open: () => null, show: () => '' };
   const parser = new Parser(text, '', { source, warnings: [], nodes: 0 }, [], [], 0);
   try {
     return parser.parseWholePath();
@@ -44,7 +44,7 @@ export function parsePath(text: string): string[] | null {
 
 /** What the parsers of a file and of all it includes share. */
 interface Reading {
-  readonly source: Source;
+  readonly source: IncludeSource;
   readonly warnings: Problem[];
   /** Values so far. */
   nodes: number;

@@ -14,13 +14,13 @@ const MAX_CHAIN = 500;
 /** Values looked at, each time counted: what may be asked for twice at every step doubles. */
 const MAX_STEPS = 2_000_000;
 
-export type Lookup = (name: string) => string | undefined;
+export type EnvLookup = (name: string) => string | undefined;
 
 /**
  * The tree without references. Throws ConfigError with every reference that finds nothing, or when the tree grows too
  * large.
  */
-export function resolveTree(root: RawBlock, env: Lookup): BlockNode {
+export function resolveTree(root: RawBlock, env: EnvLookup): BlockNode {
   const resolver = new Resolver(root, env);
   const tree = resolver.block(root);
   if (resolver.problems.length > 0) throw new ConfigError(resolver.problems);
@@ -30,7 +30,7 @@ export function resolveTree(root: RawBlock, env: Lookup): BlockNode {
 class Resolver {
   readonly problems: Problem[] = [];
   private readonly root: RawBlock;
-  private readonly env: Lookup;
+  private readonly env: EnvLookup;
   /** Fields being resolved and the entry they are at: a reference back to one means its older values. */
   private readonly active = new Map<RawField, number>();
   private readonly done = new Map<RawField, Node | null>();
@@ -42,7 +42,7 @@ class Resolver {
   private chain = 0;
   private steps = 0;
 
-  constructor(root: RawBlock, env: Lookup) {
+  constructor(root: RawBlock, env: EnvLookup) {
     this.root = root;
     this.env = env;
   }

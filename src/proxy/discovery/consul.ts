@@ -4,7 +4,15 @@
 // by MIN_GAP_MS. Sources: https://developer.hashicorp.com/consul/api-docs/health (Service.Address, Node.Address,
 // Weights.Passing), .../features/blocking.
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
-import { distinct, type Found, foundServer, isRecord, MAX_ANSWER, metadataOf, type Source } from './found.ts';
+import {
+  type DiscoveredServer,
+  type DiscoverySource,
+  distinct,
+  foundServer,
+  isRecord,
+  MAX_ANSWER,
+  metadataOf,
+} from './found.ts';
 import { shownUrl } from './http.ts';
 
 const WAIT_S = 60;
@@ -13,7 +21,7 @@ const HOLD_MS = WAIT_S * 1000 * (1 + 1 / 16);
 /** Between two queries: a service that flaps must not turn into a loop of requests. */
 const MIN_GAP_MS = 500;
 
-export function consulSource(options: DiscoveryOptions, parts: ProxyParts): Source {
+export function consulSource(options: DiscoveryOptions, parts: ProxyParts): DiscoverySource {
   let index = 0;
   return {
     where: `consul ${options.name} at ${shownUrl(options.url)}`,
@@ -45,7 +53,7 @@ export function consulSource(options: DiscoveryOptions, parts: ProxyParts): Sour
   };
 }
 
-function instances(document: unknown, options: DiscoveryOptions): Found[] {
+function instances(document: unknown, options: DiscoveryOptions): DiscoveredServer[] {
   if (!Array.isArray(document)) throw new Error('a list of instances expected');
   return distinct(
     document.map((item) => {

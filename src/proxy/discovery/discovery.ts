@@ -9,10 +9,12 @@ import type { DiscoveryOptions, DiscoveryView, ProxyParts } from '../proxy.ts';
 import { consulSource } from './consul.ts';
 import { dnsSource } from './dns.ts';
 import { fileSource } from './file.ts';
-import type { Found, Source } from './found.ts';
+import type { DiscoveredServer, DiscoverySource } from './found.ts';
 import { httpSource } from './http.ts';
 
-const SOURCES: Readonly<Record<DiscoveryOptions['type'], (options: DiscoveryOptions, parts: ProxyParts) => Source>> = {
+const SOURCES: Readonly<
+  Record<DiscoveryOptions['type'], (options: DiscoveryOptions, parts: ProxyParts) => DiscoverySource>
+> = {
   dns: dnsSource,
   srv: dnsSource,
   file: fileSource,
@@ -28,11 +30,11 @@ export class Discovery {
   readonly options: DiscoveryOptions;
   private readonly parts: ProxyParts;
   private readonly upstream: string;
-  private readonly onServers: (servers: readonly Found[]) => void;
-  private readonly source: Source;
+  private readonly onServers: (servers: readonly DiscoveredServer[]) => void;
+  private readonly source: DiscoverySource;
   private readonly abort = new AbortController();
   private timer: Timer | null = null;
-  private servers: readonly Found[] = [];
+  private servers: readonly DiscoveredServer[] = [];
   private answeredMs: number | null = null;
   private error: string | null = null;
   private retryMs = FIRST_RETRY_MS;
@@ -41,7 +43,7 @@ export class Discovery {
     upstream: string,
     options: DiscoveryOptions,
     parts: ProxyParts,
-    onServers: (servers: readonly Found[]) => void,
+    onServers: (servers: readonly DiscoveredServer[]) => void,
   ) {
     this.upstream = upstream;
     this.options = options;
@@ -91,7 +93,7 @@ export class Discovery {
     this.timer = this.parts.clock.after(againMs, () => void this.ask());
   }
 
-  private take(servers: readonly Found[]): void {
+  private take(servers: readonly DiscoveredServer[]): void {
     if (servers.length === 0) throw new Error('the answer has no servers');
     const before = new Map(this.servers.map((server) => [server.addr, server]));
     const added = servers.filter((server) => !before.has(server.addr));
@@ -125,12 +127,12 @@ export class Discovery {
 /** A log line stays short, however many servers come at once. */
 const MOST_NAMED = 10;
 
-function named(servers: readonly Found[]): string[] {
+function named(servers: readonly DiscoveredServer[]): string[] {
   const names = servers.slice(0, MOST_NAMED).map((server) => server.addr);
   return servers.length > MOST_NAMED ? [...names, `and ${servers.length - MOST_NAMED} more`] : names;
 }
 
-function isChanged(before: Found | undefined, now: Found): boolean {
+function isChanged(before: DiscoveredServer | undefined, now: DiscoveredServer): boolean {
   if (before === undefined) return false;
   return (
     before.weight !== now.weight ||

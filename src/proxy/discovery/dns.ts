@@ -5,12 +5,12 @@
 
 import type { DnsRecord } from '../../transport/transport.ts';
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
-import { type Answer, distinct, type Found, foundServer, type Source } from './found.ts';
+import { type DiscoveredServer, type DiscoveryResult, type DiscoverySource, distinct, foundServer } from './found.ts';
 
 const MIN_AGAIN_MS = 1000;
 const LONGEST_AGAIN_MS = 3_600_000;
 
-export function dnsSource(options: DiscoveryOptions, parts: ProxyParts): Source {
+export function dnsSource(options: DiscoveryOptions, parts: ProxyParts): DiscoverySource {
   const { type, name, resolver } = options;
   const query = (host: string, kind: 'A' | 'AAAA' | 'SRV', signal: AbortSignal): Promise<readonly DnsRecord[]> =>
     parts.transports.query(host, kind, { server: resolver, timeoutMs: options.timeoutMs, signal });
@@ -22,7 +22,7 @@ export function dnsSource(options: DiscoveryOptions, parts: ProxyParts): Source 
 
 type Query = (host: string, kind: 'A' | 'AAAA' | 'SRV', signal: AbortSignal) => Promise<readonly DnsRecord[]>;
 
-async function addresses(options: DiscoveryOptions, query: Query, signal: AbortSignal): Promise<Answer> {
+async function addresses(options: DiscoveryOptions, query: Query, signal: AbortSignal): Promise<DiscoveryResult> {
   const records = await both(options.name, query, signal);
   const servers = records.flatMap((record) =>
     record.type === 'SRV' ? [] : [foundServer(record.address, options.port)],
@@ -38,11 +38,11 @@ async function both(host: string, query: Query, signal: AbortSignal): Promise<re
   return records;
 }
 
-async function services(options: DiscoveryOptions, query: Query, signal: AbortSignal): Promise<Answer> {
+async function services(options: DiscoveryOptions, query: Query, signal: AbortSignal): Promise<DiscoveryResult> {
   const records = await query(options.name, 'SRV', signal);
   const named = records.flatMap((record) => (record.type === 'SRV' && record.target !== '.' ? [record] : []));
   const first = Math.min(...named.map((record) => record.priority));
-  const servers: Found[] = named.map(({ target, port, priority, weight }) =>
+  const servers: DiscoveredServer[] = named.map(({ target, port, priority, weight }) =>
     foundServer(target.replace(/\.$/, ''), port, {
       weight: Math.max(1, weight),
       backup: priority > first,

@@ -3,10 +3,10 @@
 // form of Prometheus' file_sd (listed.ts reads all of them). A file that is being written, or is gone, keeps the
 // servers there are.
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
-import { MAX_ANSWER, type Source } from './found.ts';
+import { type DiscoverySource, MAX_ANSWER } from './found.ts';
 import { listedServers } from './listed.ts';
 
-export function fileSource(options: DiscoveryOptions, parts: ProxyParts): Source {
+export function fileSource(options: DiscoveryOptions, parts: ProxyParts): DiscoverySource {
   const { path } = options;
   const dialect = path.endsWith('.toml') ? 'toml' : 'json';
   let seen = '';

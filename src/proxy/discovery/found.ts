@@ -1,7 +1,7 @@
 // A server that a source names, and the checks every source's answer goes through: addresses, weights, metadata, and
 // how many. Used by the sources beside it and by discovery.ts. What is malformed makes the whole answer fail, so that
 // no half of it is used.
-export interface Found {
+export interface DiscoveredServer {
   /** "host:port", host in brackets where it has colons. */
   readonly addr: string;
   /** A name or an address without brackets. */
@@ -12,18 +12,18 @@ export interface Found {
   readonly metadata: Readonly<Record<string, string>>;
 }
 
-export interface Answer {
+export interface DiscoveryResult {
   /** null = nothing has changed since the last answer. */
-  readonly servers: readonly Found[] | null;
+  readonly servers: readonly DiscoveredServer[] | null;
   /** Milliseconds until the source is to be asked again. */
   readonly againMs: number;
 }
 
-export interface Source {
+export interface DiscoverySource {
   /** For people: "srv _mqtt._tcp.example.org", "https://...". Without credentials. */
   readonly where: string;
   /** Asks once. Rejects with the reason. */
-  next(signal: AbortSignal): Promise<Answer>;
+  next(signal: AbortSignal): Promise<DiscoveryResult>;
 }
 
 export const MAX_SERVERS = 10_000;
@@ -43,7 +43,7 @@ export function foundServer(
     readonly backup?: unknown;
     readonly metadata?: Readonly<Record<string, string>>;
   } = {},
-): Found {
+): DiscoveredServer {
   if (!HOST.test(host)) throw new Error(`not a host name or address: ${JSON.stringify(host.slice(0, 100))}`);
   if (!Number.isInteger(port) || port < 1 || port > 65_535) throw new Error(`not a port: ${String(port).slice(0, 20)}`);
   const { weight = 1, backup = false, metadata = {} } = extra;
@@ -86,8 +86,8 @@ export function metadataOf(value: unknown): Record<string, string> {
 }
 
 /** One entry for each address, the first one; throws when there are too many. */
-export function distinct(servers: readonly Found[]): Found[] {
-  const byAddress = new Map<string, Found>();
+export function distinct(servers: readonly DiscoveredServer[]): DiscoveredServer[] {
+  const byAddress = new Map<string, DiscoveredServer>();
   for (const server of servers) if (!byAddress.has(server.addr)) byAddress.set(server.addr, server);
   if (byAddress.size > MAX_SERVERS) throw new Error(`more than ${MAX_SERVERS} servers`);
   return [...byAddress.values()];

@@ -2,10 +2,10 @@
 // discovery.ts. GET with a time limit and a bound on bytes; an answer other than 200 is a failure. ETags spare the
 // parsing.
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
-import { MAX_ANSWER, type Source } from './found.ts';
+import { type DiscoverySource, MAX_ANSWER } from './found.ts';
 import { listedServers } from './listed.ts';
 
-export function httpSource(options: DiscoveryOptions, parts: ProxyParts): Source {
+export function httpSource(options: DiscoveryOptions, parts: ProxyParts): DiscoverySource {
   const { url, timeoutMs, tls, token } = options;
   let etag = '';
   return {

@@ -3,18 +3,32 @@
 // Source: https://prometheus.io/docs/prometheus/latest/http_sd/ ([{ "targets": ["host:port"], "labels": { "name":
 // "value" } }]).
 import type { DiscoveryOptions } from '../proxy.ts';
-import { distinct, type Found, foundServer, isRecord, MAX_SERVERS, metadataOf, splitAddress } from './found.ts';
+import {
+  type DiscoveredServer,
+  distinct,
+  foundServer,
+  isRecord,
+  MAX_SERVERS,
+  metadataOf,
+  splitAddress,
+} from './found.ts';
 
-export function listedServers(document: unknown, options: Pick<DiscoveryOptions, 'port' | 'weightLabel'>): Found[] {
+export function listedServers(
+  document: unknown,
+  options: Pick<DiscoveryOptions, 'port' | 'weightLabel'>,
+): DiscoveredServer[] {
   const list = isRecord(document) ? document.servers : document;
   if (!Array.isArray(list)) throw new Error('a list of servers expected');
   if (list.length > MAX_SERVERS) throw new Error(`more than ${MAX_SERVERS} servers`);
   return distinct(list.flatMap((item) => serversOf(item, options)));
 }
 
-function serversOf(item: unknown, { port, weightLabel }: Pick<DiscoveryOptions, 'port' | 'weightLabel'>): Found[] {
+function serversOf(
+  item: unknown,
+  { port, weightLabel }: Pick<DiscoveryOptions, 'port' | 'weightLabel'>,
+): DiscoveredServer[] {
   const defaultPort = port === 0 ? null : port;
-  const one = (text: unknown, extra: Parameters<typeof foundServer>[2]): Found => {
+  const one = (text: unknown, extra: Parameters<typeof foundServer>[2]): DiscoveredServer => {
     if (typeof text !== 'string') throw new Error('an address expected, as text');
     const at = splitAddress(text, defaultPort);
     return foundServer(at.host, at.port, extra);

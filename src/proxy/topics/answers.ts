@@ -11,7 +11,7 @@ const FAILURES = 0x80;
 export type Asked = typeof SUBSCRIBE | typeof UNSUBSCRIBE | typeof PUBREL;
 
 /** One question to several servers. */
-export class Answer {
+export class JointAnswer {
   readonly type: Asked;
   private readonly packetId: number;
   /** Code of each filter so far, -1 = none. */

@@ -13,16 +13,16 @@ import type { Status } from '../accesslog.ts';
 import type { Entrance } from '../entrance.ts';
 import type { Ends } from './ends.ts';
 import type { Leg } from './leg.ts';
-import type { Opening } from './opening.ts';
+import type { ExchangeOpening } from './opening.ts';
 import type { Publishes } from './publishes.ts';
-import type { Requests } from './requests.ts';
+import type { JointRequests } from './requests.ts';
 
 export interface AttendanceParts {
   readonly ends: Ends;
   readonly home: Entrance;
-  readonly opening: Opening;
+  readonly opening: ExchangeOpening;
   readonly publishes: Publishes;
-  readonly requests: Requests;
+  readonly requests: JointRequests;
   /** Whether the client still waits for its CONNACK. */
   readonly isConnecting: () => boolean;
   readonly isOver: () => boolean;

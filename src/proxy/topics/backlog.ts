@@ -3,7 +3,7 @@
 // (exchanges), 4.4 (what is sent again), 4.9 (Receive Maximum).
 import { encodeAck } from '../../codec/ack.ts';
 import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, type Version } from '../../mqtt/packet.ts';
-import type { Held } from './held.ts';
+import type { ClientMemory } from './held.ts';
 
 const DUP = 8;
 /** First byte without DUP and RETAIN. */
@@ -17,10 +17,10 @@ interface Waiting {
   readonly packetId: number;
 }
 
-export class Backlog {
+export class ServerBacklog {
   /** Of the server: PUBLISH above QoS 0 that it takes at once. */
   receiveMaximum = ID_COUNT;
-  private readonly held: Held;
+  private readonly held: ClientMemory;
   private readonly keepsCopies: boolean;
   private queue: Waiting[] = [];
   /** Bytes of packets that wait. */
@@ -40,7 +40,7 @@ export class Backlog {
    * `keepsCopies`: what was lost with a connection is sent again. `onCrowded` is called until settle(): with true where
    * so much waits that the client should, then once with false.
    */
-  constructor(held: Held, keepsCopies: boolean, onCrowded: (on: boolean) => void) {
+  constructor(held: ClientMemory, keepsCopies: boolean, onCrowded: (on: boolean) => void) {
     this.held = held;
     this.keepsCopies = keepsCopies;
     this.onCrowded = onCrowded;

@@ -23,15 +23,15 @@ import { DISCONNECT_WITH_WILL, PROTOCOL_ERROR } from '../../mqtt/reason.ts';
 import type { Arrivals } from './arrivals.ts';
 import type { Ends } from './ends.ts';
 import type { Publishes } from './publishes.ts';
-import type { Requests } from './requests.ts';
+import type { JointRequests } from './requests.ts';
 
 export class ClientPackets {
   private readonly ends: Ends;
   private readonly publishes: Publishes;
-  private readonly requests: Requests;
+  private readonly requests: JointRequests;
   private readonly arrivals: Arrivals;
 
-  constructor(ends: Ends, publishes: Publishes, requests: Requests, arrivals: Arrivals) {
+  constructor(ends: Ends, publishes: Publishes, requests: JointRequests, arrivals: Arrivals) {
     this.ends = ends;
     this.publishes = publishes;
     this.requests = requests;

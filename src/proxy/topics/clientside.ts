@@ -3,18 +3,18 @@
 // exchange.ts, which deals with the packets. Sources: MQTT 5.0 sections 2.1, 3.1.2.10.
 import { ProtocolError } from '../../base/errors.ts';
 import type { Connection } from '../../transport/transport.ts';
-import type { Guard } from '../guard.ts';
+import type { FilterGuard } from '../guard.ts';
 import type { Out } from '../packetstream.ts';
 import { Cutter, type TakePacket } from './cutter.ts';
-import type { Held } from './held.ts';
+import type { ClientMemory } from './held.ts';
 import type { Loan } from './loan.ts';
 import { Outlet } from './outlet.ts';
-import { Run } from './run.ts';
+import { PacketRun } from './run.ts';
 import { Silence } from './silence.ts';
 
 export interface ClientSideParts {
   readonly client: Connection;
-  readonly held: Held;
+  readonly held: ClientMemory;
   readonly loan: Loan;
   readonly maxPacketBytes: number;
   readonly keepAliveMs: number;
@@ -22,7 +22,7 @@ export interface ClientSideParts {
   readonly idleTimeoutMs: number;
   readonly nowMs: number;
   /** Makes the filter of this client where it has one. */
-  readonly guarding: (toServer: Out, toClient: Out, hold: (on: boolean) => void) => Guard | null;
+  readonly guarding: (toServer: Out, toClient: Out, hold: (on: boolean) => void) => FilterGuard | null;
   /** One packet; false = not now, go() says when. */
   readonly take: TakePacket;
   /** All packets of a chunk have been given. */
@@ -41,8 +41,8 @@ export class ClientSide {
   private readonly parts: ClientSideParts;
   private readonly outlet: Outlet;
   private readonly cutter: Cutter;
-  private readonly run = new Run<Outlet>((_, bytes) => this.out(bytes));
-  private guard: Guard | null = null;
+  private readonly run = new PacketRun<Outlet>((_, bytes) => this.out(bytes));
+  private guard: FilterGuard | null = null;
   private fullServers = 0;
   private guardHolds = false;
   private paused = false;

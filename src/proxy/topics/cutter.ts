@@ -6,7 +6,7 @@ import { ProtocolError } from '../../base/errors.ts';
 import type { Frame } from '../../codec/codec.ts';
 import { PacketCutter } from '../../codec/cutter.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
-import type { Held } from './held.ts';
+import type { ClientMemory } from './held.ts';
 
 /** false = not now: nothing more is shown before go(). */
 export type TakePacket = (bytes: Buffer, frame: Frame) => boolean;
@@ -15,14 +15,14 @@ export class Cutter {
   private readonly packets: PacketCutter;
   private readonly show: (bytes: Buffer) => boolean;
   private readonly onDone: () => void;
-  private readonly held: Held;
+  private readonly held: ClientMemory;
   /** Chunks that have to wait, the first one from the packet on that was not taken. */
   private waiting: Buffer[] = [];
   private stopped = false;
   private blocked = false;
 
   /** `onDone` is called when all packets of a chunk have been shown. */
-  constructor(maxBytes: number, held: Held, take: TakePacket, onDone: () => void) {
+  constructor(maxBytes: number, held: ClientMemory, take: TakePacket, onDone: () => void) {
     this.held = held;
     this.onDone = onDone;
     this.packets = new PacketCutter(maxBytes, (bytes) => this.claim(bytes));

@@ -4,9 +4,9 @@ import type { Version } from '../../mqtt/packet.ts';
 import { NOT_AUTHORIZED, QUOTA_EXCEEDED, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
 import type { ProxyOptions } from '../proxy.ts';
 import type { Deliveries } from './deliveries.ts';
-import type { Held } from './held.ts';
+import type { ClientMemory } from './held.ts';
 import type { Leg } from './leg.ts';
-import type { TopicTable } from './table.ts';
+import type { UpstreamTable } from './table.ts';
 
 /** Counters of a proxy with `topics`. */
 export interface TopicCells {
@@ -23,9 +23,9 @@ export interface TopicCells {
 export interface Ends {
   readonly version: Version;
   readonly options: ProxyOptions;
-  readonly table: TopicTable;
+  readonly table: UpstreamTable;
   readonly cells: TopicCells;
-  readonly held: Held;
+  readonly held: ClientMemory;
   readonly deliveries: Deliveries;
   /** The session with an upstream, opened when it is not; null = the client has as many as it may have. */
   leg(index: number): Leg | null;

@@ -29,9 +29,9 @@ import type { Connection } from '../../transport/transport.ts';
 import type { Status } from '../accesslog.ts';
 import type { Entrance } from '../entrance.ts';
 import type { Facts } from '../facts.ts';
-import type { Guard } from '../guard.ts';
+import type { FilterGuard } from '../guard.ts';
 import type { Out } from '../packetstream.ts';
-import type { Rules } from '../rules.ts';
+import type { ProxyRules } from '../rules.ts';
 import type { Counts } from '../tally.ts';
 import { Arrivals } from './arrivals.ts';
 import { Attendance } from './attendance.ts';
@@ -40,20 +40,20 @@ import { ClientSide } from './clientside.ts';
 import { Deliveries } from './deliveries.ts';
 import type { Ends, TopicCells } from './ends.ts';
 import { outlives } from './greeting.ts';
-import { Held } from './held.ts';
+import { ClientMemory } from './held.ts';
 import type { Leg, LegOwner } from './leg.ts';
 import { Legs } from './legs.ts';
 import { Loan } from './loan.ts';
-import { Opening } from './opening.ts';
+import { ExchangeOpening } from './opening.ts';
 import { Publishes } from './publishes.ts';
-import { Requests } from './requests.ts';
-import { Run } from './run.ts';
+import { JointRequests } from './requests.ts';
+import { PacketRun } from './run.ts';
 import { ServerPackets } from './serverpackets.ts';
-import type { TopicRules, TopicTable } from './table.ts';
+import type { TopicRules, UpstreamTable } from './table.ts';
 
 export interface ExchangeParts {
   readonly home: Entrance;
-  readonly rules: Rules;
+  readonly rules: ProxyRules;
   readonly topics: TopicRules;
   readonly client: Connection;
   readonly facts: Facts;
@@ -64,17 +64,17 @@ export interface ExchangeParts {
   /** Client id that the server got, null when it is the client's own. */
   readonly rewrittenId: string | null;
   /** Makes the filter of this client where it has one. */
-  readonly guarding: (toServer: Out, toClient: Out, hold: (on: boolean) => void) => Guard | null;
+  readonly guarding: (toServer: Out, toClient: Out, hold: (on: boolean) => void) => FilterGuard | null;
   /** Called once, when it ends by itself. */
   readonly onOver: (status: Status, reason: string) => void;
 }
 
 export class Exchange implements Counts, Ends, LegOwner {
   readonly version: ConnectPacket['version'];
-  readonly options: Rules['options'];
-  readonly table: TopicTable;
+  readonly options: ProxyRules['options'];
+  readonly table: UpstreamTable;
   readonly cells: TopicCells;
-  readonly held: Held;
+  readonly held: ClientMemory;
   readonly deliveries = new Deliveries();
   private state: 'connecting' | 'open' | 'over' = 'connecting';
   private readonly parts: ExchangeParts;
@@ -83,13 +83,13 @@ export class Exchange implements Counts, Ends, LegOwner {
   private readonly loan: Loan;
   private readonly client: ClientSide;
   private readonly sessions: Legs;
-  private readonly opening: Opening;
+  private readonly opening: ExchangeOpening;
   private readonly attendance: Attendance;
   private readonly publishes: Publishes;
-  private readonly requests: Requests;
+  private readonly requests: JointRequests;
   private readonly clientPackets: ClientPackets;
   private readonly serverPackets: ServerPackets;
-  private readonly upRun = new Run<Leg>((leg, bytes) => leg.pass(bytes));
+  private readonly upRun = new PacketRun<Leg>((leg, bytes) => leg.pass(bytes));
   private waitsForConnect = true;
 
   /** Throws ProtocolError for a CONNECT that cannot be taken apart. */
@@ -106,7 +106,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     this.version = connect.version;
     this.table = topics.table(upstream);
     this.cells = home.cells.topics;
-    this.held = new Held(home.exchanges.budget, topicRouting.maxHeldBytes, topicRouting.memoryBytes);
+    this.held = new ClientMemory(home.exchanges.budget, topicRouting.maxHeldBytes, topicRouting.memoryBytes);
     this.key = `${upstream}\0${connect.clientId}`;
     this.loan = new Loan(home.parts.transports.buffers);
     const { held, loan, table, deliveries, key } = this;
@@ -115,9 +115,18 @@ export class Exchange implements Counts, Ends, LegOwner {
     this.sessions = new Legs({ ...parts, options, table, connect, held, loan, owner: this, onNoPool });
     const onOpen = (connack: ConnackPacket): void => this.open(connack);
     const { exchanges } = home;
-    this.opening = new Opening({ connect, options, table, legs: this.sessions, deliveries, exchanges, key, onOpen });
+    this.opening = new ExchangeOpening({
+      connect,
+      options,
+      table,
+      legs: this.sessions,
+      deliveries,
+      exchanges,
+      key,
+      onOpen,
+    });
     const publishes = new Publishes(this);
-    const requests = new Requests(this);
+    const requests = new JointRequests(this);
     const arrivals = new Arrivals(this, connect.properties?.receiveMaximum ?? 65_535);
     this.publishes = publishes;
     this.requests = requests;

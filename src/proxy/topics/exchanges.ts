@@ -4,7 +4,7 @@
 // not fight for it.
 import type { Properties } from '../../mqtt/property.ts';
 import type { Delivery } from './deliveries.ts';
-import type { Budget } from './held.ts';
+import type { ProxyBudget } from './held.ts';
 
 /** Deliveries of clients that have gone; the oldest clients are forgotten first. */
 const REMEMBERED = 100_000;
@@ -18,8 +18,8 @@ export interface Taken {
   takenOver(): void;
 }
 
-export class Exchanges {
-  readonly budget: Budget = { usedBytes: 0 };
+export class ProxyExchanges {
+  readonly budget: ProxyBudget = { usedBytes: 0 };
   private readonly connected = new Map<string, Taken>();
   private readonly remembered = new Map<string, Remembered>();
   private rememberedCount = 0;

@@ -3,18 +3,18 @@
 // bytes, holds none.
 
 /** The bytes of all clients of a proxy. */
-export interface Budget {
+export interface ProxyBudget {
   usedBytes: number;
 }
 
-export class Held {
-  private readonly budget: Budget;
+export class ClientMemory {
+  private readonly budget: ProxyBudget;
   private readonly maxBytes: number;
   private readonly budgetBytes: number;
   private bytes = 0;
 
   /** `maxBytes` for this client, `budgetBytes` for all together. */
-  constructor(budget: Budget, maxBytes: number, budgetBytes: number) {
+  constructor(budget: ProxyBudget, maxBytes: number, budgetBytes: number) {
     this.budget = budget;
     this.maxBytes = maxBytes;
     this.budgetBytes = budgetBytes;

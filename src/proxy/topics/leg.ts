@@ -19,10 +19,10 @@ import { Dialing } from '../dialing.ts';
 import type { Facts } from '../facts.ts';
 import type { Pool } from '../pool.ts';
 import type { ProxyOptions, ProxyParts } from '../proxy.ts';
-import { Backlog, ID_COUNT } from './backlog.ts';
+import { ID_COUNT, ServerBacklog } from './backlog.ts';
 import { Cutter } from './cutter.ts';
 import { outlives } from './greeting.ts';
-import type { Held } from './held.ts';
+import type { ClientMemory } from './held.ts';
 import type { Loan } from './loan.ts';
 import { Outlet } from './outlet.ts';
 import { Pings } from './pings.ts';
@@ -56,7 +56,7 @@ export interface LegParts {
   readonly client: Connection;
   readonly facts: Facts;
   readonly connect: ConnectPacket;
-  readonly held: Held;
+  readonly held: ClientMemory;
   readonly loan: Loan;
   readonly owner: LegOwner;
   /** This process has no file descriptors left. */
@@ -73,7 +73,7 @@ export class Leg {
   state: LegState = 'idle';
   readonly index: number;
   /** What it has to be given, and what it has not acknowledged. */
-  readonly backlog: Backlog;
+  readonly backlog: ServerBacklog;
   /** Largest packet that the server takes. */
   maxPacketBytes = 268_435_460;
   /** The server has read CONNECT and closed without CONNACK. */
@@ -99,7 +99,7 @@ export class Leg {
   constructor(parts: LegParts) {
     this.parts = parts;
     this.index = parts.index;
-    this.backlog = new Backlog(parts.held, parts.options.topicRouting.lost === 'wait', (full) =>
+    this.backlog = new ServerBacklog(parts.held, parts.options.topicRouting.lost === 'wait', (full) =>
       parts.owner.legFull(full),
     );
   }

@@ -6,20 +6,20 @@ import type { Entrance } from '../entrance.ts';
 import type { Facts } from '../facts.ts';
 import type { ProxyOptions } from '../proxy.ts';
 import { connectFor } from './greeting.ts';
-import type { Held } from './held.ts';
+import type { ClientMemory } from './held.ts';
 import { Leg, type LegOwner } from './leg.ts';
 import type { Loan } from './loan.ts';
-import type { TopicRules, TopicTable } from './table.ts';
+import type { TopicRules, UpstreamTable } from './table.ts';
 
 export interface LegsParts {
   readonly home: Entrance;
   readonly options: ProxyOptions;
   readonly topics: TopicRules;
-  readonly table: TopicTable;
+  readonly table: UpstreamTable;
   readonly client: Connection;
   readonly facts: Facts;
   readonly connect: ConnectPacket;
-  readonly held: Held;
+  readonly held: ClientMemory;
   readonly loan: Loan;
   readonly owner: LegOwner;
   /** There is no such pool (any more). */

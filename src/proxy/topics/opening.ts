@@ -7,25 +7,25 @@
 import type { ConnackPacket, ConnectPacket } from '../../mqtt/packet.ts';
 import type { ProxyOptions } from '../proxy.ts';
 import type { Deliveries } from './deliveries.ts';
-import type { Exchanges } from './exchanges.ts';
+import type { ProxyExchanges } from './exchanges.ts';
 import { mergeConnacks, outlives } from './greeting.ts';
 import type { Leg } from './leg.ts';
 import type { Legs } from './legs.ts';
-import type { TopicTable } from './table.ts';
+import type { UpstreamTable } from './table.ts';
 
 export interface OpeningParts {
   readonly connect: ConnectPacket;
   readonly options: ProxyOptions;
-  readonly table: TopicTable;
+  readonly table: UpstreamTable;
   readonly legs: Legs;
   readonly deliveries: Deliveries;
-  readonly exchanges: Exchanges;
+  readonly exchanges: ProxyExchanges;
   /** Under which the proxy remembers the client. */
   readonly key: string;
   readonly onOpen: (connack: ConnackPacket) => void;
 }
 
-export class Opening {
+export class ExchangeOpening {
   private readonly parts: OpeningParts;
   /** Answers of the sessions that are waited for; null = it is away, undefined = not yet. */
   private readonly answers = new Map<Leg, ConnackPacket | null | undefined>();

@@ -22,7 +22,7 @@ import {
   type UnsubscribePacket,
 } from '../../mqtt/packet.ts';
 import { PROTOCOL_ERROR, QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
-import { Answer, type Asked, unknownRelease } from './answers.ts';
+import { type Asked, JointAnswer, unknownRelease } from './answers.ts';
 import { type Ends, refusalOf } from './ends.ts';
 import type { Leg } from './leg.ts';
 
@@ -40,9 +40,9 @@ interface Asking {
   readonly places: ReadonlyMap<number, readonly number[]>;
 }
 
-export class Requests {
+export class JointRequests {
   private readonly ends: Ends;
-  private readonly answers = new Map<number, Answer>();
+  private readonly answers = new Map<number, JointAnswer>();
   /** SUBSCRIBE packets that are not answered, where what is granted has to be remembered. */
   private readonly asked = new Map<number, Asking>();
   /** Subscriptions by upstream and filter, where the proxy has to make them again. */
@@ -84,7 +84,7 @@ export class Requests {
       ends.toClient(unknownRelease(ends.version, packetId));
       return;
     }
-    this.put(packetId, new Answer(PUBREL, packetId, 1, new Map(asked.map((leg) => [leg.index, [0]]))));
+    this.put(packetId, new JointAnswer(PUBREL, packetId, 1, new Map(asked.map((leg) => [leg.index, [0]]))));
     const packet = Buffer.from(bytes.subarray(frame.packetStart, frame.end));
     for (const leg of asked) leg.release(packetId, packet);
   }
@@ -148,7 +148,7 @@ export class Requests {
     encode: (mine: readonly number[]) => Buffer,
   ): void {
     const { ends } = this;
-    const answer = new Answer(type, packetId, count, places);
+    const answer = new JointAnswer(type, packetId, count, places);
     this.put(packetId, answer);
     ends.flushToServers();
     for (const [upstream, mine] of places) {
@@ -162,13 +162,13 @@ export class Requests {
     this.settle(packetId, answer);
   }
 
-  private put(packetId: number, answer: Answer): void {
+  private put(packetId: number, answer: JointAnswer): void {
     // [MQTT-2.2.1-3]
     if (this.answers.has(packetId)) throw new ProtocolError(PROTOCOL_ERROR, 'packet identifier is in use');
     this.answers.set(packetId, answer);
   }
 
-  private settle(packetId: number, answer: Answer): void {
+  private settle(packetId: number, answer: JointAnswer): void {
     if (!answer.complete || this.answers.get(packetId) !== answer) return;
     this.answers.delete(packetId);
     this.asked.delete(packetId);

@@ -2,7 +2,7 @@
 // copied. Used by exchange.ts for each direction of a client. Must be flushed before anything else is written to the
 // same place.
 
-export class Run<Target> {
+export class PacketRun<Target> {
   private readonly send: (target: Target, bytes: Buffer) => void;
   private target: Target | null = null;
   private bytes: Buffer | null = null;

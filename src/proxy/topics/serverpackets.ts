@@ -22,15 +22,15 @@ import { copyOf } from './clientpackets.ts';
 import type { Ends } from './ends.ts';
 import type { Leg } from './leg.ts';
 import type { Publishes } from './publishes.ts';
-import type { Requests } from './requests.ts';
+import type { JointRequests } from './requests.ts';
 
 export class ServerPackets {
   private readonly ends: Ends;
   private readonly publishes: Publishes;
-  private readonly requests: Requests;
+  private readonly requests: JointRequests;
   private readonly arrivals: Arrivals;
 
-  constructor(ends: Ends, publishes: Publishes, requests: Requests, arrivals: Arrivals) {
+  constructor(ends: Ends, publishes: Publishes, requests: JointRequests, arrivals: Arrivals) {
     this.ends = ends;
     this.publishes = publishes;
     this.requests = requests;

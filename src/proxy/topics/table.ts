@@ -6,7 +6,7 @@ import { matches, parseShare } from '../../mqtt/topic.ts';
 import type { Facts } from '../facts.ts';
 import { covers, overlaps } from '../filter.ts';
 import type { TopicRuleOptions } from '../proxy.ts';
-import { compileTemplate, type Template } from '../template.ts';
+import { compileTemplate, type FactTemplate } from '../template.ts';
 import { Owners } from './owners.ts';
 
 interface Row {
@@ -14,7 +14,7 @@ interface Row {
   readonly upstream: number;
 }
 
-export class TopicTable {
+export class UpstreamTable {
   /** The first is that of the route, where everything goes that no rule takes. */
   readonly upstreams: readonly string[];
   private readonly rows: readonly Row[];
@@ -67,13 +67,13 @@ function bytesOf(text: string): string {
 /** The rules of one proxy. */
 export class TopicRules {
   private readonly rules: readonly TopicRuleOptions[];
-  private readonly tables = new Map<string, TopicTable>();
+  private readonly tables = new Map<string, UpstreamTable>();
   /** Client ids by upstream, where a rule gives one. */
-  readonly clientIds: ReadonlyMap<string, Template>;
+  readonly clientIds: ReadonlyMap<string, FactTemplate>;
 
   constructor(rules: readonly TopicRuleOptions[], env: Readonly<Record<string, string | undefined>>) {
     this.rules = rules;
-    const ids = new Map<string, Template>();
+    const ids = new Map<string, FactTemplate>();
     for (const { upstream, clientId } of rules)
       if (clientId !== null) ids.set(upstream, compileTemplate(clientId, env));
     this.clientIds = ids;
@@ -92,10 +92,10 @@ export class TopicRules {
   }
 
   /** For clients whose route leads to `home`: one table for each upstream that routes name. */
-  table(home: string): TopicTable {
+  table(home: string): UpstreamTable {
     let table = this.tables.get(home);
     if (table === undefined) {
-      table = new TopicTable(this.rules, home);
+      table = new UpstreamTable(this.rules, home);
       this.tables.set(home, table);
     }
     return table;

@@ -2,7 +2,7 @@
 // by rep.ts and respondent.ts. Requests may be answered in any order and later; without a request handler a message
 // goes to the socket's message handler, and the next send() answers the one that came last. Source: sp-reqrep-01,
 // nng_rep(7).
-import type { Answer, Host, OnRequest, Pattern, Peer, Receipt } from '../pattern.ts';
+import type { Host, OnRequest, Pattern, Receipt, SendReply, SpPeer } from '../pattern.ts';
 import { bodyStart } from './backtrace.ts';
 import { receiptOf } from './fanout.ts';
 
@@ -10,8 +10,8 @@ export class Answers implements Pattern {
   readonly plain = false;
   private readonly host: Host;
   private handler: OnRequest | null = null;
-  private last: Answer | null = null;
-  private lastPeer: Peer | null = null;
+  private last: SendReply | null = null;
+  private lastPeer: SpPeer | null = null;
 
   constructor(host: Host) {
     this.host = host;
@@ -21,7 +21,7 @@ export class Answers implements Pattern {
     this.handler = handler;
   }
 
-  received(peer: Peer, bytes: Uint8Array, start: number, end: number): void {
+  received(peer: SpPeer, bytes: Uint8Array, start: number, end: number): void {
     const at = bodyStart(bytes, start, end);
     if (at === -1) {
       peer.refuse('bad-frame');
@@ -60,7 +60,7 @@ export class Answers implements Pattern {
     return receiptOf(this.lastPeer === null ? [] : [this.lastPeer]);
   }
 
-  private answerTo(peer: Peer, wayBack: Uint8Array): Answer {
+  private answerTo(peer: SpPeer, wayBack: Uint8Array): SendReply {
     let open = true;
     return (body) => {
       const { host } = this;

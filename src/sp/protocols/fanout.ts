@@ -1,6 +1,6 @@
 // A copy for every peer: how pub0, bus0 and surveys send. Used by pub.ts, bus.ts and surveyor.ts.
 // With no peer the message is gone, as with every publisher. Source: sp-pubsub and sp-bus of the nanomsg RFCs.
-import type { Host, Peer, Receipt } from '../pattern.ts';
+import type { Host, Receipt, SpPeer } from '../pattern.ts';
 
 /** From this many messages on, sending them as one run is worth its preparation. */
 const FEW = 4;
@@ -49,13 +49,13 @@ export class Fanout {
   }
 
   /** Everything to one peer, whatever others do: the socket drops where it must. */
-  private sendAll(peer: Peer, head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): void {
+  private sendAll(peer: SpPeer, head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): void {
     for (let i = peer.sendReady(head, source, spans, 0, count); i < count; i++)
       peer.send(head, source, spans[2 * i], spans[2 * i + 1]);
     countRun(this.host, head, spans, count);
   }
 
-  private sendToSingle(peer: Peer, head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
+  private sendToSingle(peer: SpPeer, head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number {
     const sent = peer.sendReady(head, source, spans, 0, count);
     countRun(this.host, head, spans, sent);
     return this.sendEach(head, source, spans, sent, count);
@@ -85,7 +85,7 @@ export function readyPeer(host: Host, bytes: number): boolean {
 }
 
 /** The receipt of what was last sent to each of `peers`. */
-export function receiptOf(peers: readonly Peer[]): Receipt {
+export function receiptOf(peers: readonly SpPeer[]): Receipt {
   const positions = peers.map((peer) => peer.position);
   return {
     state: () => {

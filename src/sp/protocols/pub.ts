@@ -1,12 +1,12 @@
 // pub0: a copy of each message for every subscriber. A subscriber that sends is closed, as in nng.
 // Named in protocol.ts. Source: sp-pubsub of the nanomsg RFCs, nng_pub(7).
-import type { Host, Pattern, Peer, ProtocolRow } from '../pattern.ts';
+import type { Host, Pattern, ProtocolRow, SpPeer } from '../pattern.ts';
 import { Fanout } from './fanout.ts';
 
 class Pub extends Fanout implements Pattern {
   readonly plain = false;
 
-  received(peer: Peer): void {
+  received(peer: SpPeer): void {
     peer.refuse('unexpected-message');
   }
 }

@@ -1,12 +1,12 @@
 // push0: each message for one of the pullers, in turn. A puller that sends is closed, as in nng.
 // Named in protocol.ts. Source: sp-pipeline of the nanomsg RFCs, nng_push(7).
-import type { Host, Pattern, Peer, ProtocolRow } from '../pattern.ts';
+import type { Host, Pattern, ProtocolRow, SpPeer } from '../pattern.ts';
 import { Rotation } from './rotation.ts';
 
 class Push extends Rotation implements Pattern {
   readonly plain = false;
 
-  received(peer: Peer): void {
+  received(peer: SpPeer): void {
     peer.refuse('unexpected-message');
   }
 }

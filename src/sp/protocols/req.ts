@@ -3,7 +3,7 @@
 // takes the place of the one before. Named in protocol.ts. Requests without an answer hold at most `send_buffer` bytes.
 // Source: sp-reqrep of the nanomsg RFCs, nng_req(7).
 import type { Timer } from '../../base/clock.ts';
-import type { Asking, Host, Pattern, Peer, ProtocolRow, Receipt } from '../pattern.ts';
+import type { Host, Pattern, ProtocolRow, Receipt, ReplyHandler, SpPeer } from '../pattern.ts';
 import { bodyStart, firstNumber, joinRequest, nextNumber, readWord, WORD_BYTES } from './backtrace.ts';
 import { receiptOf } from './fanout.ts';
 
@@ -14,9 +14,9 @@ const NO_BYTES = new Uint8Array(0);
 interface Request {
   readonly number: number;
   readonly message: Buffer;
-  readonly asking: Asking;
+  readonly asking: ReplyHandler;
   /** Who was asked last; null: waits for a peer. */
-  peer: Peer | null;
+  peer: SpPeer | null;
   limit: Timer | null;
   resend: Timer | null;
 }
@@ -31,13 +31,13 @@ class Req implements Pattern {
   /** Of send(). */
   private only: Request | null = null;
   /** Whose reply is being handed over. */
-  private source: Peer | null = null;
+  private source: SpPeer | null = null;
 
   constructor(host: Host) {
     this.host = host;
   }
 
-  request(body: Uint8Array, timeoutMs: number, asking: Asking): (() => void) | null {
+  request(body: Uint8Array, timeoutMs: number, asking: ReplyHandler): (() => void) | null {
     const request = this.ask(NO_BYTES, body, 0, body.length, asking);
     if (request === null) return null;
     if (timeoutMs > 0) request.limit = this.host.clock.after(timeoutMs, () => this.end(request, 'timeout'));
@@ -72,7 +72,7 @@ class Req implements Pattern {
     return receiptOf(only === null || only.peer === null ? [] : [only.peer]);
   }
 
-  received(peer: Peer, bytes: Uint8Array, start: number, end: number): void {
+  received(peer: SpPeer, bytes: Uint8Array, start: number, end: number): void {
     const at = bodyStart(bytes, start, end);
     if (at !== start + WORD_BYTES) {
       peer.refuse('bad-frame');
@@ -92,7 +92,7 @@ class Req implements Pattern {
     for (const request of this.open.values()) if (request.peer === null) this.dispatch(request);
   }
 
-  peerGone(peer: Peer): void {
+  peerGone(peer: SpPeer): void {
     for (const request of this.open.values()) {
       if (request.peer !== peer) continue;
       request.peer = null;
@@ -104,7 +104,7 @@ class Req implements Pattern {
     for (const request of [...this.open.values()]) this.end(request, 'stopped');
   }
 
-  private ask(head: Uint8Array, body: Uint8Array, start: number, end: number, asking: Asking): Request | null {
+  private ask(head: Uint8Array, body: Uint8Array, start: number, end: number, asking: ReplyHandler): Request | null {
     const size = WORD_BYTES + head.length + end - start;
     if (this.open.size > 0 && this.heldBytes + size > this.host.sendBuffer) {
       this.host.stats.dropped++;

@@ -1,7 +1,7 @@
 // One peer for each message, in turn: how push0 and pair send. Used by push.ts, pair.ts. A peer that is ready goes
 // first, so that a slow one holds no work that another could do. Without `block` a message may also wait in a peer's
 // queue, or push an older one out of it. Source: sp-pipeline and sp-pair of the nanomsg RFCs.
-import type { Host, Peer, Receipt } from '../pattern.ts';
+import type { Host, Receipt, SpPeer } from '../pattern.ts';
 import { countRun, readyPeer, receiptOf } from './fanout.ts';
 
 const FEW = 4;
@@ -10,7 +10,7 @@ export class Rotation {
   protected readonly host: Host;
   private next = 0;
   /** The peer the last message went to. */
-  private last: Peer | null = null;
+  private last: SpPeer | null = null;
 
   constructor(host: Host) {
     this.host = host;
@@ -61,7 +61,7 @@ export class Rotation {
   }
 
   /** The next peer in turn that is ready, whose queue has room, or whichever it is. */
-  private pick(bytes: number, wanted: 'ready' | 'queue' | 'any'): Peer | null {
+  private pick(bytes: number, wanted: 'ready' | 'queue' | 'any'): SpPeer | null {
     const { peers } = this.host;
     for (let i = 0; i < peers.length; i++) {
       if (this.next >= peers.length) this.next = 0;

@@ -1,6 +1,6 @@
 // sub0: what publishers send, as far as it begins with a subscribed prefix. Publishers send everything; the filter is
 // here. Named in protocol.ts. Source: sp-pubsub of the nanomsg RFCs, nng_sub(7).
-import type { Host, Pattern, Peer, ProtocolRow } from '../pattern.ts';
+import type { Host, Pattern, ProtocolRow, SpPeer } from '../pattern.ts';
 import { Prefixes } from '../prefixes.ts';
 import { Silent } from './silent.ts';
 
@@ -24,7 +24,7 @@ class Sub extends Silent implements Pattern {
     this.plain = this.prefixes.everything;
   }
 
-  received(peer: Peer, bytes: Uint8Array, start: number, end: number): void {
+  received(peer: SpPeer, bytes: Uint8Array, start: number, end: number): void {
     if (this.prefixes.matches(bytes, start, end)) this.host.deliver(bytes, start, end, peer);
   }
 }

@@ -2,7 +2,7 @@
 // way; send() is nng's plain socket: a survey of one second, which takes the place of the one before. Named in
 // protocol.ts. Source: sp-survey of the nanomsg RFCs, nng_surveyor(7).
 import type { Timer } from '../../base/clock.ts';
-import type { Asking, Host, Pattern, Peer, ProtocolRow } from '../pattern.ts';
+import type { Host, Pattern, ProtocolRow, ReplyHandler, SpPeer } from '../pattern.ts';
 import { bodyStart, firstNumber, joinRequest, nextNumber, readWord, WORD_BYTES } from './backtrace.ts';
 import { Fanout } from './fanout.ts';
 
@@ -14,7 +14,7 @@ const NO_BYTES = new Uint8Array(0);
 
 interface Survey {
   readonly number: number;
-  readonly asking: Asking | null;
+  readonly asking: ReplyHandler | null;
   limit: Timer | null;
 }
 
@@ -24,7 +24,7 @@ class Surveyor extends Fanout implements Pattern {
   private readonly open = new Map<number, Survey>();
   private only: Survey | null = null;
 
-  request(body: Uint8Array, timeoutMs: number, asking: Asking): (() => void) | null {
+  request(body: Uint8Array, timeoutMs: number, asking: ReplyHandler): (() => void) | null {
     const survey = this.ask(NO_BYTES, body, 0, body.length, timeoutMs, asking);
     return survey === null ? null : () => this.close(survey);
   }
@@ -40,7 +40,7 @@ class Surveyor extends Fanout implements Pattern {
     return count;
   }
 
-  received(peer: Peer, bytes: Uint8Array, start: number, end: number): void {
+  received(peer: SpPeer, bytes: Uint8Array, start: number, end: number): void {
     const at = bodyStart(bytes, start, end);
     if (at !== start + WORD_BYTES) {
       peer.refuse('bad-frame');
@@ -62,7 +62,7 @@ class Surveyor extends Fanout implements Pattern {
     start: number,
     end: number,
     timeMs: number,
-    asking: Asking | null,
+    asking: ReplyHandler | null,
   ): Survey | null {
     this.number = nextNumber(this.number);
     const message = joinRequest(this.number, head, body, start, end);

@@ -1,7 +1,7 @@
 // Packet boundaries in any stream of bytes: what the engine aedes is shielded by.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { Guard } from '../../../src/broker/aedes/guard.ts';
+import { PacketGuard } from '../../../src/broker/aedes/guard.ts';
 
 /** A packet of this type with so many bytes behind its header. */
 function packet(type: number, length: number): Buffer {
@@ -27,7 +27,7 @@ describe('the guard', () => {
   test('lets whole packets of any size up to the limit pass, however they are cut', () => {
     fc.assert(
       fc.property(packets, fc.array(fc.integer({ min: 1, max: 5000 }), { minLength: 1 }), (list, cuts) => {
-        const guard = new Guard();
+        const guard = new PacketGuard();
         const bytes = Buffer.concat(list.map(({ type, length }) => packet(type, length)));
         for (let at = 0, i = 0; at < bytes.length; i++) {
           const end = Math.min(bytes.length, at + cuts[i % cuts.length]);
@@ -39,14 +39,14 @@ describe('the guard', () => {
   });
 
   test('refuses a packet of one byte more by its header alone', () => {
-    const guard = new Guard();
+    const guard = new PacketGuard();
     const most = packet(3, 1000);
     expect(guard.check(most, most.length)).toBeNull();
     expect(guard.check(packet(3, 1001).subarray(0, 3), most.length)).toBe('packet of 1004 bytes, the limit is 1003');
   });
 
   test('refuses a second CONNECT and a length of five bytes', () => {
-    expect(new Guard().check(packet(1, 10), 0)).toBe('a second CONNECT');
-    expect(new Guard().check(Buffer.from([0x30, 0xff, 0xff, 0xff, 0xff]), 0)).toMatch(/four bytes/);
+    expect(new PacketGuard().check(packet(1, 10), 0)).toBe('a second CONNECT');
+    expect(new PacketGuard().check(Buffer.from([0x30, 0xff, 0xff, 0xff, 0xff]), 0)).toMatch(/four bytes/);
   });
 });

@@ -1,7 +1,7 @@
 // QoS 2 from clients of the engine aedes when its store fails in between: an identifier is remembered only with its message.
 import { expect, test } from 'vitest';
-import { Incoming } from '../../../src/broker/aedes/incoming.ts';
-import type { AedesClient, AedesPacket, Persistence } from '../../../src/broker/aedes/parts.ts';
+import { IncomingQos2 } from '../../../src/broker/aedes/incoming.ts';
+import type { EngineClient, EnginePacket, Persistence } from '../../../src/broker/aedes/parts.ts';
 
 type Stored = Pick<Persistence, 'incomingStorePacket' | 'incomingGetPacket' | 'incomingDelPacket'>;
 
@@ -11,8 +11,8 @@ class Place {
   readonly stored = new Set<number>();
   readonly refused: string[] = [];
   readonly persistence: Stored;
-  readonly incoming: Incoming;
-  readonly client: AedesClient;
+  readonly incoming: IncomingQos2;
+  readonly client: EngineClient;
 
   constructor() {
     const reached = <T>(answer: () => T): Promise<T> =>
@@ -27,16 +27,16 @@ class Place {
       incomingDelPacket: (_client, packet) => reached(() => this.stored.delete(packet.messageId ?? 0)),
     };
     const conn = { destroyed: false };
-    this.client = { id: 'c', conn } as unknown as AedesClient;
-    this.incoming = new Incoming(this.persistence as Persistence, ({ id }) => {
+    this.client = { id: 'c', conn } as unknown as EngineClient;
+    this.incoming = new IncomingQos2(this.persistence as Persistence, ({ id }) => {
       conn.destroyed = true;
       this.refused.push(id);
     });
   }
 }
 
-function packet(cmd: 'publish' | 'pubrel', messageId = 1): AedesPacket {
-  return { cmd, messageId } as unknown as AedesPacket;
+function packet(cmd: 'publish' | 'pubrel', messageId = 1): EnginePacket {
+  return { cmd, messageId } as unknown as EnginePacket;
 }
 
 test('an identifier is not remembered when its message could not be queued: the message comes again [MQTT-4.3.3-10]', async () => {

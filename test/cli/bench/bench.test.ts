@@ -4,8 +4,8 @@ import net from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { LoadOptions } from '../../../src/cli/bench/load.ts';
-import { Latency, Meter } from '../../../src/cli/bench/meter.ts';
+import type { WorkloadOptions } from '../../../src/cli/bench/load.ts';
+import { LatencyHistogram, Meter } from '../../../src/cli/bench/meter.ts';
 import { makePayload, stamp } from '../../../src/cli/bench/payload.ts';
 import { LoadRun } from '../../../src/cli/bench/run.ts';
 import { runCli } from '../../../src/cli/cli.ts';
@@ -19,7 +19,7 @@ beforeAll(async () => {
 });
 afterAll(() => broker.stop());
 
-function options(over: Partial<LoadOptions> = {}): LoadOptions {
+function options(over: Partial<WorkloadOptions> = {}): WorkloadOptions {
   const target = over.broker ?? { kind: 'tcp', host: '127.0.0.1', port: broker.port };
   return {
     broker: target,
@@ -257,24 +257,24 @@ describe('the meter', () => {
   };
 
   it('tells gaps from disorder', () => {
-    const meter = new Meter(1, new Latency(), true);
+    const meter = new Meter(1, new LatencyHistogram(), true);
     for (const sequence of [0, 1, 4, 3, 4, 5]) show(meter, sequence);
     expect(meter.gaps).toBe(2);
     expect(meter.disorder).toBe(2);
   });
 
   it('takes samples without calling the rest gaps', () => {
-    const meter = new Meter(1, new Latency(), false);
+    const meter = new Meter(1, new LatencyHistogram(), false);
     for (const sequence of [0, 99, 100, 250]) show(meter, sequence);
     expect(meter.gaps + meter.disorder).toBe(0);
   });
 
   it('refuses bytes that are not ours', () => {
-    expect(new Meter(1, new Latency(), false).look(Buffer.alloc(12), 0, 0)).toBe(false);
+    expect(new Meter(1, new LatencyHistogram(), false).look(Buffer.alloc(12), 0, 0)).toBe(false);
   });
 
   it('measures across the wrap of the clock', () => {
-    const latency = new Latency();
+    const latency = new LatencyHistogram();
     const payload = makePayload(12, 0);
     stamp(payload, 0, 0xffffffff, 0);
     new Meter(1, latency, true).look(payload, 0, 9);
@@ -282,7 +282,7 @@ describe('the meter', () => {
   });
 
   it('gives quantiles within the width of a bucket', () => {
-    const latency = new Latency();
+    const latency = new LatencyHistogram();
     for (let us = 1; us <= 1000; us++) latency.observe(us);
     expect([latency.quantileUs(0.5), latency.quantileUs(0.99), latency.quantileUs(1)]).toEqual([500, 990, 1000]);
     latency.observe(20_000_000);

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ConfigError, type Problem } from '../../../src/config/problem.ts';
-import { parseHocon, parsePath, type Source } from '../../../src/config/text/hocon.ts';
+import { type IncludeSource, parseHocon, parsePath } from '../../../src/config/text/hocon.ts';
 import type { Node } from '../../../src/config/text/node.ts';
 import { resolveTree } from '../../../src/config/text/resolve.ts';
 import { folder, problems, warnings } from '../../harness/configfiles.ts';
@@ -21,7 +21,7 @@ interface Vectors {
   }[];
 }
 const vectors: Vectors = JSON.parse(readFileSync(new URL('../../vectors/hocon.json', import.meta.url), 'utf8'));
-const files: Source = {
+const files: IncludeSource = {
   open: (path) => (existsSync(path) ? readFileSync(path, 'utf8') : null),
   show: (path) => path,
 };

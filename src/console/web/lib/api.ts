@@ -2,15 +2,15 @@
 // have to send is kept here. A call without a valid session ends in the login page, whichever page made it.
 
 import { createStore } from './store.ts';
-import type { Problem } from './types.ts';
+import type { ProblemJson } from './types.ts';
 import { answerText } from './words.ts';
 
-export type Role = 'viewer' | 'operator' | 'admin';
-const ROLES: readonly Role[] = ['viewer', 'operator', 'admin'];
+export type UserRole = 'viewer' | 'operator' | 'admin';
+const ROLES: readonly UserRole[] = ['viewer', 'operator', 'admin'];
 
 export interface Me {
   readonly username: string;
-  readonly role: Role;
+  readonly role: UserRole;
   readonly via: 'open' | 'basic' | 'jwt' | 'session' | 'socket';
   readonly csrf: string | null;
 }
@@ -20,9 +20,9 @@ export class ApiError extends Error {
   readonly status: number;
   readonly code: number;
   readonly pointer: string;
-  readonly problems: readonly Problem[];
+  readonly problems: readonly ProblemJson[];
 
-  constructor(status: number, code: number, message: string, pointer: string, problems: readonly Problem[]) {
+  constructor(status: number, code: number, message: string, pointer: string, problems: readonly ProblemJson[]) {
     super(message);
     this.status = status;
     this.code = code;
@@ -38,7 +38,7 @@ export const left = createStore(false);
 /** Whether the last call reached the gateway. */
 export const reachable = createStore(true);
 
-export function can(needed: Role): boolean {
+export function can(needed: UserRole): boolean {
   const role = me.get()?.role;
   return role !== undefined && ROLES.indexOf(role) >= ROLES.indexOf(needed);
 }
@@ -47,7 +47,7 @@ interface Failure {
   readonly code?: number;
   readonly message?: string;
   readonly pointer?: string;
-  readonly problems?: readonly Problem[];
+  readonly problems?: readonly ProblemJson[];
 }
 
 async function send(method: string, path: string, body?: unknown): Promise<Response> {

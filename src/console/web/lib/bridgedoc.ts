@@ -2,7 +2,7 @@
 // its tests.
 import { firstByField, otherKeys } from './formdoc.ts';
 import { waysOf } from './tracks.ts';
-import type { Bridge, BridgeType, Problem, Rule } from './types.ts';
+import type { Bridge, NngType, ProblemJson, Rule } from './types.ts';
 
 /** Of a rule: pub makes frames of messages, sub messages of frames. */
 export type Direction = 'pub' | 'sub';
@@ -42,7 +42,7 @@ export interface RequestForm {
 }
 
 export interface BridgeForm {
-  readonly type: BridgeType;
+  readonly type: NngType;
   readonly name: string;
   readonly enable: boolean;
   readonly mode: string;
@@ -83,18 +83,18 @@ export function emptyRequest(): RequestForm {
 }
 
 /** The presets that a bridge of this type may have. */
-export function presetsOf(type: BridgeType): readonly string[] {
+export function presetsOf(type: NngType): readonly string[] {
   if (type === 'pair') return ['ekuiper', 'neuron', 'nngproxy'];
   return type === 'pub' || type === 'sub' ? ['nngproxy'] : [];
 }
 
 /** The lists of rules that a bridge of this type has. */
-export function listsOf(type: BridgeType): readonly RuleList[] {
+export function listsOf(type: NngType): readonly RuleList[] {
   return waysOf(type).map((way) => (way === 'out' ? 'forwards' : 'subscription'));
 }
 export type RuleList = 'forwards' | 'subscription';
 
-export function emptyBridge(type: BridgeType): BridgeForm {
+export function emptyBridge(type: NngType): BridgeForm {
   const lists = listsOf(type);
   return {
     ...{ type, name: '', enable: true, mode: 'listen', preset: '', urls: '', more: '', topics: '', publish: false },
@@ -226,7 +226,7 @@ export function ruleDocument(type: Direction, rule: RuleForm): Record<string, un
 }
 
 /** The document to send, or what is wrong before it can be. */
-export function bridgeDocument(form: BridgeForm): { document: Record<string, unknown> } | { problem: Problem } {
+export function bridgeDocument(form: BridgeForm): { document: Record<string, unknown> } | { problem: ProblemJson } {
   const other = otherKeys(form.more);
   if ('problem' in other) return other;
   const urls = listOf(form.urls);
@@ -275,6 +275,6 @@ export function fieldOf(pointer: string): string {
 }
 
 /** Problems by field; the first of each field counts. */
-export function byField(problems: readonly Problem[]): ReadonlyMap<string, string> {
+export function byField(problems: readonly ProblemJson[]): ReadonlyMap<string, string> {
   return firstByField(problems, fieldOf);
 }

@@ -1,9 +1,9 @@
 // What the forms of both kinds of bridges have in common on the way to a document and back: other keys as JSON, and
 // problems by field. Used by bridgedoc.ts and remotedoc.ts.
-import type { Problem } from './types.ts';
+import type { ProblemJson } from './types.ts';
 
 /** Keys that have no field of their own, or what is wrong with their text. */
-export function otherKeys(text: string): { more: Record<string, unknown> } | { problem: Problem } {
+export function otherKeys(text: string): { more: Record<string, unknown> } | { problem: ProblemJson } {
   let more: unknown = {};
   if (text.trim() !== '') {
     try {
@@ -20,7 +20,7 @@ export function otherKeys(text: string): { more: Record<string, unknown> } | { p
 
 /** Problems by the field that their pointer means; the first of each field counts. */
 export function firstByField(
-  problems: readonly Problem[],
+  problems: readonly ProblemJson[],
   fieldOf: (pointer: string) => string,
 ): ReadonlyMap<string, string> {
   const found = new Map<string, string>();

@@ -1,13 +1,13 @@
 // Which bytes of a bridge's frame are topic, delimiter and payload. Pure; used by the rule tester and its tests.
 // The gateway says what a rule makes of an input; this only finds the borders in it.
 
-export type Part = 'topic' | 'delimiter' | 'trace' | 'payload' | 'frame';
+export type FramePart = 'topic' | 'delimiter' | 'trace' | 'payload' | 'frame';
 
 /** A trace header in front of a payload: 0A CE and 24 bytes of ids. */
 const TRACE_BYTES = 26;
 
 export interface Segment {
-  readonly part: Part;
+  readonly part: FramePart;
   readonly start: number;
   /** Behind its last byte. */
   readonly end: number;
@@ -76,6 +76,6 @@ export function cut(frame: Uint8Array, payload: Uint8Array, delimiter: Uint8Arra
 }
 
 /** The part that a byte belongs to. */
-export function partAt(segments: readonly Segment[], at: number): Part {
+export function partAt(segments: readonly Segment[], at: number): FramePart {
   return segments.find(({ start, end }) => at >= start && at < end)?.part ?? 'frame';
 }

@@ -1,7 +1,7 @@
 // Figures of the past and what happened, as the charts draw them. Used by pages/overview.tsx and pages/events.tsx.
 import type { Mark } from '../ui/chart.tsx';
 import { call, fetchData, query } from './api.ts';
-import type { Series } from './rates.ts';
+import type { SampleSeries } from './rates.ts';
 
 /** What the charts can span; `live` is ten minutes: what the gateway has kept, then what this page has seen. */
 export const RANGES = ['live', '1h', '6h', '24h', '7d', '30d'] as const;
@@ -44,7 +44,7 @@ export interface Lines {
 }
 
 /** What the gateway has kept, continued by the finer samples of `live` from its last gap on. */
-export function linesOf(past: History, live: Series | null): Lines {
+export function linesOf(past: History, live: SampleSeries | null): Lines {
   // The first sample after a gap has no rate.
   const first = (live?.rates('received').lastIndexOf(null) ?? -1) + 1;
   const seen = live?.times().slice(first) ?? [];

@@ -2,13 +2,13 @@
 // others while a page is shown. Streams are closed while the tab is hidden: a browser has six connections to one host,
 // and nobody looks.
 import { useEffect, useState } from 'preact/hooks';
-import { Series } from './rates.ts';
+import { SampleSeries } from './rates.ts';
 import { createStore } from './store.ts';
 import { tracksOf } from './tracks.ts';
-import type { BridgeState } from './types.ts';
+import type { BridgeActivity } from './types.ts';
 
 /** stale: the connection is there, but nothing has come for a while. */
-export type Link = 'connecting' | 'open' | 'stale' | 'lost';
+export type StreamState = 'connecting' | 'open' | 'stale' | 'lost';
 
 /** Counters come every two seconds; a gateway that is silent for longer does not answer. */
 const SILENT_MS = 4500;
@@ -21,7 +21,7 @@ type Handlers = Readonly<Record<string, (data: never) => void>>;
 export class Stream {
   private readonly path: string;
   private readonly handlers: Handlers;
-  private readonly onLink: (link: Link) => void;
+  private readonly onLink: (link: StreamState) => void;
   private source: EventSource | null = null;
   private retry: ReturnType<typeof setTimeout> | null = null;
   private readonly visible = (): void => {
@@ -29,7 +29,7 @@ export class Stream {
     else if (this.source === null) this.open();
   };
 
-  constructor(path: string, handlers: Handlers, onLink: (link: Link) => void = () => {}) {
+  constructor(path: string, handlers: Handlers, onLink: (link: StreamState) => void = () => {}) {
     this.path = path;
     this.handlers = handlers;
     this.onLink = onLink;
@@ -113,15 +113,15 @@ const SAMPLES = 300;
 const HAPPENINGS = 100;
 const COUNTERS = ['received', 'sent', 'dropped', 'received_bytes', 'sent_bytes', 'connects', 'refused', 'denied'];
 
-export const link = createStore<Link>('connecting');
+export const link = createStore<StreamState>('connecting');
 /** When the gateway was last heard of, as Date.now(); 0 = not yet. */
 export const heardAt = createStore(0);
 export const stats = createStore<Stats | null>(null);
-export const series = new Series(SAMPLES);
+export const series = new SampleSeries(SAMPLES);
 export const happenings = createStore<readonly Happening[]>([]);
-export const bridges = createStore<readonly BridgeState[] | null>(null);
+export const bridges = createStore<readonly BridgeActivity[] | null>(null);
 /** Counters of each rule over time, by its key (tracks.ts). */
-export const flows = new Map<string, Series>();
+export const flows = new Map<string, SampleSeries>();
 
 function takeStats(next: Stats): void {
   heardAt.set(Date.now());
@@ -131,16 +131,16 @@ function takeStats(next: Stats): void {
   stats.set(next);
 }
 
-function flow(key: string): Series {
+function flow(key: string): SampleSeries {
   let found = flows.get(key);
   if (found === undefined) {
-    found = new Series(30);
+    found = new SampleSeries(30);
     flows.set(key, found);
   }
   return found;
 }
 
-function takeBridges(next: { time: number; bridges: readonly BridgeState[] }): void {
+function takeBridges(next: { time: number; bridges: readonly BridgeActivity[] }): void {
   const keys = new Set<string>();
   for (const bridge of next.bridges) {
     for (const { key, counters } of tracksOf(bridge)) {
@@ -156,7 +156,7 @@ function takeBridges(next: { time: number; bridges: readonly BridgeState[] }): v
 /**
  * Takes what was just asked for, all bridges of one kind: after a switch it is newer than what the stream last said.
  */
-export function adoptBridges(kind: BridgeState['kind'], list: readonly BridgeState[]): void {
+export function adoptBridges(kind: BridgeActivity['kind'], list: readonly BridgeActivity[]): void {
   bridges.set([...list, ...(bridges.get() ?? []).filter((bridge) => bridge.kind !== kind)]);
 }
 
@@ -209,7 +209,7 @@ function openLive(): Stream {
     ['bridge', 'connected', 'disconnected', 'refused', 'dropped'].map((kind) => [kind, happened]),
   );
   // Opening again after a silence is no news until something is heard.
-  const onLink = (state: Link): void => {
+  const onLink = (state: StreamState): void => {
     const silent = heardAt.get() !== 0 && Date.now() - heardAt.get() >= SILENT_MS;
     link.set(silent && state !== 'lost' ? 'stale' : state);
   };
@@ -217,14 +217,14 @@ function openLive(): Stream {
   return new Stream(`/api/v4/events?kinds=${kinds}`, handlers, onLink).start();
 }
 
-export interface Loaded<T> {
+export interface Fetched<T> {
   readonly value: T | null;
   readonly error: unknown;
   reload(): void;
 }
 
 /** Loads something when `key` changes, again every `everyMs` while the tab is shown, and when asked. */
-export function useLoaded<T>(load: () => Promise<T>, key: string, everyMs = 0): Loaded<T> {
+export function useLoaded<T>(load: () => Promise<T>, key: string, everyMs = 0): Fetched<T> {
   const [state, setState] = useState<{ value: T | null; error: unknown }>({ value: null, error: null });
   const [turn, setTurn] = useState(0);
   useEffect(() => {

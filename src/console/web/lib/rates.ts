@@ -7,7 +7,7 @@ export interface Sample {
 }
 
 /** The last samples, oldest first. */
-export class Series {
+export class SampleSeries {
   private readonly samples: Sample[] = [];
   private readonly limit: number;
 

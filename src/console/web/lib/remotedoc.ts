@@ -2,7 +2,7 @@
 // used by the form.
 import { firstByField, otherKeys } from './formdoc.ts';
 import { emptyTls, isSecure, TLS_FIELDS, type TlsForm, tlsBlock, tlsForm } from './tlsdoc.ts';
-import type { Bridge, Problem, Rule } from './types.ts';
+import type { Bridge, ProblemJson, Rule } from './types.ts';
 
 /** One rule while it is edited: everything is text; "" = as it comes. */
 export interface RemoteRule {
@@ -171,7 +171,7 @@ function sslBlock({ tls }: RemoteForm): Record<string, unknown> {
 }
 
 /** The document to send, or what is wrong before it can be. */
-export function remoteDocument(form: RemoteForm): { document: Record<string, unknown> } | { problem: Problem } {
+export function remoteDocument(form: RemoteForm): { document: Record<string, unknown> } | { problem: ProblemJson } {
   const other = otherKeys(form.more);
   if ('problem' in other) return other;
   const clientid = form.clientid.trim() || (form.durable ? durableId(form) : '');
@@ -207,6 +207,6 @@ function fieldOf(pointer: string): string {
 }
 
 /** Problems by field; the first of each field counts. */
-export function problemsByField(problems: readonly Problem[]): ReadonlyMap<string, string> {
+export function problemsByField(problems: readonly ProblemJson[]): ReadonlyMap<string, string> {
   return firstByField(problems, fieldOf);
 }

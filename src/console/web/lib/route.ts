@@ -1,14 +1,14 @@
 // Which page is shown: the part of the address behind "#/". Used by main.tsx and by links between pages.
 import { createStore } from './store.ts';
 
-export interface Place {
+export interface PageAddress {
   readonly page: string;
   /** What stands behind the page: a client id, a tab. */
   readonly rest: string;
 }
 
 /** "#/clients/dev%2F1" -> clients, "dev/1". */
-export function readPlace(hash: string): Place {
+export function readPlace(hash: string): PageAddress {
   const path = hash.replace(/^#\/?/, '');
   const cut = path.indexOf('/');
   if (cut < 0) return { page: path, rest: '' };
@@ -23,7 +23,7 @@ export function hrefOf(page: string, rest = ''): string {
   return rest === '' ? `#/${page}` : `#/${page}/${encodeURIComponent(rest)}`;
 }
 
-export const place = createStore<Place>(readPlace(location.hash));
+export const place = createStore<PageAddress>(readPlace(location.hash));
 
 export function startRoute(): void {
   addEventListener('hashchange', () => place.set(readPlace(location.hash)));

@@ -1,7 +1,7 @@
 // The document of a rule as a form holds it, and back; which field a problem belongs to. Pure; used by the rule form
 // and its tests.
 import { firstByField } from './formdoc.ts';
-import type { Problem, RuleRow } from './types.ts';
+import type { ProblemJson, RuleRow } from './types.ts';
 
 /** One key of the new object. */
 export interface SetRow {
@@ -108,7 +108,7 @@ function fieldOf(pointer: string): string {
 }
 
 /** Problems by field; the first of each field counts. */
-export function ruleProblems(problems: readonly Problem[]): ReadonlyMap<string, string> {
+export function ruleProblems(problems: readonly ProblemJson[]): ReadonlyMap<string, string> {
   return firstByField(problems, fieldOf);
 }
 

@@ -2,14 +2,14 @@
 import { remember, remembered } from './store.ts';
 
 /** The fields of the form, as they are typed. */
-export type Template = Readonly<Record<string, string>>;
+export type PublishTemplate = Readonly<Record<string, string>>;
 
 const KEY = 'publish.templates';
 const MOST = 50;
 
 /** What is kept; anything of another shape is left out. */
-export function templates(): ReadonlyMap<string, Template> {
-  const found = new Map<string, Template>();
+export function templates(): ReadonlyMap<string, PublishTemplate> {
+  const found = new Map<string, PublishTemplate>();
   try {
     const kept: unknown = JSON.parse(remembered(KEY, '{}'));
     if (typeof kept !== 'object' || kept === null) return found;
@@ -19,18 +19,18 @@ export function templates(): ReadonlyMap<string, Template> {
         fields !== null &&
         Object.values(fields).every((one) => typeof one === 'string')
       )
-        found.set(name, fields as Template);
+        found.set(name, fields as PublishTemplate);
   } catch {
     // What cannot be read is not there.
   }
   return found;
 }
 
-function keep(all: ReadonlyMap<string, Template>): void {
+function keep(all: ReadonlyMap<string, PublishTemplate>): void {
   remember(KEY, JSON.stringify(Object.fromEntries([...all].slice(-MOST))));
 }
 
-export function keepTemplate(name: string, fields: Template): void {
+export function keepTemplate(name: string, fields: PublishTemplate): void {
   keep(new Map([...templates(), [name, fields]]));
 }
 

@@ -1,13 +1,13 @@
 // What a bridge carries which way: its rules with their counters, whatever kind of bridge it is. Pure; used by the
 // pictures of bridges.
-import type { BridgeState, RuleCounters } from './types.ts';
+import type { BridgeActivity, RuleCountersJson } from './types.ts';
 
 /** out: from MQTT here to the peer or the remote broker; in: from there to MQTT here. */
 export type Way = 'out' | 'in';
 
 export interface Track {
   readonly way: Way;
-  readonly counters: RuleCounters;
+  readonly counters: RuleCountersJson;
   /** Names the rule among all of all bridges. */
   readonly key: string;
 }
@@ -19,21 +19,21 @@ export function waysOf(type: string | null): readonly Way[] {
   return type === 'sub' || type === 'pull' ? ['in'] : ['out', 'in'];
 }
 
-export function trackKey(bridge: Pick<BridgeState, 'kind' | 'type' | 'name'>, way: Way, index: number): string {
+export function trackKey(bridge: Pick<BridgeActivity, 'kind' | 'type' | 'name'>, way: Way, index: number): string {
   return `${bridge.kind}/${bridge.type ?? ''}/${bridge.name}/${way}/${index}`;
 }
 
 /** All rules of a bridge: those that send are its `rules`, others stand beside them where it has both. */
-export function tracksOf(bridge: BridgeState): Track[] {
+export function tracksOf(bridge: BridgeActivity): Track[] {
   const ways = waysOf(bridge.type);
-  const made = (way: Way, list: readonly RuleCounters[] | undefined): Track[] =>
+  const made = (way: Way, list: readonly RuleCountersJson[] | undefined): Track[] =>
     (list ?? []).map((counters) => ({ way, counters, key: trackKey(bridge, way, counters.index) }));
   if (ways.length === 1) return made(ways[0], bridge.rules);
   return [...made('out', bridge.rules), ...made('in', bridge.taking ?? bridge.remote?.fetching)];
 }
 
 /** What a bridge connects, and which way. */
-export function directionOf({ kind, type }: Pick<BridgeState, 'kind' | 'type'>): string {
+export function directionOf({ kind, type }: Pick<BridgeActivity, 'kind' | 'type'>): string {
   if (kind === 'mqtt') return 'MQTT ↔ MQTT';
   const ways = waysOf(type);
   const arrow = ways.length !== 1 ? 'MQTT ↔ NNG' : ways[0] === 'out' ? 'MQTT → NNG' : 'NNG → MQTT';

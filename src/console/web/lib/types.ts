@@ -1,7 +1,7 @@
 // Documents of the REST API as the pages read them. Only what is shown is named.
 
 /** What is wrong with a document, and where in it (RFC 6901). */
-export interface Problem {
+export interface ProblemJson {
   readonly pointer: string;
   readonly message: string;
 }
@@ -18,7 +18,7 @@ export interface Rule {
   readonly [key: string]: unknown;
 }
 
-export interface RuleCounters {
+export interface RuleCountersJson {
   readonly index: number;
   readonly matched: number;
   readonly forwarded: number;
@@ -26,13 +26,13 @@ export interface RuleCounters {
   readonly dropped: Readonly<Record<string, number>>;
 }
 
-export interface Peer {
+export interface PeerJson {
   readonly remote?: string;
   readonly state?: string;
   readonly [key: string]: unknown;
 }
 
-export interface Endpoint {
+export interface EndpointJson {
   readonly url: string;
   readonly state: string;
   readonly bound: string | null;
@@ -40,30 +40,30 @@ export interface Endpoint {
 }
 
 /** How an NNG bridge speaks; null for bridges to remote brokers. */
-export type BridgeType = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';
+export type NngType = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';
 
 /** What a bridge is doing, as the event stream tells it. */
-export interface BridgeState {
+export interface BridgeActivity {
   readonly kind: 'nng' | 'mqtt';
-  readonly type: BridgeType | null;
+  readonly type: NngType | null;
   readonly name: string;
   readonly enable: boolean;
   readonly state: string;
   readonly last_error: string | null;
-  readonly rules?: readonly RuleCounters[];
+  readonly rules?: readonly RuleCountersJson[];
   /** Of a pair: the rules that receive. */
-  readonly taking?: readonly RuleCounters[];
+  readonly taking?: readonly RuleCountersJson[];
   readonly waiting?: { readonly frames: number; readonly bytes: number; readonly spooled: number };
-  readonly remote?: { readonly fetching?: readonly RuleCounters[]; readonly queued?: number };
-  readonly peers?: readonly Peer[];
-  readonly endpoints?: readonly Endpoint[];
+  readonly remote?: { readonly fetching?: readonly RuleCountersJson[]; readonly queued?: number };
+  readonly peers?: readonly PeerJson[];
+  readonly endpoints?: readonly EndpointJson[];
   readonly dropped?: number;
   readonly unmatched?: number;
   readonly refused?: number;
 }
 
 /** A bridge with its document. */
-export interface Bridge extends BridgeState {
+export interface Bridge extends BridgeActivity {
   readonly mode?: string;
   readonly forwards?: readonly Rule[];
   readonly subscription?: readonly Rule[];
@@ -97,7 +97,7 @@ export interface RuleOutcome {
   readonly payload_base64?: string;
 }
 
-export interface Client {
+export interface ClientJson {
   readonly client_id: string;
   readonly username: string | null;
   readonly keepalive: number;
@@ -128,7 +128,7 @@ export interface Meta {
   readonly hasnext: boolean;
 }
 
-export interface Subscription {
+export interface SubscriptionJson {
   readonly clientid: string;
   readonly topic: string;
   readonly qos: number;
@@ -189,7 +189,7 @@ export interface LiveMessage {
   readonly payload_base64: string;
 }
 
-export interface LogLine {
+export interface LogLineJson {
   readonly time: number;
   readonly level: string;
   readonly msgid: string;
@@ -234,6 +234,6 @@ export interface AccessRow {
   readonly rules: boolean;
 }
 
-export interface AuditEntry {
+export interface AuditJson {
   readonly [key: string]: unknown;
 }

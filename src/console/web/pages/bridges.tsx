@@ -8,7 +8,7 @@ import { adoptBridges, bridges as liveBridges, useLoaded } from '../lib/live.ts'
 import { remoteForm } from '../lib/remotedoc.ts';
 import { useStore } from '../lib/store.ts';
 import { directionOf } from '../lib/tracks.ts';
-import type { Bridge, BridgeState, Rule } from '../lib/types.ts';
+import type { Bridge, BridgeActivity, Rule } from '../lib/types.ts';
 import { answerText, t } from '../lib/words.ts';
 import { Flow } from '../ui/flow.tsx';
 import { KeepCheck } from '../ui/keepcheck.tsx';
@@ -31,8 +31,8 @@ import { ConnectionTest } from './connectiontest.tsx';
 import { RuleTester } from './ruletester.tsx';
 
 /** What the stream last said of a bridge, over what was loaded. */
-function current(bridge: Bridge, live: readonly BridgeState[] | null): BridgeState {
-  const same = ({ kind, type, name }: BridgeState): boolean =>
+function current(bridge: Bridge, live: readonly BridgeActivity[] | null): BridgeActivity {
+  const same = ({ kind, type, name }: BridgeActivity): boolean =>
     kind === bridge.kind && type === bridge.type && name === bridge.name;
   return live?.find(same) ?? bridge;
 }
@@ -62,7 +62,7 @@ function addressesOf(bridge: Bridge): readonly string[] {
 
 interface CardProps {
   readonly bridge: Bridge;
-  readonly live: BridgeState;
+  readonly live: BridgeActivity;
   readonly onEdit: () => void;
   readonly onRemove: () => void;
   readonly onChanged: () => void;

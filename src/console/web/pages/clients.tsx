@@ -6,7 +6,7 @@ import { bytes, count, date, duration } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { go, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
-import type { Client, Meta, Subscription } from '../lib/types.ts';
+import type { ClientJson, Meta, SubscriptionJson } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { CopyButton, Identifier } from '../ui/identifier.tsx';
 import {
@@ -33,7 +33,7 @@ interface Column {
   readonly key: string;
   readonly title: string;
   readonly number?: boolean;
-  readonly cell: (client: Client) => string;
+  readonly cell: (client: ClientJson) => string;
 }
 
 function columns(): readonly Column[] {
@@ -77,7 +77,7 @@ function SortHead({
 
 function Subscriptions({ clientId }: { readonly clientId: string }) {
   const list = useLoaded(
-    () => fetchData<readonly Subscription[]>(`/subscriptions${query({ clientid: clientId, limit: 500 })}`),
+    () => fetchData<readonly SubscriptionJson[]>(`/subscriptions${query({ clientid: clientId, limit: 500 })}`),
     clientId,
     EVERY_MS,
   );
@@ -122,7 +122,7 @@ function expiry(seconds: number): string {
 }
 
 function ClientDialog({ clientId, onClose, onKick }: { clientId: string; onClose: () => void; onKick: () => void }) {
-  const loaded = useLoaded(() => fetchData<readonly Client[]>(`/clients/${escaped(clientId)}`), clientId, 2000);
+  const loaded = useLoaded(() => fetchData<readonly ClientJson[]>(`/clients/${escaped(clientId)}`), clientId, 2000);
   const client = loaded.value?.[0];
   return (
     <Dialog title={clientId === '' ? t('Client') : clientId} onClose={onClose} wide>
@@ -202,7 +202,7 @@ function Kick({ clientId, onClose, onDone }: { clientId: string; onClose: () => 
 }
 
 interface Listing {
-  readonly data: readonly Client[];
+  readonly data: readonly ClientJson[];
   readonly meta: Meta;
 }
 type State = '' | 'connected' | 'disconnected';

@@ -3,7 +3,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import { call } from '../lib/api.ts';
 import { date } from '../lib/format.ts';
-import type { Problem } from '../lib/types.ts';
+import type { ProblemJson } from '../lib/types.ts';
 import { answerText, t } from '../lib/words.ts';
 import { Badge, Button, Failed, TextField } from '../ui/parts.tsx';
 
@@ -81,7 +81,7 @@ export interface Tested {
   readonly type: string;
   readonly name: string;
   /** Makes the document now; null: the bridge as it is. */
-  readonly document: (() => { document: Record<string, unknown> } | { problem: Problem }) | null;
+  readonly document: (() => { document: Record<string, unknown> } | { problem: ProblemJson }) | null;
 }
 
 /** @param onProblems gets what is wrong, with pointers into the document */
@@ -90,7 +90,7 @@ export function ConnectionTest({
   onProblems,
 }: {
   readonly tested: Tested;
-  readonly onProblems?: (problems: readonly Problem[]) => void;
+  readonly onProblems?: (problems: readonly ProblemJson[]) => void;
 }) {
   const [steps, setSteps] = useState<readonly Step[] | null>(null);
   const [error, setError] = useState<unknown>(null);

@@ -3,7 +3,7 @@ import { useEffect, useState } from 'preact/hooks';
 import { fetchData } from '../lib/api.ts';
 import { clock, short } from '../lib/format.ts';
 import { Stream } from '../lib/live.ts';
-import type { LogLine } from '../lib/types.ts';
+import type { LogLineJson } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Choice, Empty, IconButton, Scroll, SearchBox } from '../ui/parts.tsx';
 
@@ -17,30 +17,30 @@ function rank(level: string): number {
   return Math.max(0, LEVELS.indexOf(level));
 }
 
-function fieldsText(fields: LogLine['fields']): string {
+function fieldsText(fields: LogLineJson['fields']): string {
   return Object.entries(fields)
     .map(([key, value]) => `${key}=${short(value, 200)}`)
     .join('  ');
 }
 
 export function LogPage() {
-  const [lines, setLines] = useState<readonly LogLine[]>([]);
+  const [lines, setLines] = useState<readonly LogLineJson[]>([]);
   const [level, setLevel] = useState<Level>('all');
   const [search, setSearch] = useState('');
-  const [held, setHeld] = useState<readonly LogLine[] | null>(null);
+  const [held, setHeld] = useState<readonly LogLineJson[] | null>(null);
   useEffect(() => {
-    fetchData<readonly LogLine[]>('/log?limit=500').then(
+    fetchData<readonly LogLineJson[]>('/log?limit=500').then(
       (past) => setLines((now) => [...now, ...[...past].reverse()].slice(0, KEPT)),
       () => {},
     );
     const stream = new Stream('/api/v4/events?kinds=log', {
-      log: (line: LogLine) => setLines((now) => [line, ...now].slice(0, KEPT)),
+      log: (line: LogLineJson) => setLines((now) => [line, ...now].slice(0, KEPT)),
     } as Readonly<Record<string, (data: never) => void>>).start();
     return () => stream.stop();
   }, []);
   const least = level === 'all' ? 0 : rank(level);
   const part = search.toLowerCase();
-  const fits = (line: LogLine): boolean =>
+  const fits = (line: LogLineJson): boolean =>
     rank(line.level) >= least &&
     (part === '' || `${line.msgid} ${line.text} ${fieldsText(line.fields)}`.toLowerCase().includes(part));
   const found = (held ?? lines).filter(fits).slice(0, DRAWN);

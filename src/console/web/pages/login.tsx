@@ -5,7 +5,7 @@ import { ApiError, login } from '../lib/api.ts';
 import { t } from '../lib/words.ts';
 import { Mark } from '../ui/icons.tsx';
 import { Button, TextField } from '../ui/parts.tsx';
-import { Switches } from '../ui/shell.tsx';
+import { Switches } from '../ui/switches.tsx';
 
 function reasonOf(error: unknown): string {
   if (!(error instanceof ApiError)) return String(error);

@@ -4,7 +4,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { can } from '../lib/api.ts';
 import { asText, fromBase64 } from '../lib/bytes.ts';
 import { bytes, clock, count, short } from '../lib/format.ts';
-import { type Link, Stream } from '../lib/live.ts';
+import { Stream, type StreamState } from '../lib/live.ts';
 import { isTopicFilter } from '../lib/topicfilter.ts';
 import type { LiveMessage } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
@@ -52,7 +52,7 @@ function useMessages(
 ) {
   const [list, setList] = useState<readonly Shown[]>([]);
   const [skipped, setSkipped] = useState(0);
-  const [link, setLink] = useState<Link>('connecting');
+  const [link, setLink] = useState<StreamState>('connecting');
   const waiting = useRef<Shown[]>([]);
   const next = useRef(0);
   const halted = useRef(paused);

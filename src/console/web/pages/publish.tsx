@@ -3,7 +3,7 @@
 import { useState } from 'preact/hooks';
 import { call } from '../lib/api.ts';
 import { encodeText, fromBase64, fromHex, toBase64 } from '../lib/bytes.ts';
-import { dropTemplate, keepTemplate, type Template, templates } from '../lib/templates.ts';
+import { dropTemplate, keepTemplate, type PublishTemplate, templates } from '../lib/templates.ts';
 import { readUserProperties } from '../lib/userproperties.ts';
 import { t } from '../lib/words.ts';
 import { Button, Check, Panel, SelectField, TextField } from '../ui/parts.tsx';
@@ -62,7 +62,7 @@ function bodyOf(fields: Fields): { readonly body: Record<string, unknown> } | { 
 }
 
 /** Only fields of the form: a template may be older than it. */
-function filled(template: Template): Fields {
+function filled(template: PublishTemplate): Fields {
   const fields = { ...EMPTY };
   for (const name of Object.keys(EMPTY) as (keyof Fields)[]) fields[name] = template[name] ?? EMPTY[name];
   return fields;

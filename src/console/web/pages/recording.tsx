@@ -55,7 +55,7 @@ const PATIENCE_MS = 300;
 const COLOURS = ['one', 'two', 'three'];
 
 /** Filter and time that the page looks at. */
-export interface Wanted {
+export interface RecordingQuery {
   readonly topic: string;
   readonly from: string;
 }
@@ -83,7 +83,7 @@ function StatusFacts({ now }: { readonly now: Status }) {
   );
 }
 
-export function Messages({ wanted }: { readonly wanted: Wanted }) {
+export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
   const [rows, setRows] = useState<readonly Recorded[]>([]);
   const [next, setNext] = useState<string | null>(null);
   const [open, setOpen] = useState<number | null>(null);
@@ -152,7 +152,7 @@ export function Messages({ wanted }: { readonly wanted: Wanted }) {
 }
 
 /** The first topics of a filter, drawn over one another: each point at its own time. */
-export function Series({ wanted, field }: { readonly wanted: Wanted; readonly field: string }) {
+export function Series({ wanted, field }: { readonly wanted: RecordingQuery; readonly field: string }) {
   const asked = query({ ...wanted, field, points: POINTS });
   const lines = useLoaded(() => fetchData<readonly Line[]>(`/recording/series${asked}`), asked);
   const found = (lines.value ?? []).filter(({ points }) => points.length > 0).slice(0, COLOURS.length);

@@ -6,7 +6,7 @@ import { count, date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel, SelectField, TextField } from '../ui/parts.tsx';
-import type { Wanted } from './recording.tsx';
+import type { RecordingQuery } from './recording.tsx';
 
 interface ReplayState {
   readonly id: number;
@@ -45,7 +45,7 @@ function ReplayRow({ one, onStop }: { readonly one: ReplayState; readonly onStop
   );
 }
 
-export function Replays({ wanted }: { readonly wanted: Wanted }) {
+export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
   const list = useLoaded(() => fetchData<readonly ReplayState[]>('/recording/replays'), 'replays', LOOK_MS);
   const [prefix, setPrefix] = useState('replay/');
   const [speed, setSpeed] = useState<Speed>('1');

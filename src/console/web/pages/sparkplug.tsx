@@ -8,7 +8,7 @@ import { hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel, Scroll, SearchBox } from '../ui/parts.tsx';
-import { type Metric, MetricTable } from '../ui/sparkplug.tsx';
+import { MetricTable, type ShownMetric } from '../ui/sparkplug.tsx';
 import { attempt } from '../ui/toast.tsx';
 
 const EVERY_MS = 2000;
@@ -97,7 +97,7 @@ function NodeTable({ rows, chosen }: { readonly rows: readonly NodeRow[]; readon
 function Metrics({ name }: { readonly name: string }) {
   const [group, node, device] = name.split('/');
   const path = `/sparkplug/nodes/${escaped(group)}/${escaped(node)}`;
-  const { rows, box, notes } = useListing<Metric>(`${path}/metrics`, t('Name of a metric'), device);
+  const { rows, box, notes } = useListing<ShownMetric>(`${path}/metrics`, t('Name of a metric'), device);
   const rebirth = (): void => void attempt(() => call('POST', `${path}/rebirth`), t('Rebirth requested.'));
   const tools = (
     <>

@@ -4,10 +4,10 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import { call, can, escaped, fetchData, query } from '../lib/api.ts';
 import { bytes, count, date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
-import { Series } from '../lib/rates.ts';
+import { SampleSeries } from '../lib/rates.ts';
 import { hrefOf } from '../lib/route.ts';
 import type { TopicNode } from '../lib/topictree.ts';
-import type { Meta, Retained, Subscription } from '../lib/types.ts';
+import type { Meta, Retained, SubscriptionJson } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { BYTE_STEPS, Chart } from '../ui/chart.tsx';
 import { Button, Confirm, Empty, Facts, Failed, Panel } from '../ui/parts.tsx';
@@ -28,7 +28,7 @@ function perSecond(value: number, format: (value: number) => string): string {
 
 /** The rates of a topic and what is below it over the time that somebody looks. */
 function RateCharts({ node, time }: { readonly node: TopicNode; readonly time: number }) {
-  const series = useRef(new Series(SAMPLES));
+  const series = useRef(new SampleSeries(SAMPLES));
   const [, drawn] = useState(0);
   useEffect(() => {
     series.current.add({ time, values: { messages: node.messageRate, bytes: node.byteRate } }, []);
@@ -132,7 +132,7 @@ function Value({ topic, onCleared }: { readonly topic: string; readonly onCleare
 function Subscribers({ topic, wild }: { readonly topic: string; readonly wild: boolean }) {
   const asked = wild ? { topic, limit: SHOWN } : { matches: topic, limit: SHOWN };
   const loaded = useLoaded(
-    () => call<{ data: Subscription[]; meta: Meta }>('GET', `/subscriptions${query(asked)}`),
+    () => call<{ data: SubscriptionJson[]; meta: Meta }>('GET', `/subscriptions${query(asked)}`),
     topic,
     SUBSCRIBERS_MS,
   );

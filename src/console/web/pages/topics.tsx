@@ -4,7 +4,7 @@ import { ApiError, call, can, query } from '../lib/api.ts';
 import { bytes, count } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { addRetained, addSubscriber, addTraffic, emptyTree, nodeOf, sorted, type TopicNode } from '../lib/topictree.ts';
-import type { Meta, Retained, Subscription, Topic, TopicMeta } from '../lib/types.ts';
+import type { Meta, Retained, SubscriptionJson, Topic, TopicMeta } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Icon } from '../ui/icons.tsx';
 import { Check, Empty, Failed, Panel, SearchBox } from '../ui/parts.tsx';
@@ -21,7 +21,7 @@ const MANY_TOPICS = 2000;
 
 interface Everything {
   readonly retained: readonly Retained[];
-  readonly subscriptions: readonly Subscription[];
+  readonly subscriptions: readonly SubscriptionJson[];
   readonly cut: boolean;
 }
 
@@ -32,7 +32,7 @@ async function load(search: string, system: boolean): Promise<Everything> {
     system
       ? call<{ data: Retained[]; meta: Meta }>('GET', `/retained${query({ ...narrowed, filter: '$SYS/#' })}`)
       : null,
-    call<{ data: Subscription[]; meta: Meta }>('GET', `/subscriptions${query(narrowed)}`),
+    call<{ data: SubscriptionJson[]; meta: Meta }>('GET', `/subscriptions${query(narrowed)}`),
   ]);
   const [plain, sys, subscriptions] = lists;
   return {

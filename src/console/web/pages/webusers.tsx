@@ -1,6 +1,6 @@
 // Security: who may use this console and the API, with which role; adding, changing and removing them. For admins.
 import { useState } from 'preact/hooks';
-import { ApiError, call, escaped, me, type Role, textOf } from '../lib/api.ts';
+import { ApiError, call, escaped, me, textOf, type UserRole } from '../lib/api.ts';
 import { kept } from '../lib/keep.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
@@ -22,7 +22,7 @@ import { tell } from '../ui/toast.tsx';
 
 interface WebUser {
   readonly username: string;
-  readonly role: Role;
+  readonly role: UserRole;
   readonly hashed: boolean;
   /** Stands in http_server.username: changed in the configuration only. */
   readonly fixed: boolean;
@@ -32,9 +32,9 @@ interface Users {
   readonly auth_type: 'basic' | 'jwt' | 'no_auth';
 }
 
-const TONES: Readonly<Record<Role, string>> = { viewer: 'off', operator: 'info', admin: 'good' };
+const TONES: Readonly<Record<UserRole, string>> = { viewer: 'off', operator: 'info', admin: 'good' };
 
-function roles(): readonly (readonly [Role, string])[] {
+function roles(): readonly (readonly [UserRole, string])[] {
   return [
     ['viewer', t('viewer: read only')],
     ['operator', t('operator: also manages clients, messages and switches')],
@@ -53,7 +53,7 @@ function UserDialog({
   readonly onSaved: () => void;
 }) {
   const [name, setName] = useState(user?.username ?? '');
-  const [role, setRole] = useState<Role>(user?.role ?? 'viewer');
+  const [role, setRole] = useState<UserRole>(user?.role ?? 'viewer');
   const [password, setPassword] = useState('');
   const [problem, setProblem] = useState<{ field: string; text: string } | null>(null);
   const at = (field: string): string | undefined => (problem?.field === field ? problem.text : undefined);

@@ -6,7 +6,7 @@ import { clock, date } from '../lib/format.ts';
 import { useStore } from '../lib/store.ts';
 import { dark } from '../lib/theme.ts';
 
-export interface Line {
+export interface ChartLine {
   readonly label: string;
   /** Name of a colour of the style sheet: "one" for --line-one. */
   readonly colour: string;
@@ -53,7 +53,7 @@ function drawMarks(plot: uPlot, probe: HTMLElement, marks: readonly Mark[]): voi
 }
 
 interface Drawing {
-  readonly lines: readonly Line[];
+  readonly lines: readonly ChartLine[];
   readonly format: Format;
   readonly steps: number[] | undefined;
   readonly spans: boolean;
@@ -143,7 +143,7 @@ export function Chart({
 }: {
   readonly label: string;
   readonly times: number[];
-  readonly lines: readonly Line[];
+  readonly lines: readonly ChartLine[];
   readonly format: Format;
   readonly height?: number;
   /** Steps of the axis that read well with the format, 1, 2, 5 unless told. */
@@ -182,7 +182,7 @@ export function Chart({
   useEffect(() => plot.current?.setData(latest.current), [length, last, marks.length]);
   // The newest values, or those under the pointer.
   const at = point !== null && point < length ? point : null;
-  const shownOf = (line: Line): string => wordOf(at === null ? line.values.at(-1) : line.values[at], format);
+  const shownOf = (line: ChartLine): string => wordOf(at === null ? line.values.at(-1) : line.values[at], format);
   const near = at === null ? [] : nearTo(times, at, marks);
   const words = lines.map((line) => `${line.label}: ${wordOf(line.values.at(-1), format)}`).join(', ');
   return (

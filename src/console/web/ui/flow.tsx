@@ -5,7 +5,7 @@ import { DEFAULT_DELIMITER } from '../lib/bridgedoc.ts';
 import { count } from '../lib/format.ts';
 import { flows } from '../lib/live.ts';
 import { trackKey, tracksOf, type Way } from '../lib/tracks.ts';
-import type { BridgeState, Rule } from '../lib/types.ts';
+import type { BridgeActivity, Rule } from '../lib/types.ts';
 import { answerText, t } from '../lib/words.ts';
 
 interface ArrowProps {
@@ -56,7 +56,7 @@ function FramePattern({ rule }: { readonly rule: Rule }) {
 }
 
 interface RowProps {
-  readonly bridge: BridgeState;
+  readonly bridge: BridgeActivity;
   readonly way: Way;
   readonly rule: Rule;
   readonly index: number;
@@ -125,17 +125,17 @@ function RuleRow(props: RowProps) {
 }
 
 /** What all rules of a bridge carry together in a second. */
-function totalRate(bridge: BridgeState): number {
+function totalRate(bridge: BridgeActivity): number {
   return tracksOf(bridge).reduce((sum, { key }) => sum + (flows.get(key)?.rate('forwarded') ?? 0), 0);
 }
 
 /** Frames that wait for a peer, where the bridge keeps some. */
-function Waiting({ bridge }: { readonly bridge: BridgeState }) {
+function Waiting({ bridge }: { readonly bridge: BridgeActivity }) {
   const frames = (bridge.waiting?.frames ?? 0) + (bridge.waiting?.spooled ?? 0) + (bridge.remote?.queued ?? 0);
   return frames === 0 ? null : <span class="warn-text small">{t('{n} waiting', { n: count(frames) })}</span>;
 }
 
-function Ends({ bridge, addresses }: { readonly bridge: BridgeState; readonly addresses: readonly string[] }) {
+function Ends({ bridge, addresses }: { readonly bridge: BridgeActivity; readonly addresses: readonly string[] }) {
   const peers = bridge.peers ?? [];
   const remote = bridge.kind === 'mqtt';
   return (
@@ -172,7 +172,7 @@ export function Flow({
   forwards,
   subscription,
 }: {
-  readonly bridge: BridgeState;
+  readonly bridge: BridgeActivity;
   /** Shown where no endpoint tells more. */
   readonly addresses: readonly string[];
   readonly forwards: readonly Rule[];

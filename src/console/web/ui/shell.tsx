@@ -7,9 +7,8 @@ import { duration } from '../lib/format.ts';
 import { heardAt, Live, link, useLoaded } from '../lib/live.ts';
 import { hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
-import { setTheme, type Theme, theme } from '../lib/theme.ts';
 import type { Upstream } from '../lib/types.ts';
-import { language, setLanguage, t } from '../lib/words.ts';
+import { language, t } from '../lib/words.ts';
 import { BridgesPage } from '../pages/bridges.tsx';
 import { ClientsPage } from '../pages/clients.tsx';
 import { ConfigurationPage } from '../pages/configuration.tsx';
@@ -27,6 +26,7 @@ import { SparkplugPage } from '../pages/sparkplug.tsx';
 import { TopicsPage } from '../pages/topics.tsx';
 import { Icon, Mark } from './icons.tsx';
 import { IconButton } from './parts.tsx';
+import { Switches } from './switches.tsx';
 import { Notices } from './toast.tsx';
 
 interface PageRow {
@@ -53,30 +53,6 @@ function pagesOf(user: Me, proxy: boolean, sparkplug: boolean): readonly PageRow
     { id: 'configuration', title: t('Configuration'), page: ConfigurationPage },
     ...(admin ? [{ id: 'log', title: t('Log'), page: LogPage }] : []),
   ];
-}
-
-const THEMES: Readonly<Record<Theme, { next: Theme; icon: string; label: string }>> = {
-  auto: { next: 'light', icon: 'auto', label: 'Theme: system' },
-  light: { next: 'dark', icon: 'sun', label: 'Theme: light' },
-  dark: { next: 'auto', icon: 'moon', label: 'Theme: dark' },
-};
-
-export function Switches() {
-  const now = THEMES[useStore(theme)];
-  const words = useStore(language);
-  return (
-    <>
-      <IconButton icon={now.icon} label={t(now.label)} onClick={() => setTheme(now.next)} />
-      <button
-        type="button"
-        class="icon-button words"
-        lang={words === 'en' ? 'zh' : 'en'}
-        onClick={() => setLanguage(words === 'en' ? 'zh' : 'en')}
-      >
-        {words === 'en' ? '中文' : 'English'}
-      </button>
-    </>
-  );
 }
 
 function LinkState() {

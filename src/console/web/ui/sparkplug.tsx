@@ -9,7 +9,7 @@ import { Badge, Failed, Scroll } from './parts.tsx';
 
 const GOOD_QUALITY = 192;
 
-export type Metric = MetricRow & { readonly stale?: boolean; readonly historical?: boolean };
+export type ShownMetric = MetricRow & { readonly stale?: boolean; readonly historical?: boolean };
 
 /** An edge node may send any number as a time. */
 export function timeText(ms: number | null): string {
@@ -17,13 +17,13 @@ export function timeText(ms: number | null): string {
   return Number.isNaN(new Date(ms).getTime()) ? String(ms) : date(ms);
 }
 
-function valueText({ value, type, omitted }: Metric): string {
+function valueText({ value, type, omitted }: ShownMetric): string {
   if (omitted) return t('too large or malformed');
   if (type === 'DateTime' && typeof value === 'number') return timeText(value);
   return typeof value === 'string' ? value : JSON.stringify(value);
 }
 
-export function MetricTable({ metrics }: { readonly metrics: readonly Metric[] }) {
+export function MetricTable({ metrics }: { readonly metrics: readonly ShownMetric[] }) {
   return (
     <Scroll look="table-box" label={t('Metrics')}>
       <table class="list">
