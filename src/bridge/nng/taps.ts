@@ -1,3 +1,5 @@
+// Who wants the messages that come in through NNG bridges, by the name of the bridge, whether it runs or not. Made by
+// gateway/; in.ts looks at its list for each frame it publishes, rules put their takers in. A taker must not throw.
 import type { Taker } from '../../mqtt/message.ts';
 
 export class Taps {

@@ -86,6 +86,7 @@
 //   ui/payload.tsx             The payload of one message, in the form that fits it best or that the reader chooses
 //   ui/shell.tsx               The frame around every page: head with switches, list of pages, the page itself
 //   ui/sparkplug.tsx           Sparkplug B metrics as a table, and one message decoded
+//   ui/switches.tsx            The switches for theme and language, in the page header and on the login page
 //   ui/toast.tsx               Short notices at the edge of the page: what was done, what failed
 import { render } from 'preact';
 import 'uplot/dist/uPlot.min.css';

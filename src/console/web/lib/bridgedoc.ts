@@ -2,7 +2,7 @@
 // its tests.
 import { firstByField, otherKeys } from './formdoc.ts';
 import { waysOf } from './tracks.ts';
-import type { Bridge, NngType, ProblemJson, Rule } from './types.ts';
+import type { Bridge, NngTypeJson, ProblemJson, Rule } from './types.ts';
 
 /** Of a rule: pub makes frames of messages, sub messages of frames. */
 export type Direction = 'pub' | 'sub';
@@ -42,7 +42,7 @@ export interface RequestForm {
 }
 
 export interface BridgeForm {
-  readonly type: NngType;
+  readonly type: NngTypeJson;
   readonly name: string;
   readonly enable: boolean;
   readonly mode: string;
@@ -83,18 +83,18 @@ export function emptyRequest(): RequestForm {
 }
 
 /** The presets that a bridge of this type may have. */
-export function presetsOf(type: NngType): readonly string[] {
+export function presetsOf(type: NngTypeJson): readonly string[] {
   if (type === 'pair') return ['ekuiper', 'neuron', 'nngproxy'];
   return type === 'pub' || type === 'sub' ? ['nngproxy'] : [];
 }
 
 /** The lists of rules that a bridge of this type has. */
-export function listsOf(type: NngType): readonly RuleList[] {
+export function listsOf(type: NngTypeJson): readonly RuleList[] {
   return waysOf(type).map((way) => (way === 'out' ? 'forwards' : 'subscription'));
 }
 export type RuleList = 'forwards' | 'subscription';
 
-export function emptyBridge(type: NngType): BridgeForm {
+export function emptyBridge(type: NngTypeJson): BridgeForm {
   const lists = listsOf(type);
   return {
     ...{ type, name: '', enable: true, mode: 'listen', preset: '', urls: '', more: '', topics: '', publish: false },

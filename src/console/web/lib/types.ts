@@ -40,12 +40,12 @@ export interface EndpointJson {
 }
 
 /** How an NNG bridge speaks; null for bridges to remote brokers. */
-export type NngType = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';
+export type NngTypeJson = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';
 
 /** What a bridge is doing, as the event stream tells it. */
 export interface BridgeActivity {
   readonly kind: 'nng' | 'mqtt';
-  readonly type: NngType | null;
+  readonly type: NngTypeJson | null;
   readonly name: string;
   readonly enable: boolean;
   readonly state: string;

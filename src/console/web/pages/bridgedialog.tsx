@@ -3,7 +3,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { BridgeForm } from '../lib/bridgedoc.ts';
 import type { RemoteForm } from '../lib/remotedoc.ts';
-import type { NngType } from '../lib/types.ts';
+import type { NngTypeJson } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Dialog, SelectField } from '../ui/parts.tsx';
 import { NngBridgeForm } from './bridgeform.tsx';
@@ -14,7 +14,7 @@ export type Edited =
   | { readonly kind: 'nng'; readonly form: BridgeForm | null }
   | { readonly kind: 'mqtt'; readonly form: RemoteForm | null };
 
-type Kind = NngType | 'mqtt';
+type Kind = NngTypeJson | 'mqtt';
 
 /** What a bridge may be; NNG ones in the words of SP. */
 const KINDS: readonly (readonly [Kind, string])[] = [

@@ -17,7 +17,7 @@ import {
   type RuleList,
 } from '../lib/bridgedoc.ts';
 import { kept } from '../lib/keep.ts';
-import type { NngType } from '../lib/types.ts';
+import type { NngTypeJson } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Check, IconButton, SelectField, TextField } from '../ui/parts.tsx';
 import { tell } from '../ui/toast.tsx';
@@ -220,7 +220,7 @@ export function NngBridgeForm({
   onClose,
   onSaved,
 }: {
-  readonly type: NngType;
+  readonly type: NngTypeJson;
   readonly form: BridgeForm | null;
   readonly direction: ComponentChildren;
   readonly onClose: () => void;
