@@ -72,8 +72,13 @@ const SHARES: Readonly<Record<Kept, number>> = { sessions: 1, subscriptions: 1 /
 /** Subscriptions and retained messages together: the rest is left to sessions. */
 const TREES_SHARE = 3 / 4;
 
-function zeros(): Record<Kind, number> {
-  return Object.fromEntries(KINDS.map((kind) => [kind, 0])) as Record<Kind, number>;
+/** The bytes of one kind. Hot paths hold on to their account: finding it by name costs more than the addition. */
+export interface Account {
+  bytes: number;
+}
+
+function newAccounts(): Record<Kind, Account> {
+  return Object.fromEntries(KINDS.map((kind) => [kind, { bytes: 0 }])) as Record<Kind, Account>;
 }
 
 export class Ledger {
@@ -81,12 +86,12 @@ export class Ledger {
   keptLimit = 0;
   /** Bytes of everything; 0 = no limit. Each kind has a bound of its own; this one is for all of them at once. */
   totalLimit = 0;
-  private readonly bytes = zeros();
+  readonly accounts: Readonly<Record<Kind, Account>> = newAccounts();
   private readonly sources: { readonly kind: Kind; readonly read: () => number }[] = [];
 
   /** Something is kept, or, with a negative number, kept no longer. */
   add(kind: Kind, bytes: number): void {
-    this.bytes[kind] += bytes;
+    this.accounts[kind].bytes += bytes;
   }
 
   /** A stage that counts by itself, because it is asked more often than it changes. */
@@ -95,7 +100,7 @@ export class Ledger {
   }
 
   of(kind: Kind): number {
-    let sum = this.bytes[kind];
+    let sum = this.accounts[kind].bytes;
     for (const source of this.sources) if (source.kind === kind) sum += source.read();
     return sum;
   }

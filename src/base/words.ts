@@ -27,6 +27,21 @@ export class WordView {
   }
 }
 
+/**
+ * Copies eight bytes as one double. Every bit pattern survives that except those of NaN, which an engine may change
+ * (ECMA-262, NumericToRawBytes): they are copied as integers.
+ */
+export function copyEight(source: DataView, from: number, target: DataView, at: number): void {
+  const word = source.getFloat64(from, true);
+  if (Number.isNaN(word)) copyHalves(source, from, target, at);
+  else target.setFloat64(at, word, true);
+}
+
+function copyHalves(source: DataView, from: number, target: DataView, at: number): void {
+  target.setInt32(at, source.getInt32(from, true), true);
+  target.setInt32(at + 4, source.getInt32(from + 4, true), true);
+}
+
 /** Copies `bytes` from source[from..] to target[at..], which lie in different buffers. */
 export function copyWords(
   source: Uint8Array,
@@ -45,15 +60,42 @@ export function copyWords(
       target.set(source.subarray(from, from + bytes), at);
       return;
     }
-    for (; i + 8 < bytes; i += 8) {
-      b.setUint32(at + i, a.getUint32(from + i, true), true);
-      b.setUint32(at + i + 4, a.getUint32(from + i + 4, true), true);
-    }
+    for (; i + 8 < bytes; i += 8) copyEight(a, from + i, b, at + i);
     // The last eight bytes overlap with those before them.
-    i = bytes - 8;
-    b.setUint32(at + i, a.getUint32(from + i, true), true);
-    b.setUint32(at + i + 4, a.getUint32(from + i + 4, true), true);
+    copyEight(a, from + bytes - 8, b, at + bytes - 8);
     return;
   }
   for (; i < bytes; i++) target[at + i] = source[from + i];
+}
+
+/** Longer strings are handled byte by byte: words take twice their memory. */
+const WORDS_BYTES = 96;
+
+/**
+ * A byte string that is compared or written often, as little-endian words of four bytes, from its end: that is where
+ * topics usually differ. The last word overlaps. Empty for very short and for long strings.
+ */
+export function wordsOf(bytes: Uint8Array): number[] {
+  const { length } = bytes;
+  const words: number[] = new Array(length < 4 || length > WORDS_BYTES ? 0 : (length + 3) >> 2);
+  for (let i = 0; i < words.length; i++) {
+    const at = Math.max(0, length - 4 * i - 4);
+    words[i] = bytes[at] | (bytes[at + 1] << 8) | (bytes[at + 2] << 16) | (bytes[at + 3] << 24);
+  }
+  return words;
+}
+
+/** Whether view[start, start + length) is the string whose wordsOf(), not empty, are `words`. */
+export function hasWords(view: DataView, start: number, length: number, words: readonly number[]): boolean {
+  const last = words.length - 1;
+  for (let i = 0, at = start + length - 4; i < last; i++, at -= 4)
+    if (view.getInt32(at, true) !== words[i]) return false;
+  return view.getInt32(start, true) === words[last];
+}
+
+/** Writes what hasWords() compares. */
+export function putWords(view: DataView, start: number, length: number, words: readonly number[]): void {
+  const last = words.length - 1;
+  for (let i = 0, at = start + length - 4; i < last; i++, at -= 4) view.setInt32(at, words[i], true);
+  view.setInt32(start, words[last], true);
 }

@@ -46,6 +46,7 @@
 //   nng/backlog.ts       Frames of one bridge that wait for its peers, in order: because nobody is there
 //   nng/bridge.ts        One NNG bridge: a socket (link.ts), a client of the broker, and the halves that its type has
 //   nng/forward.ts       One rule of `forwards` as a receiver of the broker: which messages it takes
+//   nng/heads.ts         A cache from the head of a frame (topic part and delimiter) to its meaning
 //   nng/in.ts            The receiving half of an NNG bridge, NNG to MQTT
 //   nng/incoming.ts      What a frame that a rule of `subscription` took becomes: topic and payload, byte for byte
 //   nng/link.ts          The SP side of a bridge: its socket, the endpoints it should have, and what they say

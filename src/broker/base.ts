@@ -329,7 +329,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
       limits: options.limits,
       stats: newSessionStats(),
       delivery,
-      budget: new Budget(clock, log, () => pool.usedBytes + delivery.queuedBytes + ledger.of('input')),
+      budget: new Budget(clock, log, () => pool.usedBytes + delivery.queuedBytes + ledger.accounts.input.bytes),
       absentees,
       ledger,
       pace: new Pace(() => clock.mono(), options.cpuMs),

@@ -1,7 +1,7 @@
 // QoS 0 publishes of a client inside the process that come one after another and go the same way, as a run of PUBLISH
 // packets: routed once and copied to each receiver in one piece, like those of a client that sends many at once
 // (session/publish.ts). Used by local.ts. Layout of a packet: codec/publish.ts, version 3.1.1, no packet identifier.
-import { WordView } from '../base/words.ts';
+import { copyEight, putWords, WordView } from '../base/words.ts';
 import { copyBytes } from '../base/writer.ts';
 import { PUBLISH } from '../mqtt/packet.ts';
 
@@ -13,6 +13,12 @@ const SLACK_BYTES = 8;
 /** Payloads up to here are copied in words, larger ones by the engine. */
 const WORD_BYTES = 256;
 const NOTHING = Buffer.alloc(0);
+
+/** A Topic Name in UTF-8, with its wordsOf(). */
+export interface EncodedTopic {
+  readonly utf8: Uint8Array;
+  readonly words: readonly number[];
+}
 
 export class PublishBatch {
   /** The run is buffer[0, bytes). */
@@ -35,20 +41,17 @@ export class PublishBatch {
    * Adds a publish of payload = from[start, end); the topic is the same until turn() or clear(). False when there is no
    * room for it.
    */
-  add(topicUtf8: Uint8Array, from: Uint8Array, start: number, end: number): boolean {
+  add(topic: EncodedTopic, from: Uint8Array, start: number, end: number): boolean {
     const payloadBytes = end - start;
-    const topicBytes = topicUtf8.length;
+    const topicBytes = topic.utf8.length;
     const remaining = 2 + topicBytes + payloadBytes;
     const headBytes = (remaining < 128 ? 4 : 5) + topicBytes;
     const at = this.bytes;
     if (remaining > MOST_BYTES || at + headBytes + payloadBytes + SLACK_BYTES > BLOCK_BYTES) return false;
     if (remaining === this.lastRemaining) {
       const { view, lastAt } = this;
-      for (let i = 0; i < headBytes; i += 8) {
-        view.setUint32(at + i, view.getUint32(lastAt + i, true), true);
-        view.setUint32(at + i + 4, view.getUint32(lastAt + i + 4, true), true);
-      }
-    } else this.head(topicUtf8, at, remaining);
+      for (let i = 0; i < headBytes; i += 8) copyEight(view, lastAt + i, view, at + i);
+    } else this.head(topic, at, remaining);
     this.lastAt = at;
     this.lastBytes = payloadBytes;
     this.payload(from, start, at + headBytes, payloadBytes);
@@ -76,15 +79,9 @@ export class PublishBatch {
     let at = this.bytes;
     for (let n = 0; n < many; n++, at += packetBytes, start += stride) {
       const before = at - packetBytes;
-      for (let i = 0; i < headBytes; i += 8) {
-        view.setUint32(at + i, view.getUint32(before + i, true), true);
-        view.setUint32(at + i + 4, view.getUint32(before + i + 4, true), true);
-      }
+      for (let i = 0; i < headBytes; i += 8) copyEight(view, before + i, view, at + i);
       const to = at + headBytes;
-      for (let i = 0; i < payloadBytes; i += 8) {
-        view.setUint32(to + i, words.getUint32(start + i, true), true);
-        view.setUint32(to + i + 4, words.getUint32(start + i + 4, true), true);
-      }
+      for (let i = 0; i < payloadBytes; i += 8) copyEight(words, start + i, view, to + i);
     }
     this.lastAt = at - packetBytes;
     this.bytes = at;
@@ -107,7 +104,7 @@ export class PublishBatch {
     this.source.clear();
   }
 
-  private head(topicUtf8: Uint8Array, at: number, remaining: number): void {
+  private head({ utf8, words }: EncodedTopic, at: number, remaining: number): void {
     if (this.buffer === NOTHING) {
       this.buffer = Buffer.allocUnsafeSlow(BLOCK_BYTES);
       this.view = new DataView(this.buffer.buffer, this.buffer.byteOffset, BLOCK_BYTES);
@@ -119,9 +116,10 @@ export class PublishBatch {
       buffer[at++] = (remaining & 127) | 128;
       buffer[at++] = remaining >> 7;
     }
-    buffer[at++] = topicUtf8.length >> 8;
-    buffer[at++] = topicUtf8.length & 255;
-    copyBytes(topicUtf8, 0, buffer, at, topicUtf8.length);
+    buffer[at++] = utf8.length >> 8;
+    buffer[at++] = utf8.length & 255;
+    if (words.length > 0) putWords(this.view, at, utf8.length, words);
+    else copyBytes(utf8, 0, buffer, at, utf8.length);
     this.lastRemaining = remaining;
   }
 
@@ -133,9 +131,6 @@ export class PublishBatch {
       return;
     }
     const { view } = this;
-    for (let i = 0; i < bytes; i += 8) {
-      view.setUint32(at + i, words.getUint32(start + i, true), true);
-      view.setUint32(at + i + 4, words.getUint32(start + i + 4, true), true);
-    }
+    for (let i = 0; i < bytes; i += 8) copyEight(words, start + i, view, at + i);
   }
 }

@@ -4,6 +4,7 @@
 import type { Access, Identity } from '../auth/auth.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Flushable } from '../base/turn.ts';
+import { wordsOf } from '../base/words.ts';
 import { type Hold, type Origin, Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
@@ -13,15 +14,14 @@ import type { Policies, TopicPlan } from '../policy/policy.ts';
 import type { Route } from '../router/router.ts';
 import { checkPayload, DROPPED } from '../session/payloads.ts';
 import type { Core } from '../session/session.ts';
-import { PublishBatch } from './batch.ts';
+import { type EncodedTopic, PublishBatch } from './batch.ts';
 import type { LocalClient, LocalOptions, LocalSubscription, PublishOutcome, Source } from './broker.ts';
 import { LocalTarget } from './localtarget.ts';
 
 /** Topics remembered with route and verdict. */
 const TOPICS = 4096;
 
-interface LocalTopic {
-  readonly utf8: Uint8Array;
+interface LocalTopic extends EncodedTopic {
   route: Route;
   allowed: boolean | null;
   /** Where a publish on it is not an ordinary one: `allowed` is then null, and `may` says what rights say. */
@@ -51,7 +51,6 @@ export class NativeLocalClient implements LocalClient, Flushable {
   /** What of the batch has been counted by topic. */
   private countedMessages = 0;
   private countedBytes = 0;
-  private batchedTopic = '';
   private batchedOutcome: PublishOutcome = 'accepted';
   private readonly onClose: () => void;
   private readonly warn: Log;
@@ -182,31 +181,30 @@ export class NativeLocalClient implements LocalClient, Flushable {
       outcome = this.publishOne(topic, bytes, at, end + i * stride);
       i++;
       // The first one has settled everything; the others are only bytes, as long as there is room for them.
-      if (i < count && this.batched !== null) i += batch.addMany(bytes, at + stride, end - start, stride, count - i);
+      const isBatched = i < count && this.topics.get(topic) === this.batched;
+      if (isBatched) i += batch.addMany(bytes, at + stride, end - start, stride, count - i);
     }
     return outcome;
   }
 
   private publishOne(topic: string, bytes: Uint8Array, start: number, end: number): PublishOutcome {
     const { batch, core } = this;
-    // The topic of the one before, within the same turn: nothing has changed.
-    if (topic === this.batchedTopic && batch.count > 0 && this.batched !== null) {
-      if (batch.add(this.batched.utf8, bytes, start, end)) return this.batchedOutcome;
-    }
-    const known = this.find(topic, 0, false);
+    // An open batch was begun in this turn, and rights and policies change only between turns.
+    const cached = batch.count > 0 ? this.topics.get(topic) : undefined;
+    if (cached === this.batched && batch.add(cached, bytes, start, end)) return this.batchedOutcome;
+    const known = cached ?? this.find(topic, 0, false);
     if (known === null) return 'invalid-topic';
     if (known.allowed !== true)
       return known.plan === null ? this.denied(known) : this.publish(topic, bytes, start, end, 0, false);
     if (known.route.version !== core.router.version) known.route = core.router.route(topic);
     this.turnTo(known);
-    if (!batch.add(known.utf8, bytes, start, end)) {
+    if (!batch.add(known, bytes, start, end)) {
       this.flush();
-      if (!batch.add(known.utf8, bytes, start, end)) return this.publish(topic, bytes, start, end, 0, false);
+      if (!batch.add(known, bytes, start, end)) return this.publish(topic, bytes, start, end, 0, false);
       this.batched = known;
       this.way = known.route;
     }
     if (!this.dirty) core.turn.touch(this);
-    this.batchedTopic = topic;
     this.batchedOutcome = known.route.targets.length + known.route.groups.length > 0 ? 'accepted' : 'no-subscribers';
     return this.batchedOutcome;
   }
@@ -339,7 +337,14 @@ export class NativeLocalClient implements LocalClient, Flushable {
     if (router.known.find(utf8, 0, utf8.length, null) === null) router.known.add(topic, utf8, 0, utf8.length);
     const verdict = this.options.trusted || authorizer.publish(this.identity, topic, qos, retain);
     const may = typeof verdict === 'boolean' ? verdict : null;
-    const made: LocalTopic = { utf8, route: router.route(topic), allowed: plan === null ? may : null, plan, may };
+    const made: LocalTopic = {
+      utf8,
+      words: wordsOf(utf8),
+      route: router.route(topic),
+      allowed: plan === null ? may : null,
+      plan,
+      may,
+    };
     this.topics.set(asked, made);
     // A remote source of rights answers later: what comes until then is refused, not let through.
     if (typeof verdict !== 'boolean') {

@@ -2,7 +2,7 @@
 // Made by routes.ts and asked by session/ for every PUBLISH. Bounded in entries and in bytes of each; a new topic takes
 // the place of the oldest of its four, so a flood of new topics cannot empty the table at once. Holds only names that
 // their finder has checked.
-import { WordView } from '../base/words.ts';
+import { hasWords, WordView, wordsOf } from '../base/words.ts';
 import type { KnownTopic, KnownTopics, Route } from './router.ts';
 
 /** Power of two; four entries each: 16,384 topics in all. */
@@ -10,8 +10,6 @@ const SETS = 4096;
 const WAYS = 4;
 /** Longer topics are not kept: 16,384 of 64 KB each would be a way to fill memory. */
 const LONG_BYTES = 256;
-/** Longer topics are compared byte by byte: words take twice their memory. */
-const WORDS_BYTES = 96;
 /** An entry with a name of usual length, as text and as bytes. */
 const ENTRY_BYTES = 500;
 
@@ -23,7 +21,6 @@ class Known implements KnownTopic {
   route: Route | null = null;
   readonly name: string;
   readonly utf8: Uint8Array;
-  /** `utf8` in words of four bytes, from its end; the last word overlaps. Empty where it is very short or long. */
   readonly words: number[];
   readonly levels: number;
   readonly serial: number;
@@ -121,12 +118,8 @@ export class TopicTable implements KnownTopics {
   /** Whether the buffer has the bytes of this entry from `start` on. */
   private isAt(entry: Known, buffer: Uint8Array, start: number): boolean {
     const { words, bytes } = entry;
-    const last = words.length - 1;
-    const view = last < 0 ? null : this.source.of(buffer);
-    if (view === null) return same(entry.utf8, buffer, start, bytes);
-    for (let i = 0, at = start + bytes - 4; i < last; i++, at -= 4)
-      if (view.getInt32(at, true) !== words[i]) return false;
-    return view.getInt32(start, true) === words[last];
+    const view = words.length === 0 ? null : this.source.of(buffer);
+    return view === null ? same(entry.utf8, buffer, start, bytes) : hasWords(view, start, bytes, words);
   }
 
   /** What it leads to must not stay in memory through those who still hold it. */
@@ -146,16 +139,6 @@ export class TopicTable implements KnownTopics {
 }
 
 const SLASH = 0x2f;
-
-function wordsOf(utf8: Uint8Array): number[] {
-  const { length } = utf8;
-  const words: number[] = new Array(length < 4 || length > WORDS_BYTES ? 0 : (length + 3) >> 2);
-  for (let i = 0; i < words.length; i++) {
-    const at = Math.max(0, length - 4 * i - 4);
-    words[i] = utf8[at] | (utf8[at + 1] << 8) | (utf8[at + 2] << 16) | (utf8[at + 3] << 24);
-  }
-  return words;
-}
 
 /** Topics mostly differ at their end: from there a difference is found at once. */
 function same(utf8: Uint8Array, buffer: Uint8Array, start: number, bytes: number): boolean {

@@ -2,6 +2,7 @@
 // (MQTT 5.0 and 3.1.1 section 4.3.3). One per connection; publish.ts begins exchanges, served.ts passes PUBREL, acks.ts
 // says how the messages fared. An identifier is remembered only with its message: a refusal frees it, whatever has
 // become of the connection that brought it.
+import type { Account } from '../base/ledger.ts';
 import type { Hold, Publication } from '../mqtt/message.ts';
 import { type AckPacket, PUBCOMP, PUBREC, type Version } from '../mqtt/packet.ts';
 import { PACKET_IDENTIFIER_NOT_FOUND, SUCCESS } from '../mqtt/reason.ts';
@@ -18,12 +19,14 @@ export class Exchanges implements AckUser {
   open = 0;
   readonly failed: () => void;
   private readonly core: Core;
+  private readonly account: Account;
   private readonly session: Session;
   private readonly version: Version;
 
   /** @param failed closes the connection because a failure cannot be told in another way */
   constructor(core: Core, session: Session, version: Version, failed: () => void) {
     this.core = core;
+    this.account = core.ledger.accounts.sessions;
     this.session = session;
     this.version = version;
     this.failed = failed;
@@ -39,7 +42,7 @@ export class Exchanges implements AckUser {
    */
   begin(packetId: number, publication: Publication): void {
     this.session.inbound.set(packetId, null);
-    this.core.ledger.add('sessions', EXCHANGE_BYTES);
+    this.account.bytes += EXCHANGE_BYTES;
     this.open++;
     if (!this.session.outbox.durable) return;
     this.core.journal.inboundPut(this.session.clientId, packetId);
@@ -75,7 +78,7 @@ export class Exchanges implements AckUser {
     const known = session.inbound.delete(packetId);
     const reasonCode = known || this.version < 5 ? SUCCESS : PACKET_IDENTIFIER_NOT_FOUND;
     if (known && this.open > 0) this.open--;
-    if (known) this.core.ledger.add('sessions', -EXCHANGE_BYTES);
+    if (known) this.account.bytes -= EXCHANGE_BYTES;
     if (!session.outbox.durable) {
       acks.answer(PUBCOMP, packetId, reasonCode, null);
       return;
@@ -111,7 +114,7 @@ export class Exchanges implements AckUser {
 
   private forget(packetId: number): void {
     const { session } = this;
-    if (session.inbound.delete(packetId)) this.core.ledger.add('sessions', -EXCHANGE_BYTES);
+    if (session.inbound.delete(packetId)) this.account.bytes -= EXCHANGE_BYTES;
     if (this.open > 0) this.open--;
     if (session.outbox.durable) this.core.journal.inboundDelete(session.clientId, packetId);
   }

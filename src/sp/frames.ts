@@ -1,6 +1,7 @@
 // Many frames of one head for one pipe, written into its output block in a row: what a burst of small messages costs is
 // decided here. Called by pipe.ts for runs. Copies go eight bytes at a time and may write so many more than they
 // should: the next frame covers them. Layout of a frame: codec/sp.ts.
+import { copyEight } from '../base/words.ts';
 import { copyBytes, type Writer } from '../base/writer.ts';
 import { writeFrameHeader } from '../codec/sp.ts';
 
@@ -47,17 +48,11 @@ export function appendFrames(
     }
     if (bytes === lastBytes) {
       // The frame before has the same length and so the same header.
-      for (let k = 0; k < headerBytes; k += 8) {
-        view.setUint32(at + k, view.getUint32(lastAt + k, true), true);
-        view.setUint32(at + k + 4, view.getUint32(lastAt + k + 4, true), true);
-      }
+      for (let k = 0; k < headerBytes; k += 8) copyEight(view, lastAt + k, view, at + k);
     } else copyBytes(head, 0, block, writeFrameHeader(block, at, head.length + bytes, prefixed), head.length);
     const to = at + headerBytes;
     if (bytes <= WORD_BYTES && start + bytes + SLACK_BYTES <= source.length) {
-      for (let k = 0; k < bytes; k += 8) {
-        view.setUint32(to + k, words.getUint32(start + k, true), true);
-        view.setUint32(to + k + 4, words.getUint32(start + k + 4, true), true);
-      }
+      for (let k = 0; k < bytes; k += 8) copyEight(words, start + k, view, to + k);
     } else copyBytes(source, start, block, to, bytes);
     lastAt = at;
     lastBytes = bytes;

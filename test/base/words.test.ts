@@ -30,3 +30,25 @@ test('a view follows the buffer it is asked for', () => {
   view.clear();
   expect(view.of(b)).toBeNull();
 });
+
+test('bytes that read as NaN, infinity, -0 or a subnormal number are copied unchanged, also by optimised code', () => {
+  const patterns = [
+    '7ff0000000000001',
+    'fff7fffffff7ffff',
+    '7ff8000000000123',
+    'ffffffffffffffff',
+    '7ff0000000000000',
+    '8000000000000000',
+    '0000000000000001',
+    '800fffffffffffff',
+  ];
+  const source = Buffer.from(patterns.join(''), 'hex').swap64();
+  const target = Buffer.alloc(source.length);
+  const [from, to] = [new WordView(), new WordView()];
+  let wrong = 0;
+  for (let i = 0; i < 200_000; i++) {
+    copyWords(source, from, 0, target.fill(0xaa), to, 0, source.length);
+    if (!target.equals(source)) wrong++;
+  }
+  expect(wrong).toBe(0);
+});

@@ -1,9 +1,11 @@
 // Runs of PUBLISH packets of clients inside the process: src/broker/batch.ts.
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { PublishBatch } from '../../src/broker/batch.ts';
+import { wordsOf } from '../../src/base/words.ts';
+import { type EncodedTopic, PublishBatch } from '../../src/broker/batch.ts';
 import { encodePublish } from '../../src/codec/publish.ts';
 
+const encoded = (topic: string): EncodedTopic => ({ utf8: Buffer.from(topic), words: wordsOf(Buffer.from(topic)) });
 const packetOf = (topic: string, payload: Uint8Array): Buffer =>
   encodePublish(4, { topic, payload, qos: 0, retain: false, dup: false, packetId: 0, properties: null });
 
@@ -17,7 +19,7 @@ test('a batch holds the packets that a client would send', () => {
       for (let round = 0; round < 2; round++) {
         let at = 0;
         for (const one of payloads) {
-          expect(batch.add(Buffer.from(topic), chunk, at, at + one.length)).toBe(true);
+          expect(batch.add(encoded(topic), chunk, at, at + one.length)).toBe(true);
           at += one.length;
         }
         const packets = payloads.map((one) => packetOf(topic, one));
@@ -33,7 +35,7 @@ test('a batch holds the packets that a client would send', () => {
 test('a batch takes nothing that does not fit, and nothing large', () => {
   const batch = new PublishBatch();
   const chunk = Buffer.alloc(10_000);
-  const topic = Buffer.from('t');
+  const topic = encoded('t');
   expect(batch.add(topic, chunk, 0, 9000)).toBe(false);
   let count = 0;
   while (batch.add(topic, chunk, 0, 1000)) count++;
@@ -51,7 +53,7 @@ test('a batch takes payloads that lie in a row as it takes each of them', () => 
         const stride = bytes + gap;
         const chunk = Buffer.from(Array.from({ length: stride * count - gap }, (_, i) => (i * 31 + (i >> 8)) & 255));
         const [one, many] = [new PublishBatch(), new PublishBatch()];
-        const utf8 = Buffer.from(topic);
+        const utf8 = encoded(topic);
         for (let i = 0; i < count; i++) one.add(utf8, chunk, i * stride, i * stride + bytes);
         for (let i = 0; i < count; ) {
           many.add(utf8, chunk, i * stride, i * stride + bytes);

@@ -1,4 +1,5 @@
 // What the native engine tells of topics: what was accepted is counted once, whoever published it, by payload bytes.
+import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import type { TopicView } from '../../src/broker/broker.ts';
 import { openRoom, type Room, type RoomOptions, settled } from './room.ts';
@@ -114,5 +115,32 @@ test('what a bridge gathers on several topics reaches each receiver in order, by
       ['b', [2, 3]],
       ['longer', [4, 6]],
     ]),
+  );
+});
+
+test('runs from a bridge arrive as single publishes would, and a refused run never arrives under another topic', async () => {
+  await open({ authorizer: { publish: (_, topic) => topic !== 'denied' } });
+  const client = await room.client('all', { version: 4 });
+  await client.subscribe('#', 0);
+  const local = room.broker.attach({ clientId: 'l', username: null, kind: 'bridge', bridge: 'nng:l', trusted: false });
+  const bytes = Buffer.from(Array.from({ length: 4000 }, (_, i) => 97 + (i % 23)));
+  const allowed = ['a', 'four', 'plant/line/7', 'long/'.repeat(30)];
+  const run = fc.record({
+    topic: fc.constantFrom(...allowed, 'denied', 'wild/#'),
+    length: fc.constantFrom(0, 3, 8, 70, 300),
+    count: fc.integer({ min: 1, max: 6 }),
+  });
+  await fc.assert(
+    fc.asyncProperty(fc.array(run), async (runs) => {
+      const expected: string[] = [];
+      for (const { topic, length, count } of runs) {
+        const stride = length + 9;
+        local.publishSoon(topic, bytes, 0, length, count, stride);
+        for (let i = 0; i < count && allowed.includes(topic); i++)
+          expected.push(`${topic} ${bytes.subarray(i * stride, i * stride + length)}`);
+      }
+      await settled();
+      expect((await client.messages()).map(({ topic, payload }) => `${topic} ${payload}`)).toEqual(expected);
+    }),
   );
 });

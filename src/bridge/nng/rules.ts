@@ -9,6 +9,7 @@ import { copyBytes } from '../../base/writer.ts';
 import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import type { Compat, ForwardOptions, SubscriptionOptions } from '../bridge.ts';
+import { FrameHead, FrameHeads } from './heads.ts';
 
 /** Topics remembered for each rule; past it the memory starts again. */
 const CACHED_HEADS = 1024;
@@ -83,26 +84,9 @@ interface CompiledRule {
   readonly template: Template;
 }
 
-interface CachedTopic {
-  readonly rule: CompiledRule;
-  readonly bytes: Uint8Array;
-  /** null: no Topic Name. */
-  readonly topic: string | null;
-  /**
-   * The body's beginning up to the payload, where every longer body that begins so is matched by this rule; else null.
-   */
-  readonly head: Uint8Array | null;
-}
-
-/** Power of two; topics that share a slot take turns. */
-const TOPIC_SLOTS = 4096;
-/** Power of two: topics with the same hash, in the lower bits, have so many slots together. */
-const TOPIC_WAYS = 4;
-
 /**
- * Takes frames apart by a bridge's subscription rules. The fields of a result are valid until the next call. Allocates
- * only for topics that it has not seen lately: the frame before is compared first, then a table by the bytes of the
- * topic.
+ * Splits frames by a bridge's subscription rules. The fields of a result are valid until the next call. Allocates only
+ * for topics that it has not seen recently.
  */
 export class Extractor {
   /** Index of the rule in the configuration, -1 for the fallback. */
@@ -123,13 +107,9 @@ export class Extractor {
   private readonly rules: CompiledRule[];
   /** The same, by the first byte of the body that they can match. */
   private readonly byFirst: CompiledRule[][] = [];
-  private readonly topics: (CachedTopic | undefined)[] = new Array(TOPIC_SLOTS).fill(undefined);
-  /** Of the slots of a topic, the one that a new topic takes. */
-  private nextWay = 0;
-  /** The last match whose head alone decides: bodies that begin with these bytes match the same way. */
-  private lastHead: Uint8Array = NO_BYTES;
-  private lastRule: CompiledRule | null = null;
-  private lastTopic = '';
+  private readonly heads = new FrameHeads<CompiledRule>();
+  /** Of the last match; null where its topic comes from the payload. */
+  private head: FrameHead<CompiledRule> | null = null;
 
   constructor(rules: readonly SubscriptionOptions[], compat: Compat) {
     this.compat = compat;
@@ -146,11 +126,11 @@ export class Extractor {
    */
   extract(bytes: Uint8Array, start: number, end: number): Extraction {
     if (end <= start) return 'unmatched';
-    const head = this.lastHead;
-    if (this.lastRule !== null && end - start > head.length && startsWith(bytes, start, head)) {
-      this.take(this.lastRule, this.lastTopic, start + head.length);
-      return 'match';
-    }
+    const head = this.heads.predict(bytes, start, end);
+    return head === null ? this.search(bytes, start, end) : this.takeHead(head, start);
+  }
+
+  private search(bytes: Uint8Array, start: number, end: number): Extraction {
     const rules = this.byFirst[bytes[start]];
     for (let i = 0; i < rules.length; i++) {
       const rule = rules[i];
@@ -172,10 +152,10 @@ export class Extractor {
    * extract() has just matched, are matched in the same way. At least 1.
    */
   alike(bytes: Uint8Array, start: number, stride: number, count: number): number {
-    const head = this.lastHead;
-    if (this.payloadStart !== start + head.length || !startsWith(bytes, start, head)) return 1;
+    const { head, heads } = this;
+    if (head === null || !head.decisive) return 1;
     let same = 1;
-    for (let at = start + stride; same < count && startsWith(bytes, at, head); at += stride) same++;
+    for (let at = start + stride; same < count && heads.isAt(head, bytes, at); at += stride) same++;
     return same;
   }
 
@@ -190,23 +170,24 @@ export class Extractor {
       this.take(rule, '', payloadStart);
       return this.leaveOpen(rule, bytes, start, rule.whole ? start : delimiterAt);
     }
-    const known = this.topicOf(rule, bytes, start, rule.whole ? start : delimiterAt, payloadStart);
-    const { topic, head } = known;
-    this.take(rule, topic ?? '', payloadStart);
-    if (topic === null) return 'invalid-topic';
-    if (head !== null) {
-      this.lastHead = head;
-      this.lastRule = rule;
-      this.lastTopic = topic;
-    }
-    return 'match';
+    const known = this.heads.find(rule, bytes, start, payloadStart);
+    if (known !== null) return this.takeHead(known, start);
+    const topic = makeTopic(rule, bytes.subarray(start, rule.whole ? start : delimiterAt));
+    const head = bytes.subarray(start, payloadStart);
+    return this.takeHead(this.heads.add(new FrameHead(rule, head, topic, this.decides(rule, head))), start);
+  }
+
+  private takeHead(head: FrameHead<CompiledRule>, start: number): Extraction {
+    this.head = head;
+    this.take(head.rule, head.topic ?? '', start + head.length);
+    return head.topic === null ? 'invalid-topic' : 'match';
   }
 
   /** The topic needs fields of the payload: what the frame says of it is told. */
   private leaveOpen(rule: CompiledRule, bytes: Uint8Array, start: number, end: number): Extraction {
     const topic = Buffer.from(bytes.subarray(start, end));
     if (!isUtf8(topic)) return 'invalid-topic';
-    this.lastRule = null;
+    this.head = null;
     this.template = rule.template;
     this.extracted = topic.toString();
     this.suffix = topic.toString('utf8', Math.min(rule.prefix.length, topic.length));
@@ -245,39 +226,12 @@ export class Extractor {
    * Whether every longer body that begins with this head is matched by this rule: no rule before it could want more
    * bytes.
    */
-  private decides(rule: CompiledRule, bytes: Uint8Array, start: number, headEnd: number): boolean {
-    const head = bytes.subarray(start, headEnd);
+  private decides(rule: CompiledRule, head: Uint8Array): boolean {
     for (const other of this.rules) {
       if (other === rule) return true;
       if (startsWith(head, 0, other.needs.subarray(0, head.length))) return false;
     }
     return true;
-  }
-
-  /** Where the message goes. From the table when these bytes were seen. */
-  private topicOf(
-    rule: CompiledRule,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    payloadStart: number,
-  ): CachedTopic {
-    let hash = rule.index;
-    for (let i = start; i < end; i++) hash = Math.imul(hash ^ bytes[i], 0x01000193);
-    const slot = (hash ^ (hash >>> 15)) & (TOPIC_SLOTS - TOPIC_WAYS);
-    for (let i = slot; i < slot + TOPIC_WAYS; i++) {
-      const known = this.topics[i];
-      if (known === undefined || known.rule !== rule || known.bytes.length !== end - start) continue;
-      if (startsWith(bytes, start, known.bytes)) return known;
-    }
-    const copy = Uint8Array.from(bytes.subarray(start, end));
-    const topic = makeTopic(rule, copy);
-    const keeps = topic !== null && this.decides(rule, bytes, start, payloadStart);
-    const head = keeps ? Uint8Array.from(bytes.subarray(start, payloadStart)) : null;
-    const made = { rule, bytes: copy, topic, head };
-    this.nextWay = (this.nextWay + 1) % TOPIC_WAYS;
-    this.topics[slot + this.nextWay] = made;
-    return made;
   }
 }
 

@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Compat, SubscriptionOptions } from '../../../src/bridge/bridge.ts';
+import { FrameHead, FrameHeads } from '../../../src/bridge/nng/heads.ts';
 import { buildFrame } from '../../../src/bridge/nng/outgoing.ts';
 import { Extractor, ForwardHead } from '../../../src/bridge/nng/rules.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
@@ -123,5 +124,32 @@ describe('messages from frames', () => {
       ),
       { numRuns: 2000 },
     );
+  });
+});
+
+describe('the cache of frame heads', () => {
+  test.each([3, 1000, 9000])('%i topics in one chunk keep their meaning when their order changes', (count) => {
+    const extractor = new Extractor([subscription({ remote: 'in/', delim: ':', local: '' })], 'documented');
+    const topics = [1, 1, 1, 7, 7, 0].flatMap((step) =>
+      Array.from({ length: count }, (_, i) => `in/${(i * step) % count}/value`),
+    );
+    const chunk = Buffer.from(topics.map((topic) => `${topic}:x`).join(''));
+    let end = 0;
+    const found = topics.map((topic) => {
+      const start = end;
+      end += topic.length + 2;
+      return extractor.extract(chunk, start, end) === 'match' && extractor.payloadStart === end - 1 && extractor.topic;
+    });
+    expect(found).toEqual(topics);
+  });
+
+  test('a peer cannot fill it with long heads', () => {
+    const heads = new FrameHeads<string>();
+    const cached = [256, 257, 1 << 20].map((length) => {
+      const bytes = Buffer.alloc(length, 'a');
+      heads.add(new FrameHead('rule', bytes, null, true));
+      return heads.find('rule', bytes, 0, length) !== null;
+    });
+    expect(cached).toEqual([true, false, false]);
   });
 });
