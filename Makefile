@@ -24,7 +24,7 @@ NODES ?= 26 24 22
 
 sources := $(shell find src docs -type f 2>/dev/null) README.md scripts/build.ts tsconfig.json package.json package-lock.json
 
-.PHONY: help start build check test bench bench-check bench-console interop fuzz chaos model undo docs drawings pictures dist deb trydeb trynode tryimage limits churn newcomer release reproduce site setup peers clean
+.PHONY: help start build check test bench bench-check bench-console interop fuzz chaos model undo docs drawings pictures dist deb trydeb tryboot trynode tryimage limits churn newcomer release reproduce site setup peers clean
 
 help: ## this list
 	@grep -E '^[a-z-]+:.*## ' Makefile | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 20
@@ -107,6 +107,9 @@ tryimage: ## build the container image and try it (root, buildah, debootstrap)
 
 trydeb: ## try the packages in fresh Debians (after make deb; root, debootstrap, lintian, qemu-user-static for arm): ARCHS="amd64 arm64 armhf"
 	@failed=0; for arch in $(or $(ARCHS),amd64 arm64 armhf); do scripts/trydeb.sh release/tidegate_*_$$arch.deb || failed=1; done; exit $$failed
+
+tryboot: ## try the amd64 package under systemd in an emulated machine of 256 MB (after make deb; root, debootstrap, qemu-system-x86)
+	scripts/tryboot.sh release/tidegate_*_amd64.deb
 
 release: build ## everything of a release in release/, with checksums: archive, packages, bill of materials
 	rm -rf release

@@ -1,7 +1,7 @@
 // What each call of the REST API takes and answers: shapes by method and path, for openapi.ts. A call without a row is
 // described without shapes. A test asks a gateway and compares; to add a call, add its row.
 import type { JsonObject } from './console.ts';
-import { ANY, ANY_OBJECT, FLAG, INT, list, mapOf, nullable, object, ref, TEXT, words } from './shape.ts';
+import { ANY, ANY_OBJECT, FLAG, INT, list, mapOf, NUMBER, nullable, object, ref, TEXT, words } from './shape.ts';
 import { SPARKPLUG_SHAPES } from './sparkplugapi.ts';
 
 export interface RouteShape {
@@ -54,6 +54,21 @@ const MQTT_DOCUMENT = ref('MqttBridge');
 const NANOMQ_BLOCK: JsonObject = mapOf(ref('MqttBridge'));
 const NANOMQ_NODES = object({ bridge: object({ nodes: list(ANY_OBJECT) }) });
 
+const SETTINGS = mapOf({ type: ['string', 'number', 'boolean'] });
+const SAMPLE = { 'topic?': TEXT, 'payload?': TEXT, 'payload_base64?': TEXT, 'qos?': INT, 'retain?': FLAG };
+const RULE_OUTCOME = { outcome: words('passed', 'filtered', 'error'), 'reason?': TEXT, ...SAMPLE };
+const RULE_TEST: RouteShape = {
+  body: object({
+    rule: { oneOf: [TEXT, ref('Rule')] },
+    ...SAMPLE,
+    'clientid?': TEXT,
+    'username?': TEXT,
+    'live?': object({ 'seconds?': NUMBER, 'count?': INT }),
+  }),
+  data: { oneOf: [object(RULE_OUTCOME), list(object({ from: object(SAMPLE), ...RULE_OUTCOME }))] },
+};
+const REMOTE_RULE = object({ remote_topic: TEXT, 'local_topic?': TEXT, 'qos?': INT }, { additionalProperties: true });
+
 export const ROUTE_SHAPES: ReadonlyMap<string, RouteShape> = new Map<string, RouteShape>([
   ['GET /healthz', { whole: object({ status: TEXT }) }],
   ['GET /readyz', { whole: object({ status: TEXT }, { additionalProperties: TEXT }) }],
@@ -84,15 +99,21 @@ export const ROUTE_SHAPES: ReadonlyMap<string, RouteShape> = new Map<string, Rou
   [
     'POST /api/v4/config',
     {
-      body: object(
-        { values: mapOf({ type: ['string', 'number', 'boolean'] }), 'check?': FLAG },
-        { example: { values: { 'log.level': 'debug' } } },
-      ),
+      body: object({ values: SETTINGS, 'check?': FLAG }, { example: { values: { 'log.level': 'debug' } } }),
       data: ANY_OBJECT,
     },
   ],
   ['GET /api/v4/reload', { data: ANY_OBJECT }],
-  ['POST /api/v4/reload', { data: ref('ReloadReport') }],
+  ['POST /api/v4/reload', { body: object({ data: SETTINGS }), data: ref('ReloadReport') }],
+  [
+    'GET /api/v4/metrics',
+    { whole: object({ metrics: list(ANY_OBJECT), cpuinfo: TEXT, memory: TEXT, connections: INT }) },
+  ],
+  ['POST /api/v4/bridges/sub/{name}', { ...KEPT, body: object({ data: object({ subscription: list(REMOTE_RULE) }) }) }],
+  [
+    'POST /api/v4/bridges/unsub/{name}',
+    { ...KEPT, body: object({ data: object({ unsubscription: list(object({ topic: TEXT })) }) }) },
+  ],
   ...bridgeShapes('/api/v4/mqtt/bridges', MQTT_DOCUMENT),
   ...bridgeShapes('/api/v4/nng/bridges', NNG_DOCUMENT),
   ['GET /api/v4/bridges', { data: NANOMQ_NODES }],
@@ -134,6 +155,7 @@ export const ROUTE_SHAPES: ReadonlyMap<string, RouteShape> = new Map<string, Rou
   ['GET /api/v4/rules', { data: list(object({ name: TEXT }, { additionalProperties: true })) }],
   ['GET /api/v4/rules/{name}', { data: object({ name: TEXT }, { additionalProperties: true }) }],
   ['PUT /api/v4/rules/{name}', { body: ref('Rule'), data: ref('Kept'), creates: true }],
+  ['POST /api/v4/rules/test', RULE_TEST],
   ['DELETE /api/v4/rules/{name}', KEPT],
   ['GET /api/v4/retained', { data: list(ref('Retained')), paged: true }],
   ['GET /api/v4/retained/{topic}', { data: ref('Retained') }],

@@ -56,7 +56,8 @@ class Resting {
     const begin = performance.now();
     this.child = spawn(program, [path.join(root, 'dist/main.js'), 'start', '-c', file], {
       cwd: this.folder,
-      env: { ...process.env, XDG_RUNTIME_DIR: this.folder },
+      // Like the service, without the caller's variables: NODE_EXTRA_CA_CERTS alone can add 90 ms and 2 MB to Node.js.
+      env: { PATH: process.env.PATH, XDG_RUNTIME_DIR: this.folder },
       stdio: ['ignore', 'pipe', 'inherit'],
     });
     let text = '';

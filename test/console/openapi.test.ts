@@ -92,7 +92,7 @@ describe('the description', () => {
       Object.keys(all).map((method) => `${method.toUpperCase()} ${at}`),
     );
     expect([...ROUTE_SHAPES.keys()].filter((key) => !calls.includes(key))).toEqual([]);
-    expect(ROUTE_SHAPES.size).toBeGreaterThan(80);
+    expect(JSON.stringify(description.paths)).not.toContain('"application/json":{"schema":{}}');
   });
 
   it('names every component that it refers to', () => {
@@ -161,6 +161,16 @@ describe('answers', () => {
     await named('POST', '/test_connection', '', { type: 'mqtt', name: 'far' });
     await named('POST', '/test_connection', '', { type: 'nothing' });
     await named('PUT', '/rules/{name}', 'r2', { from: 'a', to: 'b' });
+    for (const more of [
+      { topic: 'a', payload: 'x' },
+      { topic: 'a', payload_base64: '/w==' },
+      { topic: 'z' },
+      { live: { seconds: 0.01 } },
+    ])
+      await named('POST', '/rules/test', '', { rule: 'r2', ...more });
+    await named('POST', '/bridges/sub/{name}', 'far', { data: { subscription: [{ remote_topic: 'down' }] } });
+    await named('POST', '/bridges/unsub/{name}', 'far', { data: { unsubscription: [{ topic: 'down' }] } });
+    await named('POST', '/reload', '', { data: { property_size: 32 } });
     await named('DELETE', '/rules/{name}', 'r2');
     await named('POST', '/mqtt/publish', '', { topic: 'a', payload: 'x', clientid: 'k' });
     await named('POST', '/mqtt/publish_batch', '', [{ topic: 'a', payload: 'x', clientid: 'k' }]);

@@ -1,0 +1,55 @@
+#!/usr/bin/env bash
+# The life of the service under systemd. Runs at both boots of the machine of tryboot.sh, and nowhere else: it resets it.
+set -eu
+say() { echo "tryboot: $*"; }
+failed() { say "FAILED: $*"; journalctl -u tidegate -n 20 -o cat --no-pager; exit 1; }
+grep -q systemd.unit=steps.service /proc/cmdline || { say "only for the machine of tryboot.sh"; exit 1; }
+expect() { if [ "$2" = "$3" ]; then say "ok: $1"; else failed "$1: expected '$3', got '$2'"; fi; }
+await() { local end=$((SECONDS + 300)); until "$@"; do ((SECONDS < end)) || failed "timeout: $*"; sleep 1; done; }
+shown() { systemctl show --value -p "$1" tidegate; }
+logged() { journalctl -b "_PID=$(shown MainPID)" -o cat | grep -q "$1"; }
+replaced() { [ "$(shown MainPID)" != "$1" ] && logged GW-READY; }
+receive() { mosquitto_sub -h 127.0.0.1 -c -i away -q 1 -t 'queue/#' -W 120 "$@"; }
+conf=/etc/tidegate/tidegate.conf
+
+if [ ! -e $conf ]; then
+  dpkg -i /root/t.deb >/dev/null
+  await logged GW-READY
+  pid=$(shown MainPID)
+  expect "the install starts it as its user" "$(stat -c %U "/proc/$pid")" tidegate
+  expect "system calls are filtered" "$(awk '/^Seccomp:/ { print $2 }' "/proc/$pid/status")" 2
+  tidegate ctl status >/dev/null || failed "ctl as root"
+  systemctl reload tidegate
+  await logged GW-RELOAD
+  expect "a reload keeps the process" "$(shown MainPID)" "$pid"
+  echo 'broker.profile = small' >>$conf
+  kill -9 "$pid"
+  await replaced "$pid"
+  expect "restarted after a kill" "$(shown NRestarts)" 1
+  sync
+  receive -E
+  seq 500 | mosquitto_pub -h 127.0.0.1 -q 1 -t queue/a -l
+  # Resets the machine at once: what is only in the page cache is lost, as in a power cut.
+  echo b >/proc/sysrq-trigger
+fi
+
+await logged GW-READY
+say "ok: started at boot"
+pid=$(shown MainPID)
+dpkg -i /root/t.deb >/dev/null
+await replaced "$pid"
+say "ok: an upgrade restarts it"
+expect "500 acknowledged messages outlive reset and upgrade" "$(receive -C 500 | cksum)" "$(seq 500 | cksum)"
+systemctl stop tidegate
+expect "a clean stop" "$(shown Result)" success
+echo 'mqtt.max_qos = many' >>$conf
+systemctl start tidegate
+await systemctl --quiet is-failed tidegate
+expect "an invalid configuration is not retried" "$(shown ExecMainStatus) $(shown NRestarts)" "78 0"
+sed -i '$d' $conf
+systemctl start tidegate
+await logged GW-READY
+pid=$(shown MainPID)
+dpkg --purge tidegate >/dev/null
+expect "a purge leaves no process or folder" "$(ls -d "/proc/$pid" /{etc,run,var/lib,var/log}/tidegate 2>/dev/null)" ""
+say "all passed"
