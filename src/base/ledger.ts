@@ -73,12 +73,12 @@ const SHARES: Readonly<Record<Kept, number>> = { sessions: 1, subscriptions: 1 /
 const TREES_SHARE = 3 / 4;
 
 /** The bytes of one kind. Hot paths hold on to their account: finding it by name costs more than the addition. */
-export interface Account {
+export interface LedgerAccount {
   bytes: number;
 }
 
-function newAccounts(): Record<Kind, Account> {
-  return Object.fromEntries(KINDS.map((kind) => [kind, { bytes: 0 }])) as Record<Kind, Account>;
+function newAccounts(): Record<Kind, LedgerAccount> {
+  return Object.fromEntries(KINDS.map((kind) => [kind, { bytes: 0 }])) as Record<Kind, LedgerAccount>;
 }
 
 export class Ledger {
@@ -86,7 +86,7 @@ export class Ledger {
   keptLimit = 0;
   /** Bytes of everything; 0 = no limit. Each kind has a bound of its own; this one is for all of them at once. */
   totalLimit = 0;
-  readonly accounts: Readonly<Record<Kind, Account>> = newAccounts();
+  readonly accounts: Readonly<Record<Kind, LedgerAccount>> = newAccounts();
   private readonly sources: { readonly kind: Kind; readonly read: () => number }[] = [];
 
   /** Something is kept, or, with a negative number, kept no longer. */

@@ -2,7 +2,7 @@
 // (MQTT 5.0 and 3.1.1 section 4.3.3). One per connection; publish.ts begins exchanges, served.ts passes PUBREL, acks.ts
 // says how the messages fared. An identifier is remembered only with its message: a refusal frees it, whatever has
 // become of the connection that brought it.
-import type { Account } from '../base/ledger.ts';
+import type { LedgerAccount } from '../base/ledger.ts';
 import type { Hold, Publication } from '../mqtt/message.ts';
 import { type AckPacket, PUBCOMP, PUBREC, type Version } from '../mqtt/packet.ts';
 import { PACKET_IDENTIFIER_NOT_FOUND, SUCCESS } from '../mqtt/reason.ts';
@@ -19,7 +19,7 @@ export class Exchanges implements AckUser {
   open = 0;
   readonly failed: () => void;
   private readonly core: Core;
-  private readonly account: Account;
+  private readonly account: LedgerAccount;
   private readonly session: Session;
   private readonly version: Version;
 
