@@ -70,6 +70,11 @@ export class AuthCounters {
   }
 }
 
+/** Whether a refusal with this code counts towards auth.limits. */
+function isFailedGuess(reasonCode: number): boolean {
+  return reasonCode === NOT_AUTHORIZED || reasonCode === BAD_USER_NAME_OR_PASSWORD;
+}
+
 function refuse(why: string, reasonCode = NOT_AUTHORIZED): AuthResult {
   return { accepted: false, reasonCode, why };
 }
@@ -230,9 +235,10 @@ export class ChainAuthenticator implements Authenticator {
     // others.
     if (this.limits.locked(remoteAddress, username)) return refuse('locked');
     const judged = await hook.authenticate(result.identity, credentials.password);
+    if (this.limits.locked(remoteAddress, username)) return refuse('locked');
     if (judged !== 'allowed') {
       const { reasonCode, why } = refusalOf(judged);
-      if (judged === 'refused') this.limits.failed(remoteAddress, username);
+      if (isFailedGuess(reasonCode)) this.limits.failed(remoteAddress, username);
       return refuse(why, reasonCode);
     }
     if (username !== null) this.limits.passed(remoteAddress, username);
@@ -257,6 +263,8 @@ export class ChainAuthenticator implements Authenticator {
     unknown: (unknown: boolean) => AuthResult,
   ): AuthResult {
     const { remoteAddress, username } = credentials;
+    // Parallel guesses may have caused a lock since this one began: its outcome must not be revealed.
+    if (this.limits.locked(remoteAddress, username)) return refuse('locked');
     if (answer.kind === 'accept') {
       const name = answer.username === undefined ? username : answer.username;
       // Users were reloaded while a hash was computed or a server asked: what holds now decides.
@@ -268,7 +276,7 @@ export class ChainAuthenticator implements Authenticator {
     }
     const result = answer.kind === 'unknown' ? unknown(true) : refuse(answer.why, answer.reasonCode);
     // A server that is down or a full line says nothing about who asked.
-    if (!result.accepted && result.reasonCode === NOT_AUTHORIZED) this.limits.failed(remoteAddress, username);
+    if (!result.accepted && isFailedGuess(result.reasonCode)) this.limits.failed(remoteAddress, username);
     return result;
   }
 }

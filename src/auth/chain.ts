@@ -1,6 +1,7 @@
 // Builds who may connect and what they may do, for every listener, and rebuilds it at reload. Called by
 // gateway/gateway.ts. Files are read whole before anything changes: at start an error stops it, at reload the last good
 // state stays and the result says why. Users and rights change as one unit. Nothing here fails open.
+
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Via } from '../mqtt/message.ts';
 import { AbsentAccess } from './absent.ts';
@@ -17,6 +18,7 @@ import { couldKnow, type Realm, revoked, vouches } from './realm.ts';
 import { type AuthDeps, loadRealms, type RealmsState, type Tools } from './realms.ts';
 import { stableSecret } from './secret.ts';
 import type { UserTable } from './users.ts';
+import { abandon } from './verdict.ts';
 
 /**
  * Password hashes that are computed at once, and that may wait: a hash of 100 ms and 1,024 waiting are a minute's work.
@@ -262,7 +264,9 @@ export class AccessControl {
   deniesSubscription(identity: Identity, topicFilter: string): boolean {
     const { accounts } = realmOf(this.state, identity.listener);
     if ((accounts === null && identity.via !== 'ldap') || identity.internal) return false;
-    return this.access(identity.listener).authorizer.subscribe(identity, topicFilter, 0) === false;
+    const verdict = this.access(identity.listener).authorizer.subscribe(identity, topicFilter, 0);
+    abandon(verdict);
+    return verdict === false;
   }
 
   /** Who may come in where and what decides on rights, for people: names only. */

@@ -227,7 +227,7 @@ export class HttpAuth implements UserSource, Rights {
   ): Promise<HttpOutcome> {
     const request = template.fill(fields);
     if (request === null) return 'refused';
-    const key = cache === null ? '' : `${request.path} ${request.body}`;
+    const key = cache === null ? '' : `${template.where} ${request.path} ${request.body}`;
     const known = cache?.get(key);
     if (known !== undefined) return known;
     const { timeoutMs } = this;

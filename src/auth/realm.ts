@@ -74,6 +74,8 @@ function isUser({ users }: Realm, username: string | null): boolean {
  */
 export function revoked(before: Realm, after: Realm, username: string | null, via?: Via): boolean {
   if (before.identity !== after.identity) return true;
+  if (via === 'token' && before.token?.mark !== after.token?.mark) return true;
+  if (via === 'http' && after.remote === null) return true;
   if (via === 'ldap') return after.directory === null || after.directory.bars(username) || isUser(after, username);
   if (via === 'hook') {
     return isUser(after, username) || after.hook === null || before.name !== after.name;

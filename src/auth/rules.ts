@@ -96,6 +96,7 @@ function subjectTest(options: AclRuleOptions, { groupsOf }: RulesOptions, where:
 
 const CLIENT_ID = '$' + '{clientid}';
 const USERNAME = '$' + '{username}';
+const PLACEHOLDERS = /\$\{(?:clientid|username)\}/g;
 
 /** A topic of a rule, prepared. */
 class RuleTopic {
@@ -136,7 +137,9 @@ class RuleTopic {
       if (/[+#]/.test(clientId) || /[+#]/.test(username)) return 'unsafe';
       // A slash would move a right to levels that the rule does not speak of; a denial may reach further.
       if (allow && (clientId.includes('/') || username.includes('/'))) return false;
-      text = text.replaceAll(CLIENT_ID, () => clientId).replaceAll(USERNAME, () => username);
+      text = text.replace(PLACEHOLDERS, (found) => (found === CLIENT_ID ? clientId : username));
+      // Clients choose their names: a leading $SYS must come from the rule itself.
+      if (allow && text.startsWith('$') && this.text.search(PLACEHOLDERS) === 0) return false;
       own = text.split('/');
     }
     // What a wildcard does not grant [MQTT-4.7.2-1] it may well deny: topics that begin with $.

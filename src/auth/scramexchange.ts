@@ -237,6 +237,8 @@ class ScramExchange implements EnhancedExchange {
     const proven = proves(keys, authMessage, final.proof) && method.knows(first.username);
     const { remoteAddress, listener } = this.credentials;
     const { limits, markNow } = method.tools;
+    // Parallel exchanges may have caused a lock since the challenge.
+    if (limits.locked(remoteAddress, first.username)) return refuse('locked');
     if (!proven) {
       limits.failed(remoteAddress, first.username);
       return refuse(method.knows(first.username) ? 'bad-password' : 'unknown-user');

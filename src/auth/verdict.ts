@@ -4,9 +4,17 @@ import type { Verdict } from './auth.ts';
 
 /** A promise of it rejects only where nobody denies and somebody could not say. */
 export function allOf(verdicts: readonly Verdict[]): Verdict {
-  if (verdicts.includes(false)) return false;
+  if (verdicts.includes(false)) {
+    verdicts.forEach(abandon);
+    return false;
+  }
   if (verdicts.every((verdict) => verdict === true)) return true;
   return settled(verdicts);
+}
+
+/** For a verdict that will not be awaited: its rejection must not end the process. The source logs its own failure. */
+export function abandon(verdict: Verdict): void {
+  if (typeof verdict !== 'boolean') verdict.catch(() => {});
 }
 
 async function settled(verdicts: readonly Verdict[]): Promise<boolean> {

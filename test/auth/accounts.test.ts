@@ -368,3 +368,12 @@ describe('a large book of accounts', () => {
     expect(existsSync(folder.at('huge'))).toBe(false);
   });
 });
+
+it('a client id that begins with $ gains no topics of the server from a role, and escapes no denial', () => {
+  const allowed = (entry: string, allow: boolean, topic: string) =>
+    judgeOf([['publishClientSend', entry, allow]]).judge({ ...U, clientId: '$CONTROL' }, 'publish', topic)?.allowed;
+  expect(allowed('%c/#', true, '$CONTROL/dynamic-security/v1')).toBeUndefined();
+  expect(allowed('%c/#', false, '$CONTROL/x')).toBe(false);
+  expect(allowed('%c/#', false, 'other')).toBeUndefined();
+  expect(allowed('$own/%c', true, '$own/$CONTROL')).toBe(true);
+});

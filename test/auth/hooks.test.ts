@@ -155,6 +155,27 @@ describe('authenticate', () => {
     }
   });
 
+  describe.each([false, true])('with allow_anonymous = %s', (allowAnonymous) => {
+    it.each([
+      [0x86, 'locked'],
+      [0x87, 'locked'],
+      [0x88, 'hook-refused'],
+    ] as const)('three refusals with code %i are followed by %s', async (code, then) => {
+      const control = await hooked({ authenticate: () => code }, { allowAnonymous, limits: LIMITS });
+      for (let i = 0; i < 3; i++) await login(control, 'bob', 'guess');
+      expect(await login(control, 'bob', 'guess')).toBe(then);
+    });
+
+    it('guesses that are in progress when the lock begins reveal nothing', async () => {
+      const control = await hooked(
+        { authenticate: async (_client, _name, password) => String(password) === 'right' },
+        { allowAnonymous, limits: LIMITS },
+      );
+      const words = await Promise.all(['a', 'b', 'c', 'd', 'right'].map((guess) => login(control, 'bob', guess)));
+      expect(words.slice(2)).toEqual(['hook-refused', 'locked', 'locked']);
+    });
+  });
+
   it('counts no failure for a client that it lets in, nor for one it could not judge', async () => {
     let fail = false;
     const authenticate = (): boolean => {

@@ -1,10 +1,13 @@
 // NanoMQ's http_auth against a server of the test: requests byte by byte, answers, caches, a server that is down.
+
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import type { AccessControl } from '../../src/auth/chain.ts';
 import type { HttpAuthOptions } from '../../src/auth/http.ts';
 import type { HttpRequestOptions } from '../../src/auth/httprequest.ts';
+import { JWT_DEFAULTS } from '../../src/auth/jwt.ts';
+import { allOf } from '../../src/auth/verdict.ts';
 import type { MsgId } from '../../src/base/messages.ts';
 import { build, credentials, deps, Folder, identity, line7, OFF, word } from './support.ts';
 
@@ -430,3 +433,51 @@ describe('a kept connection that the server has closed', () => {
     stop();
   });
 });
+
+it('a cached login does not answer a superuser request with the same path and body', async () => {
+  const other = new Web();
+  other.status = 403;
+  await other.start();
+  onTestFinished(async () => void (await other.stop()));
+  const superReq = request('', { url: `${other.url}/check` });
+  const of = await control(http({ cacheTtlMs: 60_000, authReq: request('/check'), superReq }));
+  const result = await of.access('tcp').authenticator.authenticate(credentials('u', 'p'));
+  expect(result.accepted && result.identity.claims).toEqual(new Map());
+});
+
+it('a reload without the web server revokes its clients, although tokens are still accepted', async () => {
+  const jwt = { ...JWT_DEFAULTS, secret: 's'.repeat(40), keyfile: null };
+  const of = await control(http({ authReq: request('/auth') }), { jwt });
+  const result = await of.reload({ ...OFF, jwt });
+  expect(result.ok && [result.revoked('tcp', 'u', 'http'), result.revoked('tcp', 'u', 'token')]).toEqual([true, false]);
+});
+
+describe('a verdict that is not awaited leaves no unhandled rejection', () => {
+  it('when subscriptions are checked again while the server is down', async () => {
+    web.status = 500;
+    const accountsFile = folder.put('ds.json', '{}');
+    const of = await control(http({ aclReq: request('/acl'), timeoutMs: 50 }), { accountsFile });
+    const unhandled = await unhandledDuring(async () => {
+      expect(of.deniesSubscription(identity('u'), 'a')).toBe(false);
+      await expect(of.access('tcp').authorizer.subscribe(identity('u'), 'a', 0)).rejects.toThrow('does not answer');
+    });
+    expect(unhandled).toEqual([]);
+  });
+
+  it('when another source denies', async () => {
+    const unhandled = await unhandledDuring(() =>
+      expect(allOf([Promise.reject(new Error('down')), false])).toBe(false),
+    );
+    expect(unhandled).toEqual([]);
+  });
+});
+
+async function unhandledDuring(work: () => unknown): Promise<unknown[]> {
+  const seen: unknown[] = [];
+  const note = (error: unknown): void => void seen.push(error);
+  process.on('unhandledRejection', note);
+  onTestFinished(() => void process.off('unhandledRejection', note));
+  await work();
+  await new Promise(setImmediate);
+  return seen;
+}

@@ -169,6 +169,19 @@ describe('token keys', () => {
 
 describe('token reload', () => {
   it.each([
+    [SECRET, false],
+    [`${SECRET} changed`, true],
+    [null, true],
+  ])('revokes by the key also where the token names a local user or nobody: %s', async (secret, gone) => {
+    const more = { allowAnonymous: true, passwordFile: folder.put('pw', line7('ann', 'p')) };
+    const of = await control({ secret: SECRET }, more);
+    const result = await of.reload({ ...OFF, ...more, jwt: secret === null ? null : jwt({ secret }) });
+    if (!result.ok) throw result.error;
+    expect([result.revoked('tcp', 'ann', 'token'), result.revoked('tcp', null, 'token')]).toEqual([gone, gone]);
+    expect(result.revoked('tcp', 'ann', 'users')).toBe(false);
+  });
+
+  it.each([
     ['the same key', SECRET, false],
     ['another key', `${SECRET} changed`, true],
     ['no key', null, true],

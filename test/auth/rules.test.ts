@@ -32,6 +32,19 @@ describe('acl.rules', () => {
     expect(ask(rules('allow'), 'publish', 'b')).toBe(true);
   });
 
+  it.each(['clientid', 'username'])('grants no topics of the server to a %s that begins with $', (field) => {
+    const name = `\${${field}}`;
+    const reads = (set: AclRules, topic: string) => ask(set, 'deliver', topic, '$SYS', { clientId: '$SYS' });
+    expect(reads(rules('deny', { topics: [`${name}/#`, `@${name}/x`] }), '$SYS/x')).toBe(false);
+    expect(reads(rules('allow', { permit: 'deny', topics: [`${name}/#`] }), '$SYS/x')).toBe(false);
+    expect(reads(rules('deny', { topics: [`$own/${name}`] }), '$own/$SYS')).toBe(true);
+  });
+
+  it('does not substitute a placeholder that is part of a client id', () => {
+    const set = rules('deny', { topics: [`d/\${clientid}`] });
+    expect(ask(set, 'publish', 'd/x', 'u', { clientId: `\${username}` })).toBe(false);
+  });
+
   it('tells publish from subscribe', () => {
     const set = rules('deny', { action: 'subscribe', topics: ['s/#'] }, { action: 'publish', topics: ['p/#'] });
     expect(ask(set, 'subscribe', 's/#')).toBe(true);

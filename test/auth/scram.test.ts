@@ -241,3 +241,23 @@ describe('a name that nobody has', () => {
     expect(stableSecret(null, [])).not.toEqual(stableSecret(null, []));
   });
 });
+
+it('a SCRAM proof is refused when a lock has begun since its challenge', async () => {
+  const limits = {
+    perAddress: 2,
+    perUser: 0,
+    perUserAndAddress: 0,
+    windowMs: 60_000,
+    lockMs: 60_000,
+    maxLockMs: 60_000,
+    exempt: [],
+  };
+  const control = await build({ passwords: PASSWORDS, limits });
+  const ends = await Promise.all(['a', 'b', 'c', 'pencil'].map((guess) => converse(exchange(control), 'ann', guess)));
+  expect(ends.map(({ last }) => last.kind === 'refuse' && last.why)).toEqual([
+    'bad-password',
+    'bad-password',
+    'locked',
+    'locked',
+  ]);
+});

@@ -136,6 +136,8 @@ function matchesLine(
   const outer = filled(line.parts, who);
   // A name that would change what the entry means: it gives nothing and denies everything.
   if (outer === null) return !line.allow;
+  // Clients choose their names: a leading $SYS or $CONTROL must come from the entry itself.
+  if (line.allow && outer[0] !== line.parts[0] && outer[0].startsWith('$')) return false;
   if (line.literal) return outer === line.parts ? line.topic === topic : same(outer, parts);
   if (line.topic === '') return false;
   // Filters are compared level by level; only topics of messages keep a leading $ apart [MQTT-4.7.2-1].

@@ -140,7 +140,9 @@ async function* retainedPackets(core: Overriding['core'], filters: readonly stri
       const message = step.value;
       if (filters.length > 1 && sent.has(message.topic)) continue;
       if (filters.length > 1) sent.add(message.topic);
-      if (core.limits.checkRetainSource && !(await sourceMayWrite(core, message))) continue;
+      const verdict = !core.limits.checkRetainSource || sourceMayWrite(core, message);
+      // aedes does not handle errors of this stream: a source that fails counts as a denial.
+      if (!(typeof verdict === 'boolean' ? verdict : await verdict.catch(() => false))) continue;
       const { topic, qos } = message;
       yield { cmd: 'publish', topic, qos, payload: asBuffer(message.payload), retain: true };
     }

@@ -69,10 +69,17 @@ export class AedesRights {
       decided(verdict);
       return;
     }
+    const isWill = front.destroyed;
+    const failed = (): void => {
+      if (isWill) this.core.stats.deniedWill++;
+      done(new Error('the source of rights does not answer'));
+    };
+    // It may reject before its turn comes.
+    if (typeof verdict !== 'boolean') verdict.catch(() => {});
     // One after the other: what is judged later may not overtake.
     const mine = (front.judging ?? Promise.resolve())
       .then(() => verdict)
-      .then(decided, () => done(new Error('the source of rights does not answer')))
+      .then(decided, failed)
       .then(() => {
         if (front.judging === mine) front.judging = null;
       });
@@ -98,7 +105,7 @@ export class AedesRights {
       done(null);
     };
     if (typeof verdict === 'boolean') decided(verdict);
-    else void verdict.then(decided);
+    else void verdict.then(decided, () => decided(false));
   }
 
   private judged(front: Front, packet: EnginePacket, allowed: boolean, done: Callback): void {

@@ -166,6 +166,48 @@ describe('the engine aedes', () => {
     expect(await back.messages()).toEqual([]);
   });
 
+  describe('with a source of rights that fails', () => {
+    const down = (): Promise<boolean> => Promise.reject(new Error('down'));
+
+    test('drops a will, and counts it', async () => {
+      room = await openAedesRoom({ authorizer: { publish: down } });
+      const will = {
+        topicName: 'w',
+        payload: Buffer.from('w'),
+        qos: 0 as const,
+        retain: false,
+        delayInterval: 0,
+        properties: null,
+      };
+      await (await room.client('a', { ...V4, will })).drop();
+      await settled();
+      expect(room.metric('denied_total', { action: 'will' })).toBe(1);
+    });
+
+    test('closes a client whose message waits behind another, without an unhandled rejection', async () => {
+      room = await openAedesRoom({
+        authorizer: { publish: (_, topic) => (topic === 'a' ? settled().then(() => true) : down()) },
+      });
+      const client = await room.client('c', V4);
+      client.raw('30 03 0001 61 30 03 0001 62');
+      expect(await client.untilClosed()).toEqual([]);
+    });
+
+    test('leaves out a retained message whose publisher cannot be checked', async () => {
+      let failing = '';
+      room = await openAedesRoom({
+        limits: { checkRetainSource: true },
+        authorizer: { publish: (_, topic) => topic !== failing || down() },
+      });
+      const client = await room.client('c', V4);
+      for (const topic of ['r/1', 'r/2']) await client.published(topic, 'x', 1, { retain: true });
+      failing = 'r/1';
+      await client.subscribe('r/+', 0);
+      await settled();
+      expect((await client.messages()).map((m) => m.topic)).toEqual(['r/2']);
+    });
+  });
+
   test('a will needs the right to publish it', async () => {
     room = await openAedesRoom({ authorizer: { publish: (_, topic) => topic !== 'no' } });
     const subscriber = await room.client('s', V4);
