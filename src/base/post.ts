@@ -3,7 +3,7 @@
 // but for TLS files. Knows no event and no span.
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { type AgentOptions, Agent as HttpsAgent, request as httpsRequest } from 'node:https';
-import { createSecureContext } from 'node:tls';
+import { type ConnectionOptions, createSecureContext, type SecureVersion } from 'node:tls';
 import type { Clock } from './clock.ts';
 import { errorText, GatewayError } from './errors.ts';
 import { isPemText } from './pem.ts';
@@ -17,6 +17,9 @@ export interface PostTls {
   readonly keyPassword: string | null;
   readonly verify: boolean;
   readonly serverName: string | null;
+  readonly verifyName?: boolean;
+  readonly minVersion?: SecureVersion | null;
+  readonly ciphers?: string | null;
 }
 
 export interface PostOptions {
@@ -120,6 +123,12 @@ function below(url: URL, path: string): URL {
   return whole;
 }
 
+/** How an HTTPS client verifies its server, according to a tls block. */
+export function serverCheck({ verify, verifyName, serverName }: PostTls): ConnectionOptions {
+  const check = { rejectUnauthorized: verify, servername: serverName ?? undefined };
+  return verifyName === false ? { ...check, checkServerIdentity: () => undefined } : check;
+}
+
 /** The files of a tls block. */
 async function readTls(tls: PostTls | null, name: string): Promise<AgentOptions> {
   if (tls === null) return {};
@@ -129,10 +138,11 @@ async function readTls(tls: PostTls | null, name: string): Promise<AgentOptions>
   };
   try {
     const [ca, cert, key] = [await read(tls.ca), await read(tls.cert), await read(tls.key)];
-    const files = { ca, cert, key, passphrase: tls.keyPassword ?? undefined };
+    const strength = { minVersion: tls.minVersion ?? 'TLSv1.2', ...(tls.ciphers ? { ciphers: tls.ciphers } : {}) };
+    const files = { ca, cert, key, passphrase: tls.keyPassword ?? undefined, ...strength };
     // Wrong ones are told now, not with the first request.
     createSecureContext(files);
-    return { ...files, rejectUnauthorized: tls.verify, servername: tls.serverName ?? undefined };
+    return { ...files, ...serverCheck(tls) };
   } catch (error) {
     throw new GatewayError('TRANSPORT-TLS', `${name}: ${errorText(error)}`, error);
   }

@@ -22,8 +22,11 @@ const LIST = '-----BEGIN X509 CRL-----';
 
 /** A PEM text, which may hold a private key, is never part of an error. */
 function failure(file: string, what: string, cause?: unknown): GatewayError {
-  const name = isPemText(file) ? 'PEM text' : file;
-  return new GatewayError('TRANSPORT-TLS', `${name}: ${what}`, cause);
+  return new GatewayError('TRANSPORT-TLS', `${nameOf(file)}: ${what}`, cause);
+}
+
+function nameOf(file: string): string {
+  return isPemText(file) ? 'PEM text' : file;
 }
 
 function readText(file: string, wanted: string, what: string): string {
@@ -104,7 +107,7 @@ export function serverMaterial(options: TlsServerOptions): SecureContextOptions 
     ...(options.sessionTickets === false ? { secureOptions: constants.SSL_OP_NO_TICKET } : {}),
     ...(options.ticketKeys ? { ticketKeys: readTicketKeys(options.ticketKeys) } : {}),
   };
-  return checked(options.certfile, material, ` (with ${options.keyfile})`);
+  return checked(options.certfile, material, ` (with ${nameOf(options.keyfile)})`);
 }
 
 const TICKET_KEYS_BYTES = 48;

@@ -95,7 +95,7 @@ function overUdp(host: string, port: number, bytes: Buffer, fits: Fits, signal: 
       if (packet !== null && fits(packet)) end(null, packet);
     });
     // Connected: what another address sends is not received.
-    socket.connect(port, host, () => socket.send(bytes));
+    socket.connect(port, host, (error?: Error) => (error ? end(error) : socket.send(bytes)));
   });
 }
 

@@ -3,8 +3,10 @@
 // the reason.
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
+import type { ConnectionOptions } from 'node:tls';
 import { errorText, GatewayError } from '../base/errors.ts';
-import { readRegularFile } from '../base/regularfile.ts';
+import { serverCheck } from '../base/post.ts';
+import { clientContext } from './certificate.ts';
 import type { TlsClientOptions } from './transport.ts';
 
 export interface GetOptions {
@@ -26,7 +28,7 @@ export async function httpGet(url: string, options: GetOptions): Promise<GetAnsw
   const limit = AbortSignal.timeout(timeoutMs);
   const signal = AbortSignal.any([options.signal, limit]);
   try {
-    const secure = url.startsWith('https:') ? await tlsOptions(tls) : {};
+    const secure = url.startsWith('https:') ? tlsOptions(tls) : {};
     return await get(url, { headers: { ...options.headers }, agent: false, ...secure }, options.maxBytes, signal);
   } catch (error) {
     const reason = limit.aborted ? `no answer within ${timeoutMs} ms` : errorText(error);
@@ -34,19 +36,8 @@ export async function httpGet(url: string, options: GetOptions): Promise<GetAnsw
   }
 }
 
-async function tlsOptions(tls: TlsClientOptions | null): Promise<RequestOptions> {
-  if (tls === null) return {};
-  const file = (path: string | null): Buffer | undefined => (path === null ? undefined : readRegularFile(path));
-  const [ca, cert, key] = [tls.ca, tls.cert, tls.key].map(file);
-  const { keyPassword, serverName } = tls;
-  return {
-    ca,
-    cert,
-    key,
-    passphrase: keyPassword ?? undefined,
-    servername: serverName ?? undefined,
-    rejectUnauthorized: tls.verify,
-  };
+function tlsOptions(tls: TlsClientOptions | null): ConnectionOptions {
+  return tls === null ? {} : { secureContext: clientContext(tls), ...serverCheck(tls) };
 }
 
 function get(url: string, options: RequestOptions, maxBytes: number, signal: AbortSignal): Promise<GetAnswer> {

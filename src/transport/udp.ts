@@ -30,7 +30,8 @@ class UdpSocket implements DatagramSocket {
   send(bytes: Buffer, port?: number, address?: string): void {
     if (!this.open) return;
     if (this.connected) this.socket.send(bytes);
-    else this.socket.send(bytes, port ?? 0, this.mapped && isIPv4(address ?? '') ? `::ffff:${address}` : address);
+    // Source port 0 means that the sender takes no reply (RFC 768); dgram throws for it.
+    else if (port) this.socket.send(bytes, port, this.mapped && isIPv4(address ?? '') ? `::ffff:${address}` : address);
   }
 
   onMessage(handler: (bytes: Buffer, address: string, port: number) => void): void {
@@ -73,12 +74,14 @@ export async function connectUdp(address: string, port: number): Promise<Datagra
   return new UdpSocket(socket, true);
 }
 
-function settled(socket: Socket, begin: (done: () => void) => void): Promise<void> {
+function settled(socket: Socket, begin: (done: (error?: Error) => void) => void): Promise<void> {
   return new Promise((resolve, reject) => {
     socket.once('error', reject);
-    begin(() => {
+    // dgram reports a failed connect() to its callback, not as an event.
+    begin((error) => {
       socket.removeListener('error', reject);
-      resolve();
+      if (error) reject(error);
+      else resolve();
     });
   });
 }

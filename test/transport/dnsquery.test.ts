@@ -113,3 +113,7 @@ it('a server that is silent ends the question in time; one that is given up ends
   abort.abort();
   await expect(asked).rejects.toThrow('no answer in time');
 });
+
+it('a name server that cannot be connected to fails the query with the reason', async () => {
+  await expect(ask('255.255.255.255:53', 'A')).rejects.toThrow(/EACCES|ENETUNREACH/);
+});

@@ -539,6 +539,12 @@ function describeTls(): void {
       await expect(listen(new Door(), tls)).rejects.toMatchObject({ code: 'TRANSPORT-TLS' });
     });
 
+    it('keeps an inline key out of the error when it does not match the certificate', async () => {
+      await expect(listen(new Door(), { keyfile: readFileSync(device.key, 'utf8') })).rejects.toThrow(
+        '(with PEM text)',
+      );
+    });
+
     it('takes a locked key with its password', async () => {
       const door = new Door();
       const { port } = await listen(door, { certfile: locked.cert, keyfile: locked.key, keyPassword: 'open sesame' });
