@@ -20,6 +20,8 @@ export interface ConnackSeen {
   readonly serverKeepAlive: number | null;
   /** All bytes so far, the identifier put in. */
   readonly bytes: Buffer;
+  /** `bytes` are AUTH packets that the client must answer first: CONNACK is still to come. */
+  readonly pending?: true;
 }
 
 export class ConnackWatch {
@@ -39,6 +41,7 @@ export class ConnackWatch {
     this.held = null;
     const seen = this.look(bytes);
     if (seen === null) this.held = bytes;
+    else if (seen.pending && seen.bytes.length < bytes.length) this.held = bytes.subarray(seen.bytes.length);
     return seen;
   }
 
@@ -55,7 +58,8 @@ export class ConnackWatch {
     try {
       for (let at = 0; ; at = frame.end) {
         if (readFrame(bytes, at, bytes.length, frame, MAX_BYTES) === 0) {
-          return bytes.length > at && !possible(bytes[at] >> 4) ? none : null;
+          if (bytes.length > at && !possible(bytes[at] >> 4)) return none;
+          return at === 0 ? null : { ...none, bytes: bytes.subarray(0, at), pending: true };
         }
         if (frame.type === CONNACK && (frame.flags === 0 || this.version === 3)) break;
         if (this.version !== 5 || frame.type !== AUTH) return none;

@@ -1,6 +1,7 @@
 // Limits of a proxy: connections of one key at a time, events a second, of all and of one key. Kept over reloads by
 // entrance.ts, which asks before it lets a client on. Bounded: a key costs memory only while a connection of it is
 // open, or while it is among those that came last.
+import { boundedKey } from '../base/brief.ts';
 
 /** Open connections by key (an address, a client id). */
 export class ConnectionCount {
@@ -77,8 +78,9 @@ export class KeyedRate {
   private readonly keys = new Map<string, { readonly rate: Rate; bannedUntilMs: number }>();
 
   /** Whether one more of this key fits; it is counted. */
-  take(key: string, { perSecond, burst, banMs }: KeyedRateOptions, nowMs: number): boolean {
+  take(name: string, { perSecond, burst, banMs }: KeyedRateOptions, nowMs: number): boolean {
     if (perSecond === 0) return true;
+    const key = boundedKey(name);
     const known = this.keys.get(key) ?? { rate: new Rate(), bannedUntilMs: 0 };
     this.keys.delete(key);
     this.keys.set(key, known);
@@ -91,7 +93,7 @@ export class KeyedRate {
   }
 
   /** Whether the key is banned: asked before anything costs more than that. */
-  banned(key: string, nowMs: number): boolean {
-    return nowMs < (this.keys.get(key)?.bannedUntilMs ?? 0);
+  banned(name: string, nowMs: number): boolean {
+    return nowMs < (this.keys.get(boundedKey(name))?.bannedUntilMs ?? 0);
   }
 }

@@ -56,6 +56,7 @@
 //   topics/clientpackets.ts  What a client sends once its exchange is open, packet by packet
 //   topics/clientside.ts     The client's end of an exchange: its bytes cut into packets on the way in
 //   topics/cutter.ts         One side of an exchange cut into packets by codec/cutter.ts
+//   topics/deferred.ts       Messages of one server that wait for the client's Receive Maximum
 //   topics/deliveries.ts     Packet identifiers of messages on their way from several servers to one client
 //   topics/ends.ts           What the parts of one client's exchange share: its servers, the way to the client
 //   topics/exchange.ts       One client with the servers of several upstreams, each for its topics

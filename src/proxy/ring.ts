@@ -5,6 +5,8 @@ import { crc32 } from 'node:zlib';
 import type { ServerOptions } from './proxy.ts';
 
 const POINTS_PER_WEIGHT = 160;
+/** Above this sum, weights are scaled down: the ring is built on the event loop. */
+const MAX_TOTAL_WEIGHT = 2000;
 const PORT = /^(.*):([0-9]*)$/s;
 
 export interface Ring {
@@ -17,10 +19,14 @@ export interface Ring {
 export function buildRing(servers: readonly Pick<ServerOptions, 'addr' | 'weight'>[]): Ring {
   const points: { hash: number; addr: string; order: number }[] = [];
   const previous = Buffer.alloc(4);
+  const totalWeight = servers.reduce((sum, { weight }) => sum + weight, 0);
+  // A power of two, so that most changes of the pool leave the points of the other servers as they are.
+  let scale = 1;
+  while (totalWeight * scale > MAX_TOTAL_WEIGHT) scale /= 2;
   for (const { addr, weight } of servers) {
     const base = crc32(hashedName(addr));
     previous.fill(0);
-    for (let i = 0; i < POINTS_PER_WEIGHT * weight; i++) {
+    for (let i = 0; i < POINTS_PER_WEIGHT * weight * scale; i++) {
       const hash = crc32(previous, base);
       points.push({ hash, addr, order: points.length });
       previous.writeUInt32LE(hash);

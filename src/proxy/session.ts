@@ -142,6 +142,10 @@ export class ProxySession implements Counts {
       down.counting((chunk) => {
         const seen = watch.push(chunk);
         if (seen === null) return;
+        if (seen.pending) {
+          pass(seen.bytes);
+          return;
+        }
         if (seen.reasonCode !== null) home.connackSeen(seen.reasonCode);
         // [MQTT-3.2.2-21]
         if (seen.serverKeepAlive !== null && idleTimeoutMs === null) this.idleMs = idleOf(seen.serverKeepAlive);

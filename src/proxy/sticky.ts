@@ -1,6 +1,7 @@
 // Which server each client was led to the last time (`sticky` of a pool): a key, such as the client id, finds it again
 // until it has not been used for a while. Made by pool.ts. Bounded in entries; the one that was used longest ago goes
 // first. Kept over reloads, not over restarts. Source: HAProxy, stick-table and stick on.
+import { boundedKey } from '../base/brief.ts';
 
 interface Entry {
   /** Of the server. */
@@ -27,7 +28,8 @@ export class StickyTable {
   }
 
   /** The address of the server, null where there is none or its time is over. */
-  find(key: string, nowMs: number): string | null {
+  find(name: string, nowMs: number): string | null {
+    const key = boundedKey(name);
     const entry = this.entries.get(key);
     if (entry === undefined) return null;
     if (entry.open > 0 || nowMs < entry.untilMs) return entry.address;
@@ -36,7 +38,8 @@ export class StickyTable {
   }
 
   /** A client is connected to this server. */
-  enter(key: string, address: string, nowMs: number): void {
+  enter(name: string, address: string, nowMs: number): void {
+    const key = boundedKey(name);
     const entry = this.entries.get(key) ?? { address, open: 0, untilMs: 0 };
     this.entries.delete(key);
     this.entries.set(key, entry);
@@ -46,7 +49,8 @@ export class StickyTable {
   }
 
   /** It has gone: the time runs from now on. */
-  leave(key: string, nowMs: number): void {
+  leave(name: string, nowMs: number): void {
+    const key = boundedKey(name);
     const entry = this.entries.get(key);
     if (entry === undefined) return;
     entry.open = Math.max(0, entry.open - 1);

@@ -216,3 +216,11 @@ describe('the ring', () => {
     expect(hashes.every((hash, i) => i === 0 || hash > hashes[i - 1])).toBe(true);
   });
 });
+
+it('a ring of large weights is bounded, and keeps the proportions and every server', () => {
+  const { servers } = buildRing([3000, 1500, 1].map((weight, i) => ({ addr: `s${i}:1`, weight })));
+  const points = (addr: string): number => servers.filter((one) => one === addr).length;
+  expect(servers.length).toBeLessThan(330_000);
+  expect(points('s0:1') / points('s1:1')).toBeCloseTo(2, 1);
+  expect(points('s2:1')).toBeGreaterThan(0);
+});

@@ -34,10 +34,11 @@ describe('the first packet of a server', () => {
     const bytes = Buffer.concat([hex('f0 02 18 00'), connack(0), hex('30 03 00 01 61')]);
     for (let cut = 1; cut < 9; cut++) {
       const watch = new ConnackWatch(5, 'x');
-      expect(watch.push(bytes.subarray(0, cut))).toBeNull();
+      const early = watch.push(bytes.subarray(0, cut))?.bytes.toString('hex') ?? '';
+      expect(early).toBe(cut < 4 ? '' : 'f0021800');
       const seen = watch.push(bytes.subarray(cut));
       expect(seen?.reasonCode).toBe(0);
-      expect(seen?.bytes.toString('hex')).toBe('f0021800' + '200700000412000178' + '3003000161');
+      expect(early + seen?.bytes.toString('hex')).toBe('f0021800' + '200700000412000178' + '3003000161');
     }
   });
 

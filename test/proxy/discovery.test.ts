@@ -236,6 +236,21 @@ it('http_sd labels give weight and backup, a token goes with the request, an unc
   made.pool.stop();
 });
 
+it.each([
+  [['10.0.0.1:1'], null],
+  [[], 'the answer has no servers'],
+])('after a failure, "not modified" restores the state of the last answer %j', async (list, error) => {
+  const made = make({ type: 'http' });
+  const pages = [page(list, { etag: '"1"' }), page('', {}, 500)];
+  made.web.answer = async () => pages.shift() ?? page('', {}, 304);
+  await made.pool.start();
+  await pass(made, 10_000);
+  expect(made.pool.view().discovery?.error).toBe('HTTP 500');
+  await pass(made, 10_000);
+  expect(made.pool.view().discovery?.error).toBe(error);
+  made.pool.stop();
+});
+
 describe('Consul', () => {
   const service = (address: string, extra: object = {}) => ({
     Node: { Address: '10.9.9.9' },

@@ -1,6 +1,8 @@
 // Counts and rates.
+import { serialize } from 'node:v8';
 import { describe, expect, it } from 'vitest';
 import { ConnectionCount, KeyedRate, Rate } from '../../src/proxy/limits.ts';
+import { StickyTable } from '../../src/proxy/sticky.ts';
 
 describe('a connection count', () => {
   it('lets in as many as allowed, and others when some have left', () => {
@@ -65,5 +67,25 @@ describe('a rate', () => {
     expect(rate.owe(5, 10, 0)).toBe(500);
     expect(rate.owe(0, 10, 0)).toBe(0);
     expect(rate.owe(1, 10, 600)).toBe(0);
+  });
+});
+
+describe('long keys are told apart without being kept', () => {
+  const [one, other] = ['1', '2'].map((end) => 'x'.repeat(60_000) + end);
+
+  it('by a rate', () => {
+    const rate = new KeyedRate();
+    const options = { perSecond: 1, burst: 1, banMs: 1000 };
+    expect([one, other, one].map((key) => rate.take(key, options, 0))).toEqual([true, true, false]);
+    expect(rate.banned(one, 0)).toBe(true);
+    expect(serialize(rate).length).toBeLessThan(1000);
+  });
+
+  it('by a sticky table', () => {
+    const table = new StickyTable(1000, 10);
+    table.enter(one, 'a', 0);
+    table.leave(one, 0);
+    expect(serialize(table).length).toBeLessThan(1000);
+    expect([table.find(one, 0), table.find(other, 0), table.find(one, 1000)]).toEqual(['a', null, null]);
   });
 });

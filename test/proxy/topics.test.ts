@@ -1,6 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
 // One client and the servers of several upstreams, by topic: packets in and out of a proxy without sockets, with a clock of our own.
-import { afterEach, describe, expect, it } from 'vitest';
+import { readFileSync } from 'node:fs';
+import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { newFrame } from '../../src/codec/codec.ts';
 import { readFrame } from '../../src/codec/frame.ts';
 import * as types from '../../src/mqtt/packet.ts';
@@ -11,6 +12,7 @@ import type { ProxyOptions, TopicRoutingOptions } from '../../src/proxy/proxy.ts
 import { UpstreamTable } from '../../src/proxy/topics/table.ts';
 import { listenMemory } from '../../src/transport/memory.ts';
 import type { Connection, Listener } from '../../src/transport/transport.ts';
+import { Folder } from '../auth/support.ts';
 import { type AnyPacket, decodeFrame, encodeAny, type PublishPacket } from '../harness/packets.ts';
 import {
   connectPacket,
@@ -593,6 +595,105 @@ describe('a client of a proxy with topics', () => {
   });
 });
 
+it.each<[string, Partial<ProxyOptions>]>([
+  ['topics', {}],
+  ['one server', { topics: [] }],
+  ['one server and a filter', { topics: [], filter: OPEN_FILTER }],
+])('enhanced authentication passes a proxy with %s', async (_, fields) => {
+  const { dial, at } = await stage({}, { ...fields, set: { ...proxyOptions().set, clientId: 'given' } });
+  const properties = { authenticationMethod: 'm' };
+  const client = await dial({ version: 5, clientId: '', properties });
+  const server = at('main');
+  server.news();
+  for (const [from, to] of [
+    [server, client],
+    [client, server],
+    [server, client],
+    [client, server],
+  ]) {
+    from.send({ type: types.AUTH, reasonCode: 0x18, properties });
+    await settled();
+    expect(to.news()).toEqual(['AUTH']);
+  }
+  server.send(connack());
+  await settled();
+  expect(client.got).toMatchObject([{ type: types.CONNACK, properties: { assignedClientIdentifier: 'given' } }]);
+});
+
+describe('messages that wait for the Receive Maximum of a client', () => {
+  const large = (topic: string, count: number): AnyPacket[] =>
+    Array.from({ length: count }, () => publish(topic, 0, 0, { payload: Buffer.alloc(40_000) }));
+
+  /** Two servers have one message each with the client, and one each waiting. */
+  async function crowded(qos: types.Qos, routing: Partial<TopicRoutingOptions> = {}) {
+    const made = await stage(routing);
+    const client = await made.enter({
+      version: 5,
+      cleanStart: false,
+      keepAlive: 10,
+      properties: { receiveMaximum: 2 },
+    });
+    for (const [i, name] of ['main', 'plant', 'main', 'plant'].entries()) {
+      made.at(name).send(publish(name, qos, i + 1));
+      await settled();
+    }
+    expect(client.news()).toEqual([`PUBLISH main q${qos} 1`, `PUBLISH plant q${qos} 2`]);
+    return { ...made, client };
+  }
+
+  it.each([0, 3])('do not hold up PUBREL, and keep their order, with %i large ones among them', async (count) => {
+    const { client, at } = await crowded(2);
+    client.send(ack(types.PUBREC, 1), ack(types.PUBREC, 2));
+    await settled();
+    at('main').send(...large('main', count), ack(types.PUBREL, 1));
+    await settled();
+    expect(client.news()).toEqual(['PUBREL 1 0']);
+    client.send(ack(types.PUBCOMP, 1));
+    await settled();
+    expect(client.news()).toEqual(['PUBLISH main q2 3', ...Array(count).fill('PUBLISH main q0 0')]);
+  });
+
+  it('do not hold up the acknowledgement of what the client publishes', async () => {
+    const { client, at } = await crowded(1);
+    client.send(publish('main', 1, 9));
+    await settled();
+    at('main').send(ack(types.PUBACK, 9));
+    await settled();
+    expect(client.news()).toEqual(['PUBACK 9 0']);
+  });
+
+  it('close the client when more than its memory lies before a PUBREL', async () => {
+    const { client, at } = await crowded(2, { maxHeldBytes: 100_000 });
+    at('main').send(...large('main', 3));
+    await settled();
+    expect(client.news()).toEqual(['DISCONNECT 151']);
+  });
+
+  it('are forgotten with the connection to their server', async () => {
+    const { client, away } = await crowded(1, { lost: 'wait' });
+    await away('plant');
+    client.send(ack(types.PUBACK, 1), ack(types.PUBACK, 2));
+    await settled();
+    expect(client.news()).toEqual(['PUBLISH main q1 3']);
+  });
+
+  it('pause their server, which is still pinged and does not count as lost', async () => {
+    const { client, at, advance } = await crowded(1);
+    at('main').send(...large('main', 2));
+    for (let i = 0; i < 4; i++) {
+      client.send({ type: types.PINGREQ });
+      await settled();
+      await advance(8000);
+      for (const name of Object.keys(PLACES)) at(name).send({ type: types.PINGRESP });
+    }
+    expect(client.news()).toEqual(Array(4).fill('PINGRESP'));
+    expect(at('main').news()).toEqual(Array(4).fill('PINGREQ'));
+    client.send(ack(types.PUBACK, 1));
+    await settled();
+    expect(client.news()).toEqual(['PUBLISH main q1 3', 'PUBLISH main q0 0', 'PUBLISH main q0 0']);
+  });
+});
+
 describe('a client of 3.1', () => {
   it('whose user name is no text is refused: it could not be written again', async () => {
     const { servers, dial } = await stage();
@@ -737,6 +838,23 @@ describe('a server that is lost', () => {
     const client = await dial({ cleanStart: false });
     expect([client.news(), client.closed]).toEqual([[], true]);
     expect([servers.get('main'), servers.get('alarms')].map((list) => list?.at(-1)?.news())).toEqual([[], []]);
+  });
+
+  it('is named once in the access log, however often it was dialled', async () => {
+    const folder = new Folder();
+    onTestFinished(() => folder.done());
+    const file = folder.at('access.log');
+    const { enter, away, advance } = await stage(
+      { lost: 'wait' },
+      { accessLog: { file, format: 'text', rotation: { size: 0, count: 1 } } },
+    );
+    const client = await enter({ cleanStart: false });
+    await away('plant');
+    await away('alarms');
+    for (let i = 0; i < 3; i++) await advance(5000);
+    client.send(DISCONNECT);
+    await settled();
+    await expect.poll(() => readFileSync(file, 'utf8').match(/10\.0\.0\.3/g)).toHaveLength(1);
   });
 
   it('counts what waited for it when the client leaves', async () => {

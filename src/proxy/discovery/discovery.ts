@@ -35,6 +35,8 @@ export class Discovery {
   private readonly abort = new AbortController();
   private timer: Timer | null = null;
   private servers: readonly DiscoveredServer[] = [];
+  /** What "unchanged" refers to; unlike `servers`, it may be an empty answer. */
+  private lastAnswer: readonly DiscoveredServer[] = [];
   private answeredMs: number | null = null;
   private error: string | null = null;
   private retryMs = FIRST_RETRY_MS;
@@ -77,7 +79,8 @@ export class Discovery {
     try {
       const answer = await this.source.next(this.abort.signal);
       if (this.abort.signal.aborted) return;
-      if (answer.servers !== null) this.take(answer.servers);
+      this.lastAnswer = answer.servers ?? this.lastAnswer;
+      if (answer.servers !== null || this.error !== null) this.take(this.lastAnswer);
       this.answeredMs = this.parts.clock.mono();
       this.retryMs = FIRST_RETRY_MS;
       againMs = answer.againMs;

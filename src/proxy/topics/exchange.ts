@@ -7,6 +7,7 @@
 //   connecting --CONNACK of all that are needed at once (opening.ts)--> open --> over
 //
 // Sources: MQTT 5.0 sections 3.1, 3.2, 3.14, 4.8, 4.13; docs/proxy.md says what users may rely on.
+import { boundedKey } from '../../base/brief.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import { type Frame, newFrame } from '../../codec/codec.ts';
 import { decodeConnect, encodeConnack } from '../../codec/connect.ts';
@@ -107,7 +108,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     this.table = topics.table(upstream);
     this.cells = home.cells.topics;
     this.held = new ClientMemory(home.exchanges.budget, topicRouting.maxHeldBytes, topicRouting.memoryBytes);
-    this.key = `${upstream}\0${connect.clientId}`;
+    this.key = `${upstream}\0${boundedKey(connect.clientId)}`;
     this.loan = new Loan(home.parts.transports.buffers);
     const { held, loan, table, deliveries, key } = this;
     this.client = this.makeClientSide();
@@ -297,6 +298,10 @@ export class Exchange implements Counts, Ends, LegOwner {
     if (this.state === 'open') return serverPackets.take(leg, bytes, frame);
     serverPackets.late(leg, bytes, frame);
     return true;
+  }
+
+  awaitsRelease(leg: Leg): boolean {
+    return this.deliveries.hasQos2(leg.index);
   }
 
   chunkDone(): void {

@@ -6,6 +6,7 @@
 //                       '----not reached----> down      '--CONNACK > 0--> refused          finish(): drained, then over
 //
 // Sources: MQTT 5.0 sections 3.1.2.10 (keep alive), 4.4 (what is sent again), 4.9 (Receive Maximum).
+
 import type { Timer } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import type { Cell } from '../../base/metrics.ts';
@@ -21,6 +22,7 @@ import type { Pool } from '../pool.ts';
 import type { ProxyOptions, ProxyParts } from '../proxy.ts';
 import { ID_COUNT, ServerBacklog } from './backlog.ts';
 import { Cutter } from './cutter.ts';
+import { DeferredMessages } from './deferred.ts';
 import { outlives } from './greeting.ts';
 import type { ClientMemory } from './held.ts';
 import type { Loan } from './loan.ts';
@@ -39,6 +41,8 @@ export interface LegOwner {
   legLost(leg: Leg, reason: string, broken: boolean): void;
   /** One packet of the server; false = not now, go() says when. */
   fromServer(leg: Leg, bytes: Buffer, frame: Frame): boolean;
+  /** Whether a delivery to the client may need a PUBREL of this server to complete. */
+  awaitsRelease(leg: Leg): boolean;
   /** All packets of a chunk have been given. */
   chunkDone(): void;
   /** The server takes no more for now, or does again. */
@@ -79,6 +83,7 @@ export class Leg {
   /** The server has read CONNECT and closed without CONNACK. */
   closedUnanswered = false;
   private readonly parts: LegParts;
+  private readonly deferred: DeferredMessages;
   private dialing: Dialing | null = null;
   private server: Connection | null = null;
   private outlet: Outlet | null = null;
@@ -99,6 +104,7 @@ export class Leg {
   constructor(parts: LegParts) {
     this.parts = parts;
     this.index = parts.index;
+    this.deferred = new DeferredMessages(this, parts.owner, parts.held);
     this.backlog = new ServerBacklog(parts.held, parts.options.topicRouting.lost === 'wait', (full) =>
       parts.owner.legFull(full),
     );
@@ -165,6 +171,7 @@ export class Leg {
 
   /** Goes on with what fromServer() has put off. */
   go(): void {
+    if (!this.deferred.isEmpty) this.guarded(() => this.deferred.drain());
     const { cutter } = this;
     if (cutter === null || !cutter.isBlocked) return;
     this.waitsForClient = false;
@@ -184,6 +191,7 @@ export class Leg {
     this.timer?.cancel();
     this.timer = this.parts.proxy.clock.after(this.parts.options.connectTimeoutMs, () => this.destroy());
     this.farewell = farewell;
+    this.deferred.clear();
     this.hold(false);
     if (this.state === 'open') this.drain();
   }
@@ -204,7 +212,7 @@ export class Leg {
    */
   sweep(nowMs: number): void {
     if (this.state !== 'open') return;
-    const due = this.pings.due(nowMs);
+    const due = this.pings.due(nowMs, !this.clientFull && !this.waitsForClient);
     if (due === 'ping') this.outlet?.write(encodePing(PINGREQ));
     else if (due === 'dead') this.lost('the server does not answer', false);
   }
@@ -223,7 +231,7 @@ export class Leg {
     const reached = await dialing.reach(facts, options);
     this.dialing = null;
     if (dialing.outOfDescriptors) this.parts.onShortage();
-    for (const address of dialing.tried) if (tried.at(-1) !== address) tried.push(address);
+    for (const address of dialing.tried) if (!tried.includes(address)) tried.push(address);
     if (this.state !== 'dialing') {
       reached?.server.destroy();
       reached?.release();
@@ -292,7 +300,7 @@ export class Leg {
       return true;
     }
     // The exchange has ended: acknowledgements still make room for what waits.
-    const taken = owner.fromServer(this, bytes, frame);
+    const taken = this.deferred.offer(bytes, frame);
     if (!taken) {
       this.waitsForClient = true;
       this.regulate();
@@ -386,6 +394,7 @@ export class Leg {
     this.server = null;
     this.giveBack = null;
     this.outlet = null;
+    this.deferred.clear();
     this.cutter?.stop();
     this.cutter = null;
     if (outlet?.isFull) this.parts.owner.legFull(false);

@@ -26,13 +26,15 @@ export class Pings {
   }
 
   /** Asked now and then: it is time for PINGREQ, or the server has not answered the last one. */
-  due(nowMs: number): 'ping' | 'dead' | null {
+  due(nowMs: number, isRead: boolean): 'ping' | 'dead' | null {
     const { keepAliveMs } = this;
     if (keepAliveMs === 0) return null;
     if (this.wrote) {
       this.wrote = false;
       this.wroteMs = nowMs;
     }
+    // The answer of a paused server cannot be seen, but it still needs its pings.
+    if (!isRead) this.answered();
     if (this.pingMs >= 0) return nowMs - this.pingMs >= keepAliveMs ? 'dead' : null;
     if (nowMs - this.wroteMs < keepAliveMs * 0.7) return null;
     this.pingMs = nowMs;
