@@ -11,6 +11,7 @@
 //   lib/chinese.ts             The texts of the pages in Chinese, by the English ones
 //   lib/chineseadmin.ts        The texts of what admins set up, in Chinese: connections of bridges, TLS, certificates
 //   lib/chineseanswers.ts      What the gateway answers, in Chinese: refusals, problems of fields, steps of a test
+//   lib/chinesebridges.ts      The texts of the pages for bridges and rules in Chinese
 //   lib/chinesekeys.ts         The descriptions of all configuration keys in Chinese
 //   lib/chinesekeysaddons.ts   The descriptions of the keys of LDAP and Sparkplug in Chinese, by their English text
 //   lib/chinesekeysbridges.ts  The descriptions of configuration keys in Chinese, by the English ones
@@ -18,6 +19,8 @@
 //   lib/chinesekeysproxy.ts    The descriptions of configuration keys in Chinese, by the English ones: the proxy
 //   lib/chinesepast.ts         The texts of what looks back, in Chinese: recording, events, charts of the past
 //   lib/chinesesparkplug.ts    The texts of the Sparkplug page and preview in Chinese
+//   lib/delayed.ts             Requests that follow what the user types
+//   lib/form.ts                The state of a form: its values
 //   lib/format.ts              Numbers, sizes, times as people read them
 //   lib/formdoc.ts             What the forms of both kinds of bridges have in common on the way to a document and back
 //   lib/frame.ts               Which bytes of a bridge's frame are topic, delimiter and payload
@@ -77,6 +80,7 @@
 //   site/words.ts              How the documentation is searched: what is a word, and what counts more
 //   ui/chart.tsx               One chart over time, drawn by uPlot on a canvas
 //   ui/flow.tsx                The picture of a bridge: what it takes from MQTT, its rules, and the other side
+//   ui/form.tsx                Parts that the console's forms share: saving, the dialog footer, and fields that recur
 //   ui/framebytes.tsx          A frame byte by byte, each in the colour of its part
 //   ui/histogram.tsx           A distribution of times as bars; what each comes to is said in words too
 //   ui/icons.tsx               The pictures of the console: strokes on a field of 24 by 24, in the colour of the text
@@ -87,6 +91,7 @@
 //   ui/shell.tsx               The frame around every page: head with switches, list of pages, the page itself
 //   ui/sparkplug.tsx           Sparkplug B metrics as a table, and one message decoded
 //   ui/switches.tsx            The switches for theme and language, in the page header and on the login page
+//   ui/table.tsx               A table with a row of column headings; the children are the rows of its body
 //   ui/toast.tsx               Short notices at the edge of the page: what was done, what failed
 import { render } from 'preact';
 import 'uplot/dist/uPlot.min.css';

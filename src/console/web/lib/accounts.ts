@@ -48,7 +48,7 @@ export function namesOf(list: readonly Uses[] | undefined): string[] {
 }
 
 /** Names of a field, one a line or with commas between. */
-export function readNames(text: string): string[] {
+function readNames(text: string): string[] {
   return [...new Set(text.split(/[\n,]/).map((name) => name.trim()))].filter((name) => name !== '');
 }
 

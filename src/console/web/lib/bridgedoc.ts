@@ -1,6 +1,6 @@
 // A bridge's document as a form holds it, and back; which field a problem belongs to. Pure; used by the bridge form and
 // its tests.
-import { firstByField, otherKeys } from './formdoc.ts';
+import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './formdoc.ts';
 import { waysOf } from './tracks.ts';
 import type { Bridge, NngTypeJson, ProblemJson, Rule } from './types.ts';
 
@@ -116,10 +116,6 @@ const SHOWN_KEYS = [
   ...['waiting', 'remote', 'refused', 'unmatched', 'dropped', 'queuedBytes'],
 ];
 
-function without(object: Readonly<Record<string, unknown>>, keys: readonly string[]): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(object).filter(([key, value]) => !keys.includes(key) && value !== null));
-}
-
 export function ruleForm(rule: Rule): RuleForm {
   return {
     local_topic: rule.local_topic ?? '',
@@ -177,12 +173,8 @@ export function bridgeForm(bridge: Bridge): BridgeForm {
     publish: bridge.publish === true,
     forwards: (bridge.forwards ?? []).map(ruleForm),
     subscription: (bridge.subscription ?? []).map(ruleForm),
-    more: Object.keys(more).length === 0 ? '' : JSON.stringify(more, null, 2),
+    more: otherKeysText(more),
   };
-}
-
-function numeric(text: string): number | string {
-  return /^\d+$/.test(text) ? Number(text) : text;
 }
 
 function requestDocument(rule: RequestForm): Record<string, unknown> {
@@ -193,7 +185,7 @@ function requestDocument(rule: RequestForm): Record<string, unknown> {
     local_topic,
     ...(response_topic === '' ? {} : { response_topic }),
     ...(timeout === '' ? {} : { timeout }),
-    ...(qos === '' ? {} : { qos: numeric(qos) }),
+    ...(qos === '' ? {} : { qos: numberOrText(qos) }),
   };
 }
 
@@ -215,7 +207,7 @@ export function ruleDocument(type: Direction, rule: RuleForm): Record<string, un
     local_topic: rule.local_topic,
     remote_topic: rule.remote_topic,
     nng_delimiter: rule.nng_delimiter,
-    ...(rule.qos === '' ? {} : { qos: numeric(rule.qos) }),
+    ...(rule.qos === '' ? {} : { qos: numberOrText(rule.qos) }),
     ...(rule.retain === '' ? {} : { retain }),
     ...(type === 'sub' ? { match: rule.match } : {}),
     ...(rule.frame === '' ? {} : { frame: rule.frame }),

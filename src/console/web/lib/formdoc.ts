@@ -30,3 +30,18 @@ export function firstByField(
   }
   return found;
 }
+
+/** A copy without `keys` and without null values. */
+export function without(object: Readonly<Record<string, unknown>>, keys: readonly string[]): Record<string, unknown> {
+  return Object.fromEntries(Object.entries(object).filter(([key, value]) => !keys.includes(key) && value !== null));
+}
+
+/** A field that makes no number is sent as it stands: the gateway says what is wrong with it. */
+export function numberOrText(text: string): number | string {
+  return /^\d+$/.test(text) ? Number(text) : text;
+}
+
+/** The text of the field for other keys. */
+export function otherKeysText(keys: object): string {
+  return Object.keys(keys).length === 0 ? '' : JSON.stringify(keys, null, 2);
+}

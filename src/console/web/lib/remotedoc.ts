@@ -1,6 +1,6 @@
 // The document of a bridge to a remote broker as a form holds it, and back; which field a problem belongs to. Pure;
 // used by the form.
-import { firstByField, otherKeys } from './formdoc.ts';
+import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './formdoc.ts';
 import { emptyTls, isSecure, TLS_FIELDS, type TlsForm, tlsBlock, tlsForm } from './tlsdoc.ts';
 import type { Bridge, ProblemJson, Rule } from './types.ts';
 
@@ -79,10 +79,6 @@ const SHOWN_KEYS = [
   ...['queuedBytes'],
 ];
 
-function without(object: Readonly<Record<string, unknown>>, keys: readonly string[]): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(object).filter(([key, value]) => !keys.includes(key) && value !== null));
-}
-
 function word(value: unknown): string {
   return value === null || value === undefined ? '' : String(value);
 }
@@ -125,13 +121,8 @@ export function remoteForm(bridge: Bridge): RemoteForm {
     tls: tlsForm(bridge.ssl),
     forwards: (bridge.forwards ?? []).map(ruleForm),
     subscription: (bridge.subscription ?? []).map(ruleForm),
-    more: Object.keys(more).length === 0 ? '' : JSON.stringify(more, null, 2),
+    more: otherKeysText(more),
   };
-}
-
-/** A field that makes no number is sent as it stands: the gateway says what is wrong with it. */
-function number(text: string): number | string {
-  return /^\d+$/.test(text) ? Number(text) : text;
 }
 
 function ruleDocument(rule: RemoteRule): Record<string, unknown> {
@@ -140,7 +131,7 @@ function ruleDocument(rule: RemoteRule): Record<string, unknown> {
     ...more,
     local_topic,
     remote_topic,
-    ...(qos === '' ? {} : { qos: number(qos) }),
+    ...(qos === '' ? {} : { qos: numberOrText(qos) }),
     ...(retain === '' ? {} : { retain: retain === 'true' }),
     ...(trace === '' ? {} : { trace }),
     ...(fallback_topic === '' ? {} : { fallback_topic }),
@@ -160,7 +151,7 @@ export function durableId({ name }: Pick<RemoteForm, 'name'>): string {
 
 function connectBlock({ durable, expiry, proto_ver }: RemoteForm, other: unknown): Record<string, unknown> {
   const more = typeof other === 'object' && other !== null ? (other as Record<string, unknown>) : {};
-  const seconds = durable && proto_ver === '5' && expiry.trim() !== '' ? number(expiry.trim()) : undefined;
+  const seconds = durable && proto_ver === '5' && expiry.trim() !== '' ? numberOrText(expiry.trim()) : undefined;
   const block = { ...more, ...(seconds === undefined ? {} : { session_expiry_interval: seconds }) };
   return Object.keys(block).length === 0 ? {} : { conn_properties: block };
 }
@@ -181,7 +172,7 @@ export function remoteDocument(form: RemoteForm): { document: Record<string, unk
     name: form.name.trim(),
     enable: form.enable,
     server: form.server.trim(),
-    proto_ver: number(form.proto_ver),
+    proto_ver: numberOrText(form.proto_ver),
     keepalive: form.keepalive.trim(),
     clean_start: !form.durable,
     ...connectBlock(form, other.more.conn_properties),

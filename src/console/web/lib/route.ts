@@ -8,7 +8,7 @@ export interface PageAddress {
 }
 
 /** "#/clients/dev%2F1" -> clients, "dev/1". */
-export function readPlace(hash: string): PageAddress {
+function readPlace(hash: string): PageAddress {
   const path = hash.replace(/^#\/?/, '');
   const cut = path.indexOf('/');
   if (cut < 0) return { page: path, rest: '' };

@@ -235,5 +235,10 @@ export interface AccessRow {
 }
 
 export interface AuditJson {
-  readonly [key: string]: unknown;
+  readonly time: number;
+  readonly user: string;
+  readonly remote: string;
+  readonly method: string;
+  readonly path: string;
+  readonly status: number;
 }

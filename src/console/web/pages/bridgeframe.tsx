@@ -1,86 +1,82 @@
 // What surrounds the fields of a bridge, whatever its kind: the list of its rules, its other keys, what went wrong, and
 // the buttons. Used by bridgeform.tsx and remoteform.tsx.
-import type { ComponentChildren } from 'preact';
+import type { ComponentChildren, ComponentType } from 'preact';
+import { useState } from 'preact/hooks';
+import { call } from '../lib/api.ts';
+import { type Binding, type ByField, bindForm, type Form, type Problems, problemsOf } from '../lib/form.ts';
+import { kept } from '../lib/keep.ts';
 import { t } from '../lib/words.ts';
+import { type Closing, SaveFooter, TestToggle, useSave } from '../ui/form.tsx';
 import { KeepCheck } from '../ui/keepcheck.tsx';
-import { Button, Check, SelectField, TextField } from '../ui/parts.tsx';
-
-export type Problems = ReadonlyMap<string, string>;
-
-/** What is wrong with a field that is more than one input; nothing where nothing is. */
-export function FieldProblem({ problems, field }: { readonly problems: Problems; readonly field: string }) {
-  if (!problems.has(field)) return null;
-  return (
-    <p class="failed" role="alert">
-      {problems.get(field)}
-    </p>
-  );
-}
+import { Alert, Button, Check, IconButton, SelectField, TextField } from '../ui/parts.tsx';
+import { ConnectionTest, type Tested } from './connectiontest.tsx';
 
 /** What is done with a trace header; "" = the default. */
-export function TraceField({
-  value,
-  onValue,
-  problem,
-}: {
-  readonly value: string;
-  readonly onValue: (value: string) => void;
-  readonly problem: string | undefined;
-}) {
+export function TraceField(binding: Binding<string>) {
   return (
     <SelectField
       label={t('Trace header')}
-      value={value}
-      onValue={onValue}
+      {...binding}
       options={[
         ['', t('default')],
         ['keep', t('leave unchanged')],
         ['strip', t('remove')],
         ['add', t('add')],
       ]}
-      problem={problem}
     />
   );
 }
 
-/** All rules of one list, and the button for another one. */
-export function RuleEditors<Rule>({
-  list,
-  rules,
-  problems,
-  empty,
-  words,
-  onRules,
-  children,
-}: {
+interface RuleListProps<Rule> extends Binding<readonly Rule[]> {
+  /** The key of the list in the bridge's document. */
   readonly list: string;
-  readonly rules: readonly Rule[];
   readonly problems: Problems;
   readonly empty: () => Rule;
-  /** Of the button that adds a rule. */
+  /** The label of the button that adds a rule. */
   readonly words: string;
-  readonly onRules: (rules: readonly Rule[]) => void;
+  readonly direction?: string;
+  /** Binds the switch of a rule that can be disabled. */
+  readonly enabled?: (rule: Form<Rule>) => Binding<boolean>;
+  readonly tester?: (rule: Rule) => ComponentChildren;
   /** The fields of one rule. */
-  readonly children: (
-    rule: Rule,
-    index: number,
-    onRule: (rule: Rule) => void,
-    onRemove: () => void,
-  ) => ComponentChildren;
-}) {
+  readonly children: (rule: Form<Rule>) => ComponentChildren;
+}
+
+/** All rules of one list, and the button for another one. */
+export function RuleEditors<Rule>({ list, value: rules, onValue, problem, problems, ...look }: RuleListProps<Rule>) {
+  const editor = (values: Rule, i: number) => {
+    const rule = bindForm(
+      values,
+      (next) => onValue(rules.map((old, at) => (at === i ? next : old))),
+      problems,
+      `${list}/${i}/`,
+    );
+    const n = i + 1;
+    return (
+      <fieldset key={i} class="rule">
+        <legend>
+          {t('Rule {n}', { n })} {look.direction}
+        </legend>
+        <div class="rule-tools">
+          {look.enabled && <Check label={t('on')} {...look.enabled(rule)} />}
+          <IconButton
+            icon="trash"
+            label={t('Remove rule {n}', { n })}
+            onClick={() => onValue(rules.filter((_, at) => at !== i))}
+          />
+        </div>
+        <div class="fields">{look.children(rule)}</div>
+        <Alert>{problems.get(`${list}/${i}`)}</Alert>
+        {look.tester && <TestToggle>{() => look.tester?.(values)}</TestToggle>}
+      </fieldset>
+    );
+  };
   return (
     <>
-      {rules.map((rule, i) =>
-        children(
-          rule,
-          i,
-          (next) => onRules(rules.map((old, other) => (other === i ? next : old))),
-          () => onRules(rules.filter((_, other) => other !== i)),
-        ),
-      )}
-      <FieldProblem problems={problems} field={list} />
-      <Button icon="plus" onClick={() => onRules([...rules, empty()])}>
-        {words}
+      {rules.map(editor)}
+      <Alert>{problem}</Alert>
+      <Button icon="plus" onClick={() => onValue([...rules, look.empty()])}>
+        {look.words}
       </Button>
     </>
   );
@@ -88,59 +84,71 @@ export function RuleEditors<Rule>({
 
 /** Fields that both kinds of bridges have. */
 interface Framed {
+  readonly name: string;
   readonly more: string;
   readonly enable: boolean;
 }
 
-export function BridgeFrame({
-  form,
-  set,
-  moreHint,
-  problems,
-  busy,
-  autocomplete,
-  onSubmit,
-  onClose,
-  children,
-}: {
-  readonly form: Framed;
-  readonly set: (change: Partial<Framed>) => void;
+export interface BridgeFormProps<T> extends Closing {
+  /** The initial values; null for a new bridge. */
+  readonly form: T | null;
+  /** The field that selects the kind of bridge. */
+  readonly direction: ComponentChildren;
+}
+
+interface FrameProps<T> extends Omit<BridgeFormProps<T>, 'form'> {
+  readonly type: Tested['type'];
+  readonly values: T;
+  readonly onValues: (values: T) => void;
+  readonly document: NonNullable<Tested['document']>;
+  readonly byField: ByField;
+  /** The API path of the bridge being edited, below its collection; null for a new bridge. */
+  readonly existing: string | null;
   readonly moreHint: string;
-  readonly problems: Problems;
-  readonly busy: boolean;
   readonly autocomplete?: 'off';
-  readonly onSubmit: (event: Event) => void;
-  readonly onClose: () => void;
-  readonly children: ComponentChildren;
-}) {
+  /** The fields beside the name. */
+  readonly connection: ComponentType<Form<T>>;
+  readonly children: (form: Form<T>) => ComponentChildren;
+}
+
+export function BridgeFrame<T extends Framed>(props: FrameProps<T>) {
+  const { type, values, document, byField, existing, moreHint, autocomplete, onClose, children } = props;
+  const [problems, setProblems] = useState<Problems>(new Map());
+  const { busy, save } = useSave(props, (error) => setProblems(problemsOf(error, byField)));
+  const form = bindForm(values, props.onValues, problems);
+  const { field } = form;
+  const onSubmit = (event: Event): void => {
+    event.preventDefault();
+    const made = document();
+    const path = type === 'mqtt' ? '/mqtt/bridges' : '/nng/bridges';
+    const n = values.name;
+    if ('problem' in made) setProblems(byField([made.problem]));
+    else if (existing === null) save(call('POST', kept(path), made.document), t('Bridge {n} added.', { n }));
+    else save(call('PUT', kept(`${path}/${existing}`), made.document), t('Bridge {n} changed.', { n }));
+  };
   return (
     <form class="bridge-form" onSubmit={onSubmit} noValidate autocomplete={autocomplete}>
       <div class="dialog-body">
-        {children}
+        <div class="fields">
+          {props.direction}
+          <TextField label={t('Name')} {...field('name')} disabled={existing !== null} mono />
+          <props.connection {...form} />
+        </div>
+        {children(form)}
+        <ConnectionTest
+          tested={{ type, name: values.name.trim(), document }}
+          onProblems={(list) => setProblems(byField(list))}
+        />
         <details open={problems.has('more')}>
           <summary>{t('More keys')}</summary>
-          <TextField
-            label={t('Other keys as JSON')}
-            hint={moreHint}
-            value={form.more}
-            onValue={(more) => set({ more })}
-            problem={problems.get('more')}
-            rows={6}
-            mono
-            wide
-          />
+          <TextField label={t('Other keys as JSON')} hint={moreHint} {...field('more')} rows={6} mono wide />
         </details>
-        <FieldProblem problems={problems} field="" />
+        <Alert>{problems.get('')}</Alert>
       </div>
-      <footer class="dialog-foot">
-        <Check label={t('Enabled')} value={form.enable} onValue={(enable) => set({ enable })} />
+      <SaveFooter disabled={busy} onClose={onClose}>
+        <Check label={t('Enabled')} {...field('enable')} />
         <KeepCheck />
-        <span class="spring" />
-        <Button onClick={onClose}>{t('Cancel')}</Button>
-        <Button kind="primary" type="submit" disabled={busy}>
-          {t('Save')}
-        </Button>
-      </footer>
+      </SaveFooter>
     </form>
   );
 }

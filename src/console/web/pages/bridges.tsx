@@ -3,6 +3,7 @@
 import { useState } from 'preact/hooks';
 import { call, can, escaped, fetchData } from '../lib/api.ts';
 import { bridgeForm, type Direction, emptyRule, type RuleForm } from '../lib/bridgedoc.ts';
+import { bindForm, literalOptions } from '../lib/form.ts';
 import { keeping, kept } from '../lib/keep.ts';
 import { adoptBridges, bridges as liveBridges, useLoaded } from '../lib/live.ts';
 import { remoteForm } from '../lib/remotedoc.ts';
@@ -123,7 +124,7 @@ const SAMPLES: Readonly<Record<Direction, RuleForm>> = {
 function Bench() {
   const [type, setType] = useState<Direction>('pub');
   const [rule, setRule] = useState<RuleForm>(SAMPLES.pub);
-  const set = (more: Partial<RuleForm>): void => setRule({ ...rule, ...more });
+  const { field } = bindForm(rule, setRule);
   return (
     <Panel title={t('Test a rule')}>
       <p class="note">{t('Shows the frame made from a message, or how a frame is split. Nothing is sent.')}</p>
@@ -140,35 +141,11 @@ function Bench() {
         ]}
       />
       <div class="fields">
-        <TextField
-          label={type === 'pub' ? t('MQTT topic filter') : t('MQTT topic')}
-          value={rule.local_topic}
-          onValue={(local_topic) => set({ local_topic })}
-          mono
-        />
-        <TextField
-          label={type === 'pub' ? t('NNG topic') : t('NNG prefix')}
-          value={rule.remote_topic}
-          onValue={(remote_topic) => set({ remote_topic })}
-          mono
-        />
-        <TextField
-          label={t('Delimiter')}
-          value={rule.nng_delimiter}
-          onValue={(nng_delimiter) => set({ nng_delimiter })}
-          mono
-        />
+        <TextField label={type === 'pub' ? t('MQTT topic filter') : t('MQTT topic')} {...field('local_topic')} mono />
+        <TextField label={type === 'pub' ? t('NNG topic') : t('NNG prefix')} {...field('remote_topic')} mono />
+        <TextField label={t('Delimiter')} {...field('nng_delimiter')} mono />
         {type === 'sub' && (
-          <SelectField
-            label={t('Match')}
-            value={rule.match}
-            onValue={(match) => set({ match })}
-            options={[
-              ['prefix', 'prefix'],
-              ['level', 'level'],
-              ['exact', 'exact'],
-            ]}
-          />
+          <SelectField label={t('Match')} {...field('match')} options={literalOptions(['prefix', 'level', 'exact'])} />
         )}
       </div>
       <RuleTester key={type} type={type} rule={rule} />
@@ -184,13 +161,45 @@ async function load(kind: Bridge['kind']): Promise<readonly Bridge[]> {
   return list;
 }
 
+function RemoveBridge({
+  bridge,
+  onClose,
+  onRemoved,
+}: {
+  readonly bridge: Bridge;
+  readonly onClose: () => void;
+  readonly onRemoved: () => void;
+}) {
+  const keep = useStore(keeping);
+  return (
+    <Confirm
+      title={t('Remove bridge {n}?', { n: bridge.name })}
+      action={t('Remove')}
+      onClose={onClose}
+      onYes={async () => {
+        const { data } = await call<{ data?: { note?: string } }>('DELETE', kept(pathOf(bridge)));
+        if (data?.note !== undefined)
+          tell(t('{n} is defined in other files, so it is kept but disabled.', { n: bridge.name }));
+        onRemoved();
+      }}
+    >
+      <p>
+        {keep === true
+          ? t('Its connections are closed. A bridge defined in the configuration file stays there, disabled.')
+          : t(
+              'Its connections are closed. If the bridge is in the configuration file, it returns with the next restart.',
+            )}
+      </p>
+    </Confirm>
+  );
+}
+
 export function BridgesPage() {
   const live = useStore(liveBridges);
   const list = useLoaded(() => load('nng'), 'bridges', 10_000);
   const remote = useLoaded(() => load('mqtt'), 'remote', 10_000);
   const [editing, setEditing] = useState<Edited | null>(null);
   const [removing, setRemoving] = useState<Bridge | null>(null);
-  const keep = useStore(keeping);
   const [bench, setBench] = useState(false);
   const all = [...(list.value ?? []), ...(remote.value ?? [])];
   const reload = (): void => {
@@ -227,27 +236,7 @@ export function BridgesPage() {
         />
       ))}
       {editing !== null && <BridgeDialog edited={editing} onClose={() => setEditing(null)} onSaved={reload} />}
-      {removing !== null && (
-        <Confirm
-          title={t('Remove bridge {n}?', { n: removing.name })}
-          action={t('Remove')}
-          onClose={() => setRemoving(null)}
-          onYes={async () => {
-            const { data } = await call<{ data?: { note?: string } }>('DELETE', kept(pathOf(removing)));
-            if (data?.note !== undefined)
-              tell(t('{n} is defined in other files, so it is kept but disabled.', { n: removing.name }));
-            reload();
-          }}
-        >
-          <p>
-            {keep === true
-              ? t('Its connections are closed. A bridge defined in the configuration file stays there, disabled.')
-              : t(
-                  'Its connections are closed. If the bridge is in the configuration file, it returns with the next restart.',
-                )}
-          </p>
-        </Confirm>
-      )}
+      {removing !== null && <RemoveBridge bridge={removing} onClose={() => setRemoving(null)} onRemoved={reload} />}
     </>
   );
 }

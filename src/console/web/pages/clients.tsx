@@ -23,6 +23,7 @@ import {
   Scroll,
   SearchBox,
 } from '../ui/parts.tsx';
+import { Table } from '../ui/table.tsx';
 import { tell } from '../ui/toast.tsx';
 
 const PAGE = 50;
@@ -84,35 +85,26 @@ function Subscriptions({ clientId }: { readonly clientId: string }) {
   if (list.value === null) return <Failed error={list.error} />;
   if (list.value.length === 0) return <Empty>{t('No subscriptions.')}</Empty>;
   return (
-    <table>
-      <thead>
-        <tr>
-          <th>{t('Topic filter')}</th>
-          <th>QoS</th>
-          <th>{t('Options')}</th>
+    <Table heads={[t('Topic filter'), 'QoS', t('Options')]}>
+      {list.value.map((s) => (
+        <tr key={s.topic}>
+          <td>
+            <code>{s.topic}</code>
+          </td>
+          <td>{s.qos}</td>
+          <td class="muted">
+            {[
+              s.no_local ? 'no local' : '',
+              s.retain_as_published ? 'retain as published' : '',
+              s.retain_handling > 0 ? `retain handling ${s.retain_handling}` : '',
+              s.subscription_identifier > 0 ? `id ${s.subscription_identifier}` : '',
+            ]
+              .filter((text) => text !== '')
+              .join(', ') || '–'}
+          </td>
         </tr>
-      </thead>
-      <tbody>
-        {list.value.map((s) => (
-          <tr key={s.topic}>
-            <td>
-              <code>{s.topic}</code>
-            </td>
-            <td>{s.qos}</td>
-            <td class="muted">
-              {[
-                s.no_local ? 'no local' : '',
-                s.retain_as_published ? 'retain as published' : '',
-                s.retain_handling > 0 ? `retain handling ${s.retain_handling}` : '',
-                s.subscription_identifier > 0 ? `id ${s.subscription_identifier}` : '',
-              ]
-                .filter((text) => text !== '')
-                .join(', ') || '–'}
-            </td>
-          </tr>
-        ))}
-      </tbody>
-    </table>
+      ))}
+    </Table>
   );
 }
 
@@ -242,6 +234,52 @@ function Pager({ meta, onPage }: { readonly meta: Meta; readonly onPage: (page: 
   );
 }
 
+function ClientRow({ client, onKick }: { readonly client: ClientJson; readonly onKick: () => void }) {
+  return (
+    <tr>
+      <td class="first">
+        <span class={`dot ${client.conn_state}`} title={t(client.conn_state)} />
+        <button type="button" class="link" onClick={() => go('clients', client.client_id)}>
+          <Identifier text={client.client_id} />
+        </button>
+        {client.conn_state === 'disconnected' && <span class="hidden"> ({t('disconnected')})</span>}
+        {client.last_error !== null && (
+          <span class="bad-text" title={client.last_error}>
+            {' '}
+            !
+          </span>
+        )}
+      </td>
+      {columns().map((column) => (
+        <td key={column.key} class={column.number === true ? 'number' : ''}>
+          {column.cell(client)}
+        </td>
+      ))}
+      <td class="actions">
+        {can('operator') && (
+          <IconButton icon="close" label={t('Disconnect {n}', { n: client.client_id })} onClick={onKick} />
+        )}
+      </td>
+    </tr>
+  );
+}
+
+function ClientHeads({ sort, onSort }: { readonly sort: string; readonly onSort: (sort: string) => void }) {
+  return (
+    <thead>
+      <tr>
+        <SortHead column={{ key: 'client_id', title: t('Client id') }} sort={sort} onSort={onSort} />
+        {columns().map((column) => (
+          <SortHead key={column.key} column={column} sort={sort} onSort={onSort} />
+        ))}
+        <th>
+          <span class="hidden">{t('Actions')}</span>
+        </th>
+      </tr>
+    </thead>
+  );
+}
+
 export function ClientsPage() {
   const [search, setSearch] = useState('');
   const [state, setState] = useState<State>('');
@@ -281,48 +319,10 @@ export function ClientsPage() {
       <Failed error={list.error} />
       <Scroll look="table-box panel flush" label={t('Clients')}>
         <table class="list">
-          <thead>
-            <tr>
-              <SortHead column={{ key: 'client_id', title: t('Client id') }} sort={sort} onSort={setSort} />
-              {columns().map((column) => (
-                <SortHead key={column.key} column={column} sort={sort} onSort={setSort} />
-              ))}
-              <th>
-                <span class="hidden">{t('Actions')}</span>
-              </th>
-            </tr>
-          </thead>
+          <ClientHeads sort={sort} onSort={setSort} />
           <tbody>
             {rows.map((client) => (
-              <tr key={client.client_id}>
-                <td class="first">
-                  <span class={`dot ${client.conn_state}`} title={t(client.conn_state)} />
-                  <button type="button" class="link" onClick={() => go('clients', client.client_id)}>
-                    <Identifier text={client.client_id} />
-                  </button>
-                  {client.conn_state === 'disconnected' && <span class="hidden"> ({t('disconnected')})</span>}
-                  {client.last_error !== null && (
-                    <span class="bad-text" title={client.last_error}>
-                      {' '}
-                      !
-                    </span>
-                  )}
-                </td>
-                {columns().map((column) => (
-                  <td key={column.key} class={column.number === true ? 'number' : ''}>
-                    {column.cell(client)}
-                  </td>
-                ))}
-                <td class="actions">
-                  {can('operator') && (
-                    <IconButton
-                      icon="close"
-                      label={t('Disconnect {n}', { n: client.client_id })}
-                      onClick={() => setKicking(client.client_id)}
-                    />
-                  )}
-                </td>
-              </tr>
+              <ClientRow key={client.client_id} client={client} onKick={() => setKicking(client.client_id)} />
             ))}
           </tbody>
         </table>

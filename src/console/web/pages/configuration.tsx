@@ -155,6 +155,35 @@ function typeWords(type: string): string {
   return item === undefined ? t(type) : t('list of {n}', { n: t(item) });
 }
 
+function Section({
+  section,
+  found,
+  staged,
+  stage,
+}: {
+  readonly section: string;
+  readonly found: readonly Setting[];
+  readonly staged: Staged;
+  readonly stage: (path: string, value: string | null) => void;
+}) {
+  return (
+    <Panel title={<code>{section}</code>}>
+      <ul class="plain settings">
+        {found
+          .filter((setting) => setting.section === section)
+          .map((setting) => (
+            <Row
+              key={setting.path}
+              setting={setting}
+              staged={staged.get(setting.path)}
+              onStage={(value) => stage(setting.path, value)}
+            />
+          ))}
+      </ul>
+    </Panel>
+  );
+}
+
 export function ConfigurationPage() {
   const config = useLoaded(() => fetchData<Readonly<Record<string, unknown>>>('/config'), 'config');
   const keys = useLoaded(loadKeys, 'keys');
@@ -208,20 +237,7 @@ export function ConfigurationPage() {
         <Empty>{only && part === '' ? t('All keys have their default values.') : t('No matching keys.')}</Empty>
       )}
       {sections.map((section) => (
-        <Panel key={section} title={<code>{section}</code>}>
-          <ul class="plain settings">
-            {found
-              .filter((setting) => setting.section === section)
-              .map((setting) => (
-                <Row
-                  key={setting.path}
-                  setting={setting}
-                  staged={staged.get(setting.path)}
-                  onStage={(value) => stage(setting.path, value)}
-                />
-              ))}
-          </ul>
-        </Panel>
+        <Section key={section} section={section} found={found} staged={staged} stage={stage} />
       ))}
     </>
   );

@@ -84,14 +84,13 @@ export interface Tested {
   readonly document: (() => { document: Record<string, unknown> } | { problem: ProblemJson }) | null;
 }
 
-/** @param onProblems gets what is wrong, with pointers into the document */
-export function ConnectionTest({
-  tested,
-  onProblems,
-}: {
+interface ConnectionTestProps {
   readonly tested: Tested;
   readonly onProblems?: (problems: readonly ProblemJson[]) => void;
-}) {
+}
+
+/** @param onProblems gets what is wrong, with pointers into the document */
+export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
   const [steps, setSteps] = useState<readonly Step[] | null>(null);
   const [error, setError] = useState<unknown>(null);
   const [busy, setBusy] = useState(false);

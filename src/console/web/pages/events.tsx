@@ -1,11 +1,24 @@
 // Events: what happened before, over restarts: starts, changes and by whom, bridges, alarms, clients in sums; by kind
 // and text, page by page, and as a file.
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { query } from '../lib/api.ts';
+import { usePages } from '../lib/delayed.ts';
+import { literalOptions } from '../lib/form.ts';
 import { date, short } from '../lib/format.ts';
 import { loadEvents, type PastEvent } from '../lib/history.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Button, Choice, Empty, Failed, Scroll, SearchBox, SelectField } from '../ui/parts.tsx';
+import {
+  Badge,
+  Button,
+  Choice,
+  Empty,
+  ExportLinks,
+  Failed,
+  LogText,
+  Scroll,
+  SearchBox,
+  SelectField,
+} from '../ui/parts.tsx';
 
 const KINDS = ['all', 'gateway', 'configuration', 'bridge', 'alarm', 'login', 'clients'] as const;
 type Kind = (typeof KINDS)[number];
@@ -26,42 +39,19 @@ export function EventsPage() {
   const [kind, setKind] = useState<Kind>('all');
   const [since, setSince] = useState<Since>('24h');
   const [search, setSearch] = useState('');
-  const [rows, setRows] = useState<readonly PastEvent[] | null>(null);
-  const [next, setNext] = useState<number | null>(null);
-  const [error, setError] = useState<unknown>(null);
   const asked = { from: `-${since}`, kinds: kind === 'all' ? undefined : kind, search };
-  const load = async (before: number, current: () => boolean): Promise<void> => {
-    try {
-      const page = await loadEvents({ ...asked, before: before || undefined, limit: PAGE });
-      if (!current()) return;
-      setRows((now) => [...(before === 0 ? [] : (now ?? [])), ...page.data]);
-      setNext(page.meta.next);
-      setError(null);
-    } catch (problem) {
-      if (current()) setError(problem);
-    }
-  };
-  useEffect(() => {
-    let current = true;
-    const timer = setTimeout(() => void load(0, () => current), search === '' ? 0 : PATIENCE_MS);
-    return () => {
-      current = false;
-      clearTimeout(timer);
-    };
-  }, [kind, since, search]);
-  const file = (format: string): string => `/api/v4/happenings${query({ ...asked, format })}`;
+  const { rows, error, more } = usePages(
+    (before?: number) => loadEvents({ ...asked, before, limit: PAGE }),
+    query(asked),
+    search === '' ? 0 : PATIENCE_MS,
+  );
   return (
     <>
       <div class="bar">
         <SearchBox label={t('Text or field')} value={search} onValue={setSearch} />
         <SelectField label={t('Kind')} value={kind} onValue={setKind} options={KINDS.map((one) => [one, t(one)])} />
-        <Choice label={t('Since')} value={since} onValue={setSince} options={SINCE.map((one) => [one, one])} />
-        <a class="button" href={file('jsonl')} download>
-          JSON
-        </a>
-        <a class="button" href={file('csv')} download>
-          CSV
-        </a>
+        <Choice label={t('Since')} value={since} onValue={setSince} options={literalOptions(SINCE)} />
+        <ExportLinks path="/happenings" filter={asked} />
       </div>
       <Failed error={error} />
       <Scroll look="panel flush log-box" label={t('Events')}>
@@ -71,16 +61,12 @@ export function EventsPage() {
             <li key={row.id} class={`log-line event ${row.level}`}>
               <time>{date(row.time)}</time>
               <Badge state={row.level} text={t(row.kind)} />
-              {/* As in the log, so that it can be searched for. */}
-              <span class="log-text" lang="en">
-                {row.text}
-              </span>
-              <code class="log-fields">{fieldsText(row.fields)}</code>
+              <LogText text={row.text} fields={fieldsText(row.fields)} />
             </li>
           ))}
         </ol>
       </Scroll>
-      {next !== null && <Button onClick={() => void load(next, () => true)}>{t('Older events')}</Button>}
+      {more !== null && <Button onClick={more}>{t('Older events')}</Button>}
     </>
   );
 }

@@ -5,7 +5,7 @@ import { clock, short } from '../lib/format.ts';
 import { Stream } from '../lib/live.ts';
 import type { LogLineJson } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Choice, Empty, IconButton, Scroll, SearchBox } from '../ui/parts.tsx';
+import { Badge, Choice, Empty, IconButton, LogText, Scroll, SearchBox } from '../ui/parts.tsx';
 
 const KEPT = 2000;
 const DRAWN = 500;
@@ -23,11 +23,9 @@ function fieldsText(fields: LogLineJson['fields']): string {
     .join('  ');
 }
 
-export function LogPage() {
+/** Recent log lines and those that follow, newest first. */
+function useLogLines(): readonly LogLineJson[] {
   const [lines, setLines] = useState<readonly LogLineJson[]>([]);
-  const [level, setLevel] = useState<Level>('all');
-  const [search, setSearch] = useState('');
-  const [held, setHeld] = useState<readonly LogLineJson[] | null>(null);
   useEffect(() => {
     fetchData<readonly LogLineJson[]>('/log?limit=500').then(
       (past) => setLines((now) => [...now, ...[...past].reverse()].slice(0, KEPT)),
@@ -38,6 +36,15 @@ export function LogPage() {
     } as Readonly<Record<string, (data: never) => void>>).start();
     return () => stream.stop();
   }, []);
+  return lines;
+}
+
+export function LogPage() {
+  const lines = useLogLines();
+  const [level, setLevel] = useState<Level>('all');
+  const [search, setSearch] = useState('');
+  const [held, setHeld] = useState<readonly LogLineJson[] | null>(null);
+
   const least = level === 'all' ? 0 : rank(level);
   const part = search.toLowerCase();
   const fits = (line: LogLineJson): boolean =>
@@ -76,11 +83,7 @@ export function LogPage() {
               <time>{clock(line.time, true)}</time>
               <Badge state={line.level} />
               <code class="log-id">{line.msgid}</code>
-              {/* As in the file, so that it can be searched for. */}
-              <span class="log-text" lang="en">
-                {line.text}
-              </span>
-              <code class="log-fields">{fieldsText(line.fields)}</code>
+              <LogText text={line.text} fields={fieldsText(line.fields)} />
             </li>
           ))}
         </ol>

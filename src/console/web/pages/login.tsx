@@ -2,9 +2,10 @@
 // logged in.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, login } from '../lib/api.ts';
+import { useForm } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
 import { Mark } from '../ui/icons.tsx';
-import { Button, TextField } from '../ui/parts.tsx';
+import { Alert, Button, TextField } from '../ui/parts.tsx';
 import { Switches } from '../ui/switches.tsx';
 
 function reasonOf(error: unknown): string {
@@ -29,8 +30,7 @@ export function LoginAgain() {
 
 /** @param again somebody was logged in before: his page waits below */
 export function LoginPage({ again = false }: { readonly again?: boolean }) {
-  const [username, setUsername] = useState('');
-  const [password, setPassword] = useState('');
+  const { values, field } = useForm({ username: '', password: '' });
   const [token, setToken] = useState<string | null>(null);
   const [problem, setProblem] = useState<string | null>(null);
   const [busy, setBusy] = useState(false);
@@ -38,7 +38,7 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
     event.preventDefault();
     setBusy(true);
     setProblem(null);
-    login(token === null ? { username, password } : { token: token.trim() }).catch((error: unknown) => {
+    login(token === null ? values : { token: token.trim() }).catch((error: unknown) => {
       setProblem(reasonOf(error));
       setBusy(false);
     });
@@ -59,18 +59,10 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
           </div>
           {token === null ? (
             <>
-              <TextField
-                label={t('User')}
-                value={username}
-                onValue={setUsername}
-                name="username"
-                autocomplete="username"
-                required
-              />
+              <TextField label={t('User')} {...field('username')} name="username" autocomplete="username" required />
               <TextField
                 label={t('Password')}
-                value={password}
-                onValue={setPassword}
+                {...field('password')}
                 secret
                 name="password"
                 autocomplete="current-password"
@@ -80,11 +72,7 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
           ) : (
             <TextField label={t('Token')} value={token} onValue={setToken} rows={5} mono name="token" />
           )}
-          {problem !== null && (
-            <p class="failed" role="alert">
-              {problem}
-            </p>
-          )}
+          <Alert>{problem}</Alert>
           <Button kind="primary" type="submit" disabled={busy}>
             {t('Log in')}
           </Button>

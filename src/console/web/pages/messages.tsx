@@ -132,12 +132,98 @@ function previewOf(message: LiveMessage): string {
   return text === null || text === undefined ? `${message.bytes} B` : short(text, 100);
 }
 
+function MessageRow({
+  message,
+  open,
+  onToggle,
+}: {
+  readonly message: Shown;
+  readonly open: boolean;
+  readonly onToggle: () => void;
+}) {
+  return (
+    <li>
+      <button type="button" class="message" aria-pressed={open} onClick={onToggle}>
+        <time>{clock(message.time, true)}</time>
+        <code class="message-topic">{message.topic}</code>
+        <span class="muted">
+          q{message.qos}
+          {message.retain ? ' R' : ''}
+        </span>
+        <span class="message-payload">{previewOf(message)}</span>
+      </button>
+      {open && (
+        <div class="message-detail">
+          <Facts
+            rows={[
+              [t('From'), message.from],
+              [t('Bridge'), message.bridge ?? '–'],
+              [t('Size'), bytes(message.bytes)],
+              [t('Content type'), message.content_type ?? '–'],
+            ]}
+          />
+          <Payload topic={message.topic} time={message.time} base64={message.payload_base64} total={message.bytes} />
+        </div>
+      )}
+    </li>
+  );
+}
+
+function MessageList({ list, still }: { readonly list: readonly Shown[]; readonly still: { current: boolean } }) {
+  const [chosen, setChosen] = useState<Shown | null>(null);
+  return (
+    <Scroll look="live-list" label={t('Messages')}>
+      {list.length === 0 && <Empty>{t('No messages yet.')}</Empty>}
+      <ul
+        class="plain"
+        onPointerEnter={() => {
+          still.current = true;
+        }}
+        onPointerLeave={() => {
+          still.current = false;
+        }}
+      >
+        {list.map((message) => (
+          <MessageRow
+            key={message.id}
+            message={message}
+            open={chosen?.id === message.id}
+            onToggle={() => setChosen(chosen?.id === message.id ? null : message)}
+          />
+        ))}
+      </ul>
+    </Scroll>
+  );
+}
+
+function FilterChips({
+  filters,
+  onFilters,
+}: {
+  readonly filters: readonly string[];
+  readonly onFilters: (filters: readonly string[]) => void;
+}) {
+  return (
+    <ul class="plain line">
+      {filters.map((one) => (
+        <li key={one} class="chip">
+          <code>{one}</code>
+          <IconButton
+            icon="close"
+            label={t('Unsubscribe from {n}', { n: one })}
+            onClick={() => onFilters(filters.filter((other) => other !== one))}
+          />
+        </li>
+      ))}
+    </ul>
+  );
+}
+
 function Live() {
   const [filter, setFilter] = useState('#');
   const [filters, setFilters] = useState<readonly string[]>([]);
   const [retained, setRetained] = useState(false);
   const [paused, setPaused] = useState(false);
-  const [chosen, setChosen] = useState<Shown | null>(null);
   const [problem, setProblem] = useState<string | null>(null);
   const still = useRef(false);
   const { list, skipped, link, clear } = useMessages(filters, retained, paused, still);
@@ -178,73 +264,12 @@ function Live() {
           {t('Subscribe')}
         </Button>
       </form>
-      {filters.length > 0 && (
-        <ul class="plain line">
-          {filters.map((one) => (
-            <li key={one} class="chip">
-              <code>{one}</code>
-              <IconButton
-                icon="close"
-                label={t('Unsubscribe from {n}', { n: one })}
-                onClick={() => setFilters(filters.filter((other) => other !== one))}
-              />
-            </li>
-          ))}
-        </ul>
-      )}
+      {filters.length > 0 && <FilterChips filters={filters} onFilters={setFilters} />}
       {skipped > 0 && <p class="warn-text">{t('{n} messages arrived too fast to be shown.', { n: count(skipped) })}</p>}
       {filters.length === 0 ? (
         <Empty>{t('Subscribe to a topic filter to see messages live.')}</Empty>
       ) : (
-        <Scroll look="live-list" label={t('Messages')}>
-          {list.length === 0 && <Empty>{t('No messages yet.')}</Empty>}
-          <ul
-            class="plain"
-            onPointerEnter={() => {
-              still.current = true;
-            }}
-            onPointerLeave={() => {
-              still.current = false;
-            }}
-          >
-            {list.map((message) => (
-              <li key={message.id}>
-                <button
-                  type="button"
-                  class="message"
-                  aria-pressed={chosen?.id === message.id}
-                  onClick={() => setChosen(chosen?.id === message.id ? null : message)}
-                >
-                  <time>{clock(message.time, true)}</time>
-                  <code class="message-topic">{message.topic}</code>
-                  <span class="muted">
-                    q{message.qos}
-                    {message.retain ? ' R' : ''}
-                  </span>
-                  <span class="message-payload">{previewOf(message)}</span>
-                </button>
-                {chosen?.id === message.id && (
-                  <div class="message-detail">
-                    <Facts
-                      rows={[
-                        [t('From'), message.from],
-                        [t('Bridge'), message.bridge ?? '–'],
-                        [t('Size'), bytes(message.bytes)],
-                        [t('Content type'), message.content_type ?? '–'],
-                      ]}
-                    />
-                    <Payload
-                      topic={message.topic}
-                      time={message.time}
-                      base64={message.payload_base64}
-                      total={message.bytes}
-                    />
-                  </div>
-                )}
-              </li>
-            ))}
-          </ul>
-        </Scroll>
+        <MessageList list={list} still={still} />
       )}
     </Panel>
   );

@@ -4,62 +4,38 @@ import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { ACL_TYPES, type Acl, type MqttGroup, type MqttRole, type MqttUser, namesOf, usesOf } from '../lib/accounts.ts';
 import { call, escaped } from '../lib/api.ts';
+import { bindForm } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
+import { type Closing, SaveFooter, SecretField, useSave } from '../ui/form.tsx';
 import { Button, Check, Dialog, Failed, IconButton, SelectField, TextField } from '../ui/parts.tsx';
-import { tell } from '../ui/toast.tsx';
 
-interface Closing {
-  readonly onClose: () => void;
-  readonly onSaved: () => void;
+interface FrameProps extends Closing {
+  readonly title: string;
+  /** Undefined for a new entry, whose name is typed in. */
+  readonly name: string | undefined;
+  readonly wide?: boolean;
+  readonly send: (name: string) => Promise<unknown>;
+  readonly children: ComponentChildren;
 }
 
 /** Name, fields, what went wrong, buttons. */
-function Frame({
-  title,
-  name,
-  wide,
-  send,
-  onClose,
-  onSaved,
-  children,
-}: Closing & {
-  readonly title: string;
-  readonly name: string;
-  readonly wide?: boolean;
-  readonly send: () => Promise<unknown>;
-  readonly children: ComponentChildren;
-}) {
+function Frame({ title, name: initial, wide, send, onClose, onSaved, children }: FrameProps) {
+  const [name, setName] = useState(initial ?? '');
   const [error, setError] = useState<unknown>(null);
-  const [busy, setBusy] = useState(false);
-  const save = (event: Event): void => {
+  const { busy, save } = useSave({ onSaved, onClose }, setError);
+  const submit = (event: Event): void => {
     event.preventDefault();
-    setBusy(true);
-    send().then(
-      () => {
-        tell(t('{n} saved.', { n: name }));
-        onSaved();
-        onClose();
-      },
-      (problem: unknown) => {
-        setError(problem);
-        setBusy(false);
-      },
-    );
+    save(send(name.trim()), t('{n} saved.', { n: name }));
   };
   return (
     <Dialog title={title} onClose={onClose} wide={wide}>
-      <form onSubmit={save} noValidate autocomplete="off">
+      <form onSubmit={submit} noValidate autocomplete="off">
         <div class="dialog-body">
+          <TextField label={t('Name')} value={name} onValue={setName} disabled={initial !== undefined} mono />
           {children}
           <Failed error={error} />
         </div>
-        <footer class="dialog-foot">
-          <span class="spring" />
-          <Button onClick={onClose}>{t('Cancel')}</Button>
-          <Button kind="primary" type="submit" disabled={busy || name.trim() === ''}>
-            {t('Save')}
-          </Button>
-        </footer>
+        <SaveFooter disabled={busy || name.trim() === ''} onClose={onClose} />
       </form>
     </Dialog>
   );
@@ -79,14 +55,13 @@ function NamesField({
 
 /** @param user null for a new one */
 export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: MqttUser | null }) {
-  const [name, setName] = useState(user?.username ?? '');
   const [password, setPassword] = useState('');
   const [clientId, setClientId] = useState(user?.clientid ?? '');
   const [roles, setRoles] = useState(namesOf(user?.roles).join('\n'));
   const [groups, setGroups] = useState(namesOf(user?.groups).join('\n'));
   const [enabled, setEnabled] = useState(user?.disabled !== true);
-  const send = (): Promise<unknown> =>
-    call('PUT', `/mqtt/users/${escaped(name.trim())}`, {
+  const send = (name: string): Promise<unknown> =>
+    call('PUT', `/mqtt/users/${escaped(name)}`, {
       ...(password === '' ? {} : { password }),
       ...(clientId === (user?.clientid ?? '') ? {} : { clientid: clientId.trim() }),
       roles: usesOf(roles, 'rolename', user?.roles),
@@ -96,19 +71,15 @@ export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: 
   return (
     <Frame
       title={user === null ? t('Add an MQTT user') : t('MQTT user {n}', { n: user.username })}
-      name={name}
+      name={user?.username}
       send={send}
       {...closing}
     >
-      <TextField label={t('Name')} value={name} onValue={setName} disabled={user !== null} mono />
-      <TextField
+      <SecretField
         label={t('Password')}
         value={password}
         onValue={setPassword}
         hint={user === null ? t('empty = cannot log in with a password') : t('empty = unchanged')}
-        autocomplete="new-password"
-        secret
-        mono
       />
       <TextField
         label={t('Client id')}
@@ -125,22 +96,20 @@ export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: 
 }
 
 export function MqttGroupDialog({ group, ...closing }: Closing & { readonly group: MqttGroup | null }) {
-  const [name, setName] = useState(group?.groupname ?? '');
   const [roles, setRoles] = useState(namesOf(group?.roles).join('\n'));
   const [members, setMembers] = useState(namesOf(group?.clients).join('\n'));
-  const send = (): Promise<unknown> =>
-    call('PUT', `/mqtt/groups/${escaped(name.trim())}`, {
+  const send = (name: string): Promise<unknown> =>
+    call('PUT', `/mqtt/groups/${escaped(name)}`, {
       roles: usesOf(roles, 'rolename', group?.roles),
       clients: usesOf(members, 'username', group?.clients),
     });
   return (
     <Frame
       title={group === null ? t('Add a group') : t('Group {n}', { n: group.groupname })}
-      name={name}
+      name={group?.groupname}
       send={send}
       {...closing}
     >
-      <TextField label={t('Name')} value={name} onValue={setName} disabled={group !== null} mono />
       <NamesField label={t('Roles')} value={roles} onValue={setRoles} />
       <NamesField label={t('Members')} value={members} onValue={setMembers} />
     </Frame>
@@ -182,7 +151,7 @@ function AclFields({
   readonly onAcl: (acl: AclText) => void;
   readonly onRemove: () => void;
 }) {
-  const set = (more: Partial<AclText>): void => onAcl({ ...acl, ...more });
+  const { field, set } = bindForm(acl, onAcl);
   return (
     <fieldset class="rule">
       <legend>{t('Right {n}', { n: index + 1 })}</legend>
@@ -192,17 +161,10 @@ function AclFields({
       <div class="fields">
         <SelectField
           label={t('Action')}
-          value={acl.acltype}
-          onValue={(acltype) => set({ acltype })}
+          {...field('acltype')}
           options={ACL_TYPES.map((one) => [one, aclWords(one)] as const)}
         />
-        <TextField
-          label={t('Topic filter')}
-          value={acl.topic}
-          onValue={(topic) => set({ topic })}
-          hint={t('%c = client id, %u = user name')}
-          mono
-        />
+        <TextField label={t('Topic filter')} {...field('topic')} hint={t('%c = client id, %u = user name')} mono />
         <SelectField
           label={t('Verdict')}
           value={acl.allow ? 'allow' : 'deny'}
@@ -212,13 +174,7 @@ function AclFields({
             ['deny', t('denied')],
           ]}
         />
-        <TextField
-          label={t('Priority')}
-          value={acl.priority}
-          onValue={(priority) => set({ priority })}
-          hint={t('the highest is looked at first')}
-          mono
-        />
+        <TextField label={t('Priority')} {...field('priority')} hint={t('the highest is looked at first')} mono />
       </div>
     </fieldset>
   );
@@ -227,12 +183,11 @@ function AclFields({
 const EMPTY_ACL: AclText = { acltype: 'publishClientSend', topic: '', allow: true, priority: '' };
 
 export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: MqttRole | null }) {
-  const [name, setName] = useState(role?.rolename ?? '');
   const [acls, setAcls] = useState<readonly AclText[]>(
     (role?.acls ?? [EMPTY_ACL]).map((acl) => ({ ...acl, priority: String(acl.priority ?? '') })),
   );
-  const send = (): Promise<unknown> =>
-    call('PUT', `/mqtt/roles/${escaped(name.trim())}`, {
+  const send = (name: string): Promise<unknown> =>
+    call('PUT', `/mqtt/roles/${escaped(name)}`, {
       acls: acls.map(({ priority, topic, ...acl }) => ({
         ...acl,
         topic: topic.trim(),
@@ -242,12 +197,11 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
   return (
     <Frame
       title={role === null ? t('Add a role') : t('Role {n}', { n: role.rolename })}
-      name={name}
+      name={role?.rolename}
       send={send}
       wide
       {...closing}
     >
-      <TextField label={t('Name')} value={name} onValue={setName} disabled={role !== null} mono />
       {acls.map((acl, i) => (
         <AclFields
           key={i}

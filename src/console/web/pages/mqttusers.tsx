@@ -5,19 +5,9 @@ import { type MqttGroup, type MqttRole, type MqttUser, namesOf, type Uses } from
 import { ApiError, call, escaped, fetchData, query } from '../lib/api.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
-import {
-  Badge,
-  Button,
-  Choice,
-  Confirm,
-  Empty,
-  Failed,
-  IconButton,
-  Panel,
-  Scroll,
-  SearchBox,
-  Switch,
-} from '../ui/parts.tsx';
+import type { Closing } from '../ui/form.tsx';
+import { Badge, Button, Choice, Confirm, Empty, Failed, IconButton, Panel, SearchBox, Switch } from '../ui/parts.tsx';
+import { ScrollTable } from '../ui/table.tsx';
 import { attempt } from '../ui/toast.tsx';
 import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog } from './mqttdialogs.tsx';
 
@@ -91,7 +81,7 @@ function headsOf(kind: Kind): readonly string[] {
   return kind === 'groups' ? [t('Group'), t('Roles'), t('Members')] : [t('Role'), t('Permissions')];
 }
 
-function Table({
+function AccountTable({
   kind,
   rows,
   onEdit,
@@ -105,34 +95,22 @@ function Table({
   readonly onChanged: () => void;
 }) {
   return (
-    <Scroll look="table-box" label={t('MQTT users')}>
-      <table>
-        <thead>
-          <tr>
-            {headsOf(kind).map((head) => (
-              <th key={head}>{head}</th>
-            ))}
-            <th class="cell-tools">{t('Change')}</th>
-          </tr>
-        </thead>
-        <tbody>
-          {rows.slice(0, DRAWN).map((row) => (
-            <tr key={nameOf(row)}>
-              <td class="name-cell">
-                <code>{nameOf(row)}</code>
-              </td>
-              {kind === 'users' && <UserCells user={row as MqttUser} onChanged={onChanged} />}
-              {kind === 'groups' && <GroupCells group={row as MqttGroup} />}
-              {kind === 'roles' && <RoleCells role={row as MqttRole} />}
-              <td class="cell-tools">
-                <IconButton icon="edit" label={t('Change {n}', { n: nameOf(row) })} onClick={() => onEdit(row)} />
-                <IconButton icon="trash" label={t('Remove {n}', { n: nameOf(row) })} onClick={() => onRemove(row)} />
-              </td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </Scroll>
+    <ScrollTable label={t('MQTT users')} heads={[...headsOf(kind), { title: t('Change'), look: 'cell-tools' }]}>
+      {rows.slice(0, DRAWN).map((row) => (
+        <tr key={nameOf(row)}>
+          <td class="name-cell">
+            <code>{nameOf(row)}</code>
+          </td>
+          {kind === 'users' && <UserCells user={row as MqttUser} onChanged={onChanged} />}
+          {kind === 'groups' && <GroupCells group={row as MqttGroup} />}
+          {kind === 'roles' && <RoleCells role={row as MqttRole} />}
+          <td class="cell-tools">
+            <IconButton icon="edit" label={t('Change {n}', { n: nameOf(row) })} onClick={() => onEdit(row)} />
+            <IconButton icon="trash" label={t('Remove {n}', { n: nameOf(row) })} onClick={() => onRemove(row)} />
+          </td>
+        </tr>
+      ))}
+    </ScrollTable>
   );
 }
 
@@ -166,6 +144,52 @@ function DefaultAccess() {
   );
 }
 
+function RemoveDialog({
+  kind,
+  row,
+  onClose,
+  onRemoved,
+}: {
+  readonly kind: Kind;
+  readonly row: Row;
+  readonly onClose: () => void;
+  readonly onRemoved: () => void;
+}) {
+  return (
+    <Confirm
+      title={t('Remove {n}?', { n: nameOf(row) })}
+      action={t('Remove')}
+      onClose={onClose}
+      onYes={async () => {
+        await call('DELETE', `/mqtt/${kind}/${escaped(nameOf(row))}`);
+        onRemoved();
+      }}
+    >
+      <p>
+        {kind === 'users'
+          ? t('Its connections end immediately.')
+          : t('Its members lose these rights immediately; they stay connected.')}
+      </p>
+    </Confirm>
+  );
+}
+
+function EditDialog({ kind, row, ...closing }: Closing & { readonly kind: Kind; readonly row: Row | null }) {
+  if (kind === 'users') return <MqttUserDialog user={row as MqttUser | null} {...closing} />;
+  if (kind === 'groups') return <MqttGroupDialog group={row as MqttGroup | null} {...closing} />;
+  return <MqttRoleDialog role={row as MqttRole | null} {...closing} />;
+}
+
+function NotConfigured() {
+  return (
+    <Empty>
+      {t(
+        'MQTT users are managed here once auth.dynamic_security is set in the configuration. Until then, they are in password files.',
+      )}
+    </Empty>
+  );
+}
+
 export function MqttUsersPage() {
   const [kind, setKind] = useState<Kind>('users');
   const [search, setSearch] = useState('');
@@ -176,15 +200,7 @@ export function MqttUsersPage() {
   );
   const [editing, setEditing] = useState<{ row: Row | null } | null>(null);
   const [removing, setRemoving] = useState<Row | null>(null);
-  if (list.error instanceof ApiError && list.error.code === NOT_CONFIGURED) {
-    return (
-      <Empty>
-        {t(
-          'MQTT users are managed here once auth.dynamic_security is set in the configuration. Until then, they are in password files.',
-        )}
-      </Empty>
-    );
-  }
+  if (list.error instanceof ApiError && list.error.code === NOT_CONFIGURED) return <NotConfigured />;
   // Rows of the kind that was shown before are not drawn as the other kind.
   const rows = list.value?.kind === kind ? list.value.rows : [];
   const closing = { onClose: () => setEditing(null), onSaved: list.reload };
@@ -213,7 +229,7 @@ export function MqttUsersPage() {
         {rows.length === 0 ? (
           <Empty>{t('None found.')}</Empty>
         ) : (
-          <Table
+          <AccountTable
             kind={kind}
             rows={rows}
             onEdit={(row) => setEditing({ row })}
@@ -223,27 +239,9 @@ export function MqttUsersPage() {
         )}
       </Panel>
       <DefaultAccess />
-      {editing !== null && kind === 'users' && <MqttUserDialog user={editing.row as MqttUser | null} {...closing} />}
-      {editing !== null && kind === 'groups' && (
-        <MqttGroupDialog group={editing.row as MqttGroup | null} {...closing} />
-      )}
-      {editing !== null && kind === 'roles' && <MqttRoleDialog role={editing.row as MqttRole | null} {...closing} />}
+      {editing !== null && <EditDialog kind={kind} row={editing.row} {...closing} />}
       {removing !== null && (
-        <Confirm
-          title={t('Remove {n}?', { n: nameOf(removing) })}
-          action={t('Remove')}
-          onClose={() => setRemoving(null)}
-          onYes={async () => {
-            await call('DELETE', `/mqtt/${kind}/${escaped(nameOf(removing))}`);
-            list.reload();
-          }}
-        >
-          <p>
-            {kind === 'users'
-              ? t('Its connections end immediately.')
-              : t('Its members lose these rights immediately; they stay connected.')}
-          </p>
-        </Confirm>
+        <RemoveDialog kind={kind} row={removing} onClose={() => setRemoving(null)} onRemoved={list.reload} />
       )}
     </>
   );

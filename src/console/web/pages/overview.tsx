@@ -10,7 +10,7 @@ import { hrefOf } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { directionOf } from '../lib/tracks.ts';
 import { t } from '../lib/words.ts';
-import { BYTE_STEPS, Chart } from '../ui/chart.tsx';
+import { BYTE_STEPS, Chart, type ChartLine } from '../ui/chart.tsx';
 import { Histogram } from '../ui/histogram.tsx';
 import { Badge, Choice, Empty, Failed, Panel } from '../ui/parts.tsx';
 import { Certificates } from './certificates.tsx';
@@ -84,11 +84,27 @@ function Tiles({ now }: { readonly now: Stats }) {
 const MARKS_MS = 30_000;
 const NO_HISTORY: History = { times: [], values: {} };
 
+function inOut(received: ChartLine['values'], sent: ChartLine['values']): ChartLine[] {
+  return [
+    { label: t('in'), colour: 'one', values: received },
+    { label: t('out'), colour: 'two', values: sent },
+  ];
+}
+
 function Charts({ now }: { readonly now: Stats | null }) {
   const [range, setRange] = useState<Range>('live');
   const past = useLoaded(() => loadHistory(range), range, refreshMs(range));
   const marks = useLoaded(() => loadMarks(range), `marks ${range}`, MARKS_MS).value ?? [];
   const { times, rate, gauge } = linesOf(past.value ?? NO_HISTORY, range === 'live' ? series : null);
+  const chart = (label: string, format: (value: number) => string, lines: ChartLine[]) => (
+    <Panel>
+      <Chart {...{ label, times, marks, format, lines }} steps={format === bytes ? BYTE_STEPS : undefined} />
+    </Panel>
+  );
+  const percentiles = (of: 'lag' | 'latency'): ChartLine[] => [
+    { label: 'p99', colour: 'two', values: gauge(`${of}_p99`, 1000) },
+    { label: 'p50', colour: 'one', values: gauge(`${of}_p50`, 1000) },
+  ];
   return (
     <>
       <div class="bar">
@@ -101,67 +117,14 @@ function Charts({ now }: { readonly now: Stats | null }) {
         <Failed error={past.error} />
       </div>
       <div class="charts" key={range}>
-        <Panel>
-          <Chart
-            label={t('Messages per second')}
-            times={times}
-            marks={marks}
-            format={count}
-            lines={[
-              { label: t('in'), colour: 'one', values: rate('received') },
-              { label: t('out'), colour: 'two', values: rate('sent') },
-            ]}
-          />
-        </Panel>
-        <Panel>
-          <Chart
-            label={t('Bytes per second')}
-            times={times}
-            marks={marks}
-            format={bytes}
-            steps={BYTE_STEPS}
-            lines={[
-              { label: t('in'), colour: 'one', values: rate('received_bytes') },
-              { label: t('out'), colour: 'two', values: rate('sent_bytes') },
-            ]}
-          />
-        </Panel>
-        <Panel>
-          <Chart
-            label={t('Connections')}
-            times={times}
-            marks={marks}
-            format={count}
-            lines={[
-              { label: t('connected'), colour: 'one', values: gauge('clients') },
-              { label: t('sessions'), colour: 'three', values: gauge('sessions') },
-            ]}
-          />
-        </Panel>
-        <Panel>
-          <Chart
-            label={t('Event loop delay')}
-            times={times}
-            marks={marks}
-            format={duration}
-            lines={[
-              { label: 'p99', colour: 'two', values: gauge('lag_p99', 1000) },
-              { label: 'p50', colour: 'one', values: gauge('lag_p50', 1000) },
-            ]}
-          />
-        </Panel>
-        <Panel>
-          <Chart
-            label={t('Gateway latency')}
-            times={times}
-            marks={marks}
-            format={duration}
-            lines={[
-              { label: 'p99', colour: 'two', values: gauge('latency_p99', 1000) },
-              { label: 'p50', colour: 'one', values: gauge('latency_p50', 1000) },
-            ]}
-          />
-        </Panel>
+        {chart(t('Messages per second'), count, inOut(rate('received'), rate('sent')))}
+        {chart(t('Bytes per second'), bytes, inOut(rate('received_bytes'), rate('sent_bytes')))}
+        {chart(t('Connections'), count, [
+          { label: t('connected'), colour: 'one', values: gauge('clients') },
+          { label: t('sessions'), colour: 'three', values: gauge('sessions') },
+        ])}
+        {chart(t('Event loop delay'), duration, percentiles('lag'))}
+        {chart(t('Gateway latency'), duration, percentiles('latency'))}
         {now !== null && (
           <Panel>
             <Histogram
@@ -171,25 +134,10 @@ function Charts({ now }: { readonly now: Stats | null }) {
             />
           </Panel>
         )}
-        <Panel>
-          <Chart
-            label={t('Memory')}
-            times={times}
-            marks={marks}
-            format={bytes}
-            steps={BYTE_STEPS}
-            lines={[{ label: t('resident'), colour: 'one', values: gauge('memory') }]}
-          />
-        </Panel>
-        <Panel>
-          <Chart
-            label={t('Processor')}
-            times={times}
-            marks={marks}
-            format={(value) => `${value.toFixed(0)} %`}
-            lines={[{ label: t('one core = 100 %'), colour: 'three', values: gauge('cpu', 100) }]}
-          />
-        </Panel>
+        {chart(t('Memory'), bytes, [{ label: t('resident'), colour: 'one', values: gauge('memory') }])}
+        {chart(t('Processor'), (value) => `${value.toFixed(0)} %`, [
+          { label: t('one core = 100 %'), colour: 'three', values: gauge('cpu', 100) },
+        ])}
       </div>
     </>
   );

@@ -4,7 +4,8 @@ import { count } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import type { Upstream } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Button, Empty, Failed, Panel, Scroll } from '../ui/parts.tsx';
+import { Badge, Button, Empty, Failed, Panel } from '../ui/parts.tsx';
+import { numeric, ScrollTable, Table } from '../ui/table.tsx';
 import { attempt } from '../ui/toast.tsx';
 
 const EVERY_MS = 2000;
@@ -33,28 +34,20 @@ function Routes({ proxies }: { readonly proxies: Readonly<Record<string, Proxy>>
           <h3>
             {name} <code>{proxy.bind}</code>
           </h3>
-          <table>
-            <thead>
-              <tr>
-                <th>{t('Clients where')}</th>
-                <th>{t('go to')}</th>
+          <Table heads={[t('Clients where'), t('go to')]}>
+            {(proxy.routes ?? []).map((route, i) => (
+              <tr key={i}>
+                <td>
+                  <code>{matchText(route.match)}</code>
+                </td>
+                <td>{route.upstream}</td>
               </tr>
-            </thead>
-            <tbody>
-              {(proxy.routes ?? []).map((route, i) => (
-                <tr key={i}>
-                  <td>
-                    <code>{matchText(route.match)}</code>
-                  </td>
-                  <td>{route.upstream}</td>
-                </tr>
-              ))}
-              <tr>
-                <td class="muted">{t('all other clients')}</td>
-                <td>{proxy.default ?? t('refused')}</td>
-              </tr>
-            </tbody>
-          </table>
+            ))}
+            <tr>
+              <td class="muted">{t('all other clients')}</td>
+              <td>{proxy.default ?? t('refused')}</td>
+            </tr>
+          </Table>
         </div>
       ))}
     </Panel>
@@ -70,6 +63,40 @@ function Discovery({ pool: { discovery } }: { readonly pool: Upstream }) {
       {t('{n} servers found by discovery:', { n: servers })} <code>{source}</code>
       {error !== null && ` ${t('The last discovery answer was rejected: {n}', { n: error })}`}
     </p>
+  );
+}
+
+function ServerRow({
+  server,
+  drain,
+}: {
+  readonly server: Upstream['servers'][number];
+  readonly drain: (server: string, on: boolean) => void;
+}) {
+  return (
+    <tr>
+      <td>
+        <code>{server.server}</code>
+        {server.address !== server.server && <span class="muted"> {server.address}</span>}
+        {server.from !== 'config' && <span class="mini">{server.from}</span>}
+        {server.backup && <span class="mini">{t('backup')}</span>}
+      </td>
+      <td>
+        <Badge state={server.state} />
+      </td>
+      <td class="number">{count(server.connections)}</td>
+      <td class="number">{count(server.served)}</td>
+      <td class="number">{count(server.fails)}</td>
+      <td class="number">{server.weight}</td>
+      <td class="muted">{server.last_error ?? '–'}</td>
+      <td class="actions">
+        {can('operator') && server.state !== 'down' && (
+          <Button onClick={() => drain(server.server, server.state !== 'draining')}>
+            {server.state === 'draining' ? t('Undrain') : t('Drain')}
+          </Button>
+        )}
+      </td>
+    </tr>
   );
 }
 
@@ -93,51 +120,23 @@ function Pool({ pool, onChanged }: { readonly pool: Upstream; readonly onChanged
       }
     >
       <Discovery pool={pool} />
-      <Scroll look="table-box" label={pool.name}>
-        <table>
-          <thead>
-            <tr>
-              <th>{t('Server')}</th>
-              <th>{t('State')}</th>
-              <th class="number">{t('Connections')}</th>
-              <th class="number">{t('Served')}</th>
-              <th class="number">{t('Failures')}</th>
-              <th class="number">{t('Weight')}</th>
-              <th>{t('Last error')}</th>
-              <th class="actions">
-                <span class="hidden">{t('Actions')}</span>
-              </th>
-            </tr>
-          </thead>
-          <tbody>
-            {pool.servers.map((server) => (
-              <tr key={`${server.server}/${server.address}`}>
-                <td>
-                  <code>{server.server}</code>
-                  {server.address !== server.server && <span class="muted"> {server.address}</span>}
-                  {server.from !== 'config' && <span class="mini">{server.from}</span>}
-                  {server.backup && <span class="mini">{t('backup')}</span>}
-                </td>
-                <td>
-                  <Badge state={server.state} />
-                </td>
-                <td class="number">{count(server.connections)}</td>
-                <td class="number">{count(server.served)}</td>
-                <td class="number">{count(server.fails)}</td>
-                <td class="number">{server.weight}</td>
-                <td class="muted">{server.last_error ?? '–'}</td>
-                <td class="actions">
-                  {can('operator') && server.state !== 'down' && (
-                    <Button onClick={() => drain(server.server, server.state !== 'draining')}>
-                      {server.state === 'draining' ? t('Undrain') : t('Drain')}
-                    </Button>
-                  )}
-                </td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </Scroll>
+      <ScrollTable
+        label={pool.name}
+        heads={[
+          t('Server'),
+          t('State'),
+          numeric(t('Connections')),
+          numeric(t('Served')),
+          numeric(t('Failures')),
+          numeric(t('Weight')),
+          t('Last error'),
+          { title: <span class="hidden">{t('Actions')}</span>, look: 'actions' },
+        ]}
+      >
+        {pool.servers.map((server) => (
+          <ServerRow key={`${server.server}/${server.address}`} server={server} drain={drain} />
+        ))}
+      </ScrollTable>
     </Panel>
   );
 }

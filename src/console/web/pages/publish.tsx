@@ -3,9 +3,11 @@
 import { useState } from 'preact/hooks';
 import { call } from '../lib/api.ts';
 import { encodeText, fromBase64, fromHex, toBase64 } from '../lib/bytes.ts';
+import { type Binding, type Form, type Problems, useForm } from '../lib/form.ts';
 import { dropTemplate, keepTemplate, type PublishTemplate, templates } from '../lib/templates.ts';
 import { readUserProperties } from '../lib/userproperties.ts';
 import { t } from '../lib/words.ts';
+import { QosField } from '../ui/form.tsx';
 import { Button, Check, Panel, SelectField, TextField } from '../ui/parts.tsx';
 import { attempt } from '../ui/toast.tsx';
 
@@ -34,20 +36,14 @@ function decoded({ form, payload }: Fields): Uint8Array | null {
   }
 }
 
-interface Problems {
-  readonly payload?: string;
-  readonly expiry?: string;
-  readonly user?: string;
-}
-
 /** The body of the call, or what is wrong with which field. */
 function bodyOf(fields: Fields): { readonly body: Record<string, unknown> } | { readonly problems: Problems } {
   const raw = decoded(fields);
   if (raw === null)
-    return { problems: { payload: fields.form === 'hex' ? t('Not valid hex.') : t('Not valid Base64.') } };
-  if (!/^\d{0,10}$/.test(fields.expiry)) return { problems: { expiry: t('A number of seconds.') } };
+    return { problems: new Map([['payload', fields.form === 'hex' ? t('Not valid hex.') : t('Not valid Base64.')]]) };
+  if (!/^\d{0,10}$/.test(fields.expiry)) return { problems: new Map([['expiry', t('A number of seconds.')]]) };
   const user = readUserProperties(fields.user);
-  if (user === null) return { problems: { user: t('One per line, as name: value; each name once.') } };
+  if (user === null) return { problems: new Map([['user', t('One per line, as name: value; each name once.')]]) };
   const properties = {
     ...(fields.contentType === '' ? {} : { content_type: fields.contentType }),
     ...(fields.responseTopic === '' ? {} : { response_topic: fields.responseTopic }),
@@ -115,15 +111,42 @@ function Templates({ fields, onFields }: { readonly fields: Fields; readonly onF
   );
 }
 
+/** Binds a checkbox to a text field, since templates store only text. */
+function asFlag({ value, onValue }: Binding<string>) {
+  return { value: value !== '', onValue: (on: boolean) => onValue(on ? '1' : '') };
+}
+
+function PropertyFields({ field }: Form<Fields>) {
+  return (
+    <details>
+      <summary>{t('Properties')}</summary>
+      <div class="fields">
+        <TextField label={t('Content type')} {...field('contentType')} mono />
+        <TextField label={t('Response topic')} {...field('responseTopic')} mono />
+        <TextField label={t('Correlation data')} {...field('correlation')} mono />
+        <TextField label={t('Expires after (seconds)')} {...field('expiry')} mono />
+        <TextField
+          label={t('User properties')}
+          hint={t('One per line, as name: value; each name once.')}
+          {...field('user')}
+          rows={3}
+          mono
+          wide
+        />
+        <Check label={t('The payload is UTF-8 text')} {...asFlag(field('isText'))} />
+      </div>
+    </details>
+  );
+}
+
 export function Publish() {
-  const [fields, setFields] = useState<Fields>(EMPTY);
-  const [problems, setProblems] = useState<Problems>({});
-  const on = (name: keyof Fields) => (value: string) => setFields({ ...fields, [name]: value });
-  const flag = (name: keyof Fields) => (value: boolean) => setFields({ ...fields, [name]: value ? '1' : '' });
+  const [problems, setProblems] = useState<Problems>();
+  const form = useForm(EMPTY, problems);
+  const { values: fields, field, set } = form;
   const submit = (event: Event): void => {
     event.preventDefault();
     const made = bodyOf(fields);
-    setProblems('problems' in made ? made.problems : {});
+    setProblems('problems' in made ? made.problems : undefined);
     if ('body' in made)
       void attempt(() => call('POST', '/mqtt/publish', made.body), t('Published to {n}.', { n: fields.topic }));
   };
@@ -131,66 +154,23 @@ export function Publish() {
     <Panel title={t('Publish')}>
       <form onSubmit={submit}>
         <div class="fields">
-          <TextField label={t('Topic')} value={fields.topic} onValue={on('topic')} mono required wide />
-          <TextField
-            label={t('Payload')}
-            value={fields.payload}
-            onValue={on('payload')}
-            problem={problems.payload}
-            rows={5}
-            mono
-            wide
-          />
+          <TextField label={t('Topic')} {...field('topic')} mono required wide />
+          <TextField label={t('Payload')} {...field('payload')} rows={5} mono wide />
           <SelectField
             label={t('Payload format')}
-            value={fields.form}
-            onValue={on('form')}
+            {...field('form')}
             options={[
               ['text', t('Text')],
               ['hex', 'Hex'],
               ['base64', 'Base64'],
             ]}
           />
-          <SelectField
-            label="QoS"
-            value={fields.qos}
-            onValue={on('qos')}
-            options={[
-              ['0', '0'],
-              ['1', '1'],
-              ['2', '2'],
-            ]}
-          />
+          <QosField {...field('qos')} />
         </div>
-        <details>
-          <summary>{t('Properties')}</summary>
-          <div class="fields">
-            <TextField label={t('Content type')} value={fields.contentType} onValue={on('contentType')} mono />
-            <TextField label={t('Response topic')} value={fields.responseTopic} onValue={on('responseTopic')} mono />
-            <TextField label={t('Correlation data')} value={fields.correlation} onValue={on('correlation')} mono />
-            <TextField
-              label={t('Expires after (seconds)')}
-              value={fields.expiry}
-              onValue={on('expiry')}
-              problem={problems.expiry}
-              mono
-            />
-            <TextField
-              label={t('User properties')}
-              hint={t('One per line, as name: value; each name once.')}
-              value={fields.user}
-              onValue={on('user')}
-              problem={problems.user}
-              rows={3}
-              mono
-              wide
-            />
-            <Check label={t('The payload is UTF-8 text')} value={fields.isText !== ''} onValue={flag('isText')} />
-          </div>
-        </details>
-        <Templates fields={fields} onFields={setFields} />
+        <PropertyFields {...form} />
+        <Templates fields={fields} onFields={set} />
         <div class="line">
-          <Check label="RETAIN" value={fields.retain !== ''} onValue={flag('retain')} />
+          <Check label="RETAIN" {...asFlag(field('retain'))} />
           <span class="spring" />
           <Button kind="primary" type="submit">
             {t('Publish')}

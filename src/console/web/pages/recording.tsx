@@ -2,11 +2,13 @@
 // a file. Publishing them again: replays.tsx.
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, call, can, fetchData, query } from '../lib/api.ts';
+import { type CursorPage, usePages } from '../lib/delayed.ts';
+import { literalOptions } from '../lib/form.ts';
 import { bytes, count, date, duration, short } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Chart } from '../ui/chart.tsx';
-import { Button, Choice, Empty, Facts, Failed, Panel, TextField } from '../ui/parts.tsx';
+import { Alert, Button, Choice, Empty, ExportLinks, Facts, Failed, Panel, TextField } from '../ui/parts.tsx';
 import { Payload } from '../ui/payload.tsx';
 import { Replays } from './replays.tsx';
 
@@ -64,11 +66,7 @@ function StatusFacts({ now }: { readonly now: Status }) {
   const limit = now.max_size === 0 ? t('no limit') : bytes(now.max_size);
   return (
     <>
-      {now.last_error !== null && (
-        <p class="failed" role="alert">
-          {now.last_error}
-        </p>
-      )}
+      <Alert>{now.last_error}</Alert>
       <Facts
         rows={[
           [t('Recorded topics'), now.topics.length === 0 ? t('none now') : now.topics.join('  ')],
@@ -84,34 +82,13 @@ function StatusFacts({ now }: { readonly now: Status }) {
 }
 
 export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
-  const [rows, setRows] = useState<readonly Recorded[]>([]);
-  const [next, setNext] = useState<string | null>(null);
   const [open, setOpen] = useState<number | null>(null);
-  const [error, setError] = useState<unknown>(null);
-  const load = async (after: string | null, current: () => boolean): Promise<void> => {
-    try {
-      const asked = query({ ...wanted, limit: PAGE, after: after ?? undefined });
-      const page = await call<{ data: readonly Recorded[]; meta: { next: string | null } }>(
-        'GET',
-        `/recording/messages${asked}`,
-      );
-      if (!current()) return;
-      setRows((now) => [...(after === null ? [] : now), ...page.data]);
-      setNext(page.meta.next);
-      setError(null);
-    } catch (problem) {
-      if (current()) setError(problem);
-    }
-  };
-  useEffect(() => {
-    let current = true;
-    setOpen(null);
-    const timer = setTimeout(() => void load(null, () => current), PATIENCE_MS);
-    return () => {
-      current = false;
-      clearTimeout(timer);
-    };
-  }, [wanted.topic, wanted.from]);
+  const load = (after?: string) =>
+    call<CursorPage<Recorded, string>>('GET', `/recording/messages${query({ ...wanted, limit: PAGE, after })}`);
+  const key = JSON.stringify([wanted.topic, wanted.from]);
+  const { rows: loaded, error, more } = usePages(load, key, PATIENCE_MS);
+  const rows = loaded ?? [];
+  useEffect(() => setOpen(null), [key]);
   return (
     <>
       <Failed error={error} />
@@ -146,7 +123,7 @@ export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
           </li>
         ))}
       </ol>
-      {next !== null && <Button onClick={() => void load(next, () => true)}>{t('Older messages')}</Button>}
+      {more !== null && <Button onClick={more}>{t('Older messages')}</Button>}
     </>
   );
 }
@@ -203,7 +180,6 @@ export function RecordingPage() {
   if (now === null)
     return status.error === null ? <Empty>{t('Waiting for data.')}</Empty> : <Failed error={status.error} />;
   const wanted = { topic: topic === '' ? '#' : topic, from: `-${since}` };
-  const file = (format: string): string => `/api/v4/recording/export${query({ ...wanted, format })}`;
   return (
     <>
       <Panel title={t('Recording')}>
@@ -215,13 +191,8 @@ export function RecordingPage() {
         <>
           <div class="bar">
             <TextField label={t('Topic filter')} value={topic} onValue={setTopic} mono />
-            <Choice label={t('Since')} value={since} onValue={setSince} options={SINCE.map((one) => [one, one])} />
-            <a class="button" href={file('jsonl')} download>
-              JSON
-            </a>
-            <a class="button" href={file('csv')} download>
-              CSV
-            </a>
+            <Choice label={t('Since')} value={since} onValue={setSince} options={literalOptions(SINCE)} />
+            <ExportLinks path="/recording/export" filter={{ ...wanted }} />
           </div>
           <Panel title={t('As a chart')}>
             <div class="bar">

@@ -1,24 +1,18 @@
 // Adding and changing a rule: what it takes, its expressions, where the result goes, and a test of what stands in the
 // form; what the gateway refuses is shown at the field. Used by rules.tsx.
 import { useState } from 'preact/hooks';
-import { ApiError, call, escaped, textOf } from '../lib/api.ts';
+import { call, escaped } from '../lib/api.ts';
+import { bindForm, type Form, type Problems, problemsOf } from '../lib/form.ts';
 import { kept } from '../lib/keep.ts';
 import { draftDocument, emptyDraft, type RuleDraft, ruleProblems, type SetRow } from '../lib/ruledoc.ts';
 import { t } from '../lib/words.ts';
+import { type Closing, FallbackField, QosField, SaveFooter, TestToggle, useSave } from '../ui/form.tsx';
 import { KeepCheck } from '../ui/keepcheck.tsx';
-import { Button, Check, Dialog, IconButton, SelectField, TextField } from '../ui/parts.tsx';
-import { tell } from '../ui/toast.tsx';
-import { FieldProblem, type Problems } from './bridgeframe.tsx';
+import { Alert, Button, Check, Dialog, IconButton, SelectField, TextField } from '../ui/parts.tsx';
 import { RuleTrial } from './ruletrial.tsx';
 
-interface PartProps {
-  readonly draft: RuleDraft;
-  readonly problems: Problems;
-  readonly set: (more: Partial<RuleDraft>) => void;
-}
-
 /** Keys of the new object with their expressions. */
-function SetFields({ draft, problems, set }: PartProps) {
+function SetFields({ values: draft, problems, set }: Form<RuleDraft>) {
   const change = (index: number, more: Partial<SetRow>): void =>
     set({ set: draft.set.map((row, i) => (i === index ? { ...row, ...more } : row)) });
   return (
@@ -47,7 +41,7 @@ function SetFields({ draft, problems, set }: PartProps) {
           />
         </div>
       ))}
-      <FieldProblem problems={problems} field="set" />
+      <Alert>{problems.get('set')}</Alert>
       <Button icon="plus" onClick={() => set({ set: [...draft.set, { key: '', expression: '' }] })}>
         {t('Add a key')}
       </Button>
@@ -55,14 +49,12 @@ function SetFields({ draft, problems, set }: PartProps) {
   );
 }
 
-function SourceFields({ draft, problems, set }: PartProps) {
+function SourceFields({ field }: Form<RuleDraft>) {
   return (
     <>
       <TextField
         label={t('From: topic filters, one per line')}
-        value={draft.from}
-        onValue={(from) => set({ from })}
-        problem={problems.get('from')}
+        {...field('from')}
         hint={t('nng:<bridge> = messages received by that NNG bridge')}
         placeholder="sensor/+/data"
         rows={2}
@@ -71,9 +63,7 @@ function SourceFields({ draft, problems, set }: PartProps) {
       />
       <TextField
         label={t('Where (CEL)')}
-        value={draft.where}
-        onValue={(where) => set({ where })}
-        problem={problems.get('where')}
+        {...field('where')}
         hint={t('Empty = every message. topic, payload, qos, retain, clientId, username, properties, now')}
         placeholder="payload.temp > 20"
         mono
@@ -83,108 +73,43 @@ function SourceFields({ draft, problems, set }: PartProps) {
   );
 }
 
-function TargetFields({ draft, problems, set }: PartProps) {
+function TargetFields({ values: draft, field }: Form<RuleDraft>) {
   return (
     <div class="fields">
-      <TextField
-        label={t('To: topic')}
-        value={draft.to}
-        onValue={(to) => set({ to })}
-        problem={problems.get('to')}
-        hint={'{1} {topic} {json:a.b}'}
-        placeholder="alarm/{1}"
-        mono
-      />
-      {(draft.to.includes('{json:') || draft.fallback_topic !== '') && (
-        <TextField
-          label={t('Topic if a field is missing')}
-          value={draft.fallback_topic}
-          onValue={(fallback_topic) => set({ fallback_topic })}
-          problem={problems.get('fallback_topic')}
-          placeholder={t('dropped')}
-          mono
-        />
-      )}
-      <TextField
-        label={t('To: NNG bridge')}
-        value={draft.to_nng}
-        onValue={(to_nng) => set({ to_nng })}
-        problem={problems.get('to_nng')}
-        placeholder={t('none')}
-        mono
-      />
-      <SelectField
-        label="QoS"
-        value={draft.qos}
-        onValue={(qos) => set({ qos })}
-        options={[
-          ['', t('unchanged')],
-          ['0', '0'],
-          ['1', '1'],
-          ['2', '2'],
-        ]}
-        problem={problems.get('qos')}
-      />
+      <TextField label={t('To: topic')} {...field('to')} hint={'{1} {topic} {json:a.b}'} placeholder="alarm/{1}" mono />
+      <FallbackField template={draft.to} {...field('fallback_topic')} />
+      <TextField label={t('To: NNG bridge')} {...field('to_nng')} placeholder={t('none')} mono />
+      <QosField {...field('qos')} unset={t('unchanged')} />
       <div class="field check-field">
-        <Check label="RETAIN" value={draft.retain} onValue={(retain) => set({ retain })} />
-        <Check label={t('to the webhook')} value={draft.to_webhook} onValue={(to_webhook) => set({ to_webhook })} />
+        <Check label="RETAIN" {...field('retain')} />
+        <Check label={t('to the webhook')} {...field('to_webhook')} />
       </div>
     </div>
   );
 }
 
-function PaceFields({ draft, problems, set }: PartProps) {
-  const open = ['changed', 'by', 'throttle', 'payload'].some((field) => problems.has(field));
+function PaceFields({ values: draft, field, problems }: Form<RuleDraft>) {
+  const open = ['changed', 'by', 'throttle', 'payload'].some((key) => problems.has(key));
   const used = draft.changed !== '' || draft.by !== '' || draft.throttle !== '' || draft.payload !== 'auto';
   return (
     <details open={open || used}>
       <summary>{t('Only changes, rate, payload type')}</summary>
       <div class="fields">
-        <TextField
-          label={t('Only when this changes (CEL)')}
-          value={draft.changed}
-          onValue={(changed) => set({ changed })}
-          problem={problems.get('changed')}
-          placeholder="payload.temp"
-          mono
-        />
-        <TextField
-          label={t('by at least')}
-          value={draft.by}
-          onValue={(by) => set({ by })}
-          problem={problems.get('by')}
-          placeholder="0"
-          mono
-        />
-        <TextField
-          label={t('At most one message per topic in')}
-          value={draft.throttle}
-          onValue={(throttle) => set({ throttle })}
-          problem={problems.get('throttle')}
-          placeholder="10s"
-          mono
-        />
+        <TextField label={t('Only when this changes (CEL)')} {...field('changed')} placeholder="payload.temp" mono />
+        <TextField label={t('by at least')} {...field('by')} placeholder="0" mono />
+        <TextField label={t('At most one message per topic in')} {...field('throttle')} placeholder="10s" mono />
         <SelectField
           label={t('Payload type in expressions')}
-          value={draft.payload}
-          onValue={(payload) => set({ payload })}
+          {...field('payload')}
           options={[
             ['auto', t('JSON, else text, else bytes')],
             ['json', 'JSON'],
             ['text', t('Text')],
             ['bytes', t('bytes')],
           ]}
-          problem={problems.get('payload')}
         />
       </div>
     </details>
-  );
-}
-
-function problemsOf(error: unknown): Problems {
-  if (!(error instanceof ApiError)) return new Map([['', textOf(error)]]);
-  return ruleProblems(
-    error.problems.length > 0 ? error.problems : [{ pointer: error.pointer, message: error.message }],
   );
 }
 
@@ -195,26 +120,22 @@ function problemsOf(error: unknown): Problems {
 export function RuleDialog({
   draft: initial,
   taken,
-  onClose,
-  onSaved,
-}: {
-  readonly draft: RuleDraft | null;
-  readonly taken: readonly string[];
-  readonly onClose: () => void;
-  readonly onSaved: () => void;
-}) {
+  ...closing
+}: Closing & { readonly draft: RuleDraft | null; readonly taken: readonly string[] }) {
+  const { onClose } = closing;
   const isNew = initial === null;
   const [draft, setDraft] = useState<RuleDraft>(initial ?? emptyDraft());
   const [problems, setProblems] = useState<Problems>(new Map());
-  const [busy, setBusy] = useState(false);
-  const [testing, setTesting] = useState(false);
-  const set = (more: Partial<RuleDraft>): void => {
-    setDraft({ ...draft, ...more });
+  const { busy, save } = useSave(closing, (error) => setProblems(problemsOf(error, ruleProblems)));
+  const change = (next: RuleDraft): void => {
+    setDraft(next);
+    const changed: string[] = (Object.keys(next) as (keyof RuleDraft)[]).filter((key) => next[key] !== draft[key]);
     // What was said of a field holds until the field is changed.
-    setProblems(new Map([...problems].filter(([field]) => !Object.keys(more).includes(field))));
+    setProblems(new Map([...problems].filter(([key]) => !changed.includes(key))));
   };
-  const part = { draft, problems, set };
-  const save = (event: Event): void => {
+  const part = bindForm(draft, change, problems);
+  const { field } = part;
+  const submit = (event: Event): void => {
     event.preventDefault();
     const name = draft.name.trim();
     const wrong =
@@ -223,52 +144,27 @@ export function RuleDialog({
       setProblems(new Map([['name', wrong]]));
       return;
     }
-    setBusy(true);
-    call('PUT', kept(`/rules/${escaped(name)}`), draftDocument(draft)).then(
-      () => {
-        tell(isNew ? t('Rule {n} added.', { n: name }) : t('Rule {n} changed.', { n: name }));
-        onSaved();
-        onClose();
-      },
-      (error: unknown) => {
-        setProblems(problemsOf(error));
-        setBusy(false);
-      },
-    );
+    const notice = isNew ? t('Rule {n} added.', { n: name }) : t('Rule {n} changed.', { n: name });
+    save(call('PUT', kept(`/rules/${escaped(name)}`), draftDocument(draft)), notice);
   };
   return (
     <Dialog title={isNew ? t('Add a rule') : t('Rule {n}', { n: draft.name })} onClose={onClose} wide>
-      <form class="bridge-form" onSubmit={save} noValidate autocomplete="off">
+      <form class="bridge-form" onSubmit={submit} noValidate autocomplete="off">
         <div class="dialog-body">
           <div class="fields">
-            <TextField
-              label={t('Name')}
-              value={draft.name}
-              onValue={(name) => set({ name })}
-              disabled={!isNew}
-              problem={problems.get('name')}
-              mono
-            />
+            <TextField label={t('Name')} {...field('name')} disabled={!isNew} mono />
             <SourceFields {...part} />
           </div>
           <SetFields {...part} />
           <TargetFields {...part} />
           <PaceFields {...part} />
-          <FieldProblem problems={problems} field="" />
-          <button type="button" class="link" aria-expanded={testing} onClick={() => setTesting(!testing)}>
-            {testing ? t('Hide the test') : t('Test this rule')}
-          </button>
-          {testing && <RuleTrial rule={draftDocument(draft)} from={draft.from} />}
+          <Alert>{problems.get('')}</Alert>
+          <TestToggle>{() => <RuleTrial rule={draftDocument(draft)} from={draft.from} />}</TestToggle>
         </div>
-        <footer class="dialog-foot">
-          <Check label={t('Enabled')} value={draft.enable} onValue={(enable) => set({ enable })} />
+        <SaveFooter disabled={busy} onClose={onClose}>
+          <Check label={t('Enabled')} {...field('enable')} />
           <KeepCheck />
-          <span class="spring" />
-          <Button onClick={onClose}>{t('Cancel')}</Button>
-          <Button kind="primary" type="submit" disabled={busy}>
-            {t('Save')}
-          </Button>
-        </footer>
+        </SaveFooter>
       </form>
     </Dialog>
   );

@@ -4,10 +4,12 @@ import { useEffect, useState } from 'preact/hooks';
 import { ApiError, call, textOf } from '../lib/api.ts';
 import { DEFAULT_DELIMITER, type Direction, type RuleForm, ruleDocument } from '../lib/bridgedoc.ts';
 import { asText, encodeText, fromBase64, fromHex, toBase64 } from '../lib/bytes.ts';
+import { delayed } from '../lib/delayed.ts';
+import { useForm } from '../lib/form.ts';
 import { cut, cutPayload } from '../lib/frame.ts';
 import { t } from '../lib/words.ts';
 import { FrameBytes } from '../ui/framebytes.tsx';
-import { Badge, Check, Choice, TextField } from '../ui/parts.tsx';
+import { Alert, Badge, Check, Choice, TextField } from '../ui/parts.tsx';
 
 interface Outcome {
   readonly matched: boolean;
@@ -53,20 +55,15 @@ function useOutcome(type: Direction, rule: RuleForm, trial: Trial): Tried {
       setTried({ outcome: null, problem: { pointer: '/input', message: t('Not valid hex.') } });
       return;
     }
-    let current = true;
-    const timer = setTimeout(() => {
+    return delayed(DELAY_MS, (current) => {
       call<{ data: Outcome }>('POST', '/nng/test', bodyOf(type, rule, trial, bytes)).then(
-        ({ data }) => current && setTried({ outcome: data, problem: null }),
+        ({ data }) => current() && setTried({ outcome: data, problem: null }),
         (error: unknown) => {
           const pointer = error instanceof ApiError ? error.pointer : '';
-          if (current) setTried({ outcome: null, problem: { pointer, message: textOf(error) } });
+          if (current()) setTried({ outcome: null, problem: { pointer, message: textOf(error) } });
         },
       );
-    }, DELAY_MS);
-    return () => {
-      current = false;
-      clearTimeout(timer);
-    };
+    });
   }, [key]);
   return tried;
 }
@@ -138,11 +135,7 @@ function SubResult({ outcome, trial, rule }: { outcome: Outcome; trial: Trial; r
 function Result({ tried, type, rule, trial }: { tried: Tried; type: Direction; rule: RuleForm; trial: Trial }) {
   const { outcome, problem } = tried;
   if (problem !== null && problem.pointer !== '/input') {
-    return (
-      <p class="failed" role="alert">
-        {problem.message.replace(/^.*(?:forwards|subscription)\[0\]\.?/, '')}
-      </p>
-    );
+    return <Alert>{problem.message.replace(/^.*(?:forwards|subscription)\[0\]\.?/, '')}</Alert>;
   }
   if (outcome === null) return <p class="muted">…</p>;
   if (!outcome.matched) {
@@ -170,24 +163,20 @@ function sampleFrame(rule: RuleForm): string {
 }
 
 export function RuleTester({ type, rule }: { readonly type: Direction; readonly rule: RuleForm }) {
-  const [trial, setTrial] = useState<Trial>({
+  const { values: trial, field } = useForm<Trial>({
     topic: sampleTopic(rule.local_topic),
     input: type === 'pub' ? '21.5' : sampleFrame(rule),
     retain: false,
     form: 'text',
   });
   const tried = useOutcome(type, rule, trial);
-  const set = (more: Partial<Trial>): void => setTrial({ ...trial, ...more });
   return (
     <div class="tester">
       <div class="fields">
-        {type === 'pub' && (
-          <TextField label={t('Topic of the message')} value={trial.topic} onValue={(topic) => set({ topic })} mono />
-        )}
+        {type === 'pub' && <TextField label={t('Topic of the message')} {...field('topic')} mono />}
         <TextField
           label={type === 'pub' ? t('Payload') : t('Frame from NNG')}
-          value={trial.input}
-          onValue={(input) => set({ input })}
+          {...field('input')}
           problem={tried.problem?.pointer === '/input' ? tried.problem.message : null}
           mono
           wide={type === 'sub'}
@@ -196,14 +185,13 @@ export function RuleTester({ type, rule }: { readonly type: Direction; readonly 
       <div class="line">
         <Choice
           label={t('Input format')}
-          value={trial.form}
-          onValue={(form) => set({ form })}
+          {...field('form')}
           options={[
             ['text', t('Text')],
             ['hex', 'Hex'],
           ]}
         />
-        {type === 'pub' && <Check label="RETAIN" value={trial.retain} onValue={(retain) => set({ retain })} />}
+        {type === 'pub' && <Check label="RETAIN" {...field('retain')} />}
       </div>
       <div class="outcome" aria-live="polite">
         <Result tried={tried} type={type} rule={rule} trial={trial} />

@@ -3,11 +3,14 @@
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, call, textOf } from '../lib/api.ts';
 import { asText, encodeText, fromBase64, toBase64 } from '../lib/bytes.ts';
+import { delayed } from '../lib/delayed.ts';
+import { literalOptions } from '../lib/form.ts';
 import { short } from '../lib/format.ts';
 import { sampleTopic } from '../lib/ruledoc.ts';
 import type { RuleOutcome } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Button, Scroll, SelectField, TextField } from '../ui/parts.tsx';
+import { Alert, Badge, Button, SelectField, TextField } from '../ui/parts.tsx';
+import { ScrollTable } from '../ui/table.tsx';
 
 const DELAY_MS = 200;
 const LIVE = { seconds: 5, count: 20 };
@@ -34,23 +37,18 @@ function useOutcome(rule: Subject, sample: Sample): Tried {
   const [tried, setTried] = useState<Tried>({ outcome: null, problem: null });
   const key = JSON.stringify([rule, sample]);
   useEffect(() => {
-    let current = true;
     const body = {
       rule,
       topic: sample.topic,
       payload_base64: toBase64(encodeText(sample.payload)),
       qos: Number(sample.qos),
     };
-    const timer = setTimeout(() => {
+    return delayed(DELAY_MS, (current) => {
       call<{ data: RuleOutcome }>('POST', '/rules/test', body).then(
-        ({ data }) => current && setTried({ outcome: data, problem: null }),
-        (error: unknown) => current && setTried({ outcome: null, problem: problemOf(error) }),
+        ({ data }) => current() && setTried({ outcome: data, problem: null }),
+        (error: unknown) => current() && setTried({ outcome: null, problem: problemOf(error) }),
       );
-    }, DELAY_MS);
-    return () => {
-      current = false;
-      clearTimeout(timer);
-    };
+    });
   }, [key]);
   return tried;
 }
@@ -105,41 +103,27 @@ function Live({ rule }: { readonly rule: Subject }) {
       <Button onClick={watch} disabled={state.busy}>
         {state.busy ? t('Listening …') : t('Test with the messages of the next {n} seconds', { n: LIVE.seconds })}
       </Button>
-      {state.problem !== null && (
-        <p class="failed" role="alert">
-          {state.problem}
-        </p>
-      )}
+      <Alert>{state.problem}</Alert>
       {state.seen?.length === 0 && <p class="note">{t('No message came.')}</p>}
       {state.seen !== null && state.seen.length > 0 && (
-        <Scroll label={t('Live messages')} look="table-box">
-          <table>
-            <thead>
-              <tr>
-                <th>{t('Message')}</th>
-                <th>{t('Result')}</th>
-              </tr>
-            </thead>
-            <tbody>
-              {state.seen.map((one, i) => (
-                <tr key={i}>
-                  <td>
-                    <code>{one.from.topic}</code> {short(shown(one.from.payload_base64))}
-                  </td>
-                  <td>
-                    {one.outcome === 'passed' ? (
-                      <>
-                        <code>{one.topic}</code> {short(shown(one.payload_base64))}
-                      </>
-                    ) : (
-                      <span class={one.outcome === 'error' ? 'warn-text' : 'muted'}>{one.reason}</span>
-                    )}
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </Scroll>
+        <ScrollTable label={t('Live messages')} heads={[t('Message'), t('Result')]}>
+          {state.seen.map((one, i) => (
+            <tr key={i}>
+              <td>
+                <code>{one.from.topic}</code> {short(shown(one.from.payload_base64))}
+              </td>
+              <td>
+                {one.outcome === 'passed' ? (
+                  <>
+                    <code>{one.topic}</code> {short(shown(one.payload_base64))}
+                  </>
+                ) : (
+                  <span class={one.outcome === 'error' ? 'warn-text' : 'muted'}>{one.reason}</span>
+                )}
+              </td>
+            </tr>
+          ))}
+        </ScrollTable>
       )}
     </>
   );
@@ -158,11 +142,7 @@ export function RuleTrial({ rule, from }: { readonly rule: Subject; readonly fro
           label="QoS"
           value={sample.qos}
           onValue={(qos) => set({ qos })}
-          options={[
-            ['0', '0'],
-            ['1', '1'],
-            ['2', '2'],
-          ]}
+          options={literalOptions(['0', '1', '2'])}
         />
         <TextField
           label={t('Payload')}
@@ -174,11 +154,7 @@ export function RuleTrial({ rule, from }: { readonly rule: Subject; readonly fro
         />
       </div>
       <div class="outcome" aria-live="polite">
-        {problem !== null && (
-          <p class="failed" role="alert">
-            {problem}
-          </p>
-        )}
+        <Alert>{problem}</Alert>
         {problem === null && outcome !== null && <Outcome outcome={outcome} />}
       </div>
       <Live rule={rule} />

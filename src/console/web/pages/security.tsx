@@ -2,14 +2,15 @@
 // and who changed what.
 import { useState } from 'preact/hooks';
 import { fetchData, query, textOf } from '../lib/api.ts';
+import { useForm } from '../lib/form.ts';
 import { date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
-import type { AccessRow } from '../lib/types.ts';
+import type { AccessRow, AuditJson } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Button, Empty, Failed, Panel, Scroll, SearchBox, SelectField, TextField } from '../ui/parts.tsx';
+import { Alert, Badge, Button, Empty, Failed, Panel, SearchBox, SelectField, TextField } from '../ui/parts.tsx';
+import { ScrollTable } from '../ui/table.tsx';
 import { WebUsers } from './webusers.tsx';
 
-type Action = 'publish' | 'subscribe' | 'deliver';
 interface Verdict {
   readonly allowed: boolean;
   readonly rule: string;
@@ -31,19 +32,15 @@ function JudgedAs({ verdict }: { readonly verdict: Verdict }) {
   );
 }
 
+const EMPTY_QUESTION = { clientid: '', username: '', topic: '', action: 'publish', address: '', listener: '' };
+
 function Explain() {
-  const [clientId, setClientId] = useState('');
-  const [username, setUsername] = useState('');
-  const [topic, setTopic] = useState('');
-  const [address, setAddress] = useState('');
-  const [listener, setListener] = useState('');
-  const [action, setAction] = useState<Action>('publish');
+  const { values, field } = useForm(EMPTY_QUESTION);
   const [verdict, setVerdict] = useState<Verdict | null>(null);
   const [problem, setProblem] = useState<string | null>(null);
   const submit = (event: Event): void => {
     event.preventDefault();
-    const asked = query({ clientid: clientId, username, topic, action, address, listener });
-    fetchData<Verdict>(`/access/explain${asked}`).then(
+    fetchData<Verdict>(`/access/explain${query(values)}`).then(
       (found) => {
         setVerdict(found);
         setProblem(null);
@@ -58,27 +55,20 @@ function Explain() {
     <Panel title={t('Check a permission')}>
       <form onSubmit={submit}>
         <div class="fields">
-          <TextField label={t('Client id')} value={clientId} onValue={setClientId} mono required />
+          <TextField label={t('Client id')} {...field('clientid')} mono required />
           <SelectField
             label={t('Action')}
-            value={action}
-            onValue={setAction}
+            {...field('action')}
             options={[
               ['publish', t('publish')],
               ['subscribe', t('subscribe')],
               ['deliver', t('receive')],
             ]}
           />
-          <TextField label={t('Topic')} value={topic} onValue={setTopic} mono required />
-          <TextField
-            label={t('User')}
-            value={username}
-            onValue={setUsername}
-            hint={t('empty = that of the connected client')}
-            mono
-          />
-          <TextField label={t('Listener')} value={listener} onValue={setListener} mono />
-          <TextField label={t('Address')} value={address} onValue={setAddress} mono />
+          <TextField label={t('Topic')} {...field('topic')} mono required />
+          <TextField label={t('User')} {...field('username')} hint={t('empty = that of the connected client')} mono />
+          <TextField label={t('Listener')} {...field('listener')} mono />
+          <TextField label={t('Address')} {...field('address')} mono />
         </div>
         <div class="line">
           <Button kind="primary" type="submit">
@@ -93,11 +83,7 @@ function Explain() {
           </span>
         </div>
         {verdict !== null && !verdict.connected && <JudgedAs verdict={verdict} />}
-        {problem !== null && (
-          <p class="failed" role="alert">
-            {problem}
-          </p>
-        )}
+        <Alert>{problem}</Alert>
       </form>
     </Panel>
   );
@@ -116,33 +102,24 @@ function rightsOf(row: AccessRow): string {
 function Listeners({ rows }: { readonly rows: readonly AccessRow[] }) {
   return (
     <Panel title={t('Listeners and authentication')}>
-      <Scroll look="table-box" label={t('Listeners and authentication')}>
-        <table>
-          <thead>
-            <tr>
-              <th>{t('Listener')}</th>
-              <th>{t('Anonymous')}</th>
-              <th>{t('Users')}</th>
-              <th>{t('Permissions')}</th>
-            </tr>
-          </thead>
-          <tbody>
-            {rows.map((row) => (
-              <tr key={row.listener}>
-                <td>{listenerName(row.listener)}</td>
-                <td>
-                  <Badge state={row.anonymous ? 'warn' : 'good'} text={row.anonymous ? t('allowed') : t('refused')} />
-                </td>
-                <td>
-                  {row.users_count ?? t('no users of its own')}
-                  {row.sources.length > 0 && <span class="muted"> + {row.sources.join(', ')}</span>}
-                </td>
-                <td class="muted">{rightsOf(row)}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </Scroll>
+      <ScrollTable
+        label={t('Listeners and authentication')}
+        heads={[t('Listener'), t('Anonymous'), t('Users'), t('Permissions')]}
+      >
+        {rows.map((row) => (
+          <tr key={row.listener}>
+            <td>{listenerName(row.listener)}</td>
+            <td>
+              <Badge state={row.anonymous ? 'warn' : 'good'} text={row.anonymous ? t('allowed') : t('refused')} />
+            </td>
+            <td>
+              {row.users_count ?? t('no users of its own')}
+              {row.sources.length > 0 && <span class="muted"> + {row.sources.join(', ')}</span>}
+            </td>
+            <td class="muted">{rightsOf(row)}</td>
+          </tr>
+        ))}
+      </ScrollTable>
     </Panel>
   );
 }
@@ -195,94 +172,66 @@ function Rules({ auth }: { readonly auth: AuthConfig }) {
   if (rules.length === 0) return null;
   return (
     <Panel title={t('Rules in the configuration')}>
-      <Scroll look="table-box" label={t('Rules in the configuration')}>
-        <table>
-          <thead>
-            <tr>
-              <th>#</th>
-              <th>{t('Verdict')}</th>
-              <th>{t('Action')}</th>
-              <th>{t('Topics')}</th>
-              <th>{t('Applies to')}</th>
-            </tr>
-          </thead>
-          <tbody>
-            {rules.map((rule, i) => (
-              <tr key={i}>
-                <td class="muted">{i}</td>
-                <td>
-                  <Badge state={rule.permit === 'allow' ? 'allowed' : 'denied'} />
-                </td>
-                <td>{rule.action}</td>
-                <td>
-                  <code>{(rule.topics ?? []).join(' ')}</code>
-                </td>
-                <td>{whoOf(rule)}</td>
-              </tr>
-            ))}
-            <tr>
-              <td class="muted">–</td>
-              <td>
-                <Badge state={auth.no_match === 'deny' ? 'denied' : 'allowed'} />
-              </td>
-              <td colSpan={3} class="muted">
-                {t('if no rule matches')}
-              </td>
-            </tr>
-          </tbody>
-        </table>
-      </Scroll>
+      <ScrollTable
+        label={t('Rules in the configuration')}
+        heads={['#', t('Verdict'), t('Action'), t('Topics'), t('Applies to')]}
+      >
+        {rules.map((rule, i) => (
+          <tr key={i}>
+            <td class="muted">{i}</td>
+            <td>
+              <Badge state={rule.permit === 'allow' ? 'allowed' : 'denied'} />
+            </td>
+            <td>{rule.action}</td>
+            <td>
+              <code>{(rule.topics ?? []).join(' ')}</code>
+            </td>
+            <td>{whoOf(rule)}</td>
+          </tr>
+        ))}
+        <tr>
+          <td class="muted">–</td>
+          <td>
+            <Badge state={auth.no_match === 'deny' ? 'denied' : 'allowed'} />
+          </td>
+          <td colSpan={3} class="muted">
+            {t('if no rule matches')}
+          </td>
+        </tr>
+      </ScrollTable>
     </Panel>
   );
 }
 
-interface Change {
-  readonly time: number;
-  readonly user: string;
-  readonly remote: string;
-  readonly method: string;
-  readonly path: string;
-  readonly status: number;
-}
-
 function Audit() {
-  const list = useLoaded(() => fetchData<readonly Change[]>('/audit'), 'audit', 5000);
+  const list = useLoaded(() => fetchData<readonly AuditJson[]>('/audit'), 'audit', 5000);
   const rows = list.value ?? [];
   return (
     <Panel title={t('Changes made in the console and through the API')}>
       {rows.length === 0 ? (
         <Empty>{t('None since the gateway started.')}</Empty>
       ) : (
-        <Scroll look="table-box tall" label={t('Changes made in the console and through the API')}>
-          <table>
-            <thead>
-              <tr>
-                <th>{t('Time')}</th>
-                <th>{t('User')}</th>
-                <th>{t('Address')}</th>
-                <th>{t('Call')}</th>
-                <th>{t('Outcome')}</th>
-              </tr>
-            </thead>
-            <tbody>
-              {rows.map((row) => (
-                <tr key={`${row.time}/${row.path}/${row.method}`}>
-                  <td>{date(row.time)}</td>
-                  <td>{row.user}</td>
-                  <td class="muted">{row.remote}</td>
-                  <td>
-                    <code>
-                      {row.method} {row.path}
-                    </code>
-                  </td>
-                  <td>
-                    <Badge state={row.status < 400 ? 'good' : 'bad'} text={String(row.status)} />
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </Scroll>
+        <ScrollTable
+          tall
+          label={t('Changes made in the console and through the API')}
+          heads={[t('Time'), t('User'), t('Address'), t('Call'), t('Outcome')]}
+        >
+          {rows.map((row) => (
+            <tr key={`${row.time}/${row.path}/${row.method}`}>
+              <td>{date(row.time)}</td>
+              <td>{row.user}</td>
+              <td class="muted">{row.remote}</td>
+              <td>
+                <code>
+                  {row.method} {row.path}
+                </code>
+              </td>
+              <td>
+                <Badge state={row.status < 400 ? 'good' : 'bad'} text={String(row.status)} />
+              </td>
+            </tr>
+          ))}
+        </ScrollTable>
       )}
     </Panel>
   );

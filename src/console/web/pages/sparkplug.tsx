@@ -7,8 +7,9 @@ import { useLoaded } from '../lib/live.ts';
 import { hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Button, Empty, Failed, Panel, Scroll, SearchBox } from '../ui/parts.tsx';
+import { Badge, Button, Empty, Failed, Panel, SearchBox } from '../ui/parts.tsx';
 import { MetricTable, type ShownMetric } from '../ui/sparkplug.tsx';
+import { numeric, ScrollTable } from '../ui/table.tsx';
 import { attempt } from '../ui/toast.tsx';
 
 const EVERY_MS = 2000;
@@ -51,46 +52,40 @@ function useListing<Row>(path: string, label: string, device?: string) {
 
 function NodeTable({ rows, chosen }: { readonly rows: readonly NodeRow[]; readonly chosen: string }) {
   return (
-    <Scroll look="table-box tall" label={t('Edge nodes and devices')}>
-      <table class="list">
-        <thead>
-          <tr>
-            <th>{t('Name')}</th>
-            <th>{t('State')}</th>
-            <th>{t('State changed')}</th>
-            <th>{t('Last message')}</th>
-            <th class="number">{t('Metrics')}</th>
-            <th class="number">
-              <code>bdSeq</code>
-            </th>
-            <th class="number">
-              <code>seq</code>
-            </th>
-            <th>{t('Last error')}</th>
-          </tr>
-        </thead>
-        <tbody>
-          {rows.map((row) => (
-            <tr key={nameOf(row)}>
-              <td>
-                <a href={hrefOf('sparkplug', nameOf(row))} aria-current={nameOf(row) === chosen}>
-                  <code>{nameOf(row)}</code>
-                </a>
-              </td>
-              <td>
-                <Badge state={TONES[row.state]} text={t(row.state)} />
-              </td>
-              <td class="muted">{date(row.since)}</td>
-              <td class="muted">{date(row.last_message_at)}</td>
-              <td class="number">{count(row.metrics)}</td>
-              <td class="number">{String(row.bd_seq ?? '–')}</td>
-              <td class="number">{row.seq ?? '–'}</td>
-              <td class={row.problem === null ? 'muted' : 'warn-text'}>{problemText(row.problem)}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </Scroll>
+    <ScrollTable
+      tall
+      label={t('Edge nodes and devices')}
+      look="list"
+      heads={[
+        t('Name'),
+        t('State'),
+        t('State changed'),
+        t('Last message'),
+        numeric(t('Metrics')),
+        numeric(<code>bdSeq</code>),
+        numeric(<code>seq</code>),
+        t('Last error'),
+      ]}
+    >
+      {rows.map((row) => (
+        <tr key={nameOf(row)}>
+          <td>
+            <a href={hrefOf('sparkplug', nameOf(row))} aria-current={nameOf(row) === chosen}>
+              <code>{nameOf(row)}</code>
+            </a>
+          </td>
+          <td>
+            <Badge state={TONES[row.state]} text={t(row.state)} />
+          </td>
+          <td class="muted">{date(row.since)}</td>
+          <td class="muted">{date(row.last_message_at)}</td>
+          <td class="number">{count(row.metrics)}</td>
+          <td class="number">{String(row.bd_seq ?? '–')}</td>
+          <td class="number">{row.seq ?? '–'}</td>
+          <td class={row.problem === null ? 'muted' : 'warn-text'}>{problemText(row.problem)}</td>
+        </tr>
+      ))}
+    </ScrollTable>
   );
 }
 

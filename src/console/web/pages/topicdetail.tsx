@@ -12,6 +12,7 @@ import { t } from '../lib/words.ts';
 import { BYTE_STEPS, Chart } from '../ui/chart.tsx';
 import { Button, Confirm, Empty, Facts, Failed, Panel } from '../ui/parts.tsx';
 import { Payload } from '../ui/payload.tsx';
+import { Table } from '../ui/table.tsx';
 import { LastValue } from './lastvalue.tsx';
 import { TopicHistory } from './topichistory.tsx';
 
@@ -141,28 +142,19 @@ function Subscribers({ topic, wild }: { readonly topic: string; readonly wild: b
   if (data.length === 0) return <Empty>{t('No subscribers.')}</Empty>;
   return (
     <>
-      <table>
-        <thead>
-          <tr>
-            <th>{t('Client id')}</th>
-            <th>{t('Topic filter')}</th>
-            <th>QoS</th>
+      <Table heads={[t('Client id'), t('Topic filter'), 'QoS']}>
+        {data.map((s) => (
+          <tr key={`${s.clientid}/${s.topic}`}>
+            <td>
+              <a href={hrefOf('clients', s.clientid)}>{s.clientid}</a>
+            </td>
+            <td>
+              <code>{s.topic}</code>
+            </td>
+            <td>{s.qos}</td>
           </tr>
-        </thead>
-        <tbody>
-          {data.map((s) => (
-            <tr key={`${s.clientid}/${s.topic}`}>
-              <td>
-                <a href={hrefOf('clients', s.clientid)}>{s.clientid}</a>
-              </td>
-              <td>
-                <code>{s.topic}</code>
-              </td>
-              <td>{s.qos}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
+        ))}
+      </Table>
       {meta.count > data.length && <p class="note">{t('and {n} more', { n: count(meta.count - data.length) })}</p>}
     </>
   );

@@ -2,6 +2,7 @@
 // where nothing of the topic is recorded.
 import { useState } from 'preact/hooks';
 import { call, fetchData, query } from '../lib/api.ts';
+import { literalOptions } from '../lib/form.ts';
 import { leavesOf } from '../lib/jsonleaves.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
@@ -41,7 +42,7 @@ export function TopicHistory({ topic }: { readonly topic: string }) {
     <section aria-label={t('Recorded messages')}>
       <h3>{t('Recorded messages')}</h3>
       <div class="bar">
-        <Choice label={t('Since')} value={since} onValue={setSince} options={SINCE.map((one) => [one, one])} />
+        <Choice label={t('Since')} value={since} onValue={setSince} options={literalOptions(SINCE)} />
         {field !== null && numbers.length > 1 && (
           <SelectField
             label={t('Field of the JSON')}

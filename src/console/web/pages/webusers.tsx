@@ -4,8 +4,10 @@ import { ApiError, call, escaped, me, textOf, type UserRole } from '../lib/api.t
 import { kept } from '../lib/keep.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
+import { type Closing, SaveFooter, SecretField, useSave } from '../ui/form.tsx';
 import { KeepCheck } from '../ui/keepcheck.tsx';
 import {
+  Alert,
   Badge,
   Button,
   Confirm,
@@ -14,11 +16,10 @@ import {
   Failed,
   IconButton,
   Panel,
-  Scroll,
   SelectField,
   TextField,
 } from '../ui/parts.tsx';
-import { tell } from '../ui/toast.tsx';
+import { ScrollTable } from '../ui/table.tsx';
 
 interface WebUser {
   readonly username: string;
@@ -43,65 +44,40 @@ function roles(): readonly (readonly [UserRole, string])[] {
 }
 
 /** @param user null for a new one */
-function UserDialog({
-  user,
-  onClose,
-  onSaved,
-}: {
-  readonly user: WebUser | null;
-  readonly onClose: () => void;
-  readonly onSaved: () => void;
-}) {
+function UserDialog({ user, onClose, onSaved }: Closing & { readonly user: WebUser | null }) {
   const [name, setName] = useState(user?.username ?? '');
   const [role, setRole] = useState<UserRole>(user?.role ?? 'viewer');
   const [password, setPassword] = useState('');
   const [problem, setProblem] = useState<{ field: string; text: string } | null>(null);
   const at = (field: string): string | undefined => (problem?.field === field ? problem.text : undefined);
-  const save = (event: Event): void => {
+  const { save } = useSave({ onSaved, onClose }, (error: unknown) => {
+    const field = error instanceof ApiError ? error.pointer.slice(1) : '';
+    setProblem({ field: ['role', 'password'].includes(field) ? field : '', text: textOf(error) });
+  });
+  const submit = (event: Event): void => {
     event.preventDefault();
     const body = { role, ...(password === '' ? {} : { password }) };
-    call('PUT', kept(`/users/${escaped(name.trim())}`), body).then(
-      () => {
-        tell(user === null ? t('User {n} added.', { n: name }) : t('User {n} changed.', { n: name }));
-        onSaved();
-        onClose();
-      },
-      (error: unknown) => {
-        const field = error instanceof ApiError ? error.pointer.slice(1) : '';
-        setProblem({ field: ['role', 'password'].includes(field) ? field : '', text: textOf(error) });
-      },
-    );
+    const notice = user === null ? t('User {n} added.', { n: name }) : t('User {n} changed.', { n: name });
+    save(call('PUT', kept(`/users/${escaped(name.trim())}`), body), notice);
   };
   return (
     <Dialog title={user === null ? t('Add a user') : t('User {n}', { n: user.username })} onClose={onClose}>
-      <form onSubmit={save} noValidate autocomplete="off">
+      <form onSubmit={submit} noValidate autocomplete="off">
         <div class="dialog-body">
           <TextField label={t('Name')} value={name} onValue={setName} disabled={user !== null} mono />
           <SelectField label={t('Role')} value={role} onValue={setRole} options={roles()} problem={at('role')} />
-          <TextField
+          <SecretField
             label={t('Password')}
             value={password}
             onValue={setPassword}
             problem={at('password')}
             hint={user === null ? t('at least 8 characters; stored as a hash') : t('empty = unchanged')}
-            autocomplete="new-password"
-            secret
-            mono
           />
-          {at('') !== undefined && (
-            <p class="failed" role="alert">
-              {at('')}
-            </p>
-          )}
+          <Alert>{at('')}</Alert>
         </div>
-        <footer class="dialog-foot">
+        <SaveFooter disabled={name.trim() === ''} onClose={onClose}>
           <KeepCheck />
-          <span class="spring" />
-          <Button onClick={onClose}>{t('Cancel')}</Button>
-          <Button kind="primary" type="submit" disabled={name.trim() === ''}>
-            {t('Save')}
-          </Button>
-        </footer>
+        </SaveFooter>
       </form>
     </Dialog>
   );
@@ -169,28 +145,19 @@ export function WebUsers() {
       {users !== null && <Note users={users} />}
       {users !== null && users.data.length === 0 && <Empty>{t('No users.')}</Empty>}
       {users !== null && users.data.length > 0 && (
-        <Scroll look="table-box" label={t('Console users')}>
-          <table>
-            <thead>
-              <tr>
-                <th>{t('User')}</th>
-                <th>{t('Role')}</th>
-                <th>{t('Password')}</th>
-                <th class="cell-tools">{t('Change')}</th>
-              </tr>
-            </thead>
-            <tbody>
-              {users.data.map((user) => (
-                <UserRow
-                  key={user.username}
-                  user={user}
-                  onEdit={() => setEditing({ user })}
-                  onRemove={() => setRemoving(user)}
-                />
-              ))}
-            </tbody>
-          </table>
-        </Scroll>
+        <ScrollTable
+          label={t('Console users')}
+          heads={[t('User'), t('Role'), t('Password'), { title: t('Change'), look: 'cell-tools' }]}
+        >
+          {users.data.map((user) => (
+            <UserRow
+              key={user.username}
+              user={user}
+              onEdit={() => setEditing({ user })}
+              onRemove={() => setRemoving(user)}
+            />
+          ))}
+        </ScrollTable>
       )}
       {editing !== null && <UserDialog user={editing.user} onClose={() => setEditing(null)} onSaved={list.reload} />}
       {removing !== null && (

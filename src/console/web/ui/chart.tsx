@@ -131,16 +131,7 @@ function timeRange(plot: uPlot, min: number, max: number): uPlot.Range.MinMax {
 
 type Format = (value: number) => string;
 
-export function Chart({
-  label,
-  times,
-  lines,
-  format,
-  height = 150,
-  steps,
-  marks = NO_MARKS,
-  spans = false,
-}: {
+interface ChartProps {
   readonly label: string;
   readonly times: number[];
   readonly lines: readonly ChartLine[];
@@ -151,7 +142,18 @@ export function Chart({
   readonly marks?: readonly Mark[];
   /** Lines go on over points without a value, and the scale need not begin at 0. */
   readonly spans?: boolean;
-}) {
+}
+
+export function Chart({
+  label,
+  times,
+  lines,
+  format,
+  height = 150,
+  steps,
+  marks = NO_MARKS,
+  spans = false,
+}: ChartProps) {
   const box = useRef<HTMLDivElement>(null);
   const probe = useRef<HTMLSpanElement>(null);
   const plot = useRef<uPlot | null>(null);

@@ -1,7 +1,7 @@
 // Small pieces that all pages are made of: buttons, badges, fields, panels, notices. No data of their own.
 import type { ButtonHTMLAttributes, ComponentChildren } from 'preact';
 import { useEffect, useId, useRef, useState } from 'preact/hooks';
-import { textOf } from '../lib/api.ts';
+import { query, textOf } from '../lib/api.ts';
 import { answerText, t } from '../lib/words.ts';
 import { Icon } from './icons.tsx';
 
@@ -262,13 +262,18 @@ export function Empty({ children }: Children) {
   return <p class="empty">{children}</p>;
 }
 
-export function Failed({ error }: { readonly error: unknown }) {
-  if (error === null || error === undefined) return null;
+/** An error message that screen readers announce; nothing if there is none. */
+export function Alert({ children }: Children) {
+  if (children === null || children === undefined) return null;
   return (
     <p class="failed" role="alert">
-      {textOf(error)}
+      {children}
     </p>
   );
+}
+
+export function Failed({ error }: { readonly error: unknown }) {
+  return error === null || error === undefined ? null : <Alert>{textOf(error)}</Alert>;
 }
 
 /** Names and values below each other. */
@@ -342,5 +347,32 @@ export function Confirm({
         </Button>
       </footer>
     </Dialog>
+  );
+}
+
+/** Download links for the rows of the API route `path` that match `filter`. */
+export function ExportLinks({ path, filter }: { readonly path: string; readonly filter: Parameters<typeof query>[0] }) {
+  const file = (format: string): string => `/api/v4${path}${query({ ...filter, format })}`;
+  return (
+    <>
+      <a class="button" href={file('jsonl')} download>
+        JSON
+      </a>
+      <a class="button" href={file('csv')} download>
+        CSV
+      </a>
+    </>
+  );
+}
+
+/** The text of a log line. It stays in English, so that it can be found in the log file. */
+export function LogText({ text, fields }: { readonly text: string; readonly fields: string }) {
+  return (
+    <>
+      <span class="log-text" lang="en">
+        {text}
+      </span>
+      <code class="log-fields">{fields}</code>
+    </>
   );
 }

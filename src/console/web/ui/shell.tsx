@@ -94,6 +94,27 @@ function StaleBanner() {
   );
 }
 
+function Header({ user }: { readonly user: Me }) {
+  return (
+    <header class="top">
+      <a class="brand" href={hrefOf('overview')} aria-label="Tidegate">
+        <Mark />
+        <span>Tidegate</span>
+      </a>
+      <LinkState />
+      <span class="spring" />
+      <Switches />
+      <span class="who" title={t('Role: {role}', { role: t(user.role) })}>
+        <b>{user.username}</b>
+        <span>{t(user.role)}</span>
+      </span>
+      {user.via === 'session' && (
+        <IconButton icon="out" label={t('Log out')} onClick={() => void logout().catch(() => {})} />
+      )}
+    </header>
+  );
+}
+
 function Console({ user, active }: { readonly user: Me; readonly active: boolean }) {
   const at = useStore(place);
   const main = useRef<HTMLElement>(null);
@@ -118,22 +139,7 @@ function Console({ user, active }: { readonly user: Me; readonly active: boolean
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
         {t('Skip to the page')}
       </button>
-      <header class="top">
-        <a class="brand" href={hrefOf('overview')} aria-label="Tidegate">
-          <Mark />
-          <span>Tidegate</span>
-        </a>
-        <LinkState />
-        <span class="spring" />
-        <Switches />
-        <span class="who" title={t('Role: {role}', { role: t(user.role) })}>
-          <b>{user.username}</b>
-          <span>{t(user.role)}</span>
-        </span>
-        {user.via === 'session' && (
-          <IconButton icon="out" label={t('Log out')} onClick={() => void logout().catch(() => {})} />
-        )}
-      </header>
+      <Header user={user} />
       <nav class="side" aria-label={t('Pages')}>
         {pages.map(({ id, title }) => (
           <a key={id} href={hrefOf(id)} aria-current={id === current.id ? 'page' : undefined}>

@@ -5,7 +5,8 @@ import { call } from '../lib/api.ts';
 import { date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
-import { Badge, Failed, Scroll } from './parts.tsx';
+import { Badge, Failed } from './parts.tsx';
+import { numeric, ScrollTable } from './table.tsx';
 
 const GOOD_QUALITY = 192;
 
@@ -25,39 +26,29 @@ function valueText({ value, type, omitted }: ShownMetric): string {
 
 export function MetricTable({ metrics }: { readonly metrics: readonly ShownMetric[] }) {
   return (
-    <Scroll look="table-box" label={t('Metrics')}>
-      <table class="list">
-        <thead>
-          <tr>
-            <th>{t('Name')}</th>
-            <th>{t('Value')}</th>
-            <th>{t('Type')}</th>
-            <th class="number">{t('Alias')}</th>
-            <th>{t('Time')}</th>
-          </tr>
-        </thead>
-        <tbody>
-          {metrics.map((metric, i) => (
-            <tr key={i}>
-              <td>{metric.name === null ? t('unknown alias') : <code>{metric.name}</code>}</td>
-              <td class="metric-value">
-                <code>{valueText(metric)}</code> {metric.unit}{' '}
-                {metric.stale && <Badge state="warn" text={t('outdated')} />}
-                {metric.historical && <Badge state="info" text={t('historical')} />}
-                {metric.quality !== null && metric.quality !== GOOD_QUALITY && (
-                  <Badge state="bad" text={t('quality {n}', { n: metric.quality })} />
-                )}
-              </td>
-              <td>
-                <code>{metric.type}</code>
-              </td>
-              <td class="number">{String(metric.alias ?? '–')}</td>
-              <td class="muted">{timeText(metric.timestamp)}</td>
-            </tr>
-          ))}
-        </tbody>
-      </table>
-    </Scroll>
+    <ScrollTable
+      label={t('Metrics')}
+      look="list"
+      heads={[t('Name'), t('Value'), t('Type'), numeric(t('Alias')), t('Time')]}
+    >
+      {metrics.map((metric, i) => (
+        <tr key={i}>
+          <td>{metric.name === null ? t('unknown alias') : <code>{metric.name}</code>}</td>
+          <td class="metric-value">
+            <code>{valueText(metric)}</code> {metric.unit} {metric.stale && <Badge state="warn" text={t('outdated')} />}
+            {metric.historical && <Badge state="info" text={t('historical')} />}
+            {metric.quality !== null && metric.quality !== GOOD_QUALITY && (
+              <Badge state="bad" text={t('quality {n}', { n: metric.quality })} />
+            )}
+          </td>
+          <td>
+            <code>{metric.type}</code>
+          </td>
+          <td class="number">{String(metric.alias ?? '–')}</td>
+          <td class="muted">{timeText(metric.timestamp)}</td>
+        </tr>
+      ))}
+    </ScrollTable>
   );
 }
 

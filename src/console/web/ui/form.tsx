@@ -1,0 +1,83 @@
+// Parts that the console's forms share: saving, the dialog footer, and fields that recur.
+import type { ComponentChildren, ComponentProps } from 'preact';
+import { useState } from 'preact/hooks';
+import { type Binding, literalOptions } from '../lib/form.ts';
+import { t } from '../lib/words.ts';
+import { Button, SelectField, TextField } from './parts.tsx';
+import { tell } from './toast.tsx';
+
+export interface Closing {
+  readonly onClose: () => void;
+  readonly onSaved: () => void;
+}
+
+/** `save` awaits a request, then shows `notice` and closes the dialog. After a failure the dialog stays open. */
+export function useSave({ onSaved, onClose }: Closing, onError: (error: unknown) => void) {
+  const [busy, setBusy] = useState(false);
+  const save = (request: Promise<unknown>, notice: string): void => {
+    setBusy(true);
+    request.then(
+      () => {
+        tell(notice);
+        onSaved();
+        onClose();
+      },
+      (error: unknown) => {
+        onError(error);
+        setBusy(false);
+      },
+    );
+  };
+  return { busy, save };
+}
+
+export function SaveFooter({
+  disabled,
+  onClose,
+  children,
+}: {
+  readonly disabled: boolean;
+  readonly onClose: () => void;
+  readonly children?: ComponentChildren;
+}) {
+  return (
+    <footer class="dialog-foot">
+      {children}
+      <span class="spring" />
+      <Button onClick={onClose}>{t('Cancel')}</Button>
+      <Button kind="primary" type="submit" disabled={disabled}>
+        {t('Save')}
+      </Button>
+    </footer>
+  );
+}
+
+/** A password to store; the browser must not fill in the user's own. */
+export function SecretField(props: ComponentProps<typeof TextField>) {
+  return <TextField {...props} autocomplete="new-password" secret mono />;
+}
+
+/** @param unset the label of the empty value; without it a QoS must be chosen */
+export function QosField({ label = 'QoS', unset, ...binding }: Binding<string> & { label?: string; unset?: string }) {
+  const levels = literalOptions(['0', '1', '2']);
+  return <SelectField label={label} {...binding} options={unset === undefined ? levels : [['', unset], ...levels]} />;
+}
+
+/** The fallback topic of a rule: shown if it is set, or if the topic `template` takes fields from the payload. */
+export function FallbackField({ template, ...binding }: Binding<string> & { readonly template: string }) {
+  if (!template.includes('{json:') && binding.value === '') return null;
+  return <TextField label={t('Topic if a field is missing')} {...binding} placeholder={t('dropped')} mono />;
+}
+
+/** A link that shows and hides the tester of a rule. */
+export function TestToggle({ children }: { readonly children: () => ComponentChildren }) {
+  const [open, setOpen] = useState(false);
+  return (
+    <>
+      <button type="button" class="link" aria-expanded={open} onClick={() => setOpen(!open)}>
+        {open ? t('Hide the test') : t('Test this rule')}
+      </button>
+      {open && children()}
+    </>
+  );
+}
