@@ -16,7 +16,7 @@
 //   thread.ts      The archive as the gateway has it: starts its thread, hands it what is to be written
 //   unwritten.ts   Rows on their way to the archive's file
 //   worker.ts      The thread of the archive: owns its file, writes what it is given and answers questions
-import type { Questions, Written } from './protocol.ts';
+import type { NewEvent, Questions, Written } from './protocol.ts';
 
 export type { EventQuery } from './protocol.ts';
 
@@ -67,13 +67,8 @@ export interface Point {
   readonly last: number;
 }
 
-export interface EventRow {
+export interface EventRow extends NewEvent {
   readonly id: number;
-  readonly time: number;
-  readonly kind: string;
-  readonly level: string;
-  readonly text: string;
-  readonly fields: string;
 }
 
 export interface ReplayRequest {

@@ -6,7 +6,7 @@ import type { Database } from '../store/driver.ts';
 
 /** The block of a row of `message`: 16,384 messages. SQLite uses the index only for exactly this expression. */
 export const BLOCK = 'id >> 14';
-export const BY_BLOCK = 'message INDEXED BY message_block';
+const BY_BLOCK = 'message INDEXED BY message_block';
 
 /** SQL that adds the messages after `lastId` to their blocks. */
 export function countBlocks(lastId: number): string {

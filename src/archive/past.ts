@@ -4,7 +4,7 @@ import type { EventRow } from './archive.ts';
 import type { EventQuery, FigureRow, Figures, NewEvent } from './protocol.ts';
 
 /** Rows kept of each step, by its seconds: an hour, a day, 30 days. */
-export const KEPT_FIGURES: ReadonlyMap<number, number> = new Map([
+const KEPT_FIGURES: ReadonlyMap<number, number> = new Map([
   [10, 360],
   [60, 1440],
   [600, 4320],

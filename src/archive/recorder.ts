@@ -1,13 +1,13 @@
 // Records what is published on the topics of `record`: a receiver of the broker that gathers messages and hands them
 // to the archive a few times a second. Built by gateway/archive.ts. Holds up nobody: what the archive does not take in
 // time waits here up to a bound in bytes; beyond it messages are counted as missed, by metric and log.
-import type { Clock, Timer } from '../base/clock.ts';
+import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Cell, Metrics } from '../base/metrics.ts';
-import type { Broker, LocalClient, LocalReceiver, LocalSubscription } from '../broker/broker.ts';
+import type { Broker, LocalClient, LocalSubscription } from '../broker/broker.ts';
+import { FilterReceiver } from '../mqtt/filterreceiver.ts';
 import type { Publication } from '../mqtt/message.ts';
-import { matches } from '../mqtt/topic.ts';
 import type { Archive } from './archive.ts';
 import type { RecordBatch } from './protocol.ts';
 
@@ -44,31 +44,6 @@ export interface RecorderParts {
   readonly ledger: Ledger;
   readonly log: Log;
   readonly metrics: Metrics;
-}
-
-/** One filter. A message that an earlier one takes too comes by that one only. */
-class FilterReceiver implements LocalReceiver {
-  private readonly take: (publication: Publication) => void;
-  private readonly earlier: readonly string[];
-  private lastTopic = '';
-  private lastTaken = false;
-
-  constructor(take: (publication: Publication) => void, earlier: readonly string[]) {
-    this.take = take;
-    this.earlier = earlier;
-  }
-
-  receive(publication: Publication): void {
-    if (this.earlier.length === 0 || !this.taken(publication.topic)) this.take(publication);
-  }
-
-  private taken(topic: string): boolean {
-    if (topic !== this.lastTopic) {
-      this.lastTopic = topic;
-      this.lastTaken = this.earlier.some((filter) => matches(filter, topic));
-    }
-    return this.lastTaken;
-  }
 }
 
 /** Messages that are gathered. */
@@ -163,7 +138,7 @@ export class Recorder {
     this.timer?.cancel();
     this.client.close();
     this.flush();
-    const end = new Promise<void>((resolve) => this.parts.clock.after(deadlineMs, resolve));
+    const end = sleep(this.parts.clock, deadlineMs);
     await Promise.race([this.writing ?? Promise.resolve(), end]);
     const left = this.queue.reduce((sum, { count }) => sum + count, 0);
     if (left > 0) this.miss(left);

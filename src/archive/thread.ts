@@ -1,10 +1,9 @@
 // The archive as the gateway has it: starts its thread, hands it what is to be written, passes answers on, and starts
 // it again when it has ended. Built by gateway/archive.ts. Never throws at whoever writes: promises reject.
-import { createRequire } from 'node:module';
-import { pathToFileURL } from 'node:url';
-import { Worker } from 'node:worker_threads';
-import type { Clock, Timer } from '../base/clock.ts';
+import type { Worker } from 'node:worker_threads';
+import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
+import { spawnThread } from '../base/thread.ts';
 import type { Archive } from './archive.ts';
 import type { ArchiveLimits, FromThread, Questions, ThreadOptions, ToThread, Written } from './protocol.ts';
 
@@ -12,7 +11,6 @@ const AGAIN_MS = 10_000;
 const WARN_MS = 60_000;
 /** Questions that wait for their answers; more are refused. */
 const MOST_ASKED = 32;
-const SMALL_LIMITS = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 64 };
 
 interface Waiting {
   readonly isQuestion: boolean;
@@ -23,20 +21,7 @@ interface Waiting {
 function spawn(options: ThreadOptions): Worker {
   const source = import.meta.url.endsWith('.ts');
   const url = new URL(source ? './worker.ts' : './archive-worker.js', import.meta.url);
-  const common = {
-    workerData: options,
-    ...(options.small ? { resourceLimits: SMALL_LIMITS } : {}),
-    name: 'tidegate-archive',
-    execArgv: ['--disable-warning=ExperimentalWarning'],
-  };
-  if (!source) return new Worker(url, common);
-  // A thread does not inherit the loader for TypeScript: it registers its own first.
-  const loader = createRequire(import.meta.url)
-    .resolve('tsx/esm/api')
-    .replace(/\.cjs$/, '.mjs');
-  const load = (module: string): string => `import(${JSON.stringify(module)})`;
-  const code = `${load(pathToFileURL(loader).href)}.then((tsx) => { tsx.register(); return ${load(url.href)}; });`;
-  return new Worker(code, { ...common, eval: true });
+  return spawnThread('tidegate-archive', url, options);
 }
 
 export class ArchiveThread implements Archive {
@@ -95,7 +80,7 @@ export class ArchiveThread implements Archive {
   async stop(deadlineMs: number): Promise<void> {
     this.stopped = true;
     this.again?.cancel();
-    const end = new Promise<void>((resolve) => this.clock.after(deadlineMs, resolve));
+    const end = sleep(this.clock, deadlineMs);
     const writes = [...this.waiting.values()].length > 0 ? this.drained() : Promise.resolve();
     await Promise.race([writes, end]);
     const { worker } = this;

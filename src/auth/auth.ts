@@ -164,3 +164,17 @@ export interface Absentees {
   /** The realm that a user name of unknown realm belongs to; null when that is not certain. */
   realmOf(username: string | null): string | null;
 }
+
+/** Who may come in through one listener, and what decides on rights there. No passwords, no hashes. */
+export interface RealmView {
+  /** "" = for listeners that say nothing themselves. */
+  readonly listener: string;
+  readonly anonymous: boolean;
+  /** null: users are not known here (none configured, or asked elsewhere). */
+  readonly users: readonly string[] | null;
+  /** Other sources of users: "token", "http", "certificate". */
+  readonly sources: readonly string[];
+  readonly aclFile: string | null;
+  /** Whether acl.rules are looked at. */
+  readonly rules: boolean;
+}

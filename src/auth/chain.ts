@@ -6,7 +6,16 @@ import { errorText, GatewayError } from '../base/errors.ts';
 import type { Via } from '../mqtt/message.ts';
 import { AbsentAccess } from './absent.ts';
 import type { Accounts } from './accounts/accounts.ts';
-import type { Absentees, Access, Authenticator, Authorizer, DenyAction, EnhancedMethod, Identity } from './auth.ts';
+import type {
+  Absentees,
+  Access,
+  Authenticator,
+  Authorizer,
+  DenyAction,
+  EnhancedMethod,
+  Identity,
+  RealmView,
+} from './auth.ts';
 import { AuthCounters, ChainAuthenticator } from './authenticator.ts';
 import { ChainAuthorizer } from './authorizer.ts';
 import { Gate } from './gate.ts';
@@ -40,16 +49,6 @@ export type AuthReload =
     }
   /** Nothing has changed; `error` names file and line. */
   | { readonly ok: false; readonly error: GatewayError };
-
-/** What holds for the clients of one listener; "" = of those that say nothing themselves. */
-export interface RealmView {
-  readonly listener: string;
-  readonly anonymous: boolean;
-  readonly users: readonly string[] | null;
-  readonly sources: readonly string[];
-  readonly aclFile: string | null;
-  readonly rules: boolean;
-}
 
 /** Access of one listener: always the same object, always what holds now. */
 class ListenerAccess implements Access {

@@ -2,9 +2,10 @@
 // may publish or subscribe what (acl_req). Status 200 allows, 4xx refuses, anything else is a server that is down, and
 // then nobody is let in. Called by realms.ts; asked by authenticator.ts and authorizer.ts. Requests are bounded in
 // number and time; nothing is thrown.
-import type { Clock } from '../base/clock.ts';
+import { type Clock, sleep } from '../base/clock.ts';
 import { GatewayError, ProtocolError } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
+import type { HttpAuthConfig } from '../config/config.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY, SERVER_UNAVAILABLE } from '../mqtt/reason.ts';
 import type { Explanation } from './aclfile.ts';
 import type { Credentials, Identity, Verdict } from './auth.ts';
@@ -14,24 +15,10 @@ import type { Rights } from './realm.ts';
 import type { SourceAnswer, UserSource } from './source.ts';
 import { TimedCache } from './timedcache.ts';
 
-export interface HttpAuthOptions {
-  readonly timeoutMs: number;
-  readonly connectTimeoutMs: number;
-  /** Requests at once, of each kind. */
-  readonly poolSize: number;
-  /**
-   * How long an answer holds. Rights are asked again after at most this time or a second, whichever is longer; 0 = no
-   * cache for logins.
-   */
-  readonly cacheTtlMs: number;
-  readonly authReq: HttpRequestOptions | null;
-  readonly superReq: HttpRequestOptions | null;
-  readonly aclReq: HttpRequestOptions | null;
+export type HttpAuthOptions = Omit<HttpAuthConfig, 'enable'> & {
   /** The TCP port of a listener, for %p; 0 = unknown. */
   readonly portOf?: (listener: string) => number;
-  /** What a client that is in may do while acl_req is not answered. Logins are always refused then. */
-  readonly rightsWhenDown?: 'deny' | 'allow';
-}
+};
 
 /** Requests that may wait for each one under way. */
 const WAITING_PER_SLOT = 64;
@@ -45,7 +32,7 @@ const LOG_PERIOD_MS = 10_000;
 const SHORTEST_RIGHTS_MS = 1000;
 /** NanoMQ's "0s means never": a connection that waits for ever is a leak, so a minute. */
 const LONGEST_TIMEOUT_MS = 60_000;
-export const SUPERUSER = 'superuser';
+const SUPERUSER = 'superuser';
 
 /** Access numbers of %A. */
 const SUBSCRIBE = '1';
@@ -207,9 +194,8 @@ export class HttpAuth implements UserSource, Rights {
     for (let delayMs = FIRST_RETRY_MS; ; delayMs *= 2) {
       const outcome = await this.ask(acl, fields, null, { key: clientId });
       if (outcome === 'allowed' || outcome === 'refused') return outcome === 'allowed';
-      if (this.options.rightsWhenDown === 'allow') return true;
       if (this.clock.mono() + delayMs >= endsAt) break;
-      await new Promise<void>((resolve) => this.clock.after(delayMs, resolve));
+      await sleep(this.clock, delayMs);
     }
     throw new ProtocolError(SERVER_BUSY, 'the source of rights does not answer');
   }

@@ -6,47 +6,17 @@ import { createHash, createPublicKey, createSecretKey, type KeyObject } from 'no
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
+import type { Given, JwtConfig } from '../config/config.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../mqtt/reason.ts';
 import type { Explanation } from './aclfile.ts';
 import type { Credentials, Identity } from './auth.ts';
 import type { Rights } from './realm.ts';
-import { KeysUnavailable, type RemoteKeyOptions, type RemoteKeys } from './remotekeys.ts';
+import { KeysUnavailable, type RemoteKeys } from './remotekeys.ts';
 import { type AclRuleOptions, AclRules, type Action } from './rules.ts';
 import type { SourceAnswer, UserSource } from './source.ts';
 import { readTextFile } from './textfile.ts';
 
-export interface JwtOptions {
-  /** Shared secret for HS256, HS384, HS512; or null. */
-  readonly secret: string | null;
-  /** A public key or certificate (PEM), a JWK or a JWK set (JSON); or null. */
-  readonly keyfile: string | null;
-  /** Keys that are fetched; absent or null: none. */
-  readonly remote?: RemoteKeyOptions | null;
-  /** Empty = all that fit the key. */
-  readonly algorithms: readonly string[];
-  readonly issuer: string | null;
-  readonly audience: string | null;
-  readonly clockToleranceMs: number;
-  /** Whether a token without expiry is refused: it would hold for ever, whatever became of its owner. */
-  readonly requireExpiry: boolean;
-  /** The first of these claims that is there names the user. */
-  readonly usernameClaims: readonly string[];
-  /** When the token has it, the client id has to be equal. */
-  readonly clientIdClaim: string;
-  /** { "pub": [filters], "sub": [filters], "all": [filters] }; without it the token limits nothing. */
-  readonly aclClaim: string;
-}
-
-export const JWT_DEFAULTS: Omit<JwtOptions, 'secret' | 'keyfile'> = {
-  algorithms: [],
-  issuer: null,
-  audience: null,
-  clockToleranceMs: 5000,
-  requireExpiry: true,
-  usernameClaims: ['username', 'sub'],
-  clientIdClaim: 'clientid',
-  aclClaim: 'acl',
-};
+export type JwtOptions = Given<Omit<JwtConfig, 'enable' | 'issuerDiscovery' | `jwks${string}`>, 'remote'>;
 
 /** Far above any token that fits its purpose; verifying costs time in proportion. */
 const LONGEST_TOKEN_BYTES = 16 * 1024;

@@ -5,21 +5,10 @@
 import { boundedKey, brief } from '../base/brief.ts';
 import type { Clock } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
+import type { AuthConfig } from '../config/config.ts';
 import { addressTest } from './address.ts';
 
-export interface LimitOptions {
-  /** Failures within windowMs before a lock; 0 = no limit of that kind. */
-  readonly perAddress: number;
-  readonly perUser: number;
-  /** Of one user from one address: stops a guesser, and harms nobody else behind the same address. */
-  readonly perUserAndAddress: number;
-  readonly windowMs: number;
-  /** The first lock; each further one is twice as long, up to maxLockMs. */
-  readonly lockMs: number;
-  readonly maxLockMs: number;
-  /** Addresses and networks that are never locked: a proxy in front stands for many clients. Unix sockets never are. */
-  readonly exempt: readonly string[];
-}
+export type LimitOptions = Omit<NonNullable<AuthConfig['limits']>, 'enable'>;
 
 interface Record {
   failures: number;

@@ -7,22 +7,9 @@ import type { JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
+import type { RemoteKeysConfig } from '../config/config.ts';
 
-export interface RemoteKeyOptions {
-  /** The key set; null: discovery by the issuer tells where it is. */
-  readonly jwksUrl: string | null;
-  readonly issuer: string | null;
-  /** Keys older than this are fetched again at the next login. */
-  readonly jwksRefreshMs: number;
-  /** How long after that they still hold while they cannot be fetched. */
-  readonly jwksStaleMs: number;
-  /** For one request. */
-  readonly jwksTimeoutMs: number;
-  /** PEM files; without jwksCacertfile the system's authorities. */
-  readonly jwksCacertfile: string | null;
-  readonly jwksCertfile: string | null;
-  readonly jwksCertkeyfile: string | null;
-}
+export type RemoteKeyOptions = RemoteKeysConfig;
 
 export interface KeyRequest {
   readonly timeoutMs: number;

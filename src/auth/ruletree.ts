@@ -19,8 +19,6 @@ interface Node {
   username: Node | null;
 }
 
-export type LevelKind = 'literal' | 'plus' | 'clientId' | 'username';
-
 /** Who asks, for the levels that stand for a name; empty never matches. */
 export interface PlaceholderNames {
   readonly clientId: string;

@@ -4,7 +4,8 @@
 // binding is not offered (`n` and `y` are taken).
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
-import { MOST_ITERATIONS, strictBase64 } from '../base/passwordhash.ts';
+import { strictBase64 } from '../base/base64.ts';
+import { MOST_ITERATIONS } from '../base/passwordhash.ts';
 import { lineError, readTextFile, type TextFile } from './textfile.ts';
 
 /** What a server keeps of a password: enough to check one, not enough to log in with. */

@@ -142,7 +142,7 @@ export function shownUse(key: string, { name, priority }: Use): JsonRecord {
   return priority === -1 ? { [key]: name } : { [key]: name, priority };
 }
 
-export function shownRight({ kind, topic, priority, allow }: Right): JsonRecord {
+function shownRight({ kind, topic, priority, allow }: Right): JsonRecord {
   return { acltype: kind, topic, priority, allow };
 }
 
@@ -157,4 +157,27 @@ export function membersOf({ accounts }: Book): Map<string, Use[]> {
     }
   }
   return members;
+}
+
+/** The keys of an account that both its file and responses show: no hash, no groups. */
+export function accountJson(username: string, account: Account): JsonRecord {
+  const { textName, textDescription, clientId, isPattern, disabled, roles } = account;
+  return {
+    username,
+    clientid: isPattern ? null : clientId,
+    clientid_pattern: isPattern ? clientId : null,
+    textname: textName,
+    textdescription: textDescription,
+    disabled: disabled ? true : null,
+    roles: roles.map((use) => shownUse('rolename', use)),
+  };
+}
+
+export function roleJson(rolename: string, role: AccountRole): JsonRecord {
+  return {
+    rolename,
+    textname: role.textName,
+    textdescription: role.textDescription,
+    acls: role.rights.map(shownRight),
+  };
 }

@@ -4,6 +4,7 @@
 import {
   type Account,
   type AccountRole,
+  accountJson,
   type Book,
   byPriority,
   DEFAULTS,
@@ -20,7 +21,7 @@ import {
   priorityOf,
   type Right,
   readRight,
-  shownRight,
+  roleJson,
   shownUse,
   trimmed,
   type Use,
@@ -230,7 +231,9 @@ export function bookText(book: Book, texts: Texts): string {
     return text;
   };
   const members = membersOf(book);
-  const clients = [...book.accounts].map(([name, one]) => line(one, () => accountJson(name, one)));
+  const clients = [...book.accounts].map(([name, one]) =>
+    line(one, () => ({ ...accountJson(name, one), ...hashJson(one.hash) })),
+  );
   const groups = [...book.groups].map(([name, one]) => JSON.stringify(trimmed(groupJson(name, one, members))));
   const roles = [...book.roles].map(([name, one]) => line(one, () => roleJson(name, one)));
   const list = (rows: readonly string[]): string => (rows.length === 0 ? '[]' : `[\n    ${rows.join(',\n    ')}\n  ]`);
@@ -242,20 +245,6 @@ export function bookText(book: Book, texts: Texts): string {
     `"roles": ${list(roles)}`,
   ];
   return `{\n  ${parts.join(',\n  ')}\n}\n`;
-}
-
-function accountJson(username: string, account: Account): JsonRecord {
-  const { textName, textDescription, clientId, isPattern, disabled, roles, hash } = account;
-  return {
-    username,
-    clientid: isPattern ? null : clientId,
-    clientid_pattern: isPattern ? clientId : null,
-    textname: textName,
-    textdescription: textDescription,
-    disabled: disabled ? true : null,
-    roles: roles.map((use) => shownUse('rolename', use)),
-    ...hashJson(hash),
-  };
 }
 
 /** mosquitto 2.0 reads PBKDF2 in parts only. */
@@ -274,14 +263,5 @@ function groupJson(groupname: string, group: Group, members: ReadonlyMap<string,
     textdescription: group.textDescription,
     roles: group.roles.map((use) => shownUse('rolename', use)),
     clients: (members.get(groupname) ?? []).map((use) => shownUse('username', use)),
-  };
-}
-
-function roleJson(rolename: string, role: AccountRole): JsonRecord {
-  return {
-    rolename,
-    textname: role.textName,
-    textdescription: role.textDescription,
-    acls: role.rights.map(shownRight),
   };
 }

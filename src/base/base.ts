@@ -4,6 +4,7 @@
 // Map (made by `make docs`):
 //   accounts.ts       Users, groups and roles that are managed at run time, as data
 //   accountsfile.ts   The file of users, groups and roles that are managed at run time
+//   base64.ts         Base64 decoding that refuses what Buffer.from() would silently skip
 //   brief.ts          Text from outside where it is only remembered or shown
 //   brokerurl.ts      The URL of an MQTT broker: the one grammar for configuration, REST and dialling
 //   ciphers.ts        The cipher suites that servers of the gateway take unless the configuration names others
@@ -32,6 +33,8 @@
 //   snakekeys.ts      Plain data of the code, named as the REST API names its members: `lastError` becomes `last_error`
 //   spurl.ts          SP URLs: which transport, where, and what is wrong with one that cannot work
 //   systemerror.ts    What the operating system said, in words
+//   systemtls.ts      The TLS client settings that apply when none are configured
+//   thread.ts         Starts a worker thread from its bundle, or from its TypeScript source in development and tests
 //   tlsvariables.ts   Names of what a client's TLS and certificate say, as configurations write them: in templates
 //   turn.ts           One write per peer per turn
 //   words.ts          Copies of short pieces between buffers that are used again and again, eight bytes at a time

@@ -137,6 +137,10 @@ export class Absence {
   }
 }
 
+export function sleep(clock: Clock, delayMs: number): Promise<void> {
+  return new Promise((resolve) => clock.after(delayMs, resolve));
+}
+
 /** Resolves when `promise` has settled, or after `limitMs`. */
 export function within(clock: Clock, limitMs: number, promise: Promise<unknown>): Promise<void> {
   return new Promise((resolve) => {

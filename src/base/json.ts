@@ -114,3 +114,14 @@ export function jsonAt(value: unknown, path: readonly string[]): unknown {
   }
   return at;
 }
+
+/**
+ * What JSON leaves as it is and terminals or viewers do not: DEL and C1, line separators, bidirectional and zero-width
+ * controls.
+ */
+const ODD = /[\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
+
+/** Escapes those characters in a line of JSON. */
+export function escapeControls(line: string): string {
+  return line.replace(ODD, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
+}

@@ -6,6 +6,7 @@ import { existsSync, fstatSync, mkdirSync, openSync, renameSync } from 'node:fs'
 import path from 'node:path';
 import pino from 'pino';
 import { errorText } from './errors.ts';
+import { escapeControls } from './json.ts';
 import { LineWriter } from './linewriter.ts';
 import type { Fields, Level, Log } from './log.ts';
 import { ALWAYS, MESSAGES, type MsgId } from './messages.ts';
@@ -57,16 +58,6 @@ const MAX_WAITING = 4 * 1024 * 1024;
 /** Readable by the service's group, not by everybody: addresses and client ids are in it. */
 const FILE_MODE = 0o640;
 
-/**
- * What JSON leaves as it is and terminals or viewers do not: DEL and C1, line separators, bidirectional and zero-width
- * controls.
- */
-const ODD = /[\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
-
-function escapeOdd(line: string): string {
-  return line.replace(ODD, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`);
-}
-
 function cut(text: string): string {
   return text.length <= MAX_TEXT ? text : `${text.slice(0, MAX_TEXT)}... (${text.length} characters)`;
 }
@@ -117,7 +108,7 @@ function errorFields(error: Error, depth: number): Record<string, unknown> {
 }
 
 /** The fields of a line: names that would stand for the line itself or for a terminal's are changed. */
-export function plainFields(id: MsgId, fields: Fields | undefined): Record<string, unknown> {
+function plainFields(id: MsgId, fields: Fields | undefined): Record<string, unknown> {
   const out: Record<string, unknown> = { msgid: id, msg: MESSAGES[id] };
   if (fields === undefined) return out;
   for (const key of Object.keys(fields)) {
@@ -144,7 +135,7 @@ class ConsoleOutput implements Output {
   }
 
   write(line: string): void {
-    this.destination.write(this.paint === null ? line : escapeOdd(this.paint(line)));
+    this.destination.write(this.paint === null ? line : escapeControls(this.paint(line)));
   }
 
   reopen(): void {}
@@ -254,7 +245,7 @@ export async function createLogger(options: LoggerOptions): Promise<Logger> {
     },
     {
       write: (line: string): void => {
-        const safe = escapeOdd(line);
+        const safe = escapeControls(line);
         for (const output of outputs) output.write(safe);
       },
     },

@@ -6,6 +6,7 @@
 //   $7$<iterations>$<salt>$<H>   PBKDF2 with HMAC-SHA-512 (RFC 8018)
 //   $argon2id$v=19$m=,t=,p=$<salt>$<hash>   PHC string, base64 without padding (RFC 9106)
 // Must never show a password or hash in an error.
+import { strictBase64 } from './base64.ts';
 
 export type PasswordHash =
   | { readonly kind: 'sha512'; readonly salt: Buffer; readonly digest: Buffer }
@@ -19,12 +20,6 @@ export const SHORT_SALT_BYTES = 12;
 export const LONG_SALT_BYTES = 64;
 /** Kibibytes, passes, lanes: limits against a file that would take the machine down, far above usual values. */
 const ARGON2_MOST = { memory: 1_048_576, passes: 64, lanes: 64 } as const;
-
-/** Standard base64 with padding, or null. */
-export function strictBase64(text: string): Buffer | null {
-  if (text.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(text)) return null;
-  return Buffer.from(text, 'base64');
-}
 
 function saltAndDigest(salt64: string, digest64: string): { salt: Buffer; digest: Buffer } | string {
   const salt = strictBase64(salt64);

@@ -6,7 +6,7 @@
 const TLS = ['ssl_protocol', 'ssl_cipher', 'ssl_server_name', 'ssl_alpn_protocol', 'ssl_client_verify'] as const;
 
 /** Said by a verified certificate alone. */
-export const CERTIFICATE_VARIABLES = [
+const CERTIFICATE_VARIABLES = [
   'ssl_client_cn',
   'ssl_client_serial',
   'ssl_client_s_dn',

@@ -18,6 +18,7 @@
 //   mqtt/doubt.ts        Messages of QoS 1 that a remote before 5.0 has acknowledged in the middle of QoS 2 exchanges
 //   mqtt/exchanges.ts    QoS 2 exchanges with one remote broker
 //   mqtt/fetch.ts        Remote to local
+//   mqtt/flights.ts      The messages sent to a remote broker, by packet id and in the order sent
 //   mqtt/guard.ts        Keeps a bridge before 5.0 from sending round in circles
 //   mqtt/inbox.ts        Messages of a remote broker, from the decoded PUBLISH to the answer: topic aliases resolved
 //   mqtt/loop.ts         Notices when messages go round in circles
@@ -69,8 +70,6 @@ export type { MqttBridgeOptions } from './mqtt/options.ts';
 export type Compat = keys.NngCompat;
 /** What happens to a payload on its way: as it is, base64 text, or a JSON envelope (bridge/nng/transform.ts). */
 export type PayloadForm = keys.ForwardRuleConfig['payload'];
-/** topic: topic part, delimiter, payload. payload: the payload alone. */
-export type FrameForm = keys.ForwardRuleConfig['frame'];
 /** What happens to the 26 bytes of a trace header in front of a payload (bridge/trace.ts). */
 export type TraceForm = keys.ForwardRuleConfig['trace'];
 

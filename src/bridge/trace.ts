@@ -18,7 +18,7 @@ export function hasTrace(bytes: Uint8Array, start: number, end: number): boolean
 }
 
 /** The ids of the header at `start` as W3C text; null where one of them is zero, which means none. */
-export function traceparentAt(bytes: Uint8Array, start: number): string | null {
+function traceparentAt(bytes: Uint8Array, start: number): string | null {
   const ids = Buffer.from(bytes.subarray(start + 2, start + TRACE_BYTES)).toString('hex');
   return traceparentOf(ids.slice(0, 2 * TRACE_ID_BYTES), ids.slice(2 * TRACE_ID_BYTES));
 }

@@ -41,7 +41,7 @@ import type { Hold, Message, Publication, Via } from '../mqtt/message.ts';
 import type { Qos, SubscriptionRequest, Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { Policies, Quotas, QuotaView } from '../policy/policy.ts';
-import type { LastMessage } from '../router/router.ts';
+import type { LastMessage, TopicView } from '../router/router.ts';
 import type { SessionLimits } from '../session/session.ts';
 import type { Journal, Restored } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
@@ -200,17 +200,6 @@ export interface SubscriptionView {
   readonly subscriptionIdentifier: number;
 }
 
-/** Messages that were published on one topic, whoever published them and whoever got them. */
-export interface TopicView {
-  readonly topic: string;
-  /** Since the topic is counted. */
-  readonly messages: number;
-  /** Of payloads. */
-  readonly bytes: number;
-  /** A second, over the window. */
-  readonly messageRate: number;
-  readonly byteRate: number;
-}
 export interface TopicTraffic {
   /** Topics that are counted one by one at most. */
   readonly limit: number;

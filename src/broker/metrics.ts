@@ -1,28 +1,31 @@
 // The broker's metrics: every counter of session/, router/ and delivery/ by name. Declared once by
 // broker/base.ts; read when asked for.
 import { KINDS } from '../base/ledger.ts';
-import type { Metrics } from '../base/metrics.ts';
+import type { Labels, Metrics } from '../base/metrics.ts';
 import type { Core } from '../session/session.ts';
 
-export function declareBrokerMetrics(
-  metrics: Metrics,
-  core: Core,
-  sessions: () => { total: number; connected: number },
-): void {
-  const { stats, delivery } = core;
-  const counter = (
-    name: string,
-    text: string,
-    unit: 'messages' | 'bytes' | 'connections' | 'sessions' | 'items',
-    read: () => number,
-    labels = {},
-  ) => metrics.read({ name: `tidegate_${name}_total`, text, type: 'counter', unit }, read, labels);
-  const gauge = (
-    name: string,
-    text: string,
-    unit: 'messages' | 'bytes' | 'connections' | 'sessions' | 'items',
-    read: () => number,
-  ) => metrics.read({ name: `tidegate_${name}`, text, type: 'gauge', unit }, read);
+type Declare = (
+  name: string,
+  text: string,
+  unit: 'messages' | 'bytes' | 'connections' | 'sessions' | 'items',
+  read: () => number,
+  labels?: Labels,
+) => void;
+type SessionCounts = () => { total: number; connected: number };
+
+export function declareBrokerMetrics(metrics: Metrics, core: Core, sessions: SessionCounts): void {
+  const counter: Declare = (name, text, unit, read, labels) =>
+    metrics.read({ name: `tidegate_${name}_total`, text, type: 'counter', unit }, read, labels);
+  const gauge: Declare = (name, text, unit, read, labels) =>
+    metrics.read({ name: `tidegate_${name}`, text, type: 'gauge', unit }, read, labels);
+  declareTraffic(counter, core);
+  declareRefusals(counter, core);
+  declareLoad(counter, gauge, core);
+  declareTopicPolicies(counter, gauge, core);
+  declareHoldings(gauge, core, sessions);
+}
+
+function declareTraffic(counter: Declare, { stats, delivery }: Core): void {
   counter('publish_received', 'Messages published by clients', 'messages', () => stats.received);
   counter('publish_received_bytes', 'Bytes of PUBLISH packets received', 'bytes', () => stats.receivedBytes);
   counter('publish_sent', 'Messages sent to clients', 'messages', () => delivery.sent);
@@ -51,6 +54,10 @@ export function declareBrokerMetrics(
     'messages',
     () => stats.tooLargePublish,
   );
+}
+
+function declareRefusals(counter: Declare, core: Core): void {
+  const { stats, delivery } = core;
   const DENIED = 'Requests denied by access control';
   counter('denied', DENIED, 'messages', () => stats.deniedPublish, { action: 'publish' });
   counter('denied', DENIED, 'messages', () => stats.deniedSubscribe, { action: 'subscribe' });
@@ -80,16 +87,16 @@ export function declareBrokerMetrics(
     'quota',
   ] as const)
     counter('limited', LIMITED, 'items', () => core.caps.counts[limit], { limit });
+}
+
+function declareLoad(counter: Declare, gauge: Declare, core: Core): void {
   const COUNTED = 'Memory held for clients and peers, by kind';
-  for (const kind of KINDS) {
-    const spec = { name: 'tidegate_memory_counted_bytes', text: COUNTED, type: 'gauge', unit: 'bytes' } as const;
-    metrics.read(spec, () => core.ledger.of(kind), { kind });
-  }
+  for (const kind of KINDS) gauge('memory_counted_bytes', COUNTED, 'bytes', () => core.ledger.of(kind), { kind });
   counter(
     'loop_held',
     'Times the input of one client held the event loop for more than 50 ms',
     'items',
-    () => stats.held,
+    () => core.stats.held,
   );
   counter(
     'work_put_off',
@@ -97,20 +104,13 @@ export function declareBrokerMetrics(
     'items',
     () => core.pace.putOff,
   );
-  counter(
-    'topics_rewritten',
-    'Topics and filters that a rewrite rule has changed',
-    'items',
-    () => stats.rewrittenPublish,
-    { action: 'publish' },
-  );
-  counter(
-    'topics_rewritten',
-    'Topics and filters that a rewrite rule has changed',
-    'items',
-    () => stats.rewrittenSubscribe,
-    { action: 'subscribe' },
-  );
+}
+
+function declareTopicPolicies(counter: Declare, gauge: Declare, core: Core): void {
+  const { stats } = core;
+  const REWRITTEN = 'Topics and filters that a rewrite rule has changed';
+  counter('topics_rewritten', REWRITTEN, 'items', () => stats.rewrittenPublish, { action: 'publish' });
+  counter('topics_rewritten', REWRITTEN, 'items', () => stats.rewrittenSubscribe, { action: 'subscribe' });
   counter(
     'publish_misplaced',
     'Publishes discarded because the resulting topic was invalid',
@@ -123,6 +123,10 @@ export function declareBrokerMetrics(
   gauge('delayed_messages', 'Pending delayed messages', 'messages', () => core.delayed.count);
   gauge('delayed_bytes', 'Bytes of pending delayed messages', 'bytes', () => core.delayed.bytes);
   gauge('exclusive_subscriptions', 'Exclusive subscriptions', 'items', () => core.exclusives.count);
+}
+
+function declareHoldings(gauge: Declare, core: Core, sessions: SessionCounts): void {
+  const { delivery } = core;
   gauge('clients_connected', 'Clients connected now', 'connections', () => sessions().connected);
   gauge('sessions', 'Sessions, connected or not', 'sessions', () => sessions().total);
   gauge(

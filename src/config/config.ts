@@ -119,11 +119,12 @@ import type { MQTT } from './schema/mqtt.ts';
 import type { PERSISTENCE } from './schema/persistence.ts';
 import type { RECORD } from './schema/record.ts';
 import type { SPARKPLUG } from './schema/sparkplug.ts';
+import type { TRACING } from './schema/tracing.ts';
 import type { WEBHOOK } from './schema/webhook.ts';
 import type { QuotaConfig, TopicsConfig, ValidationConfig } from './topics.ts';
 import type { Tree } from './tree.ts';
 
-export type { AuthConfig } from './auth.ts';
+export type { AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from './auth.ts';
 export type {
   ForwardRuleConfig,
   MqttBridgeConfig,
@@ -141,6 +142,7 @@ export type {
 export type { ListenerConfig } from './listeners.ts';
 export type { Position, Problem } from './problem.ts';
 export type { ProxyConfig, UpstreamConfig } from './proxy.ts';
+export type { RuleConfig } from './rules.ts';
 export type { Given } from './schema/effective.ts';
 export type { QuotaConfig, TopicsConfig, ValidationConfig } from './topics.ts';
 export type { Tree, TreeValue } from './tree.ts';
@@ -189,22 +191,10 @@ export type WebhookConfig = Omit<NonNullable<Effective<ValueOf<typeof WEBHOOK>>>
   readonly source: Position;
 };
 
-export interface TracingConfig {
-  readonly url: string;
-  readonly headers: readonly (readonly [string, string])[];
+export type TracingConfig = Omit<NonNullable<Effective<ValueOf<typeof TRACING>>>, 'enable' | 'tls'> & {
   readonly tls: TlsClientConfig | null;
-  readonly timeoutMs: number;
-  readonly serviceName: string;
-  readonly ratio: number;
-  readonly parents: boolean;
-  readonly maxRate: number;
-  readonly queueLength: number;
-  readonly batchSize: number;
-  readonly intervalMs: number;
-  /** 0 = never. */
-  readonly metricsIntervalMs: number;
   readonly source: Position;
-}
+};
 
 /** `to` holds only what is supported, each once, and is never empty. */
 export type LogConfig = Omit<Effective<ValueOf<typeof LOG>>, 'to'> & { readonly to: readonly ('console' | 'file')[] };

@@ -20,8 +20,6 @@ interface Placed {
   readonly source: Position;
 }
 
-/** A share of the clients; shares of a list follow each other. */
-export type ShareConfig = ProxyKeys['split'][number];
 export type ProxyFilterConfig = ProxyKeys['filter'];
 
 export type RouteConfig = Omit<ProxyKeys['routes'][number], 'match'> &

@@ -3,6 +3,7 @@
 // Caller or with the refusal. Nothing fails open: what is not understood is refused. Failures are counted by address;
 // passwords.ts compares.
 import { createHmac, randomBytes } from 'node:crypto';
+import { strictBase64 } from '../base/base64.ts';
 import type { Clock } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Cell, Metrics } from '../base/metrics.ts';
@@ -13,7 +14,7 @@ import { LoginLimiter } from './limiter.ts';
 import { type KeptLogins, LoginSessions, sameText } from './login.ts';
 import { Passwords } from './passwords.ts';
 import type { Caller, RequestHead } from './route.ts';
-import { asText, fromBase64 } from './text.ts';
+import { asText } from './text.ts';
 
 export const COOKIE = 'tidegate_session';
 /** Longest Authorization value looked at; a JWT with many claims is about 2 KB. */
@@ -211,7 +212,7 @@ export class WebAccess {
   }
 
   private async fromBasic(asking: RequestHead, value: string): Promise<Caller | Answer> {
-    const bytes = value.length <= MAX_CREDENTIALS ? fromBase64(value) : null;
+    const bytes = value.length <= MAX_CREDENTIALS ? strictBase64(value) : null;
     const text = bytes === null ? null : asText(bytes);
     const colon = text?.indexOf(':') ?? -1;
     if (text === null || colon < 0) return this.refused(asking, 'credentials', 'malformed');

@@ -171,6 +171,10 @@ export function accountRoutes(options: ConsoleOptions): ApiRoute[] {
       const accounts = options.accounts?.() ?? null;
       return accounts === null ? fail('accounts') : act(accounts, call);
     };
+  const read = (path: string, text: string, act: Act, query?: typeof LIST_QUERY): ApiRoute =>
+    get(path, text, served(act), 'admin', query);
+  const change = (method: 'PUT' | 'POST' | 'DELETE', path: string, text: string, act: Act): ApiRoute =>
+    write(method, path, text, method === 'DELETE' ? 'none' : 'json', 'admin', served(act));
   const routes = KINDS.flatMap((kind): ApiRoute[] => {
     const all = `/api/v4/mqtt/${kind.plural}`;
     const one = `${all}/{name}`;
@@ -179,30 +183,10 @@ export function accountRoutes(options: ConsoleOptions): ApiRoute[] {
       return found === undefined ? fail('account') : data(found);
     };
     return [
-      get(
-        all,
-        kind.text,
-        served((accounts, call) => list(kind, accounts, call)),
-        'admin',
-        LIST_QUERY,
-      ),
-      get(one, 'one entry by name', served(find), 'admin'),
-      write(
-        'PUT',
-        one,
-        'creates it, or updates the given keys',
-        'json',
-        'admin',
-        served((a, c) => put(kind, a, c)),
-      ),
-      write(
-        'DELETE',
-        one,
-        'removes it',
-        'none',
-        'admin',
-        served((a, c) => remove(kind, a, c)),
-      ),
+      read(all, kind.text, (accounts, call) => list(kind, accounts, call), LIST_QUERY),
+      read(one, 'one entry by name', find),
+      change('PUT', one, 'creates it, or updates the given keys', (accounts, call) => put(kind, accounts, call)),
+      change('DELETE', one, 'removes it', (accounts, call) => remove(kind, accounts, call)),
     ];
   });
   const password = '/api/v4/mqtt/users/{name}/password';
@@ -211,21 +195,11 @@ export function accountRoutes(options: ConsoleOptions): ApiRoute[] {
   const commands = `${file}/commands`;
   return [
     ...routes,
-    write('PUT', password, 'sets the password and disconnects the user', 'json', 'admin', served(setPassword)),
-    get(
-      defaults,
-      'default access, used when no role matches',
-      served((accounts) => data(accounts.defaults())),
-      'admin',
-    ),
-    write('PUT', defaults, 'updates the given keys', 'json', 'admin', served(putDefaults)),
-    get(
-      file,
-      'users, groups and roles as dynamic-security.json',
-      served((a) => data(JSON.parse(a.text()) as Json)),
-      'admin',
-    ),
-    write('PUT', file, 'replaces all users, groups and roles', 'json', 'admin', served(replace)),
-    write('POST', commands, "commands of mosquitto's dynamic security, as over MQTT", 'json', 'admin', served(run)),
+    change('PUT', password, 'sets the password and disconnects the user', setPassword),
+    read(defaults, 'default access, used when no role matches', (accounts) => data(accounts.defaults())),
+    change('PUT', defaults, 'updates the given keys', putDefaults),
+    read(file, 'users, groups and roles as dynamic-security.json', (a) => data(JSON.parse(a.text()) as Json)),
+    change('PUT', file, 'replaces all users, groups and roles', replace),
+    change('POST', commands, "commands of mosquitto's dynamic security, as over MQTT", run),
   ];
 }

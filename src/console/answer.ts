@@ -67,7 +67,7 @@ export interface Answer {
   readonly stream?: (response: ServerResponse, lastEventId: string | null) => void;
 }
 
-export const JSON_TYPE = 'application/json; charset=utf-8';
+const JSON_TYPE = 'application/json; charset=utf-8';
 
 export function json(value: Json, status = 200, headers?: Readonly<Record<string, string>>): Answer {
   return { status, contentType: JSON_TYPE, body: JSON.stringify(value), headers };

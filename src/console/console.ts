@@ -66,6 +66,7 @@
 //   topics.ts          REST: what is published topic by topic, with rates
 //   users.ts           REST: who may use console and REST API, with which role; adding
 
+import type { RealmView } from '../auth/auth.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Level, Log } from '../base/log.ts';
@@ -313,20 +314,6 @@ export interface ProxyControl {
   drain?(upstream: string, server: string, on: boolean): ChangeResult;
 }
 
-/** Who may come in through one listener, and what decides on rights there. No passwords, no hashes. */
-export interface SecurityView {
-  /** "" = for listeners that say nothing themselves. */
-  readonly listener: string;
-  readonly anonymous: boolean;
-  /** null: users are not known here (none configured, or asked elsewhere). */
-  readonly users: readonly string[] | null;
-  /** Other sources of users: "token", "http", "certificate". */
-  readonly sources: readonly string[];
-  readonly aclFile: string | null;
-  /** Whether acl.rules are looked at. */
-  readonly rules: boolean;
-}
-
 /** One file of the console pages, held in memory. */
 export interface PageFile {
   readonly body: Uint8Array;
@@ -375,7 +362,7 @@ export interface ConsoleOptions {
   readonly config: ConfigControl;
   readonly explain: Explain;
   /** Who may come in where; absent where that is not known. */
-  readonly security?: () => readonly SecurityView[];
+  readonly security?: () => readonly RealmView[];
   /** null: this gateway has no proxy, keeps no log lines, persists nothing, has no pages. */
   readonly proxy: ProxyControl | null;
   readonly logTail: LogTailView | null;

@@ -65,7 +65,7 @@ export class ControlSocket {
 }
 
 /** Why sockets in a folder could be somebody else's; null when they cannot. */
-export function unsafeFolder(stats: Stats, uid: number = process.getuid?.() ?? -1): string | null {
+function unsafeFolder(stats: Stats, uid: number = process.getuid?.() ?? -1): string | null {
   if (!stats.isDirectory()) return 'is not a folder';
   if (stats.uid !== uid && stats.uid !== 0) return 'belongs to another user';
   return (stats.mode & 0o022) === 0 ? null : 'can be changed by other users';

@@ -4,9 +4,10 @@
 // looked at again.
 import type { ServerResponse } from 'node:http';
 import type { Clock, Timer } from '../base/clock.ts';
-import type { LocalClient, LocalReceiver } from '../broker/broker.ts';
+import type { LocalClient } from '../broker/broker.ts';
+import { FilterReceiver } from '../mqtt/filterreceiver.ts';
 import type { Publication } from '../mqtt/message.ts';
-import { isShared, isTopicFilter, matches } from '../mqtt/topic.ts';
+import { isShared, isTopicFilter } from '../mqtt/topic.ts';
 import { type Answer, fail } from './answer.ts';
 import type { ConsoleOptions, Json } from './console.ts';
 import { type ApiRoute, type Call, get } from './route.ts';
@@ -24,35 +25,6 @@ const TICK_MS = 1000;
 /** The page opens the stream anew after this, with the rights that its user has by then. */
 const LIFE_MS = 10 * 60_000;
 const HEARTBEAT_TICKS = 15;
-
-/**
- * One filter of a stream. A message that an earlier one takes too comes by that one only: it is shown, or counted,
- * once.
- */
-class FilterReceiver implements LocalReceiver {
-  private readonly stream: MessageStream;
-  private readonly earlier: readonly string[];
-  private lastTopic = '';
-  private lastTaken = false;
-
-  constructor(stream: MessageStream, earlier: readonly string[]) {
-    this.stream = stream;
-    this.earlier = earlier;
-  }
-
-  receive(publication: Publication): void {
-    if (this.earlier.length > 0 && this.taken(publication.topic)) return;
-    this.stream.receive(publication);
-  }
-
-  private taken(topic: string): boolean {
-    if (topic !== this.lastTopic) {
-      this.lastTopic = topic;
-      this.lastTaken = this.earlier.some((filter) => matches(filter, topic));
-    }
-    return this.lastTaken;
-  }
-}
 
 /** One open stream: a client of the broker at one end, a response at the other. */
 class MessageStream {
@@ -76,7 +48,7 @@ class MessageStream {
     this.timers.push(this.clock.every(TICK_MS, () => this.tick()));
     this.timers.push(this.clock.after(LIFE_MS, () => this.response.end()));
     for (const [i, topicFilter] of filters.entries()) {
-      const receiver = new FilterReceiver(this, filters.slice(0, i));
+      const receiver = new FilterReceiver((publication) => this.receive(publication), filters.slice(0, i));
       this.client.subscribe({ topicFilter, qos: 0, receiver, retainHandling: retained ? 0 : 2 });
     }
   }

@@ -1,12 +1,13 @@
 // REST: NNG bridges at run time (bridgeapi.ts), told apart by their type, and trying a rule. Called by routes.ts.
 // Documents have the keys of bridges.nng.<type>.<name>, plus `type` and `name`; the schema decides, not this file.
 
+import { strictBase64 } from '../base/base64.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { type Answer, data, fail, isObject } from './answer.ts';
 import { type BridgeKind, bridgeRoutes } from './bridgeapi.ts';
 import type { BridgeRef, BridgeView, ConsoleOptions, Json, JsonObject, NngDirection, Trial } from './console.ts';
 import { type ApiRoute, type Call, param, type QueryParameter, write } from './route.ts';
-import { fromBase64, payloadFields } from './text.ts';
+import { payloadFields } from './text.ts';
 
 const TYPE_QUERY: readonly QueryParameter[] = [
   { name: 'type', text: 'pub, sub, push, pull or pair, if the name is ambiguous', type: 'string' },
@@ -43,7 +44,7 @@ function inputBytes(document: JsonObject, name: string): Uint8Array | Answer {
     return typeof text === 'string' ? Buffer.from(text) : fail('value', `${name} must be text`, `/${name}`);
   }
   if (base64 === undefined) return fail('missing', name, `/${name}`);
-  const bytes = typeof base64 === 'string' ? fromBase64(base64) : null;
+  const bytes = typeof base64 === 'string' ? strictBase64(base64) : null;
   return bytes ?? fail('value', `${name}_base64 is not base64`, `/${name}_base64`);
 }
 

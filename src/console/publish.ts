@@ -2,6 +2,7 @@
 // broker as an internal client; at QoS 1 and 2 the answer waits until the message is accepted for good. Source: NanoMQ
 // 0.25 REST API, "Publish message"; MQTT 5.0 sections 3.3.2.1 (Topic Name) and 3.3.2.3 (properties).
 
+import { strictBase64 } from '../base/base64.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Broker, PublishOutcome } from '../broker/broker.ts';
 import type { Hold } from '../mqtt/message.ts';
@@ -10,7 +11,6 @@ import type { Properties } from '../mqtt/property.ts';
 import { type Answer, CODES, data, done, fail, isObject } from './answer.ts';
 import type { ConsoleOptions, Json, JsonObject } from './console.ts';
 import { type ApiRoute, type Call, write } from './route.ts';
-import { fromBase64 } from './text.ts';
 
 /** The client id that subscribers' ACL and logs see when the call names none. */
 const CLIENT_ID = 'tidegate-http';
@@ -73,7 +73,7 @@ function readPayload(document: JsonObject): Read<Uint8Array> {
   if (encoding !== 'plain' && encoding !== 'base64') return bad('encoding must be plain or base64', '/encoding');
   if (decoding !== 'plain' && decoding !== 'base64') return bad('decoding must be plain or base64', '/decoding');
   if (decoding === 'base64') {
-    const bytes = fromBase64(payload);
+    const bytes = strictBase64(payload);
     return bytes === null ? bad('payload is not base64', '/payload') : { value: bytes };
   }
   const bytes = Buffer.from(payload);

@@ -1,11 +1,13 @@
 // REST: rules at run time: list, put, remove, and trying one on a sample or on live messages. Called by routes.ts.
 // A document has the keys of rules.<name>; the schema and the engine decide what is right, not this file.
+
+import { strictBase64 } from '../base/base64.ts';
 import { type Answer, changed, data, fail, isObject } from './answer.ts';
 import { wrongName } from './bridgeapi.ts';
 import type { ConsoleOptions, Json, JsonObject, RuleControl, RunningRuleView } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
 import { type ApiRoute, type Call, get, param, write } from './route.ts';
-import { fromBase64, payloadFields } from './text.ts';
+import { payloadFields } from './text.ts';
 
 /** Bounds of a trial on live messages. */
 const MOST_SECONDS = 60;
@@ -49,7 +51,7 @@ function sampleOf(document: JsonObject): Sample | Answer {
   if (typeof topic !== 'string' || topic === '') return fail('missing', 'topic', '/topic');
   if (qos !== 0 && qos !== 1 && qos !== 2) return fail('value', 'qos must be 0, 1 or 2', '/qos');
   if (typeof payload !== 'string') return fail('value', 'payload must be text', '/payload');
-  const bytes = base64 === undefined ? Buffer.from(payload) : typeof base64 === 'string' ? fromBase64(base64) : null;
+  const bytes = base64 === undefined ? Buffer.from(payload) : typeof base64 === 'string' ? strictBase64(base64) : null;
   if (bytes === null) return fail('value', 'payload_base64 is not base64', '/payload_base64');
   return {
     topic,

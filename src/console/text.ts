@@ -19,12 +19,6 @@ export function payloadFields(bytes: Uint8Array, name: string): JsonObject {
   return text === null ? { [`${name}_base64`]: base64 } : { [name]: text, [`${name}_base64`]: base64 };
 }
 
-/** Strict base64 (RFC 4648 section 4, padding needed); null when it is anything else. */
-export function fromBase64(text: string): Uint8Array | null {
-  if (text.length % 4 !== 0 || !/^[A-Za-z0-9+/]*={0,2}$/.test(text)) return null;
-  return Buffer.from(text, 'base64');
-}
-
 /** "3 Hours, 2 minutes, 1 seconds", NanoMQ's words. */
 export function uptimeText(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000));

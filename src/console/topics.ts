@@ -1,7 +1,7 @@
 // REST: what is published topic by topic, with rates. Called by routes.ts. The engine counts; nothing is kept here and
 // nothing is looked at while nobody asks.
-import type { TopicView } from '../broker/broker.ts';
 import { isTopicFilter, matches } from '../mqtt/topic.ts';
+import type { TopicView } from '../router/router.ts';
 import { type Answer, data, fail } from './answer.ts';
 import type { ConsoleOptions, JsonObject } from './console.ts';
 import { collectSorted, PAGE_QUERY, readPage } from './page.ts';

@@ -11,7 +11,7 @@ import type { Position, Problem } from '../config/problem.ts';
 import { isTopicName } from '../mqtt/topic.ts';
 
 /** The user names under which bridges publish (bridge/nng/bridge.ts, bridge/mqtt/bridge.ts). */
-export const BRIDGE_USERS = { nng: 'nngproxy_bridge', mqtt: 'mqtt_bridge' } as const;
+const BRIDGE_USERS = { nng: 'nngproxy_bridge', mqtt: 'mqtt_bridge' } as const;
 
 interface Inbound {
   readonly key: string;

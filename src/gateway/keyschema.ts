@@ -22,7 +22,7 @@ function scalarOf(type: string): JsonObject {
 }
 
 /** The schema of one key. */
-export function keySchema(key: Key<unknown>): JsonObject {
+function keySchema(key: Key<unknown>): JsonObject {
   const { inside, doc } = key;
   const about: Record<string, Json> = { description: doc.secret === true ? `${doc.text} (${MASKED})` : doc.text };
   if (inside === null) return nullIfOptional({ ...scalarOf(doc.type), ...about }, doc.default);

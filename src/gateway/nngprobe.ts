@@ -5,11 +5,11 @@ import { connect, createServer, isIP, type Socket } from 'node:net';
 import { errorText } from '../base/errors.ts';
 import { parseSpUrl, type SpUrl } from '../base/spurl.ts';
 import { listenErrorText, systemErrorText } from '../base/systemerror.ts';
+import { SYSTEM_TLS } from '../base/systemtls.ts';
 import type { BridgeStatus, NngBridgeOptions } from '../bridge/bridge.ts';
 import { GREETING_BYTES } from '../codec/sp.ts';
 import type { ProbeStep } from '../console/console.ts';
 import { PROTOCOLS } from '../sp/protocol.ts';
-import type { TlsClientOptions } from '../transport/transport.ts';
 import { connectStep, resolveStep, Steps, tlsStep } from './probe.ts';
 import type { Keys } from './probewords.ts';
 
@@ -17,10 +17,6 @@ import type { Keys } from './probewords.ts';
 const GREETING_MS = 3000;
 /** URLs of one bridge that are tried. */
 const MAX_URLS = 8;
-const SYSTEM_TLS: TlsClientOptions = {
-  ...{ ca: null, cert: null, key: null, keyPassword: null },
-  ...{ verify: true, serverName: null },
-};
 
 /** The SP protocol that each type of bridge speaks. */
 function protocolOf(options: NngBridgeOptions): keyof typeof PROTOCOLS {

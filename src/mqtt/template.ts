@@ -54,21 +54,11 @@ function partOf(name: string, captures: number, names: readonly string[]): Part 
 }
 
 export function fillTemplate(template: Template, topic: string, suffix: string, captures: readonly string[]): string {
-  return fill(template, topic, suffix, captures, undefined) ?? '';
+  return fillFromJson(template, topic, suffix, captures, undefined) ?? '';
 }
 
 /** As fillTemplate(), with the fields of `value`; null where one is missing, empty, or no text, number or boolean. */
 export function fillFromJson(
-  template: Template,
-  topic: string,
-  suffix: string,
-  captures: readonly string[],
-  value: unknown,
-): string | null {
-  return fill(template, topic, suffix, captures, value);
-}
-
-function fill(
   template: Template,
   topic: string,
   suffix: string,

@@ -12,7 +12,7 @@ export interface Names {
 const VARIABLE = /%[cu]/g;
 
 /** True when `text` mentions a client. */
-export function hasNames(text: string): boolean {
+function hasNames(text: string): boolean {
   return text.includes('%c') || text.includes('%u');
 }
 

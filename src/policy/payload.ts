@@ -3,25 +3,17 @@
 // looked at. Schemas are compiled by jsonschema.ts, which is loaded only where there are some.
 import { isUtf8 } from 'node:buffer';
 import type { Cell, Metrics } from '../base/metrics.ts';
+import type { ValidationConfig } from '../config/config.ts';
 import { matches } from '../mqtt/topic.ts';
 import type { PayloadChecks, PayloadVerdict } from './policy.ts';
 
 /** True when a value is as a schema wants it; never throws. */
 export type SchemaCheck = (value: unknown) => boolean;
 
-export interface PayloadRuleOptions {
-  readonly name: string;
-  /** Topic Filters. */
-  readonly topics: readonly string[];
-  readonly content: 'any' | 'utf8' | 'json';
+export type PayloadRuleOptions = Omit<ValidationConfig, 'enable' | 'schema' | 'source'> & {
   /** Only with content json. */
   readonly schema: SchemaCheck | null;
-  /** Bytes; 0 = no limit. */
-  readonly maxSize: number;
-  readonly action: 'refuse' | 'drop' | 'tag';
-  /** Name of the User Property that a tag is. */
-  readonly tag: string;
-}
+};
 
 const CHECKS = {
   name: 'tidegate_payload_checks_total',

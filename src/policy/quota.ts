@@ -3,28 +3,11 @@
 // Scopes are made when somebody comes and forgotten when nothing of them is left; their number is bounded.
 import type { Cell, Metrics } from '../base/metrics.ts';
 import { ownerOf } from '../base/networks.ts';
+import type { Given, QuotaConfig } from '../config/config.ts';
 import { Bucket } from './bucket.ts';
 import type { QuotaAction, Quotas, QuotaView, QuotaWhat, Usage, Whose } from './policy.ts';
 
-export interface QuotaOptions {
-  readonly name: string;
-  readonly per: 'client' | 'user' | 'listener' | 'address';
-  /** Which clients it concerns; "" = all. */
-  readonly listener: string;
-  readonly username: string;
-  /** A second; 0 = no limit. */
-  readonly connects: number;
-  readonly publishes: number;
-  readonly bytes: number;
-  /** Seconds whose amount may come at once. */
-  readonly burst: number;
-  /** At the same time; 0 = no limit. */
-  readonly subscriptions: number;
-  readonly sessions: number;
-  readonly retained: number;
-  readonly inflight: number;
-  readonly action: QuotaAction;
-}
+export type QuotaOptions = Given<QuotaConfig, 'enable'>;
 
 /** Scopes of one quota; further ones share one. */
 const MOST_SCOPES = 20_000;
@@ -182,7 +165,7 @@ class Quota {
   }
 
   view(): QuotaView {
-    const { name, per, action, listener: _l, username: _u, burst: _b, ...limits } = this.options;
+    const { name, per, action, enable: _e, listener: _l, username: _u, burst: _b, ...limits } = this.options;
     const counts = Object.fromEntries([...this.cells].map(([key, cell]) => [key, cell.value]));
     const rows = [...this.scopes.values()]
       .sort((a, b) => b.waiting - a.waiting || b.sessions - a.sessions)

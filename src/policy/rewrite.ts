@@ -1,20 +1,13 @@
 // Topic rewriting: the first rule whose pattern matches gives the topic or filter another name. Used by topics.ts,
 // which asks once per topic of a client. Pure. What a rule makes is not looked at by further rules, so none can go in
 // circles.
+
+import type { TopicsConfig } from '../config/config.ts';
 import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount } from '../mqtt/template.ts';
 import { matches } from '../mqtt/topic.ts';
 import { type Names, templateFor } from './naming.ts';
 
-export interface RewriteOptions {
-  readonly action: 'publish' | 'subscribe' | 'all';
-  /** Topic Filter. */
-  readonly from: string;
-  /** With {1}, {2} ... for the wildcards of `from`, {topic}, %c and %u. */
-  readonly to: string;
-  /** Name of a listener and a username; "" = all. */
-  readonly listener: string;
-  readonly username: string;
-}
+export type RewriteOptions = TopicsConfig['rewrite'][number];
 
 /** One rule for one client. */
 interface Rule {

@@ -1,7 +1,8 @@
 // What the configuration makes of the topics of one client: rewritten, then below its mount point; checks of payloads
 // and delays beside it. Built by gateway/; its answers are remembered by session/. Pure but for what checks count.
 import type { Identity } from '../auth/auth.ts';
-import type { Qos, SubscriptionRequest } from '../mqtt/packet.ts';
+import type { TopicsConfig } from '../config/config.ts';
+import type { SubscriptionRequest } from '../mqtt/packet.ts';
 import { NOT_AUTHORIZED, TOPIC_FILTER_INVALID, TOPIC_NAME_INVALID } from '../mqtt/reason.ts';
 import { EXCLUSIVE_PREFIX, isShared, isTopicFilter, isTopicName, parseShare } from '../mqtt/topic.ts';
 import { isDelayed, parseDelayed } from './delayedtopic.ts';
@@ -10,16 +11,7 @@ import type { PayloadRules } from './payload.ts';
 import type { ClientPolicy, DelayedLimits, Policies, TopicPlan } from './policy.ts';
 import { type RewriteOptions, Rewriter } from './rewrite.ts';
 
-export interface AutoSubscription {
-  /** With %c and %u. */
-  readonly topic: string;
-  readonly qos: Qos;
-  readonly noLocal: boolean;
-  readonly retainAsPublished: boolean;
-  readonly retainHandling: 0 | 1 | 2;
-  /** Name of a listener; "" = all. */
-  readonly listener: string;
-}
+export type AutoSubscription = TopicsConfig['autoSubscribe'][number];
 
 export interface TopicOptions {
   readonly rewrite: readonly RewriteOptions[];

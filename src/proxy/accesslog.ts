@@ -5,6 +5,7 @@
 // what is missing).
 import { closeSync, fstatSync, mkdirSync, openSync, renameSync, write, writeSync } from 'node:fs';
 import path from 'node:path';
+import { escapeControls } from '../base/json.ts';
 import type { Cell } from '../base/metrics.ts';
 import type { Facts } from './facts.ts';
 
@@ -65,13 +66,8 @@ export function jsonLine(entry: AccessEntry): string {
 /** One line. */
 export function jsonText(fields: Readonly<Record<string, string | number | null>>): string {
   const line = JSON.stringify(fields);
-  return `${line.replace(ODD, (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`)}\n`;
+  return `${escapeControls(line)}\n`;
 }
-
-/**
- * What JSON leaves as it is and terminals do not: DEL and C1, line separators, bidirectional and zero-width controls.
- */
-const ODD = /[\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
 
 /**
  * remote [time] listener version "client id" "username" "rewritten id" "servers" status received sent seconds "reason"

@@ -1,7 +1,7 @@
 // One configured proxy: its listener, its rules, its limits, and the clients that are in. Made by proxies.ts. A reload
 // changes the rules for clients that come from then on; the listener is opened anew only when its address or its TLS
 // files are others. Counts survive both.
-import type { Timer } from '../base/clock.ts';
+import { type Timer, within } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import { hintFor } from '../codec/hint.ts';
 import type { Bound, Connection } from '../transport/transport.ts';
@@ -134,7 +134,7 @@ export class Entrance {
     await this.close();
     const relays = [...this.relays];
     const gone = Promise.all(relays.map((relay) => relay.stop()));
-    if (deadlineMs > 0) await this.within(deadlineMs, gone);
+    if (deadlineMs > 0) await within(this.parts.clock, deadlineMs, gone);
     for (const relay of relays) relay.destroy();
   }
 
@@ -297,16 +297,6 @@ export class Entrance {
   private sweep(): void {
     const nowMs = this.parts.clock.mono();
     for (const relay of this.relays) relay.sweep(nowMs);
-  }
-
-  private within(deadlineMs: number, work: Promise<unknown>): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.parts.clock.after(deadlineMs, resolve);
-      void work.finally(() => {
-        timer.cancel();
-        resolve();
-      });
-    });
   }
 }
 

@@ -103,25 +103,19 @@ export function variable(facts: Facts, name: string): string {
     case 'clientid':
       return facts.clientId;
     case 'username':
-      return facts.username ?? '';
     case 'version':
-      return facts.version === 0 ? '' : String(facts.version);
+    case 'sni':
+    case 'cert_cn':
+    case 'tls_version':
+    case 'listener':
+    case 'remote_addr':
+      return fact(facts, name) ?? '';
     case 'keep_alive':
       return facts.version === 0 ? '' : String(facts.keepAlive);
     case 'clean_start':
       return facts.version === 0 ? '' : facts.cleanStart ? '1' : '0';
     case 'will_topic':
       return facts.willTopic ?? '';
-    case 'sni':
-      return facts.sni ?? '';
-    case 'cert_cn':
-      return facts.certCn ?? '';
-    case 'tls_version':
-      return facts.tlsVersion ?? '';
-    case 'listener':
-      return facts.listener;
-    case 'remote_addr':
-      return facts.remoteAddress;
     case 'remote_port':
       return facts.remotePort;
     default:

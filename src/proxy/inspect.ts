@@ -46,40 +46,45 @@ export class Inspector {
   readonly fromServer: ServerStream;
 
   constructor(filter: ClientFilter, version: Version, cells: InspectCells, toServer: Out, toClient: Out) {
-    const pending = new Map<number, readonly boolean[]>();
-    this.fromClient = new ClientStream(filter, version, cells, pending, toServer, (own) => this.fromServer.insert(own));
-    this.fromServer = new ServerStream(filter, version, cells, pending, toClient, (own) => this.fromClient.insert(own));
+    const shared: Inspected = { filter, version, cells, pending: new Map() };
+    this.fromClient = new ClientStream(shared, toServer, (own) => this.fromServer.insert(own));
+    this.fromServer = new ServerStream(shared, toClient, (own) => this.fromClient.insert(own));
   }
 }
 
-class ClientStream extends PacketStream {
+/** State that both directions of one client share. */
+type Inspected = Pick<FilteredStream, 'filter' | 'version' | 'cells' | 'pending'>;
+
+/** One direction: packets that pass go `onward`; the filter's own replies go back through `answer`. */
+abstract class FilteredStream extends PacketStream {
+  readonly filter: ClientFilter;
+  readonly version: Version;
+  readonly cells: InspectCells;
+  /** SUBSCRIBE packets of which a part was denied: which filters, by packet identifier. */
+  readonly pending: Map<number, readonly boolean[]>;
+  protected readonly answer: Out;
+
+  constructor({ filter, version, cells, pending }: Inspected, onward: Out, answer: Out) {
+    super(onward);
+    this.filter = filter;
+    this.version = version;
+    this.cells = cells;
+    this.pending = pending;
+    this.answer = answer;
+  }
+}
+
+class ClientStream extends FilteredStream {
   /** PUBLISH packets so far: what a rate limit counts. */
   messages = 0;
-  private readonly filter: ClientFilter;
-  private readonly version: Version;
-  private readonly cells: InspectCells;
-  /** SUBSCRIBE packets of which a part was denied: which filters, by packet identifier. */
-  private readonly pending: Map<number, readonly boolean[]>;
-  private readonly answer: Out;
   /** Topic aliases whose topic was denied: the server never heard of them. */
   private readonly deniedAliases = new Set<number>();
   private readonly decode: boolean;
   private first = true;
 
-  constructor(
-    filter: ClientFilter,
-    version: Version,
-    cells: InspectCells,
-    pending: Map<number, readonly boolean[]>,
-    toServer: Out,
-    toClient: Out,
-  ) {
-    super(toServer);
-    this.filter = filter;
-    this.version = version;
-    this.cells = cells;
-    this.pending = pending;
-    this.answer = toClient;
+  constructor(shared: Inspected, toServer: Out, toClient: Out) {
+    super(shared, toServer, toClient);
+    const { filter, version } = shared;
     this.decode = version === 5 && (filter.prefix !== '' || filter.userProperties.length > 0 || filter.checksTopics);
   }
 
@@ -200,32 +205,10 @@ function refusal(version: Version): number {
   return version === 5 ? NOT_AUTHORIZED : SUBACK_FAILURE;
 }
 
-class ServerStream extends PacketStream {
-  private readonly filter: ClientFilter;
-  private readonly version: Version;
-  private readonly cells: InspectCells;
-  private readonly pending: Map<number, readonly boolean[]>;
-  private readonly answer: Out;
+class ServerStream extends FilteredStream {
   /** Topic aliases of topics that are not the client's: it never heard of them. */
   private readonly foreignAliases = new Set<number>();
-  private readonly looksAt: boolean;
-
-  constructor(
-    filter: ClientFilter,
-    version: Version,
-    cells: InspectCells,
-    pending: Map<number, readonly boolean[]>,
-    toClient: Out,
-    toServer: Out,
-  ) {
-    super(toClient);
-    this.filter = filter;
-    this.version = version;
-    this.cells = cells;
-    this.pending = pending;
-    this.answer = toServer;
-    this.looksAt = filter.prefix !== '' || filter.checksDeliveries;
-  }
+  private readonly looksAt = this.filter.prefix !== '' || this.filter.checksDeliveries;
 
   protected wantsWhole(type: number): boolean {
     return type === SUBACK && this.pending.size > 0;

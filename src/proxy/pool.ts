@@ -2,7 +2,7 @@
 // them. Made and kept by proxies.ts; relay.ts takes selections from it. A reload changes it in place, so that counts
 // and rests go on. Host names are looked up at the start and every dns_refresh; an answer that fails keeps the
 // addresses there are.
-import type { Timer } from '../base/clock.ts';
+import { type Timer, within } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import type { Cell } from '../base/metrics.ts';
 import type { Connection, DialTarget } from '../transport/transport.ts';
@@ -77,7 +77,8 @@ export class Pool {
    */
   async start(): Promise<void> {
     this.health.watch(this.options.health, this.allPeers());
-    await this.atMost(FIRST_LOOKUP_MS, Promise.all([this.lookup(), this.discover()]));
+    // A silent source must not delay the start: its servers join the pool when they arrive.
+    await within(this.parts.clock, FIRST_LOOKUP_MS, Promise.all([this.lookup(), this.discover()]));
   }
 
   stop(): void {
@@ -96,7 +97,7 @@ export class Pool {
     this.sticky = this.makeSticky();
     if (options.discover === null) this.found = [];
     this.place();
-    await this.atMost(FIRST_LOOKUP_MS, Promise.all([this.lookup(), ...(same ? [] : [this.discover()])]));
+    await within(this.parts.clock, FIRST_LOOKUP_MS, Promise.all([this.lookup(), ...(same ? [] : [this.discover()])]));
   }
 
   /** The tries of one client. */
@@ -260,17 +261,6 @@ export class Pool {
   private rebuild(): void {
     this.balanced = this.balance();
     this.health.watch(this.options.health, this.allPeers());
-  }
-
-  /** A source that does not answer must not hold up everything else: the pool gets its servers when they come. */
-  private atMost(limitMs: number, work: Promise<unknown>): Promise<void> {
-    return new Promise((resolve) => {
-      const timer = this.parts.clock.after(limitMs, resolve);
-      void work.then(() => {
-        timer.cancel();
-        resolve();
-      });
-    });
   }
 
   /** Begins discovery as the options have it, in the place of the one before. Never rejects. */

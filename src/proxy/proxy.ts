@@ -42,6 +42,7 @@
 //   template.ts              Templates such as "ng-${clientid}": taken apart once, filled in for every client
 //   tlsfacts.ts              What the TLS of one client says: protocol, cipher
 //   verdict.ts               What becomes of a CONNECT
+//   watermarks.ts            When a slow receiver pauses its sender, and when the sender resumes
 //   discovery/consul.ts      Servers from Consul: the healthy instances of a service, followed by blocking queries
 //   discovery/discovery.ts   Keeps the servers of a pool up to date from a source outside the configuration
 //   discovery/dns.ts         Servers from the DNS: the addresses of a name
@@ -58,12 +59,14 @@
 //   topics/cutter.ts         One side of an exchange cut into packets by codec/cutter.ts
 //   topics/deferred.ts       Messages of one server that wait for the client's Receive Maximum
 //   topics/deliveries.ts     Packet identifiers of messages on their way from several servers to one client
+//   topics/dispatcher.ts     The parts of an exchange that packets are dispatched to
 //   topics/ends.ts           What the parts of one client's exchange share: its servers, the way to the client
 //   topics/exchange.ts       One client with the servers of several upstreams, each for its topics
 //   topics/exchanges.ts      What the clients of one proxy with `topics` share: their memory
 //   topics/greeting.ts       The CONNECT that each server of a client gets
 //   topics/held.ts           Memory that clients of a proxy with `topics` hold: what waits for a server
 //   topics/leg.ts            The session of one client with one server of several: dialled when first needed
+//   topics/legclient.ts      What a leg knows of the client it serves, and the events it reports
 //   topics/legs.ts           The sessions of one client with servers, one for each upstream of its table
 //   topics/loan.ts           What is read for an exchange, into buffers that are used again
 //   topics/opening.ts        The beginning of an exchange: the sessions that are needed at once are opened
@@ -87,10 +90,10 @@ import type {
   DialTarget,
   DnsQuery,
   DnsRecord,
+  HttpQuery,
   Listener,
   ListenerOptions,
   ReadBuffers,
-  TlsClientOptions,
   TlsServerOptions,
 } from '../transport/transport.ts';
 
@@ -139,14 +142,6 @@ export interface ProxyDialOptions {
 /** A listener whose certificates can be read again; connections keep those they began with. */
 export interface ProxyListener extends Listener {
   reloadCertificates?(): Promise<void>;
-}
-
-export interface HttpQuery {
-  readonly headers: Readonly<Record<string, string>>;
-  readonly timeoutMs: number;
-  readonly maxBytes: number;
-  readonly tls: TlsClientOptions | null;
-  readonly signal: AbortSignal;
 }
 
 export interface HttpAnswer {

@@ -3,16 +3,7 @@
 // the seam of transport/ says that they belong to the reader. Memory is bounded in bytes and in pieces: past a mark the
 // side that sends is paused until the other has taken most of it.
 import type { Connection, ReadBuffers } from '../transport/transport.ts';
-
-/**
- * Unsent bytes that pause the sender, and what has to be left when it goes on. One chunk more may be on its way: at
- * most 64 KB.
- */
-const HIGH_BYTES = 128 * 1024;
-const LOW_BYTES = 16 * 1024;
-/** Unsent chunks that pause the sender: small ones cost more than their bytes. */
-const HIGH_PIECES = 256;
-const LOW_PIECES = 16;
+import { hasDrained, isCongested } from './watermarks.ts';
 
 /** Written behind what waits, to be told when that is taken. */
 const NOTHING = Buffer.alloc(0);
@@ -44,7 +35,7 @@ export class Flow {
   };
   private readonly taken = (): void => {
     this.pieces--;
-    if (this.paused && this.pieces <= LOW_PIECES && this.sink.queuedBytes <= LOW_BYTES) {
+    if (this.paused && hasDrained(this.sink, this.pieces)) {
       this.paused = false;
       if (!this.held) this.source.resume();
     }
@@ -87,7 +78,7 @@ export class Flow {
     }
     this.pieces++;
     sink.write(chunk, this.taken);
-    if (!this.paused && (this.pieces > HIGH_PIECES || sink.queuedBytes > HIGH_BYTES)) {
+    if (!this.paused && isCongested(sink, this.pieces)) {
       this.paused = true;
       this.source.pause();
     }

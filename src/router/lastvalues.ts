@@ -10,7 +10,7 @@ import type { Qos } from '../mqtt/packet.ts';
 /** How often refill() is to be called. */
 export const REFILL_MS = 1000;
 /** Copies a second: at about 250 ns each, half a percent of a core. */
-export const COPIES = 20_000;
+const COPIES = 20_000;
 /** Unused credit is saved up to here, so a burst is copied in full. */
 export const BURST_COPIES = 5 * COPIES;
 /** Each full 2^10 bytes of a payload count as one more copy. */

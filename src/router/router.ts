@@ -195,3 +195,15 @@ export interface Router {
   readonly retainedCount: number;
   readonly retainedBytes: number;
 }
+
+/** Messages that were published on one topic, whoever published them and whoever got them. */
+export interface TopicView {
+  readonly topic: string;
+  /** Since the topic is counted. */
+  readonly messages: number;
+  /** Of payloads. */
+  readonly bytes: number;
+  /** A second, over the window. */
+  readonly messageRate: number;
+  readonly byteRate: number;
+}

@@ -7,7 +7,7 @@ import type { Clock } from '../base/clock.ts';
 import type { Origin } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import { type LastValue, LastValues } from './lastvalues.ts';
-import type { LastMessage, TopicCount } from './router.ts';
+import type { LastMessage, TopicCount, TopicView } from './router.ts';
 
 /** Commands to the gateway itself hold passwords: they are neither kept nor passed on. */
 export const COMMANDS = '$CONTROL/';
@@ -29,17 +29,6 @@ const WORTH = COUNTED_TOPICS / 10;
 
 /** A topic with fewer messages in a window is not part of a flood. */
 const QUIET_MESSAGES = 8;
-
-/** Messages on one topic as they are told. */
-export interface TopicRates {
-  readonly topic: string;
-  readonly messages: number;
-  /** Of payloads. */
-  readonly bytes: number;
-  /** A second. */
-  readonly messageRate: number;
-  readonly byteRate: number;
-}
 
 class Count implements TopicCount {
   messages = 0;
@@ -203,19 +192,19 @@ export class TopicCounts {
   }
 
   /** Topics with a count of their own, in no particular order. */
-  *list(): Generator<TopicRates, undefined> {
+  *list(): Generator<TopicView, undefined> {
     const seconds = this.windowMs / 1000;
     for (const count of this.counts.values()) yield ratesOf(count, seconds);
     return undefined;
   }
 
   /** All others together. */
-  others(): TopicRates {
+  others(): TopicView {
     return ratesOf(this.rest, this.windowMs / 1000);
   }
 }
 
-function ratesOf(count: Count, seconds: number): TopicRates {
+function ratesOf(count: Count, seconds: number): TopicView {
   const { topic, messages, bytes } = count;
   return {
     topic,

@@ -36,7 +36,7 @@ export interface RuleProblem {
   readonly text: string;
 }
 
-export const NNG_SOURCE = 'nng:';
+const NNG_SOURCE = 'nng:';
 
 export class Compiler {
   private readonly expressions = new Expressions();

@@ -17,39 +17,12 @@
 //   rule.ts        One rule that runs: a receiver of the broker for each of its filters, its counters
 //   transform.ts   One message through one rule: payload read, `where` asked, the new object built, the topic filled
 //   trial.ts       What a rule would do: with one sample, or with the messages that come for a while
+
+import type { RuleConfig } from '../config/config.ts';
 import type { Qos } from '../mqtt/packet.ts';
 
 /** One rule; the configuration's RuleConfig fits. */
-export interface RuleOptions {
-  readonly name: string;
-  readonly enable: boolean;
-  /** Topic Filters, or "nng:<bridge>" for what comes in through that bridge. */
-  readonly from: readonly string[];
-  /** CEL; "" = every message. */
-  readonly where: string;
-  /** Keys of the new JSON object with their expressions, in order; "*" spreads an object. None: the payload stays. */
-  readonly set: readonly (readonly [string, string])[];
-  /** What the payload is read as. auto: JSON where it is JSON, else text where it is UTF-8, else bytes. */
-  readonly payload: 'auto' | 'json' | 'text' | 'bytes';
-  /** Template of the topic; "" = the message's own. */
-  readonly to: string;
-  /** Where a field of `to` is missing; "" = the message is dropped and counted. */
-  readonly fallbackTopic: string;
-  /** Name of a sending NNG bridge that gets the message in the place of the broker, or "". */
-  readonly toNng: string;
-  /** Whether the webhook gets it too, as on_message_publish. */
-  readonly toWebhook: boolean;
-  /** null: that of the message. */
-  readonly qos: Qos | null;
-  readonly retain: boolean;
-  /** CEL; "" = off. Only messages whose value differs from the last one of their topic by `by` or more. */
-  readonly changed: string;
-  readonly by: number;
-  /** At most one message per topic in this time, the last one is kept; 0 = off. */
-  readonly throttleMs: number;
-  /** NanoMQ's SQL: a field that is missing leaves out its key, a comparison that cannot be made is false. */
-  readonly lenient: boolean;
-}
+export type RuleOptions = Omit<RuleConfig, 'places' | 'source'>;
 
 /** What a rule has done since it was made. */
 export interface RuleStatus {

@@ -23,7 +23,7 @@ export function capExpiry(limits: SessionLimits, seconds: number): number {
 }
 
 /** Keep Alive in force, in seconds; a 5.0 client is told when it differs [MQTT-3.2.2-21]. */
-export function keepAliveOf(limits: SessionLimits, packet: ConnectPacket): number {
+function keepAliveOf(limits: SessionLimits, packet: ConnectPacket): number {
   const most = limits.maxKeepaliveSeconds;
   if (packet.version < 5 || most === 0 || most >= 65_535) return packet.keepAlive;
   return packet.keepAlive === 0 || packet.keepAlive > most ? most : packet.keepAlive;

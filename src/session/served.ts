@@ -2,6 +2,7 @@
 // client.ts when the CONNACK is due; everything here exists exactly while the client is in. PUBLISH goes past this file
 // to publish.ts. Ends nothing itself.
 import type { Access, Credentials } from '../auth/auth.ts';
+import { sleep } from '../base/clock.ts';
 import { ProtocolError } from '../base/errors.ts';
 import { ACK_BYTES, ackPacketId, decodeAck } from '../codec/ack.ts';
 import type { Frame } from '../codec/codec.ts';
@@ -225,7 +226,7 @@ export class Served {
   /** The client asks for more than its quotas leave it. */
   private relax(): void {
     const { clock } = this.core;
-    this.client.suspend(new Promise<void>((resolve) => clock.after(RELAX_MS, resolve)), () => {});
+    this.client.suspend(sleep(clock, RELAX_MS), () => {});
   }
 
   private get policy(): ClientPolicy | null {

@@ -10,7 +10,7 @@ import type { SessionLimits } from './session.ts';
 import type { Session } from './state.ts';
 
 /** A session without a client: its record, outbox, lists and closures. */
-export const SESSION_BYTES = 1700;
+const SESSION_BYTES = 1700;
 /** A connection: socket, client, reader and writer. */
 const CONNECTION_BYTES = 6500;
 /** What TLS adds to it, most of it in OpenSSL. */
@@ -24,7 +24,7 @@ export function connectionBytes(kind: TransportKind): number {
   return kind === 'tls' || kind === 'wss' ? CONNECTION_BYTES + TLS_BYTES : CONNECTION_BYTES;
 }
 
-export function willBytes(will: Will | null): number {
+function willBytes(will: Will | null): number {
   if (will === null) return 0;
   const { topicName, payload, properties } = will;
   return OBJECT_BYTES + textBytes(topicName) + payload.length + BUFFER_BYTES + propertiesMemory(properties);

@@ -4,6 +4,7 @@
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { type SpUrl, withPort } from '../base/spurl.ts';
+import { SYSTEM_TLS } from '../base/systemtls.ts';
 import type { Connection, DialTarget, Listener } from '../transport/transport.ts';
 import type { ProtocolRow } from './pattern.ts';
 import type { EndpointState, EndpointView, SpOptions } from './sp.ts';
@@ -199,13 +200,10 @@ function required<T>(value: T | null, what: string): T {
   return value;
 }
 
-/** Verifies the peer by the system's certificates: what a TLS URL without a tls block means. */
-const TLS_DEFAULTS = { ca: null, cert: null, key: null, keyPassword: null, verify: true, serverName: null };
-
 function dialTarget(url: SpUrl, context: EndpointContext): DialTarget | ProgramTarget {
   const { options, row } = context;
   const bindTo = options.interface === null ? {} : { interface: options.interface };
-  const tls = options.tlsClient ?? TLS_DEFAULTS;
+  const tls = options.tlsClient ?? SYSTEM_TLS;
   switch (url.scheme) {
     case 'tcp':
       return { kind: 'tcp', host: url.host, port: url.port, ...bindTo };

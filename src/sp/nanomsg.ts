@@ -10,6 +10,7 @@ import { errorText, GatewayError } from '../base/errors.ts';
 import { parseSpUrl, type SpUrl } from '../base/spurl.ts';
 import type { Turn } from '../base/turn.ts';
 import { copyBytes } from '../base/writer.ts';
+import { SocketHandlers } from './handlers.ts';
 import { hasProtocol, type Library, loadLibrary, protocolNumber } from './libnanomsg.ts';
 import { Prefixes } from './prefixes.ts';
 import { PROTOCOLS } from './protocol.ts';
@@ -17,12 +18,10 @@ import {
   type EndpointState,
   type EndpointView,
   noStats,
-  type OnMessage,
   type PipeView,
   type Protocol,
   type Receipt,
   type SpDriver,
-  type SpEvent,
   type SpOptions,
   type SpSocket,
   type SpStats,
@@ -81,10 +80,7 @@ class NanomsgEndpoint implements EndpointView {
   }
 }
 
-const noMessage: OnMessage = () => {};
-const noEvent = (): void => {};
-
-class NanomsgSocket implements SpSocket {
+class NanomsgSocket extends SocketHandlers implements SpSocket {
   readonly protocol: Protocol;
   readonly knowsPeers = false;
   readonly stats: SpStats = noStats();
@@ -96,15 +92,13 @@ class NanomsgSocket implements SpSocket {
   private readonly byUrl = new Map<string, NanomsgEndpoint>();
   /** Of sub0; other protocols hand everything on. */
   private readonly prefixes: Prefixes | null;
-  private handler: OnMessage = noMessage;
-  private tell: (event: SpEvent) => void = noEvent;
-  private room: () => void = noEvent;
   private reading: unknown = null;
   private roomPoll: unknown = null;
   private lastSentMs = Number.NEGATIVE_INFINITY;
   private readonly pipe: PipeView;
 
   constructor(protocol: Protocol, options: SpOptions, nn: Library, parts: NanomsgParts) {
+    super();
     this.protocol = protocol;
     this.options = options;
     this.prefixes = protocol === 'sub0' ? new Prefixes() : null;
@@ -121,18 +115,6 @@ class NanomsgSocket implements SpSocket {
     if (protocol === 'sub0') this.check(nn.Chan(this.socket, nn.NN_SUB_SUBSCRIBE, ''));
     this.pipe = this.anyPeer();
     this.resume();
-  }
-
-  onMessage(handler: OnMessage): void {
-    this.handler = handler;
-  }
-
-  onEvent(handler: (event: SpEvent) => void): void {
-    this.tell = handler;
-  }
-
-  onRoom(handler: () => void): void {
-    this.room = handler;
   }
 
   subscribe(prefix: Uint8Array): void {

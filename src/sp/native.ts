@@ -10,6 +10,7 @@ import { WordView } from '../base/words.ts';
 import type { BlockPool } from '../base/writer.ts';
 import type { Connection } from '../transport/transport.ts';
 import { DialEndpoint, type Endpoint, type EndpointContext, ListenEndpoint } from './endpoint.ts';
+import { SocketHandlers } from './handlers.ts';
 import type { Host, Pattern, ProtocolRow, SpPeer } from './pattern.ts';
 import { Pipe } from './pipe.ts';
 import type { Framing, PipeContext, PipeOwner } from './pipeowner.ts';
@@ -17,7 +18,6 @@ import { PROTOCOLS } from './protocol.ts';
 import {
   type EndpointView,
   noStats,
-  type OnMessage,
   type OnRequest,
   type OnRun,
   type Overflow,
@@ -26,7 +26,6 @@ import {
   type Receipt,
   type ReplyHandler,
   type SpDriver,
-  type SpEvent,
   type SpOptions,
   type SpSocket,
   type SpStats,
@@ -68,10 +67,7 @@ export function nativeDriver(parts: NativeParts): SpDriver {
   };
 }
 
-const noMessage: OnMessage = () => {};
-const noEvent = (): void => {};
-
-class NativeSocket implements SpSocket, PipeOwner, Host {
+class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   readonly protocol: Protocol;
   readonly knowsPeers = true;
   readonly stats: SpStats = noStats();
@@ -80,7 +76,7 @@ class NativeSocket implements SpSocket, PipeOwner, Host {
   readonly clock: Clock;
   readonly overflow: Overflow;
   readonly sendBuffer: number;
-  private readonly row: ProtocolRow;
+  readonly row: ProtocolRow;
   private readonly pattern: Pattern;
   private readonly options: SpOptions;
   private readonly parts: NativeParts;
@@ -93,13 +89,11 @@ class NativeSocket implements SpSocket, PipeOwner, Host {
   readonly peers: Pipe[] = [];
   private lastId = 0;
   private paused = false;
-  private handler: OnMessage = noMessage;
   private runHandler: OnRun | null = null;
-  private tell: (event: SpEvent) => void = noEvent;
-  private room: () => void = noEvent;
   private emptied: (() => void) | null = null;
 
   constructor(protocol: Protocol, options: SpOptions, parts: NativeParts, place: Buffer) {
+    super();
     this.protocol = protocol;
     this.options = options;
     this.parts = parts;
@@ -123,20 +117,8 @@ class NativeSocket implements SpSocket, PipeOwner, Host {
     };
   }
 
-  onMessage(handler: OnMessage): void {
-    this.handler = handler;
-  }
-
   onRun(handler: OnRun): void {
     this.runHandler = handler;
-  }
-
-  onEvent(handler: (event: SpEvent) => void): void {
-    this.tell = handler;
-  }
-
-  onRoom(handler: () => void): void {
-    this.room = handler;
   }
 
   subscribe(prefix: Uint8Array): void {
@@ -269,6 +251,7 @@ class NativeSocket implements SpSocket, PipeOwner, Host {
       this.stats.bytesReceived += end - start;
     }
     if (this.pattern.plain) this.handler(bytes, start, end, pipe);
+    else if (this.pattern.received === undefined) pipe.refuse('unexpected-message');
     else this.pattern.received(pipe, bytes, start, end);
   }
 

@@ -62,6 +62,7 @@ export type OnRequest = (bytes: Uint8Array, start: number, end: number, answer: 
 
 /** What a socket gives its pattern. */
 export interface Host {
+  readonly row: ProtocolRow;
   /** Peers that have greeted, in the order they came. */
   readonly peers: readonly SpPeer[];
   readonly stats: { messagesSent: number; bytesSent: number; dropped: number };
@@ -83,8 +84,8 @@ export interface Pattern {
   sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number;
   ready(bytes: number): boolean;
   receipt(): Receipt;
-  /** A message came, where `plain` is false. */
-  received(peer: SpPeer, bytes: Uint8Array, start: number, end: number): void;
+  /** Handles a message when `plain` is false. Without this method, a peer that sends is closed. */
+  received?(peer: SpPeer, bytes: Uint8Array, start: number, end: number): void;
   /** A peer is there, or has room again. */
   peerReady?(): void;
   peerGone?(peer: SpPeer): void;

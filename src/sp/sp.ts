@@ -9,6 +9,7 @@
 //   endpoint.ts              Listeners and dialers of a native socket
 //   framequeue.ts            Messages that wait for one slow pipe, as wire frames in blocks: first in, first out
 //   frames.ts                Many frames of one head for one pipe, written into its output block in a row
+//   handlers.ts              The callbacks that the owner of an SP socket registers
 //   libnanomsg.ts            What is used of libnanomsg, the C library, and how it is loaded
 //   messagewriter.ts         The way out of a pipe whose transport keeps messages whole (WebSocket): no frame header
 //   nanomsg.ts               The SP driver `nanomsg`: the C library through the npm package of that name

@@ -6,8 +6,9 @@ import type { Cell, Metrics } from '../base/metrics.ts';
 import type { Catalog } from './catalog.ts';
 import { Entity, nameOf } from './entity.ts';
 import { SPARKPLUG_METRICS } from './metrics.ts';
+import type { SparkplugOptions } from './options.ts';
 import { SeriesExport } from './series.ts';
-import type { NodeAddress, SparkplugOptions } from './sparkplug.ts';
+import type { NodeAddress } from './sparkplug.ts';
 
 /** The object, its sets, an empty catalog, and its entries here. */
 const ENTITY_BYTES = 1300;

@@ -4,7 +4,7 @@ import type { Cell, Labels, MetricSpec, Metrics } from '../base/metrics.ts';
 import type { Metric } from './catalog.ts';
 import type { Entity } from './entity.ts';
 import { SPARKPLUG_METRICS } from './metrics.ts';
-import type { SparkplugOptions } from './sparkplug.ts';
+import type { SparkplugOptions } from './options.ts';
 import { BOOLEAN, scalarOf } from './value.ts';
 
 function numberOf({ raw, type }: Metric): number {

@@ -13,9 +13,10 @@ import { type Entity, nameOf } from './entity.ts';
 import { Hosts, STATE_FILTERS } from './hosts.ts';
 import { Inventory } from './inventory.ts';
 import { PROBLEMS, SPARKPLUG_METRICS, type SparkplugProblem } from './metrics.ts';
+import type { SparkplugOptions } from './options.ts';
 import { encodeRebirth } from './payload.ts';
 import { readValues } from './reading.ts';
-import type { HostRow, NodeAddress, SparkplugControl, SparkplugOptions } from './sparkplug.ts';
+import type { HostRow, NodeAddress, SparkplugControl } from './sparkplug.ts';
 import { isBirth, LONGEST_TOPIC, NAMESPACE, parseTopic, TYPES } from './topic.ts';
 import { Tracker } from './tracker.ts';
 

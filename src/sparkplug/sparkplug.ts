@@ -8,6 +8,7 @@
 //   hosts.ts      The STATE of host applications, and that of the gateway where it is one
 //   inventory.ts  All edge nodes and devices that are known, within max_memory
 //   metrics.ts    The gateway's own metrics about Sparkplug: one table, and the problems that are counted
+//   options.ts    The options of Sparkplug support
 //   payload.ts    The payload of Sparkplug B, read within bounds, and the command that the gateway writes
 //   reading.ts    One Sparkplug message by itself, with the names and types that a birth gave its aliases
 //   series.ts     States and values of edge nodes and devices as series of the gateway's registry
@@ -16,21 +17,6 @@
 //   tracker.ts    Follows births, data and deaths as a host application does
 //   value.ts      The value of a Sparkplug metric, from what is on the wire and its data type
 //   wire.ts       The fields of protobuf messages, one by one, by the reader of protobufjs
-
-/** The keys of `sparkplug`. */
-export interface SparkplugOptions {
-  /** null: the gateway publishes no STATE. */
-  readonly hostId: string | null;
-  readonly requestRebirth: boolean;
-  readonly certificates: boolean;
-  /** Names of metrics whose values are exported; a final * stands for any rest. */
-  readonly exportMetrics: readonly string[];
-  readonly maxSeries: number;
-  /** Bytes. */
-  readonly maxMemory: number;
-  readonly maxPayload: number;
-}
-
 /** An edge node (device = "") or one of its devices. */
 export interface NodeAddress {
   readonly group: string;

@@ -7,8 +7,9 @@ import { Catalog, type Metric, rawBytes } from './catalog.ts';
 import type { Entity } from './entity.ts';
 import type { Inventory } from './inventory.ts';
 import type { SparkplugProblem } from './metrics.ts';
+import type { SparkplugOptions } from './options.ts';
 import { decodePayload, type Payload } from './payload.ts';
-import type { NodeAddress, Shown, SparkplugOptions } from './sparkplug.ts';
+import type { NodeAddress, Shown } from './sparkplug.ts';
 import { isBirth, type SparkplugTopic } from './topic.ts';
 import { shown, type WireValue } from './value.ts';
 

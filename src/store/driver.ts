@@ -204,3 +204,11 @@ function wrap(
     close: () => guarded(() => raw.close()),
   };
 }
+
+export function closeAfterError(db: Database): void {
+  try {
+    db.close();
+  } catch {
+    // The first error is the one to tell.
+  }
+}

@@ -28,17 +28,9 @@ export function writeEvent(frame: FrameWriter, event: kinds.Event): void {
     case kinds.INBOUND_DELETE:
       frame.f64(event.sequence);
       return;
-    case kinds.SESSION_PUT: {
-      const session = event.body as StoredSession;
-      frame.text(session.clientId);
-      frame.text(session.username);
-      frame.f64(session.expiresAt);
-      frame.f64(session.expiryInterval);
-      frame.u8(session.version);
-      frame.arrival(session.arrival);
-      frame.f64(session.validUntil);
+    case kinds.SESSION_PUT:
+      writeSession(frame, event.body as StoredSession);
       return;
-    }
     case kinds.SUBSCRIPTION_PUT: {
       const subscription = event.body as StoredSubscription;
       frame.text(subscription.topicFilter);
@@ -72,4 +64,14 @@ export function writeEvent(frame: FrameWriter, event: kinds.Event): void {
     default:
       throw new RangeError(`event ${event.kind} has no layout`);
   }
+}
+
+function writeSession(frame: FrameWriter, session: StoredSession): void {
+  frame.text(session.clientId);
+  frame.text(session.username);
+  frame.f64(session.expiresAt);
+  frame.f64(session.expiryInterval);
+  frame.u8(session.version);
+  frame.arrival(session.arrival);
+  frame.f64(session.validUntil);
 }

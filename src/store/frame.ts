@@ -36,7 +36,7 @@ const FIRST_BYTES = 256 * 1024;
  */
 const LOOP_CHARS = 64;
 
-export const ORIGIN_KINDS = ['client', 'bridge', 'api', 'server'] as const;
+const ORIGIN_KINDS = ['client', 'bridge', 'api', 'server'] as const;
 
 export function messageFlags(qos: Qos, retain: boolean): number {
   return qos | (retain ? 4 : 0);

@@ -5,7 +5,7 @@
 import { accessSync, constants, copyFileSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
-import { type Database, openDatabase } from './driver.ts';
+import { closeAfterError, type Database, openDatabase } from './driver.ts';
 import { identify, OpenError, refusal } from './open.ts';
 import { upgrades } from './schema.ts';
 
@@ -52,11 +52,7 @@ function open(path: string, copy: string | null): Inspected {
     };
     return { db, format, close };
   } catch (error) {
-    try {
-      db.close();
-    } catch {
-      // The first error is the one to tell.
-    }
+    closeAfterError(db);
     throw error;
   }
 }

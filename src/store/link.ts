@@ -1,8 +1,7 @@
 // The main thread's end of the writer thread: starts it, hands it frames, passes on what it answers, notices its death.
 // Called by commit.ts only. Keeps no events; it does own the memory of frames that come back for reuse.
-import { createRequire } from 'node:module';
-import { pathToFileURL } from 'node:url';
-import { Worker } from 'node:worker_threads';
+import type { Worker } from 'node:worker_threads';
+import { spawnThread } from '../base/thread.ts';
 import type { SqliteOptions } from './options.ts';
 import type { FromWriter, ToWriter, WriterOptions } from './protocol.ts';
 
@@ -12,8 +11,6 @@ const KEPT_BYTES = 1024 * 1024;
 /** Bytes of the write-ahead log that a commit copies into the database; small stores keep it smaller. */
 const CHECKPOINT_BYTES = 4 * 1024 * 1024;
 const LEAST_CHECKPOINT_BYTES = 256 * 1024;
-/** Heap of the thread on a small machine: batches and packs lie outside. */
-const SMALL_LIMITS = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 64 };
 
 export interface LinkEvents {
   onMessage(message: FromWriter): void;
@@ -24,26 +21,8 @@ export interface LinkEvents {
 /**
  * Where the writer's code is: bundled beside this file, or its source while this file is source (development, tests).
  */
-export function writerUrl(): URL {
+function writerUrl(): URL {
   return new URL(import.meta.url.endsWith('.ts') ? './worker.ts' : './worker.js', import.meta.url);
-}
-
-function spawn(url: URL, options: WriterOptions): Worker {
-  const common = {
-    workerData: options,
-    ...(options.small ? { resourceLimits: SMALL_LIMITS } : {}),
-    name: 'tidegate-store',
-    // node:sqlite announces itself as experimental; that line is of no use to an operator.
-    execArgv: ['--disable-warning=ExperimentalWarning'],
-  };
-  if (!url.pathname.endsWith('.ts')) return new Worker(url, common);
-  // A thread does not inherit the loader for TypeScript: it registers its own first.
-  const loader = createRequire(import.meta.url)
-    .resolve('tsx/esm/api')
-    .replace(/\.cjs$/, '.mjs');
-  const load = (module: string): string => `import(${JSON.stringify(module)})`;
-  const code = `${load(pathToFileURL(loader).href)}.then((tsx) => { tsx.register(); return ${load(url.href)}; });`;
-  return new Worker(code, { ...common, eval: true });
 }
 
 export class Link {
@@ -55,7 +34,7 @@ export class Link {
 
   constructor(url: URL, options: WriterOptions, events: LinkEvents) {
     this.events = events;
-    this.worker = spawn(url, options);
+    this.worker = spawnThread('tidegate-store', url, options);
     this.worker.on('message', (message: FromWriter) => this.message(message));
     let reason = 'it ended';
     this.worker.on('error', (error) => {

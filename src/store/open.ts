@@ -15,6 +15,7 @@ import {
 import { dirname, resolve } from 'node:path';
 import { systemErrorText } from '../base/systemerror.ts';
 import {
+  closeAfterError,
   type Database,
   openDatabase,
   SQLITE_BUSY,
@@ -170,11 +171,7 @@ function tryOpen(path: string, options: OpenOptions): OpenDatabase {
     if (version > 0) check(db);
     return { db, pageBytes, version };
   } catch (error) {
-    try {
-      db.close();
-    } catch {
-      // The first error is the one to tell.
-    }
+    closeAfterError(db);
     throw error;
   }
 }

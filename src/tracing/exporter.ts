@@ -3,7 +3,7 @@
 // it says); what it refuses is dropped and counted, and so is what finds the queue full. Metrics that could not be sent
 // are in the next ones. Source: the OTLP specification, "OTLP/HTTP Response" and "Failures".
 import { hostname } from 'node:os';
-import type { Timer } from '../base/clock.ts';
+import { sleep, type Timer } from '../base/clock.ts';
 import { parseJson } from '../base/json.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Cell } from '../base/metrics.ts';
@@ -82,12 +82,12 @@ export class Exporter implements SpanTaker {
   }
 
   take(span: Span): void {
-    if (this.stopped || this.queued >= this.settings.queueLength) {
+    if (this.stopped || this.queued >= this.settings.queue) {
       this.queueFull.value++;
       return;
     }
     this.queue.push(span);
-    if (this.queue.length >= this.settings.batchSize) this.flush();
+    if (this.queue.length >= this.settings.batch) this.flush();
   }
 
   /** What waits is sent as far as it goes within the time, then the last metrics. */
@@ -99,7 +99,7 @@ export class Exporter implements SpanTaker {
     if (this.settings.metricsIntervalMs > 0) this.measure();
     this.flush();
     while ((this.queued > 0 || this.measuring) && this.pause === null && clock.mono() < endMs) {
-      await new Promise<void>((resolve) => clock.after(DRAIN_MS, resolve));
+      await sleep(clock, DRAIN_MS);
       this.flush();
     }
     this.stopped = true;
@@ -118,7 +118,7 @@ export class Exporter implements SpanTaker {
       const spans: Span[] = [];
       for (let span = this.queue.shift(); span !== undefined; span = this.queue.shift()) {
         spans.push(span);
-        if (spans.length === this.settings.batchSize) break;
+        if (spans.length === this.settings.batch) break;
       }
       if (spans.length === 0) return;
       this.sending = spans;
@@ -141,7 +141,7 @@ export class Exporter implements SpanTaker {
       this.drop('refused', this.sending.length);
     }
     this.sending = [];
-    if (this.queue.length >= this.settings.batchSize) this.flush();
+    if (this.queue.length >= this.settings.batch) this.flush();
   }
 
   private taken({ body }: PostAnswer): void {

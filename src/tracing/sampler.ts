@@ -23,7 +23,7 @@ const RULE = 'rule-in:';
 const REFUSAL = 0x80;
 
 /** Milliseconds since the epoch with a fraction. */
-export class FineTime {
+class FineTime {
   private readonly clock: Clock;
   private wallMs = 0;
   private monoMs = 0;

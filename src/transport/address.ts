@@ -19,7 +19,7 @@ const NAME = /^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_.])?$/;
 const PORT = /^[0-9]{1,5}$/;
 
 /** Whether `text` can be the host of a listener or of a peer. */
-export function isHost(text: string): boolean {
+function isHost(text: string): boolean {
   if (text.length === 0 || text.length > LONGEST_NAME) return false;
   return text === '*' || isIP(text) !== 0 || NAME.test(text);
 }

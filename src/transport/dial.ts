@@ -8,10 +8,11 @@ import { networkInterfaces } from 'node:os';
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { systemErrorText } from '../base/systemerror.ts';
+import { SYSTEM_TLS } from '../base/systemtls.ts';
 import { formatHostPort } from './address.ts';
 import type { MemoryNetwork } from './memory.ts';
 import { type PeerAddress, peerOf, StreamConnection } from './stream.ts';
-import type { Connection, DialTarget, TlsClientOptions, TlsInfo } from './transport.ts';
+import type { Connection, DialTarget, TlsInfo } from './transport.ts';
 import { printablePath } from './unix.ts';
 
 export interface DialOptions {
@@ -137,16 +138,6 @@ async function dialWs(target: WsTarget, attempt: Attempt, options: DialOptions):
   const { socket, secured, peer, info } = await dialTls(place, attempt, options);
   return attempt.within(socket, openWebSocket(secured, socket, peer, info, client));
 }
-
-/** What holds where a target says nothing: the system's authorities, and verification. */
-export const SYSTEM_TLS: TlsClientOptions = {
-  ca: null,
-  cert: null,
-  key: null,
-  keyPassword: null,
-  verify: true,
-  serverName: null,
-};
 
 function parseUrl(target: WsTarget): URL {
   const url = URL.canParse(target.url) ? new URL(target.url) : null;

@@ -76,19 +76,32 @@ function whereIs(server: string): { host: string; port: number } {
 
 type Fits = (packet: DecodedPacket) => boolean;
 
+const TIMED_OUT = 'no answer in time';
+
+/** Returns the function that closes the socket of a query and settles its promise. `signal` calls it on abort. */
+function ending(
+  host: string,
+  signal: AbortSignal,
+  close: () => void,
+  { resolve, reject }: { resolve(packet: DecodedPacket): void; reject(error: Error): void },
+) {
+  const end = (error: unknown, packet?: DecodedPacket): void => {
+    signal.removeEventListener('abort', onAbort);
+    close();
+    if (packet === undefined)
+      reject(new GatewayError('TRANSPORT-DIAL', `name server ${host}: ${errorText(error)}`, error));
+    else resolve(packet);
+  };
+  const onAbort = (): void => end(new Error(TIMED_OUT));
+  signal.addEventListener('abort', onAbort);
+  return end;
+}
+
 function overUdp(host: string, port: number, bytes: Buffer, fits: Fits, signal: AbortSignal): Promise<DecodedPacket> {
   return new Promise((resolve, reject) => {
     const socket = createSocket(isIP(host) === 6 ? 'udp6' : 'udp4');
-    const end = (error: unknown, packet?: DecodedPacket): void => {
-      signal.removeEventListener('abort', onAbort);
-      socket.close();
-      if (packet === undefined)
-        reject(new GatewayError('TRANSPORT-DIAL', `name server ${host}: ${errorText(error)}`, error));
-      else resolve(packet);
-    };
-    const onAbort = (): void => end(new Error('no answer in time'));
-    if (signal.aborted) return onAbort();
-    signal.addEventListener('abort', onAbort);
+    const end = ending(host, signal, () => socket.close(), { resolve, reject });
+    if (signal.aborted) return end(new Error(TIMED_OUT));
     socket.once('error', end);
     socket.on('message', (message) => {
       const packet = decoded(message);
@@ -112,15 +125,7 @@ function overTcp(host: string, port: number, bytes: Buffer, fits: Fits, signal: 
   return new Promise((resolve, reject) => {
     const socket = connect({ host, port });
     let received: Buffer = Buffer.alloc(0);
-    const end = (error: unknown, packet?: DecodedPacket): void => {
-      signal.removeEventListener('abort', onAbort);
-      socket.destroy();
-      if (packet === undefined)
-        reject(new GatewayError('TRANSPORT-DIAL', `name server ${host}: ${errorText(error)}`, error));
-      else resolve(packet);
-    };
-    const onAbort = (): void => end(new Error('no answer in time'));
-    signal.addEventListener('abort', onAbort);
+    const end = ending(host, signal, () => socket.destroy(), { resolve, reject });
     socket.once('error', end);
     socket.once('close', () => end(new Error('the connection ended before the answer')));
     socket.once('connect', () => socket.write(bytes));

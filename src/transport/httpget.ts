@@ -7,15 +7,7 @@ import type { ConnectionOptions } from 'node:tls';
 import { errorText, GatewayError } from '../base/errors.ts';
 import { serverCheck } from '../base/post.ts';
 import { clientContext } from './certificate.ts';
-import type { TlsClientOptions } from './transport.ts';
-
-export interface GetOptions {
-  readonly headers: Readonly<Record<string, string>>;
-  readonly timeoutMs: number;
-  readonly maxBytes: number;
-  readonly tls: TlsClientOptions | null;
-  readonly signal: AbortSignal;
-}
+import type { HttpQuery, TlsClientOptions } from './transport.ts';
 
 export interface GetAnswer {
   readonly status: number;
@@ -23,7 +15,7 @@ export interface GetAnswer {
   readonly body: Buffer;
 }
 
-export async function httpGet(url: string, options: GetOptions): Promise<GetAnswer> {
+export async function httpGet(url: string, options: HttpQuery): Promise<GetAnswer> {
   const { timeoutMs, tls } = options;
   const limit = AbortSignal.timeout(timeoutMs);
   const signal = AbortSignal.any([options.signal, limit]);

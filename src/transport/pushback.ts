@@ -1,19 +1,15 @@
 // A connection from which something has been read already, given to somebody who is to read it from the beginning.
 // Given by gateway/transports.ts to proxy/, for when a client that was pre-read goes to the built-in broker. Costs
 // nothing once the bytes are delivered: from then on the reader is attached to the connection below.
-import type { CloseReason, Connection, TlsInfo, TransportKind } from './transport.ts';
 
-class Pushback implements Connection {
+import { ConnectionLayer } from './layer.ts';
+import type { CloseReason, Connection, TransportKind } from './transport.ts';
+
+class Pushback extends ConnectionLayer<Connection> implements Connection {
   readonly kind: TransportKind;
-  readonly remote: string;
-  readonly remoteAddress: string;
-  readonly local: string;
-  readonly tls: TlsInfo | null;
-  private readonly below: Connection;
   /** What comes first; null once it is delivered or nobody wants it any more. */
   private bytes: Buffer | null;
   private reader: ((chunk: Buffer) => void) | null = null;
-  private paused = false;
   private scheduled = false;
   private readonly deliver = (): void => {
     this.scheduled = false;
@@ -26,19 +22,11 @@ class Pushback implements Connection {
   };
 
   constructor(below: Connection, bytes: Buffer) {
-    this.below = below;
+    super(below);
     this.bytes = bytes.length > 0 ? bytes : null;
     this.kind = below.kind;
-    this.remote = below.remote;
-    this.remoteAddress = below.remoteAddress;
-    this.local = below.local;
-    this.tls = below.tls;
     // Whoever read before is still attached and must not get what belongs to the next reader.
     below.pause();
-  }
-
-  get queuedBytes(): number {
-    return this.below.queuedBytes;
   }
 
   onData(handler: (chunk: Buffer) => void): void {
@@ -60,19 +48,6 @@ class Pushback implements Connection {
 
   write(bytes: Uint8Array, done: () => void): void {
     this.below.write(bytes, done);
-  }
-
-  cork(): void {
-    this.below.cork();
-  }
-
-  uncork(): void {
-    this.below.uncork();
-  }
-
-  pause(): void {
-    this.paused = true;
-    this.below.pause();
   }
 
   resume(): void {

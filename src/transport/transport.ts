@@ -25,6 +25,7 @@
 //   handshake.ts    A socket between its accept and the moment it becomes a Connection: PROXY protocol header, TLS
 //   httpget.ts      One HTTP GET with a time limit and a bound on bytes
 //   https.ts        TLS for the HTTPS server of the console, by the same rules as for listeners: files checked
+//   layer.ts        The base of a connection that runs on top of another
 //   memory.ts       Connections inside the process
 //   proxyline.ts    The PROXY protocol header, versions 1 and 2: read from incoming connections
 //   psk.ts          Pre-shared keys of TLS
@@ -317,4 +318,12 @@ export interface HttpsContext {
   /** Whether a peer may stay after its handshake. */
   admits(socket: TLSSocket): boolean;
   readonly staple: Stapler;
+}
+
+export interface HttpQuery {
+  readonly headers: Readonly<Record<string, string>>;
+  readonly timeoutMs: number;
+  readonly maxBytes: number;
+  readonly tls: TlsClientOptions | null;
+  readonly signal: AbortSignal;
 }

@@ -2,8 +2,9 @@
 // Incoming payload is chunks: packets may straddle frames freely [MQTT-6.0.0-2]; each write leaves as one binary
 // message. The peer's Close frame is its last byte; there is no half close of our own: RFC 6455 sections 1.4 and 5.5.1.
 import { createHash } from 'node:crypto';
+import { ConnectionLayer } from './layer.ts';
 import type { StreamConnection } from './stream.ts';
-import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
+import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TransportKind } from './transport.ts';
 import {
   BINARY,
   CLOSE,
@@ -36,20 +37,14 @@ export function acceptValue(key: string): string {
   return createHash('sha1').update(`${key}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`).digest('base64');
 }
 
-export class WebSocketConnection implements Connection, FrameEvents {
+export class WebSocketConnection extends ConnectionLayer<StreamConnection> implements Connection, FrameEvents {
   readonly kind: TransportKind;
-  readonly remote: string;
-  readonly remoteAddress: string;
-  readonly local: string;
-  readonly tls: TlsInfo | null;
   readonly offers: boolean;
-  private readonly below: StreamConnection;
   private readonly isClient: boolean;
   private readonly framed: boolean;
   private readonly decoder: FrameDecoder;
   /** last: the peer has sent its last byte; ended: the reader knows that. */
   private state: 'open' | 'last' | 'ended' | 'closing' = 'open';
-  private paused = false;
   private closeCode = NORMAL;
   /** Where the stream below cannot know it. */
   private reason: CloseReason | null = null;
@@ -66,24 +61,16 @@ export class WebSocketConnection implements Connection, FrameEvents {
 
   /** `below` has its handshake behind it and is not read yet. */
   constructor(below: StreamConnection, side: 'client' | 'server', options: WebSocketOptions) {
+    super(below);
     this.kind = below.tls === null ? 'ws' : 'wss';
-    this.below = below;
     this.isClient = side === 'client';
     this.framed = options.framed === true;
     this.decoder = new FrameDecoder(!this.isClient, options.maxMessageBytes, this);
-    this.remote = below.remote;
-    this.remoteAddress = below.remoteAddress;
-    this.local = below.local;
-    this.tls = below.tls;
     this.offers = below.offers && !this.framed;
     below.onEnd(() => {
       this.peerEnds();
       this.afterRead();
     });
-  }
-
-  get queuedBytes(): number {
-    return this.below.queuedBytes;
   }
 
   get taken(): boolean {
@@ -147,19 +134,6 @@ export class WebSocketConnection implements Connection, FrameEvents {
     below.offer(this.frame(bytes));
     below.uncork();
     return below.taken;
-  }
-
-  cork(): void {
-    this.below.cork();
-  }
-
-  uncork(): void {
-    this.below.uncork();
-  }
-
-  pause(): void {
-    this.paused = true;
-    this.below.pause();
   }
 
   resume(): void {

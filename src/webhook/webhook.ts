@@ -7,7 +7,7 @@
 // Map (made by `make docs`):
 //   body.ts   The bodies of webhook requests, in NanoMQ's shapes
 //   queue.ts  What waits for a webhook: a bounded queue of events, taken out singly or as batches
-import type { Clock, Timer } from '../base/clock.ts';
+import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Cell, MetricSpec, Metrics } from '../base/metrics.ts';
 import { type PostAnswer, Poster } from '../base/post.ts';
@@ -159,7 +159,7 @@ export class Webhook implements Service, LocalReceiver {
     this.draining = true;
     this.pump(true);
     while (this.queue.length + this.sending > 0 && this.pauseMs === 0 && clock.mono() < endMs)
-      await new Promise<void>((resolve) => clock.after(DRAIN_MS, resolve));
+      await sleep(clock, DRAIN_MS);
     this.stopped = true;
     this.timer?.cancel();
     this.filling?.cancel();

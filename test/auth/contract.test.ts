@@ -4,11 +4,11 @@ import { createServer, type Server } from 'node:http';
 import { SignJWT } from 'jose';
 import { loadArgon2, makeArgon2, makePbkdf2 } from '../../src/auth/hash.ts';
 import type { HttpAuthOptions } from '../../src/auth/http.ts';
-import { JWT_DEFAULTS } from '../../src/auth/jwt.ts';
 import type { AclRuleOptions } from '../../src/auth/rules.ts';
 import { makeScram } from '../../src/auth/scram.ts';
 import { authenticatorContract } from '../contract/authenticator.ts';
 import { authorizerContract } from '../contract/authorizer.ts';
+import { JWT_DEFAULTS } from '../harness/jwtdefaults.ts';
 import { build, credentials, Folder, identity, line6, line7 } from './support.ts';
 
 const PASSWORD = 'right one, ünd lóng';

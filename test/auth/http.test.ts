@@ -6,9 +6,9 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vit
 import type { AccessControl } from '../../src/auth/chain.ts';
 import type { HttpAuthOptions } from '../../src/auth/http.ts';
 import type { HttpRequestOptions } from '../../src/auth/httprequest.ts';
-import { JWT_DEFAULTS } from '../../src/auth/jwt.ts';
 import { allOf } from '../../src/auth/verdict.ts';
 import type { MsgId } from '../../src/base/messages.ts';
+import { JWT_DEFAULTS } from '../harness/jwtdefaults.ts';
 import { build, credentials, deps, Folder, identity, line7, OFF, word } from './support.ts';
 
 interface Seen {
@@ -340,7 +340,7 @@ describe('http_auth.acl_req', () => {
     expect(web.seen).toHaveLength(0);
   });
 
-  it('cannot say while the server is down, which is no denial, unless told to allow', async () => {
+  it('cannot say while the server is down, which is not a denial', async () => {
     web.status = 500;
     const strict = (await control(rights({ timeoutMs: 300 }), { allowAnonymous: true })).access('tcp').authorizer;
     await expect(strict.publish(identity('u'), 't', 0, false)).rejects.toMatchObject({ reasonCode: 0x89 });
@@ -348,11 +348,6 @@ describe('http_auth.acl_req', () => {
     // It is asked again, and a denial is one again.
     web.status = 403;
     expect(await strict.publish(identity('u'), 't', 0, false)).toBe(false);
-    web.status = 500;
-    const lenient = (await control(rights({ rightsWhenDown: 'allow' }), { allowAnonymous: true })).access(
-      'tcp',
-    ).authorizer;
-    expect(await lenient.publish(identity('u'), 't', 0, false)).toBe(true);
   });
 
   it('is not asked for superusers and clients inside the process', async () => {

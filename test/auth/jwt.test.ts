@@ -3,8 +3,9 @@ import { createSecretKey, generateKeyPairSync, type KeyObject } from 'node:crypt
 import { exportJWK, SignJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../src/auth/chain.ts';
-import { JWT_DEFAULTS, type JwtOptions } from '../../src/auth/jwt.ts';
+import type { JwtOptions } from '../../src/auth/jwt.ts';
 import { FakeClock } from '../harness/clock.ts';
+import { JWT_DEFAULTS } from '../harness/jwtdefaults.ts';
 import { build, credentials, deps, Folder, line7, OFF, word } from './support.ts';
 
 let folder: Folder;

@@ -7,12 +7,13 @@ import type { AddressInfo } from 'node:net';
 import { exportJWK, SignJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../src/auth/chain.ts';
-import { JWT_DEFAULTS, type JwtOptions } from '../../src/auth/jwt.ts';
+import type { JwtOptions } from '../../src/auth/jwt.ts';
 import type { RemoteKeyOptions } from '../../src/auth/remotekeys.ts';
 import { fetchKeys } from '../../src/gateway/fetchkeys.ts';
 import { SERVER_UNAVAILABLE } from '../../src/mqtt/reason.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { FakeClock } from '../harness/clock.ts';
+import { JWT_DEFAULTS } from '../harness/jwtdefaults.ts';
 import { build, credentials, deps, OFF, word } from './support.ts';
 
 const MINUTE_MS = 60_000;

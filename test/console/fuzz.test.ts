@@ -1,11 +1,11 @@
 // Whatever comes from outside: the parts that read it never throw, and a server never lets in or breaks.
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { strictBase64 } from '../../src/base/base64.ts';
 import { ownerOf } from '../../src/base/networks.ts';
 import { printable } from '../../src/cli/ctl/table.ts';
 import { parseJson } from '../../src/console/body.ts';
 import { readQuery, readTarget } from '../../src/console/target.ts';
-import { fromBase64 } from '../../src/console/text.ts';
 import { ask, raw } from './request.ts';
 import { ConsoleStage } from './standins.ts';
 
@@ -34,7 +34,7 @@ test('queries, addresses, base64 and JSON never throw', () => {
     fc.property(fc.string({ unit: 'binary' }), fc.uint8Array(), (text, bytes) => {
       readQuery(text, known);
       ownerOf(text);
-      fromBase64(text);
+      strictBase64(text);
       parseJson(bytes);
     }),
   );

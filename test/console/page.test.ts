@@ -1,8 +1,9 @@
 // Pages of long lists, targets and queries: the pure parts.
 import { describe, expect, test } from 'vitest';
+import { strictBase64 } from '../../src/base/base64.ts';
 import { collect, walk } from '../../src/console/page.ts';
 import { readQuery, readTarget } from '../../src/console/target.ts';
-import { asText, fromBase64, payloadFields } from '../../src/console/text.ts';
+import { asText, payloadFields } from '../../src/console/text.ts';
 
 describe('walk', () => {
   test('lets other work in between', async () => {
@@ -77,7 +78,7 @@ describe('readQuery', () => {
 
 describe('bytes', () => {
   test.each(['a', 'ab', 'a===', 'a\n==', 'ab==ab==', '-_==', 'ab=c'])('%j is no base64', (text) => {
-    expect(fromBase64(text)).toBeNull();
+    expect(strictBase64(text)).toBeNull();
   });
 
   test('bytes that are no UTF-8 are shown in base64 only', () => {

@@ -11,7 +11,6 @@ import type {
   PublishOutcome,
   SubscriptionView,
   TopicTraffic,
-  TopicView,
 } from '../../src/broker/broker.ts';
 import type { Tree } from '../../src/config/config.ts';
 import { documentOf } from '../../src/config/documents.ts';
@@ -39,6 +38,7 @@ import { HttpServer } from '../../src/console/http.ts';
 import { ProcessMetrics } from '../../src/console/process.ts';
 import { type Hold, Message } from '../../src/mqtt/message.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
+import type { TopicView } from '../../src/router/router.ts';
 import { httpsContext } from '../../src/transport/https.ts';
 
 export const ADMIN: WebUser = { username: 'admin', password: 's3cr3t-Pw!', role: 'admin' };

@@ -10,7 +10,6 @@ import type {
   DiscoveryOptions,
   FilterOptions,
   HttpAnswer,
-  HttpQuery,
   ProxyOptions,
   ProxyParts,
   ServerOptions,
@@ -20,7 +19,7 @@ import { listenMemory, MemoryNetwork } from '../../src/transport/memory.ts';
 import { encodeProxyHeader } from '../../src/transport/proxyline.ts';
 import { withPushback } from '../../src/transport/pushback.ts';
 import { LargeBuffers } from '../../src/transport/readbuffers.ts';
-import type { Connection, DialTarget, DnsRecord } from '../../src/transport/transport.ts';
+import type { Connection, DialTarget, DnsRecord, HttpQuery } from '../../src/transport/transport.ts';
 import { FakeClock } from './clock.ts';
 
 export function connectPacket(fields: Partial<ConnectPacket> = {}): ConnectPacket {

@@ -5,7 +5,6 @@ import type { AddressInfo } from 'node:net';
 import { SignJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../src/auth/chain.ts';
-import { JWT_DEFAULTS } from '../../src/auth/jwt.ts';
 import type { AuthOptions } from '../../src/auth/options.ts';
 import type { AclRuleOptions } from '../../src/auth/rules.ts';
 import type { Journal } from '../../src/store/store.ts';
@@ -14,6 +13,7 @@ import { Diary } from '../broker/diary.ts';
 import { openRoom, type Room, settled } from '../broker/room.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { message, session, storePath, subscription, testJournal } from '../harness/journal.ts';
+import { JWT_DEFAULTS } from '../harness/jwtdefaults.ts';
 
 const KEEP = { cleanStart: false, expiry: 3600 } as const;
 const SECRET = 'a secret that is long enough for all of it';

@@ -310,3 +310,8 @@ test('scopes are forgotten when nothing of them is left', async () => {
   await room.advance(3000);
   expect(room.broker.quotas()).toMatchObject([{ scopes: 0 }]);
 });
+
+test('the limits that a configured quota reports are numbers, without its other keys', async () => {
+  await place([{ enable: true, publishes: 10 }]);
+  expect(Object.entries(room.broker.quotas()[0].limits).filter(([, value]) => typeof value !== 'number')).toEqual([]);
+});

@@ -51,8 +51,8 @@ function start(more: Partial<TracingSettings> = {}): Exporter {
     ratio: 1,
     parents: true,
     maxRate: 1000,
-    queueLength: 100,
-    batchSize: 10,
+    queue: 100,
+    batch: 10,
     intervalMs: 20,
     metricsIntervalMs: 0,
     ...more,
@@ -103,7 +103,7 @@ test('a collector that is busy or away gets the same spans again, after growing 
 });
 
 test('what the collector refuses is dropped and counted, and the next batch goes on', async () => {
-  const one = start({ batchSize: 2 });
+  const one = start({ batch: 2 });
   collector.answers.push(
     { status: 400, body: 'bad' },
     { status: 200, body: '{"partialSuccess":{"rejectedSpans":"1"}}' },
@@ -116,7 +116,7 @@ test('what the collector refuses is dropped and counted, and the next batch goes
 });
 
 test('spans past the queue are dropped and counted, those that wait at the stop too', async () => {
-  const one = start({ queueLength: 5, batchSize: 100, intervalMs: 100_000 });
+  const one = start({ queue: 5, batch: 100, intervalMs: 100_000 });
   for (let i = 0; i < 8; i++) one.take(span());
   expect(value('dropped_total', { reason: 'queue-full' })).toBe(3);
   expect(value('queued')).toBe(5);

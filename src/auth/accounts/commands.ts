@@ -99,12 +99,52 @@ function page(names: Iterable<string>, { count, offset }: JsonRecord): string[] 
 
 // ---- the commands
 
-function removeUse(list: readonly Use[], named: string): Use[] {
-  return list.filter((use) => use.name !== named);
+/** The list of memberships that a request addresses, the name to add or remove, and how to store the new list. */
+type Membership = (
+  draft: BookDraft,
+  request: JsonRecord,
+) => { list: readonly Use[]; named: string; store(list: Use[]): void };
+
+const clientRole: Membership = (draft, request) => {
+  const username = name(request, 'username');
+  const named = name(request, 'rolename');
+  const list = draft.account(username).roles;
+  draft.role(named);
+  return { list, named, store: (roles) => draft.changeAccount(username, { roles }) };
+};
+
+const groupRole: Membership = (draft, request) => {
+  const groupname = name(request, 'groupname');
+  const named = name(request, 'rolename');
+  const list = draft.group(groupname).roles;
+  draft.role(named);
+  return { list, named, store: (roles) => draft.changeGroup(groupname, { roles }) };
+};
+
+const groupClient: Membership = (draft, request) => {
+  const named = name(request, 'groupname');
+  const username = name(request, 'username');
+  const list = draft.account(username).groups;
+  draft.group(named);
+  return { list, named, store: (groups) => draft.changeAccount(username, { groups }) };
+};
+
+/** @param duplicate the error if the membership exists already */
+function adding(membership: Membership, duplicate: string): Command {
+  return (draft, request) => {
+    const { list, named, store } = membership(draft, request);
+    if (list.some((use) => use.name === named)) refuse(duplicate);
+    store([...list, { name: named, priority: priority(request) }]);
+    return undefined;
+  };
 }
 
-function has(list: readonly Use[], named: string): boolean {
-  return list.some((use) => use.name === named);
+function removing(membership: Membership): Command {
+  return (draft, request) => {
+    const { list, named, store } = membership(draft, request);
+    store(list.filter((use) => use.name !== named));
+    return undefined;
+  };
 }
 
 const CLIENTS: Record<string, Command> = {
@@ -144,23 +184,8 @@ const CLIENTS: Record<string, Command> = {
     draft.changeAccount(username, { clientId: null, isPattern: false, ...bound });
     return undefined;
   },
-  addClientRole: (draft, request) => {
-    const username = name(request, 'username');
-    const rolename = name(request, 'rolename');
-    const { roles } = draft.account(username);
-    draft.role(rolename);
-    if (has(roles, rolename)) refuse('Client already has this role');
-    draft.changeAccount(username, { roles: [...roles, { name: rolename, priority: priority(request) }] });
-    return undefined;
-  },
-  removeClientRole: (draft, request) => {
-    const username = name(request, 'username');
-    const rolename = name(request, 'rolename');
-    const { roles } = draft.account(username);
-    draft.role(rolename);
-    draft.changeAccount(username, { roles: removeUse(roles, rolename) });
-    return undefined;
-  },
+  addClientRole: adding(clientRole, 'Client already has this role'),
+  removeClientRole: removing(clientRole),
   getClient: (draft, request) => {
     const username = name(request, 'username');
     return { client: shownAccount(username, draft.account(username)) };
@@ -197,40 +222,10 @@ const GROUPS: Record<string, Command> = {
     draft.removeGroup(name(request, 'groupname'));
     return undefined;
   },
-  addGroupRole: (draft, request) => {
-    const groupname = name(request, 'groupname');
-    const rolename = name(request, 'rolename');
-    const { roles } = draft.group(groupname);
-    draft.role(rolename);
-    if (has(roles, rolename)) refuse('Group is already in this role');
-    draft.changeGroup(groupname, { roles: [...roles, { name: rolename, priority: priority(request) }] });
-    return undefined;
-  },
-  removeGroupRole: (draft, request) => {
-    const groupname = name(request, 'groupname');
-    const rolename = name(request, 'rolename');
-    const { roles } = draft.group(groupname);
-    draft.role(rolename);
-    draft.changeGroup(groupname, { roles: removeUse(roles, rolename) });
-    return undefined;
-  },
-  addGroupClient: (draft, request) => {
-    const groupname = name(request, 'groupname');
-    const username = name(request, 'username');
-    const { groups } = draft.account(username);
-    draft.group(groupname);
-    if (has(groups, groupname)) refuse('Client is already in this group');
-    draft.changeAccount(username, { groups: [...groups, { name: groupname, priority: priority(request) }] });
-    return undefined;
-  },
-  removeGroupClient: (draft, request) => {
-    const groupname = name(request, 'groupname');
-    const username = name(request, 'username');
-    const { groups } = draft.account(username);
-    draft.group(groupname);
-    draft.changeAccount(username, { groups: removeUse(groups, groupname) });
-    return undefined;
-  },
+  addGroupRole: adding(groupRole, 'Group is already in this role'),
+  removeGroupRole: removing(groupRole),
+  addGroupClient: adding(groupClient, 'Client is already in this group'),
+  removeGroupClient: removing(groupClient),
   getGroup: (draft, request) => {
     const groupname = name(request, 'groupname');
     return { group: shownGroup(groupname, draft.group(groupname), members(draft.book, groupname)) };

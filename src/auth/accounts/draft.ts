@@ -21,7 +21,7 @@ export class Refused extends Error {}
 type Described<T> = Partial<Pick<Account & Group & AccountRole, 'textName' | 'textDescription'>> & T;
 
 const NO_TEXT = { textName: null, textDescription: null };
-export const NEW_ACCOUNT: Account = {
+const NEW_ACCOUNT: Account = {
   ...NO_TEXT,
   clientId: null,
   isPattern: false,

@@ -3,26 +3,18 @@
 import {
   type Account,
   type AccountRole,
+  accountJson,
   type Group,
   type JsonRecord,
-  shownRight,
+  roleJson,
   shownUse,
   trimmed,
   type Use,
 } from '../../base/accounts.ts';
 
 export function shownAccount(username: string, account: Account): JsonRecord {
-  const { clientId: id, isPattern, textName, textDescription, disabled, roles, groups } = account;
-  return trimmed({
-    username,
-    clientid: isPattern ? null : id,
-    clientid_pattern: isPattern ? id : null,
-    textname: textName,
-    textdescription: textDescription,
-    disabled: disabled ? true : null,
-    roles: roles.map((use) => shownUse('rolename', use)),
-    groups: groups.map((use) => shownUse('groupname', use)),
-  });
+  const groups = account.groups.map((use) => shownUse('groupname', use));
+  return trimmed({ ...accountJson(username, account), groups });
 }
 
 export function shownGroup(groupname: string, group: Group, members: readonly Use[]): JsonRecord {
@@ -36,10 +28,5 @@ export function shownGroup(groupname: string, group: Group, members: readonly Us
 }
 
 export function shownRole(rolename: string, role: AccountRole): JsonRecord {
-  return trimmed({
-    rolename,
-    textname: role.textName,
-    textdescription: role.textDescription,
-    acls: role.rights.map(shownRight),
-  });
+  return trimmed(roleJson(rolename, role));
 }

@@ -6,6 +6,7 @@
 //   starting -> connected <-> retrying    tried again for ever, after at most backoff_max
 //                         <-> error       refused by CONNACK, not trusted, broke the protocol: tried again as well
 import { randomBytes } from 'node:crypto';
+import { sleep } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
@@ -356,7 +357,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     const left = (): number => (replaced ? outbox.inflight : outbox.length);
     while (this.remote?.open === true && left() + this.remote.unsentBytes + this.remote.unanswered > 0) {
       if (clock.mono() >= endMs) return;
-      await new Promise<void>((resolve) => clock.after(DRAIN_MS, resolve));
+      await sleep(clock, DRAIN_MS);
     }
   }
 

@@ -2,21 +2,14 @@
 // out. Called by bridge.ts and remote.ts. Sources: MQTT 5.0 sections 3.1, 3.8; 3.1.1 the same; the bridge bit 0x80 of
 // the Protocol Level.
 import { parseBrokerUrl } from '../../base/brokerurl.ts';
+import { SYSTEM_TLS } from '../../base/systemtls.ts';
 import type { ConnackPacket, ConnectPacket, SubscribePacket, SubscriptionRequest, Will } from '../../mqtt/packet.ts';
 import { CONNECT, SUBSCRIBE } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import type { DialTarget, TlsClientOptions } from '../../transport/transport.ts';
+import type { DialTarget } from '../../transport/transport.ts';
 import { noticeWill } from './notice.ts';
 import type { MqttBridgeOptions, MqttWillOptions, UserProperties } from './options.ts';
 
-const SYSTEM_TLS: TlsClientOptions = {
-  ca: null,
-  cert: null,
-  key: null,
-  keyPassword: null,
-  verify: true,
-  serverName: null,
-};
 /** Where a server's URL leads; null when it is no URL of a kind that is known here. */
 export function remoteTarget(
   server: string,

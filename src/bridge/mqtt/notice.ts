@@ -12,7 +12,7 @@ const DOWN = Buffer.from('0');
 type NoticeOptions = Pick<MqttBridgeOptions, 'notifications'>;
 
 /** Null when the state is not published. */
-export function noticeTopic({ notifications = null }: NoticeOptions, clientId: string): string | null {
+function noticeTopic({ notifications = null }: NoticeOptions, clientId: string): string | null {
   if (notifications === null) return null;
   return notifications.topic ?? `$SYS/broker/connection/${clientId}/state`;
 }

@@ -21,15 +21,8 @@ import type { DropReason } from '../counters.ts';
 import { Crowd } from './crowd.ts';
 import { Doubts } from './doubt.ts';
 import { RemoteExchanges } from './exchanges.ts';
-import {
-  isOpen,
-  type OutLink,
-  type OutMessage,
-  outMessage,
-  PUBLISH_IDS,
-  packetIdOf,
-  restoredMessages,
-} from './outmessage.ts';
+import { Flights } from './flights.ts';
+import { isOpen, type OutLink, type OutMessage, outMessage, packetIdOf, restoredMessages } from './outmessage.ts';
 import { Passing } from './passing.ts';
 import { Records, type RecordsOptions } from './records.ts';
 import { encodeSpooled } from './spool.ts';
@@ -57,11 +50,7 @@ export class MqttOutbox {
   damaged = 0;
   private readonly options: RemoteOutboxOptions;
   private readonly waiting = new Fifo<OutMessage>();
-  /** In the order sent; 'done' ones stay until all before them are done. */
-  private flying = new Fifo<OutMessage>();
-  private readonly byId = new Map<number, OutMessage>();
-  /** What a resumed session has neither got again nor answered, in the order first sent. */
-  private readonly owed = new Set<OutMessage>();
+  private readonly flights = new Flights();
   private readonly passing = new Passing();
   private resumed = false;
   private held = false;
@@ -90,11 +79,11 @@ export class MqttOutbox {
 
   /** Messages that wait or are in flight. */
   get length(): number {
-    return this.waiting.length + this.byId.size;
+    return this.waiting.length + this.flights.byId.size;
   }
 
   get inflight(): number {
-    return this.byId.size - this.owed.size;
+    return this.flights.count;
   }
 
   /**
@@ -143,7 +132,7 @@ export class MqttOutbox {
    */
   pass(publication: Publication, topic: string, retain: boolean, properties: Properties | null, rule: number): boolean {
     const { link, passing } = this;
-    if (link === null || this.held || !link.room || this.waiting.length > 0 || this.owed.size > 0) return false;
+    if (link === null || this.held || !link.room || this.waiting.length > 0 || this.flights.owed.size > 0) return false;
     passing.load(publication, topic, retain, properties);
     if (link.publish(passing, 0, false) < 0) this.tally.drop(rule, 'too-large');
     else this.tally.forwarded(rule, passing.payload.length);
@@ -162,15 +151,15 @@ export class MqttOutbox {
     this.exchanges.open();
     this.openedMs = this.options.clock.mono();
     this.window.open(link.receiveMaximum, this.maxInflight);
-    this.owed.clear();
+    this.flights.owed.clear();
     if (resumed) {
       // What the remote has received already is released first: that makes room.
-      for (const message of this.flying) {
+      for (const message of this.flights.order) {
         if (message.state !== 'received') continue;
         this.exchanges.begin();
         if (message.commits === 0) link.release(packetIdOf(message));
       }
-      for (const message of this.flying) if (message.state === 'sent') this.owed.add(message);
+      for (const message of this.flights.order) if (message.state === 'sent') this.flights.owed.add(message);
     } else this.startAgain();
     this.pump();
   }
@@ -179,15 +168,14 @@ export class MqttOutbox {
   private startAgain(): void {
     // A mark that survived a crash would have the remote asked to release what it has not got.
     const unmarked = this.records.unmark();
-    for (const message of [...this.flying].reverse()) {
+    for (const message of [...this.flights.order].reverse()) {
       if (isOpen(message)) {
         message.state = 'waiting';
         if (unmarked && message.qos === 2) this.commit(message);
       }
       this.waiting.unshift(message);
     }
-    this.flying = new Fifo();
-    this.byId.clear();
+    this.flights.clear();
     for (const message of this.waiting) message.again = false;
   }
 
@@ -213,7 +201,7 @@ export class MqttOutbox {
     this.window.cut(this.options.clock.mono() - this.openedMs);
     for (const message of this.doubts.take()) {
       message.state = 'sent';
-      this.byId.set(packetIdOf(message), message);
+      this.flights.byId.set(packetIdOf(message), message);
     }
   }
 
@@ -232,14 +220,14 @@ export class MqttOutbox {
   pump(): void {
     const { link } = this;
     if (link === null || this.held) return;
-    for (const message of this.owed) {
+    for (const message of this.flights.owed) {
       if (!link.room || !this.fits) return;
-      this.owed.delete(message);
+      this.flights.owed.delete(message);
       this.flew(message, link.publish(message, packetIdOf(message), true));
     }
     const nowMs = this.options.clock.steady();
     for (let message = this.waiting.peek(); message !== undefined; message = this.waiting.peek()) {
-      if (!isOpen(message)) this.flying.push(message);
+      if (!isOpen(message)) this.flights.order.push(message);
       else if (message.expiresAt > 0 && message.expiresAt <= nowMs && !this.mayBeOpen(message))
         this.skip(message, 'expired');
       else if (!link.room || !this.mayFly(message) || !this.send(message, link)) break;
@@ -250,7 +238,7 @@ export class MqttOutbox {
 
   /** PUBACK, PUBREC or PUBCOMP of the remote. */
   acknowledge(type: AckPacket['type'], packetId: number, reasonCode: number): void {
-    const message = this.byId.get(packetId);
+    const message = this.flights.byId.get(packetId);
     if (message === undefined) {
       // An exchange that is known to the remote alone is led to its end.
       if (type === PUBREC && reasonCode < 0x80) this.link?.release(packetId);
@@ -258,7 +246,7 @@ export class MqttOutbox {
     }
     // Without PUBREC before it, PUBCOMP does not say that the remote has the message.
     if (type === PUBCOMP && message.state !== 'received') return;
-    this.owed.delete(message);
+    this.flights.owed.delete(message);
     if (reasonCode >= 0x80 && type !== PUBCOMP) this.finish(message, 'refused-by-remote');
     else if (type === PUBACK || type === PUBCOMP) this.finish(message, null);
     else if (type === PUBREC) this.received(message);
@@ -284,7 +272,7 @@ export class MqttOutbox {
   private stored(messages: readonly OutMessage[]): void {
     for (const message of messages) {
       if (--message.commits > 0 || message.state !== 'received') continue;
-      if (this.byId.get(packetIdOf(message)) === message) this.link?.release(packetIdOf(message));
+      if (this.flights.byId.get(packetIdOf(message)) === message) this.link?.release(packetIdOf(message));
     }
     this.pump();
   }
@@ -293,12 +281,10 @@ export class MqttOutbox {
   clear(): void {
     this.trust();
     this.crowd.release(0);
-    for (const message of this.byId.values()) this.drop(message, 'stopped');
+    for (const message of this.flights.byId.values()) this.drop(message, 'stopped');
     for (const message of this.waiting) if (message.state !== 'done') this.drop(message, 'stopped');
     this.waiting.clear();
-    this.flying = new Fifo();
-    this.byId.clear();
-    this.owed.clear();
+    this.flights.clear();
     this.records.clear();
   }
 
@@ -310,7 +296,7 @@ export class MqttOutbox {
       else {
         this.bytes += message.bytes;
         if (message.state === 'waiting') this.waiting.push(message);
-        else this.fly(message);
+        else this.flights.add(message);
       }
     }
   }
@@ -323,8 +309,7 @@ export class MqttOutbox {
   private mayFly(message: OutMessage): boolean {
     if (message.qos === 0) return true;
     if (message.commits > 0) return false;
-    const oldest = this.flying.peek();
-    return this.fits && (oldest === undefined || message.sequence - oldest.sequence < PUBLISH_IDS);
+    return this.fits && this.flights.hasIdFor(message);
   }
 
   /** An exchange of an earlier process may be open at the remote: a dropped message would count there for good. */
@@ -335,23 +320,18 @@ export class MqttOutbox {
   /** False when it has to wait after all. */
   private send(message: OutMessage, link: OutLink): boolean {
     const packetId = packetIdOf(message);
-    if (message.qos > 0 && this.byId.has(packetId)) return false;
+    if (message.qos > 0 && this.flights.byId.has(packetId)) return false;
     const qos = link.publish(message, packetId, message.again && this.resumed && message.qos > 0);
     if (qos < 0) this.skip(message, 'too-large');
     else if (qos === 0) {
       this.sent(message);
-      if (message.spooled) this.flying.push(message);
+      if (message.spooled) this.flights.order.push(message);
     } else {
       message.state = 'sent';
-      this.fly(message);
+      this.flights.add(message);
       this.flew(message, qos);
     }
     return true;
-  }
-
-  private fly(message: OutMessage): void {
-    this.byId.set(packetIdOf(message), message);
-    this.flying.push(message);
   }
 
   /** @param qos with which it has left, -1 = it is too large */
@@ -368,11 +348,11 @@ export class MqttOutbox {
 
   private skip(message: OutMessage, reason: DropReason): void {
     this.drop(message, reason);
-    if (message.spooled) this.flying.push(message);
+    if (message.spooled) this.flights.order.push(message);
   }
 
   private finish(message: OutMessage, failure: DropReason | null): void {
-    this.byId.delete(packetIdOf(message));
+    this.flights.byId.delete(packetIdOf(message));
     if (message.sentQos === 2) this.exchanges.end();
     this.window.done();
     if (failure !== null) this.drop(message, failure);
@@ -400,11 +380,7 @@ export class MqttOutbox {
 
   /** Forgets what is done, as far as everything before it is done too. */
   private settle(): void {
-    let last = -1;
-    for (let head = this.flying.peek(); head?.state === 'done'; head = this.flying.peek()) {
-      this.flying.shift();
-      if (head.spooled) last = head.sequence;
-    }
+    const last = this.flights.shiftDone();
     if (last >= 0) this.records.forget(last);
     if (this.crowd.size > 0) this.crowd.release(Math.max(0, this.length - this.maxLength));
   }

@@ -67,7 +67,6 @@ export function outMessage(message: SpooledMessage, sequence: number, bytes: num
   };
 }
 
-/** A message that an earlier process has left; null when it cannot be read. */
 /** Up to the last one that the remote has received they were in flight; the others may have been. null: damaged. */
 export function* restoredMessages(
   entries: readonly SpoolEntry[],
@@ -79,6 +78,7 @@ export function* restoredMessages(
     yield restored(entry, i >= flown ? 'waiting' : marks.has(entry.sequence) ? 'received' : 'sent');
 }
 
+/** A message that an earlier process has left; null when it cannot be read. */
 function restored({ sequence, bytes }: SpoolEntry, state: OutMessage['state']): OutMessage | null {
   const spooled = decodeSpooled(bytes);
   if (spooled === null) return null;

@@ -114,7 +114,7 @@ function send(connection: Connection, bytes: Buffer): void {
 }
 
 /** A client id that no bridge has: short enough for every version. */
-export function probeClientId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId' | 'protoVer'>): string {
+function probeClientId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId' | 'protoVer'>): string {
   const end = `-test-${randomBytes(3).toString('hex')}`;
   const begin = clientId ?? 'tidegate';
   return `${protoVer < 5 ? begin.slice(0, 23 - end.length) : begin}${end}`;

@@ -5,7 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Properties } from '../../mqtt/property.ts';
 
-export const VIA = 'tidegate-via';
+const VIA = 'tidegate-via';
 /** More bridges one after the other are a loop through bridges that were restarted on the way. */
 const MOST_HOPS = 16;
 const MARK_BYTES = 6;

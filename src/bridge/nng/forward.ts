@@ -9,21 +9,16 @@ import { RateLimit } from '../rate.ts';
 import type { BridgeParts } from './link.ts';
 import { Outgoing } from './outgoing.ts';
 
+/** A frame before it is joined: head + bytes[start, end). */
+export type FrameBytes = Readonly<Pick<Outgoing, 'head' | 'bytes' | 'start' | 'end'>>;
+
 /** Where frames go. */
 export interface Forwarding {
   readonly options: SendingBridgeOptions;
   /** A message of QoS 1 or 2 that came now would go to the store, or be refused with it. */
   readonly stores: boolean;
   /** Sends head + bytes[start, end) or lets it wait. */
-  forward(
-    rule: ForwardRule,
-    head: Uint8Array,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    from: Publication,
-    qos: Qos,
-  ): void;
+  forward(rule: ForwardRule, frame: FrameBytes, from: Publication, qos: Qos): void;
   /** The same for the packets of one topic in publication.buffer[start, end); returns how many there are. */
   forwardRun(rule: ForwardRule, head: Uint8Array, publication: Publication, start: number, end: number): number;
 }
@@ -96,7 +91,7 @@ export class ForwardRule implements LocalReceiver {
   send(publication: Publication, qos: Qos): void {
     const { outgoing } = this;
     outgoing.make(publication);
-    this.out.forward(this, outgoing.head, outgoing.bytes, outgoing.start, outgoing.end, publication, qos);
+    this.out.forward(this, outgoing, publication, qos);
   }
 }
 

@@ -11,7 +11,7 @@ import type { SpSocket } from '../../sp/sp.ts';
 import type { ForwardOptions, RuleView, SendingBridgeOptions } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import { FrameBacklog } from './backlog.ts';
-import { describe, type Forwarding, ForwardRule } from './forward.ts';
+import { describe, type Forwarding, ForwardRule, type FrameBytes } from './forward.ts';
 import type { BridgeParts, SpLink } from './link.ts';
 import { joinFrame } from './rules.ts';
 import { Spool, spoolCost } from './spool.ts';
@@ -149,15 +149,7 @@ export class NngOut implements Forwarding {
   }
 
   /** Sends head + bytes[start, end) or lets it wait; called by the rules for each message. */
-  forward(
-    rule: ForwardRule,
-    head: Uint8Array,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    from: Publication,
-    qos: Qos,
-  ): void {
+  forward(rule: ForwardRule, { head, bytes, start, end }: FrameBytes, from: Publication, qos: Qos): void {
     const { socket, backlog, spool } = this;
     // Acknowledged is kept: what a peer's connection has not taken yet would go down with this process.
     const kept = qos > 0 && this.options.spool > 0 && rule.options.qos > 0 && spool.durable;
@@ -168,7 +160,7 @@ export class NngOut implements Forwarding {
     }
     const away = this.link.away;
     if (this.options.spool > 0 && rule.options.qos > 0 && (kept || away || backlog.spooling)) {
-      if (this.keepInSpool(rule, head, bytes, start, end, from, qos)) {
+      if (this.keepInSpool(rule, { head, bytes, start, end }, from, qos)) {
         if (!away) backlog.drain();
         return;
       }
@@ -176,7 +168,7 @@ export class NngOut implements Forwarding {
       rule.counters.drop('no-peer');
       return;
     }
-    this.keepInMemory(rule, head, bytes, start, end, from, qos);
+    this.keepInMemory(rule, { head, bytes, start, end }, from, qos);
   }
 
   /**
@@ -214,7 +206,7 @@ export class NngOut implements Forwarding {
     }
     for (; at < end; all++) {
       at = publication.step(at);
-      this.forward(rule, head, publication.buffer, publication.payloadStart, publication.payloadEnd, publication, 0);
+      rule.send(publication, 0);
     }
     return all;
   }
@@ -224,10 +216,7 @@ export class NngOut implements Forwarding {
   /** False when the frame has to wait in memory instead, its publisher with it (overflow = block). */
   private keepInSpool(
     rule: ForwardRule,
-    head: Uint8Array,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
+    { head, bytes, start, end }: FrameBytes,
     from: Publication,
     qos: Qos,
   ): boolean {
@@ -252,15 +241,7 @@ export class NngOut implements Forwarding {
     return true;
   }
 
-  private keepInMemory(
-    rule: ForwardRule,
-    head: Uint8Array,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    from: Publication,
-    qos: Qos,
-  ): void {
+  private keepInMemory(rule: ForwardRule, { head, bytes, start, end }: FrameBytes, from: Publication, qos: Qos): void {
     const { backlog } = this;
     const size = head.length + end - start;
     const { sendBuffer } = this.options;

@@ -3,11 +3,12 @@
 // the end. Exit code 1 when messages were lost or came out of order at QoS 1 and 2, or a client was refused.
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
+import { SYSTEM_TLS } from '../../base/systemtls.ts';
 import { remoteTarget } from '../../bridge/mqtt/connect.ts';
 import type { Qos, Version } from '../../mqtt/packet.ts';
-import { SYSTEM_TLS } from '../../transport/dial.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 import type { Context, Io } from '../cli.ts';
+import { qos } from '../mqtt/options.ts';
 import type { SpTarget, WorkloadOptions } from './load.ts';
 import { MIN_PAYLOAD } from './payload.ts';
 import { type LoadResult, LoadRun, type Progress } from './run.ts';
@@ -64,13 +65,6 @@ function positive(text: string): number {
   if (!/^\d+(\.\d+)?$/.test(text) || value > 1e9)
     throw new InvalidArgumentError('It must be a number that is not negative.');
   return value;
-}
-
-function qos(text: string): Qos {
-  if (text === '0') return 0;
-  if (text === '1') return 1;
-  if (text === '2') return 2;
-  throw new InvalidArgumentError('It must be 0, 1 or 2.');
 }
 
 const VERSIONS: Readonly<Record<string, Version>> = Object.assign(Object.create(null), {
@@ -178,7 +172,7 @@ function grouped(value: number): string {
 }
 
 /** The final table. */
-export function resultTable(result: LoadResult, size: number): string {
+function resultTable(result: LoadResult, size: number): string {
   const { latencyUs: l } = result;
   const rate = (perSecond: number): string =>
     `${grouped(perSecond).padStart(12)} msg/s ${((perSecond * size) / 1e6).toFixed(1).padStart(9)} MB/s payload`;

@@ -1,6 +1,8 @@
 // What one run measured: latencies in a histogram, and for each receiver the order in which it saw every publisher.
 // Fed by subscribers, read at the end by run.ts. Constant memory, nothing allocated per message.
-import { isOurs, publisherOf, readU32 } from './payload.ts';
+
+import { readWord } from '../../sp/protocols/backtrace.ts';
+import { isOurs, publisherOf } from './payload.ts';
 
 /** Buckets of 1 us up to 100 ms, then of 100 us up to 10 s, then one for the rest. */
 const FINE = 100_000;
@@ -66,9 +68,9 @@ export class Meter {
   /** Takes note of the payload at `at`. False when it is not one of ours. */
   look(buffer: Uint8Array, at: number, timeUs: number): boolean {
     if (!isOurs(buffer, at)) return false;
-    this.latency.observe(((timeUs >>> 0) - readU32(buffer, at)) >>> 0);
+    this.latency.observe(((timeUs >>> 0) - readWord(buffer, at)) >>> 0);
     const publisher = publisherOf(buffer, at);
-    const sequence = readU32(buffer, at + 4);
+    const sequence = readWord(buffer, at + 4);
     const before = this.last[publisher];
     if (sequence <= before) this.disorder++;
     else {

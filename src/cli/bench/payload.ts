@@ -41,10 +41,6 @@ export function isOurs(buffer: Uint8Array, at: number): boolean {
   return buffer[at + 10] === MARK_HIGH && buffer[at + 11] === MARK_LOW;
 }
 
-export function readU32(buffer: Uint8Array, at: number): number {
-  return ((buffer[at] << 24) | (buffer[at + 1] << 16) | (buffer[at + 2] << 8) | buffer[at + 3]) >>> 0;
-}
-
 export function publisherOf(buffer: Uint8Array, at: number): number {
   return (buffer[at + 8] << 8) | buffer[at + 9];
 }

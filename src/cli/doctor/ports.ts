@@ -15,7 +15,7 @@ export interface WantedPort {
 }
 
 /** TCP addresses that a gateway with this configuration listens on; port 0 is any. */
-export function wantedPorts(config: Config): WantedPort[] {
+function wantedPorts(config: Config): WantedPort[] {
   const { listeners, httpServer, metrics, bridges } = config;
   const wanted: WantedPort[] = listeners
     .filter(({ kind }) => kind !== 'unix')

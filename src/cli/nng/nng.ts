@@ -34,7 +34,7 @@ function headOf({ topic, delimiter, raw, frame }: NngPairOptions | NngPubOptions
  * Publishes topic + delimiter + data `count` times, or once for every line of standard input, from when there is a
  * peer. Returns the exit code: 1 when `timeoutMs` ran out first.
  */
-export async function nngPub(options: NngPubOptions, io: Io): Promise<number> {
+async function nngPub(options: NngPubOptions, io: Io): Promise<number> {
   const head = headOf(options);
   const single = options.data === null ? null : bodyOf(options.data, options.hex);
   const station = new Station(options, io);
@@ -99,7 +99,7 @@ function printMessages(station: Station, options: Printing, io: Io): () => boole
 }
 
 /** Prints messages until there were `count`. Returns the exit code: 1 when `timeoutMs` ran out first. */
-export async function nngSub(options: NngSubOptions, io: Io): Promise<number> {
+async function nngSub(options: NngSubOptions, io: Io): Promise<number> {
   const station = new Station(options, io);
   const { socket } = station;
   for (const topic of options.topics) socket.subscribe(Buffer.from(topic + (options.delimiter ?? '')));
@@ -113,7 +113,7 @@ export async function nngSub(options: NngSubOptions, io: Io): Promise<number> {
 /**
  * Sends `data` or each line of standard input, and prints what comes until there were `count`. Returns the exit code.
  */
-export async function nngPair(options: NngPairOptions, io: Io): Promise<number> {
+async function nngPair(options: NngPairOptions, io: Io): Promise<number> {
   const head = headOf(options);
   const single = options.data === null ? null : bodyOf(options.data, options.hex);
   const station = new Station(options, io);

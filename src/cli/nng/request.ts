@@ -27,7 +27,7 @@ const WAIT_MS = 5000;
 const SURVEY_MS = 1000;
 
 /** Asks `count` times and prints what is answered. Returns the exit code: 1 when a request has no answer in time. */
-export async function nngAsk(options: NngAskOptions, io: Io): Promise<number> {
+async function nngAsk(options: NngAskOptions, io: Io): Promise<number> {
   const body = bodyOf(options.data, options.hex);
   const station = new Station(options, io);
   let unanswered = 0;
@@ -59,7 +59,7 @@ function askOnce(station: Station, body: Uint8Array, options: NngAskOptions, io:
 /**
  * Answers requests and prints them, until there were `count`. Returns the exit code: 1 when `timeoutMs` ran out first.
  */
-export async function nngAnswer(options: NngAnswerOptions, io: Io): Promise<number> {
+async function nngAnswer(options: NngAnswerOptions, io: Io): Promise<number> {
   const fixed = options.data === null ? null : bodyOf(options.data, options.hex);
   const station = new Station(options, io);
   let left = options.count > 0 ? options.count : Number.POSITIVE_INFINITY;

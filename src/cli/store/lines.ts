@@ -7,7 +7,7 @@ import { type Arrival, Message } from '../../mqtt/message.ts';
 import { PROPERTIES, type Properties, type PropertyType } from '../../mqtt/property.ts';
 import type { Journal, Restored } from '../../store/store.ts';
 
-export const LINES_FORMAT = 1;
+const LINES_FORMAT = 1;
 
 const text = v.pipe(v.string(), v.maxBytes(65_535));
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));

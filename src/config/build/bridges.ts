@@ -3,6 +3,7 @@
 // config/loops.ts. Sources: the documented rules of NNG bridges (what matches, what frames look like); NanoMQ's MQTT
 // bridge keys.
 import { type BrokerUrl, parseBrokerUrl } from '../../base/brokerurl.ts';
+import { SYSTEM_TLS } from '../../base/systemtls.ts';
 import type {
   ForwardRuleConfig,
   MqttBridgeConfig,
@@ -48,17 +49,7 @@ type MqttKeys = ValueOf<typeof MQTT_BRIDGE>;
 type WillKeys = NonNullable<Effective<MqttKeys>['will']>;
 
 /** Where nothing is written: the authorities of the system. */
-const SYSTEM_TLS: TlsClientConfig = {
-  ca: null,
-  cert: null,
-  key: null,
-  keyPassword: null,
-  verify: true,
-  verifyName: true,
-  serverName: null,
-  minVersion: 'TLSv1.2',
-  ciphers: null,
-};
+const DEFAULT_TLS: TlsClientConfig = { ...SYSTEM_TLS, verifyName: true, minVersion: 'TLSv1.2', ciphers: null };
 
 export function buildNng(root: CheckedRoot, sink: Sink): NngConfig {
   const { compat, pub, sub, push, pull, pair, req, rep } = root.bridges.nng;
@@ -115,7 +106,7 @@ function buildCommon(
 
 /** Either set of names is taken: ca or cacertfile, cert or certfile, key or keyfile. */
 function nngTlsClient({ tls }: NngKeys): TlsClientConfig {
-  if (tls === null) return SYSTEM_TLS;
+  if (tls === null) return DEFAULT_TLS;
   const { ca, cert, key, ...others } = tlsClient(tls);
   return { ca: ca ?? tls.cacertfile, cert: cert ?? tls.certfile, key: key ?? tls.keyfile, ...others };
 }
@@ -315,7 +306,7 @@ function mqttTls(block: MqttKeys, kind: BrokerUrl['kind'] | null, sink: Sink): T
       sink.doubt(block, 'ssl', 'no effect with this server; tls+mqtt-tcp:// speaks TLS');
     return null;
   }
-  if (ssl === null || !ssl.enable) return SYSTEM_TLS;
+  if (ssl === null || !ssl.enable) return DEFAULT_TLS;
   const { psk, psk_identity: pskIdentity } = ssl;
   if ((psk === null) !== (pskIdentity === null))
     sink.refuse(ssl, psk === null ? 'psk' : 'psk_identity', 'psk and psk_identity must be set together');

@@ -81,7 +81,7 @@ function isReachable(listeners: readonly OpenListener[], proxies: readonly Proxy
 }
 
 /** Whether clients of the proxy can end in the built-in broker. */
-export function leadsHere(proxy: Pick<ProxyConfig, 'default' | 'routes' | 'map' | 'split'>): boolean {
+function leadsHere(proxy: Pick<ProxyConfig, 'default' | 'routes' | 'map' | 'split'>): boolean {
   const targets = [
     proxy.default,
     proxy.map?.default,

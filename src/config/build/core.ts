@@ -21,6 +21,7 @@ import { MQTT } from '../schema/mqtt.ts';
 import { PERSISTENCE } from '../schema/persistence.ts';
 import { RECORD } from '../schema/record.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
+import { TRACING } from '../schema/tracing.ts';
 import { WEBHOOK } from '../schema/webhook.ts';
 import type { Sink } from '../sink.ts';
 import { isLoopback } from '../values.ts';
@@ -151,21 +152,8 @@ export function buildTracing(root: CheckedRoot, sink: Sink): TracingConfig | nul
   checkService(tracing, sink);
   if (tracing.headers.length > 0 && tracing.url.startsWith('http:') && !isLoopback(new URL(tracing.url).hostname))
     sink.doubt(tracing, 'headers', 'headers cross the network in clear; https:// is safer');
-  return {
-    url: tracing.url,
-    headers: tracing.headers,
-    tls: tracing.tls === null ? null : tlsClient(tracing.tls),
-    timeoutMs: tracing.timeout,
-    serviceName: tracing.service_name,
-    ratio: tracing.ratio,
-    parents: tracing.parents,
-    maxRate: tracing.max_rate,
-    queueLength: tracing.queue,
-    batchSize: tracing.batch,
-    intervalMs: tracing.interval,
-    metricsIntervalMs: tracing.metrics_interval,
-    source: sink.at(tracing),
-  };
+  const { enable: _, ...keys } = effective(TRACING, tracing);
+  return { ...keys, tls: tracing.tls === null ? null : tlsClient(tracing.tls), source: sink.at(tracing) };
 }
 
 export function buildLog(root: CheckedRoot, sink: Sink): LogConfig {

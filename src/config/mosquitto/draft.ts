@@ -84,7 +84,7 @@ export interface ConversionDraft {
   readonly loaded: Map<string, PluginDraft>;
 }
 
-export function newSecurity(): SecurityDraft {
+function newSecurity(): SecurityDraft {
   return { settings: new Settings(), plugins: [] };
 }
 

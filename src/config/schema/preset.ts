@@ -18,7 +18,7 @@ const SPOOL = '64MB';
 const SENDING = { overflow: 'drop_oldest', spool: SPOOL } as const;
 const OUT = { frame: 'payload', qos: '1' } as const;
 
-export const PRESETS: Readonly<Record<string, Preset>> = {
+const PRESETS: Readonly<Record<string, Preset>> = {
   ekuiper: {
     types: ['pair'],
     bridge: { pair_url: 'tcp://127.0.0.1:7081', mode: 'listen', ...SENDING },

@@ -80,7 +80,7 @@ export const RULE = block(
   { unknown: 'error', text: 'One rule.' },
 );
 
-export const REPUB = block(
+const REPUB = block(
   {
     server: text({
       default: 'mqtt-tcp://localhost:1883',

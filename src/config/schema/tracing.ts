@@ -1,5 +1,5 @@
-// The keys of tracing: each once, with type, default and text. Data for schema.ts; to add a key, add a row here, a line
-// in config/build/core.ts and run `make docs`.
+// The keys of tracing: each once, with type, default and text. Data for schema.ts; to add a key, add a row here and
+// run `make docs`.
 import { maskUrl } from '../values.ts';
 import { needRestart, optional, pairs } from './blocks.ts';
 import { duration, flag, int, masked, real, text } from './keys.ts';

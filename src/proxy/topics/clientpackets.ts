@@ -20,24 +20,9 @@ import {
   UNSUBSCRIBE,
 } from '../../mqtt/packet.ts';
 import { DISCONNECT_WITH_WILL, PROTOCOL_ERROR } from '../../mqtt/reason.ts';
-import type { Arrivals } from './arrivals.ts';
-import type { Ends } from './ends.ts';
-import type { Publishes } from './publishes.ts';
-import type { JointRequests } from './requests.ts';
+import { Dispatcher } from './dispatcher.ts';
 
-export class ClientPackets {
-  private readonly ends: Ends;
-  private readonly publishes: Publishes;
-  private readonly requests: JointRequests;
-  private readonly arrivals: Arrivals;
-
-  constructor(ends: Ends, publishes: Publishes, requests: JointRequests, arrivals: Arrivals) {
-    this.ends = ends;
-    this.publishes = publishes;
-    this.requests = requests;
-    this.arrivals = arrivals;
-  }
-
+export class ClientPackets extends Dispatcher {
   /** Throws ProtocolError for what a client may not send. */
   take(bytes: Buffer, frame: Frame): void {
     checkFrame(this.ends.version, frame, 'client');

@@ -7,7 +7,8 @@ import { PUBLISH } from '../../mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import { copyOf } from './clientpackets.ts';
 import type { ClientMemory } from './held.ts';
-import type { Leg, LegOwner } from './leg.ts';
+import type { Leg } from './leg.ts';
+import type { LegOwner } from './legclient.ts';
 
 /** Above this the server is paused, unless a PUBREL is expected from it. */
 const PAUSE_BYTES = 32 * 1024;

@@ -42,7 +42,8 @@ import { Deliveries } from './deliveries.ts';
 import type { Ends, TopicCells } from './ends.ts';
 import { outlives } from './greeting.ts';
 import { ClientMemory } from './held.ts';
-import type { Leg, LegOwner } from './leg.ts';
+import type { Leg } from './leg.ts';
+import type { LegOwner } from './legclient.ts';
 import { Legs } from './legs.ts';
 import { Loan } from './loan.ts';
 import { ExchangeOpening } from './opening.ts';
@@ -113,19 +114,11 @@ export class Exchange implements Counts, Ends, LegOwner {
     const { held, loan, table, deliveries, key } = this;
     this.client = this.makeClientSide();
     const onNoPool = (name: string): void => this.close(SERVER_UNAVAILABLE, `no upstream ${name}`);
-    this.sessions = new Legs({ ...parts, options, table, connect, held, loan, owner: this, onNoPool });
+    const legs = new Legs({ ...parts, options, table, connect, held, loan, owner: this, onNoPool });
+    this.sessions = legs;
     const onOpen = (connack: ConnackPacket): void => this.open(connack);
     const { exchanges } = home;
-    this.opening = new ExchangeOpening({
-      connect,
-      options,
-      table,
-      legs: this.sessions,
-      deliveries,
-      exchanges,
-      key,
-      onOpen,
-    });
+    this.opening = new ExchangeOpening({ connect, options, table, legs, deliveries, exchanges, key, onOpen });
     const publishes = new Publishes(this);
     const requests = new JointRequests(this);
     const arrivals = new Arrivals(this, connect.properties?.receiveMaximum ?? 65_535);
@@ -355,16 +348,9 @@ export class Exchange implements Counts, Ends, LegOwner {
       properties.assignedClientIdentifier ??= this.parts.rewrittenId;
     this.state = 'open';
     this.toClient(encodeConnack(this.version, connack));
-    client.go(this.version === 5 ? (properties?.maximumPacketSize ?? maxPacketBytes) : this.largestKnown());
+    if (this.version === 5) client.go(properties?.maximumPacketSize ?? maxPacketBytes);
+    else client.go(exchanges.largestKnown(this.table.upstreams, maxPacketBytes));
     this.sessions.go();
-  }
-
-  /** Before 5.0 nobody says what is too large; what servers have said to other clients still saves holding it. */
-  private largestKnown(): number {
-    const { exchanges } = this.parts.home;
-    const { maxPacketBytes } = this.options.topicRouting;
-    const limits = this.table.upstreams.map((name) => exchanges.known(name).maximumPacketSize ?? maxPacketBytes);
-    return Math.min(maxPacketBytes, Math.max(...limits));
   }
 
   private refuse(code: number, answer: ConnackPacket | null): void {

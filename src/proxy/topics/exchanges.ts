@@ -66,4 +66,10 @@ export class ProxyExchanges {
   known(upstream: string): Properties {
     return this.limits.get(upstream) ?? {};
   }
+
+  /** Before 5.0 nobody says what is too large; what servers have said to other clients still saves holding it. */
+  largestKnown(upstreams: readonly string[], maxPacketBytes: number): number {
+    const limits = upstreams.map((name) => this.known(name).maximumPacketSize ?? maxPacketBytes);
+    return Math.min(maxPacketBytes, Math.max(...limits));
+  }
 }

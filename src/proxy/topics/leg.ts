@@ -13,56 +13,26 @@ import type { Cell } from '../../base/metrics.ts';
 import type { Frame } from '../../codec/codec.ts';
 import { decodeConnack, encodeConnect } from '../../codec/connect.ts';
 import { encodePing } from '../../codec/session.ts';
-import { AUTH, CONNACK, type ConnackPacket, type ConnectPacket, PINGREQ } from '../../mqtt/packet.ts';
+import { AUTH, CONNACK, PINGREQ } from '../../mqtt/packet.ts';
 import { PROTOCOL_ERROR, QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import type { Connection } from '../../transport/transport.ts';
 import { Dialing } from '../dialing.ts';
-import type { Facts } from '../facts.ts';
 import type { Pool } from '../pool.ts';
-import type { ProxyOptions, ProxyParts } from '../proxy.ts';
+import type { ProxyParts } from '../proxy.ts';
 import { ID_COUNT, ServerBacklog } from './backlog.ts';
 import { Cutter } from './cutter.ts';
 import { DeferredMessages } from './deferred.ts';
 import { outlives } from './greeting.ts';
-import type { ClientMemory } from './held.ts';
-import type { Loan } from './loan.ts';
+import type { LegClient } from './legclient.ts';
 import { Outlet } from './outlet.ts';
 import { Pings } from './pings.ts';
 import { Retries } from './retries.ts';
 
-export interface LegOwner {
-  /** The server has been reached; false = greet() will say when it gets CONNECT. */
-  legReached(leg: Leg): boolean;
-  /** CONNACK with code 0; `again` = it is not the first one. */
-  legUp(leg: Leg, answer: ConnackPacket, again: boolean): void;
-  /** CONNACK with another one: there will be no session. */
-  legRefused(leg: Leg, answer: ConnackPacket): void;
-  /** No session, or none any more; `broken` = it makes no sense to try again. */
-  legLost(leg: Leg, reason: string, broken: boolean): void;
-  /** One packet of the server; false = not now, go() says when. */
-  fromServer(leg: Leg, bytes: Buffer, frame: Frame): boolean;
-  /** Whether a delivery to the client may need a PUBREL of this server to complete. */
-  awaitsRelease(leg: Leg): boolean;
-  /** All packets of a chunk have been given. */
-  chunkDone(): void;
-  /** The server takes no more for now, or does again. */
-  legFull(full: boolean): void;
-  /** There is no memory for what this client needs. */
-  outOfMemory(): void;
-}
-
-export interface LegParts {
+export interface LegParts extends LegClient {
   /** Index of the upstream in the table. */
   readonly index: number;
   readonly pool: Pool;
   readonly proxy: ProxyParts;
-  readonly options: ProxyOptions;
-  readonly client: Connection;
-  readonly facts: Facts;
-  readonly connect: ConnectPacket;
-  readonly held: ClientMemory;
-  readonly loan: Loan;
-  readonly owner: LegOwner;
   /** This process has no file descriptors left. */
   readonly onShortage: () => void;
   /** Gauge of open sessions. */

@@ -1,27 +1,15 @@
 // The sessions of one client with servers, one for each upstream of its table, made when they are first needed. Made by
 // exchange.ts. Knows which upstream publishes the client's will. Source: MQTT 5.0 section 3.1.
-import type { ConnectPacket } from '../../mqtt/packet.ts';
-import type { Connection } from '../../transport/transport.ts';
 import type { Entrance } from '../entrance.ts';
-import type { Facts } from '../facts.ts';
-import type { ProxyOptions } from '../proxy.ts';
 import { connectFor } from './greeting.ts';
-import type { ClientMemory } from './held.ts';
-import { Leg, type LegOwner } from './leg.ts';
-import type { Loan } from './loan.ts';
+import { Leg } from './leg.ts';
+import type { LegClient } from './legclient.ts';
 import type { TopicRules, UpstreamTable } from './table.ts';
 
-export interface LegsParts {
+export interface LegsParts extends LegClient {
   readonly home: Entrance;
-  readonly options: ProxyOptions;
   readonly topics: TopicRules;
   readonly table: UpstreamTable;
-  readonly client: Connection;
-  readonly facts: Facts;
-  readonly connect: ConnectPacket;
-  readonly held: ClientMemory;
-  readonly loan: Loan;
-  readonly owner: LegOwner;
   /** There is no such pool (any more). */
   readonly onNoPool: (upstream: string) => void;
 }

@@ -1,13 +1,8 @@
 // What goes out on one connection that several others write to: order is kept, and a reader that is slow is told of in
 // time. Used by clientside.ts for the client and by leg.ts for a server. Knows nothing of MQTT.
 import type { Connection } from '../../transport/transport.ts';
+import { hasDrained, isCongested } from '../watermarks.ts';
 import type { Loan } from './loan.ts';
-
-/** Unsent bytes and writes that count as full, and what has to be left when it is no longer so. */
-const HIGH_BYTES = 128 * 1024;
-const LOW_BYTES = 16 * 1024;
-const HIGH_PIECES = 256;
-const LOW_PIECES = 16;
 
 /** Written behind what waits, to be told when that is taken. */
 const NOTHING = Buffer.alloc(0);
@@ -23,7 +18,7 @@ export class Outlet {
   private readonly onFull: (full: boolean) => void;
   private readonly taken = (): void => {
     this.pieces--;
-    if (!this.full || this.pieces > LOW_PIECES || this.sink.queuedBytes > LOW_BYTES) return;
+    if (!this.full || !hasDrained(this.sink, this.pieces)) return;
     this.full = false;
     this.onFull(false);
   };
@@ -64,7 +59,7 @@ export class Outlet {
     this.loan.kept = true;
     this.pieces++;
     sink.write(rest, this.taken);
-    if (this.full || (this.pieces <= HIGH_PIECES && sink.queuedBytes <= HIGH_BYTES)) return;
+    if (this.full || !isCongested(sink, this.pieces)) return;
     this.full = true;
     this.onFull(true);
   }

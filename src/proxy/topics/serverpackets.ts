@@ -17,26 +17,11 @@ import {
   UNSUBACK,
 } from '../../mqtt/packet.ts';
 import { PROTOCOL_ERROR, SERVER_BUSY, SERVER_SHUTTING_DOWN } from '../../mqtt/reason.ts';
-import type { Arrivals } from './arrivals.ts';
 import { copyOf } from './clientpackets.ts';
-import type { Ends } from './ends.ts';
+import { Dispatcher } from './dispatcher.ts';
 import type { Leg } from './leg.ts';
-import type { Publishes } from './publishes.ts';
-import type { JointRequests } from './requests.ts';
 
-export class ServerPackets {
-  private readonly ends: Ends;
-  private readonly publishes: Publishes;
-  private readonly requests: JointRequests;
-  private readonly arrivals: Arrivals;
-
-  constructor(ends: Ends, publishes: Publishes, requests: JointRequests, arrivals: Arrivals) {
-    this.ends = ends;
-    this.publishes = publishes;
-    this.requests = requests;
-    this.arrivals = arrivals;
-  }
-
+export class ServerPackets extends Dispatcher {
   /**
    * False = not now: the client has to acknowledge others first. Throws ProtocolError for what a server may not send.
    */

@@ -6,10 +6,12 @@ import type { Host, Receipt, SpPeer } from '../pattern.ts';
 const FEW = 4;
 
 export class Fanout {
+  readonly plain: boolean;
   protected readonly host: Host;
 
   constructor(host: Host) {
     this.host = host;
+    this.plain = host.row.receives;
   }
 
   send(head: Uint8Array, body: Uint8Array, start: number, end: number): boolean {

@@ -1,15 +1,7 @@
 // pub0: a copy of each message for every subscriber. A subscriber that sends is closed, as in nng.
 // Named in protocol.ts. Source: sp-pubsub of the nanomsg RFCs, nng_pub(7).
-import type { Host, Pattern, ProtocolRow, SpPeer } from '../pattern.ts';
+import type { Host, ProtocolRow } from '../pattern.ts';
 import { Fanout } from './fanout.ts';
-
-class Pub extends Fanout implements Pattern {
-  readonly plain = false;
-
-  received(peer: SpPeer): void {
-    peer.refuse('unexpected-message');
-  }
-}
 
 export const pub0: ProtocolRow = {
   number: 0x20,
@@ -21,5 +13,5 @@ export const pub0: ProtocolRow = {
   single: false,
   headerBytes: 0,
   hops: false,
-  open: (host: Host) => new Pub(host),
+  open: (host: Host) => new Fanout(host),
 };

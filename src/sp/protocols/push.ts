@@ -1,15 +1,7 @@
 // push0: each message for one of the pullers, in turn. A puller that sends is closed, as in nng.
 // Named in protocol.ts. Source: sp-pipeline of the nanomsg RFCs, nng_push(7).
-import type { Host, Pattern, ProtocolRow, SpPeer } from '../pattern.ts';
+import type { Host, ProtocolRow } from '../pattern.ts';
 import { Rotation } from './rotation.ts';
-
-class Push extends Rotation implements Pattern {
-  readonly plain = false;
-
-  received(peer: SpPeer): void {
-    peer.refuse('unexpected-message');
-  }
-}
 
 export const push0: ProtocolRow = {
   number: 0x50,
@@ -21,5 +13,5 @@ export const push0: ProtocolRow = {
   single: false,
   headerBytes: 0,
   hops: false,
-  open: (host: Host) => new Push(host),
+  open: (host: Host) => new Rotation(host),
 };

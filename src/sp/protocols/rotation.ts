@@ -7,6 +7,7 @@ import { countRun, readyPeer, receiptOf } from './fanout.ts';
 const FEW = 4;
 
 export class Rotation {
+  readonly plain: boolean;
   protected readonly host: Host;
   private next = 0;
   /** The peer the last message went to. */
@@ -14,6 +15,7 @@ export class Rotation {
 
   constructor(host: Host) {
     this.host = host;
+    this.plain = host.row.receives;
   }
 
   send(head: Uint8Array, body: Uint8Array, start: number, end: number): boolean {

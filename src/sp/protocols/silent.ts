@@ -3,6 +3,8 @@ import type { Receipt } from '../pattern.ts';
 import { receiptOf } from './fanout.ts';
 
 export class Silent {
+  plain = true;
+
   send(): boolean {
     return true;
   }

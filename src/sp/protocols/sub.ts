@@ -5,7 +5,7 @@ import { Prefixes } from '../prefixes.ts';
 import { Silent } from './silent.ts';
 
 class Sub extends Silent implements Pattern {
-  plain = false;
+  override plain = false;
   private readonly host: Host;
   private readonly prefixes = new Prefixes();
 

@@ -19,7 +19,7 @@ interface Survey {
 }
 
 class Surveyor extends Fanout implements Pattern {
-  readonly plain = false;
+  override readonly plain = false;
   private number = firstNumber();
   private readonly open = new Map<number, Survey>();
   private only: Survey | null = null;

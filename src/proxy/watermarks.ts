@@ -1,0 +1,22 @@
+// When a slow receiver pauses its sender, and when the sender resumes.
+import type { Connection } from '../transport/transport.ts';
+
+/**
+ * Unsent bytes that pause the sender, and what has to be left when it goes on. One chunk more may be on its way: at
+ * most 64 KB.
+ */
+const HIGH_BYTES = 128 * 1024;
+const LOW_BYTES = 16 * 1024;
+/** Unsent chunks that pause the sender: small ones cost more than their bytes. */
+const HIGH_PIECES = 256;
+const LOW_PIECES = 16;
+
+/** Whether too much waits for `sink`; `pieces` counts its pending writes. */
+export function isCongested(sink: Connection, pieces: number): boolean {
+  return pieces > HIGH_PIECES || sink.queuedBytes > HIGH_BYTES;
+}
+
+/** Whether a congested `sink` has caught up. */
+export function hasDrained(sink: Connection, pieces: number): boolean {
+  return pieces <= LOW_PIECES && sink.queuedBytes <= LOW_BYTES;
+}

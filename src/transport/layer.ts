@@ -1,0 +1,36 @@
+// The base of a connection that runs on top of another: it has the same peer and shares its output queue.
+import type { Connection, TlsInfo } from './transport.ts';
+
+export class ConnectionLayer<Below extends Connection> {
+  readonly remote: string;
+  readonly remoteAddress: string;
+  readonly local: string;
+  readonly tls: TlsInfo | null;
+  protected readonly below: Below;
+  protected paused = false;
+
+  constructor(below: Below) {
+    this.below = below;
+    this.remote = below.remote;
+    this.remoteAddress = below.remoteAddress;
+    this.local = below.local;
+    this.tls = below.tls;
+  }
+
+  get queuedBytes(): number {
+    return this.below.queuedBytes;
+  }
+
+  cork(): void {
+    this.below.cork();
+  }
+
+  uncork(): void {
+    this.below.uncork();
+  }
+
+  pause(): void {
+    this.paused = true;
+    this.below.pause();
+  }
+}
