@@ -9,7 +9,6 @@ import {
   byPriority,
   DEFAULTS,
   type Described,
-  EMPTY_BOOK,
   type Group,
   inOrder,
   type JsonRecord,
@@ -150,7 +149,8 @@ class Reader {
     const { defaultACLAccess: given } = this.json;
     const json = given === undefined ? {} : objectOf(given);
     if (json === null) throw new BookError('/defaultACLAccess', 'an object expected');
-    const defaults = { ...EMPTY_BOOK.defaults };
+    // As in mosquitto, what a file leaves out is denied.
+    const defaults = { publishClientSend: false, publishClientReceive: false, subscribe: false, unsubscribe: false };
     for (const kind of DEFAULTS) {
       const value = json[kind];
       if (value === undefined) continue;

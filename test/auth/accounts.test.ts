@@ -21,7 +21,7 @@ afterEach(() => folder.done());
 function judgeOf(rights: readonly [string, string, boolean, number?][], more = {}): Judge {
   const acls = rights.map(([acltype, topic, allow, priority = 0]) => ({ acltype, topic, allow, priority }));
   const text = { clients: [{ username: 'u', roles: [{ rolename: 'r' }] }], roles: [{ rolename: 'r', acls }], ...more };
-  return new Judge(parseBook(JSON.stringify(text)).book);
+  return new Judge(parseBook(JSON.stringify({ defaultACLAccess: EMPTY_BOOK.defaults, ...text })).book);
 }
 
 const U = { username: 'u', clientId: 'c' };

@@ -24,12 +24,12 @@ auth { allow_anonymous = true, dynamic_security { enable = true } ${more} }
 }
 
 /** A gateway whose tidegate.d holds the users that mosquitto_ctrl begins with. */
-async function gatewayWith(more = ''): Promise<TestGateway> {
+async function gatewayWith(more = '', text = INITIAL): Promise<TestGateway> {
   const gateway = await testGateway(conf(more));
   const file = path.join(gateway.folder, 'tidegate.d', 'dynamic-security.json');
   const accounts = gateway.gateway.accounts.control();
   expect(accounts?.path).toBe(file);
-  expect(await accounts?.replace(INITIAL, { user: 'test', remote: '' })).toMatchObject({ ok: true });
+  expect(await accounts?.replace(text, { user: 'test', remote: '' })).toMatchObject({ ok: true });
   return gateway;
 }
 
@@ -133,6 +133,18 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec', () => {
     expect(await control(gateway.port, 'getDefaultACLAccess')).toMatch(/publishClientSend\s*: allow/);
     await control(gateway.port, 'setDefaultACLAccess publishClientSend deny');
     expect(await control(gateway.port, 'getDefaultACLAccess')).toMatch(/publishClientSend\s*: deny/);
+  });
+
+  it.each([undefined, {}, { subscribe: true }])('reads the default access %j as mosquitto does', async (given) => {
+    const text = JSON.stringify({ ...JSON.parse(INITIAL), defaultACLAccess: given });
+    const theirs = await Mosquitto.start([`plugin ${PLUGIN}`, 'plugin_opt_config_file {dir}/ds.json'], {
+      'ds.json': text,
+    });
+    const ours = await gatewayWith('', text);
+    const [found, expected] = await Promise.all([ours, theirs].map(({ port }) => control(port, 'getDefaultACLAccess')));
+    await Promise.all([ours.stop(), theirs.stop()]);
+    expect(expected).toMatch(/publishClientReceive\s*: deny/);
+    expect(found).toBe(expected);
   });
 
   it('leaves a file that mosquitto starts with', async () => {
