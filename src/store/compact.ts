@@ -46,7 +46,8 @@ function rowOf(event: Event): string {
     case WILL_DELETE:
       return `w ${slot}`;
     case SPOOL_DELETE:
-      return `d ${slot}`;
+      // After the deletion of a whole spool numbers may start lower, so a later deletion does not cover it.
+      return `d ${slot} ${Number.isFinite(event.sequence) ? 'part' : 'all'}`;
     default:
       return `${event.kind} ${slot} ${event.sequence}`;
   }

@@ -81,6 +81,8 @@ export class OpenLog {
     this.events.push(event);
     this.fresh++;
     if (event.kind !== DONE && event.kind !== SPOOL_DELETE) this.told++;
+    // Carried past a later put, the deletion of a whole spool would delete that too.
+    else if (event.sequence === Number.POSITIVE_INFINITY) this.pinned = true;
     // A repeated PUBLISH with this id would be taken for one that is stored: nothing told with it may come later.
     if (event.kind !== INBOUND_PUT) return;
     this.pinned = true;

@@ -214,6 +214,11 @@ class SqliteJournal implements Journal {
       slot.deleted = Math.min(upToSequence, slot.top);
       this.add(SPOOL_DELETE, slot, upToSequence, null);
     }
+    if (upToSequence === Number.POSITIVE_INFINITY) {
+      // The numbers may start again lower.
+      slot.top = -1;
+      slot.deleted = -1;
+    }
     for (let event = slot.first(); event !== null && event.sequence <= upToSequence; event = slot.first()) {
       if (event.place === OPEN) this.elide(event);
       else {

@@ -29,8 +29,10 @@ export function resumedMs(noted: Noted | null, now: Moment): number {
 function restMs(noted: Noted, now: Moment): number {
   const sinceMs = now.boot.uptimeMs - noted.boot.uptimeMs;
   if (now.boot.id !== null && now.boot.id === noted.boot.id && sinceMs >= 0) return sinceMs;
+  // Without boot ids, an uptime that has grown may belong to the same boot.
+  const maybeSame = (now.boot.id === null || noted.boot.id === null) && sinceMs >= 0;
   // Another boot: the machine has been up for this long without the gateway.
-  const leastMs = Math.min(now.boot.uptimeMs, LONGEST_REST_MS);
+  const leastMs = Math.min(maybeSame ? sinceMs : now.boot.uptimeMs, LONGEST_REST_MS);
   if (noted.wallMs < PLAUSIBLE_MS || now.wallMs < PLAUSIBLE_MS) return leastMs;
   return Math.min(Math.max(leastMs, now.wallMs - noted.wallMs), LONGEST_REST_MS);
 }

@@ -337,6 +337,22 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       expect(texts('mqtt:other')).toEqual([[1, 'again']]);
     });
 
+    test.each([5, Infinity])(
+      'a spool that was dropped and starts at a lower number is deleted up to %d',
+      async (upTo) => {
+        const { journal, afterCrash } = await started();
+        journal.spoolPut('mqtt:up', 100, Buffer.from('old'));
+        expect(await settled(journal)).toBe(0);
+        journal.spoolDelete('mqtt:up', Infinity);
+        journal.spoolPut('mqtt:up', 5, Buffer.from('new'));
+        expect(await settled(journal)).toBe(0);
+        journal.spoolDelete('mqtt:up', upTo);
+        journal.spoolPut('mqtt:other', 1, Buffer.from('o'));
+        expect(await settled(journal)).toBe(0);
+        expect([...(await afterCrash()).spools.keys()]).toEqual(['mqtt:other']);
+      },
+    );
+
     test('what expired meanwhile is not restored, what was sent already is', async () => {
       const { journal, afterCrash } = await started();
       journal.sessionPut(session('c'));

@@ -44,6 +44,17 @@ test('where a system names no boot the wall clock counts', () => {
   expect(passed(WALL_MS + DAY_MS, null, 60_000, nameless)).toBe(DAY_MS);
 });
 
+test('where a system names no boot a quick restart does not count as the whole uptime', () => {
+  for (const [before, now] of [
+    [null, null],
+    ['a', null],
+    [null, 'a'],
+  ]) {
+    const note = { ...noted, boot: { id: before, uptimeMs: 30 * DAY_MS } };
+    for (const wallMs of [WALL_MS + 1000, 0]) expect(passed(wallMs, now, 30 * DAY_MS + 1000, note)).toBe(1000);
+  }
+});
+
 test('a store without a note begins with the wall clock', () => {
   expect(resumedMs(null, { wallMs: WALL_MS, boot: { id: 'a', uptimeMs: 1 } })).toBe(WALL_MS);
 });
