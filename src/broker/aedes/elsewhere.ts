@@ -6,20 +6,29 @@ import type { ClientView } from '../broker.ts';
 /** What aedes tells of its clients: $SYS/<broker>/new/clients and $SYS/<broker>/disconnect/clients. */
 const CAME = '/new/clients';
 const WENT = '/disconnect/clients';
+/** A gateway is gone after three missed heartbeats, as aedes assumes for wills. */
+const GONE_MS = 180_000;
 
 export class Elsewhere {
   private known: readonly string[] = [];
   /** Connected clients by id, with the gateway they are at. */
   private readonly connected = new Map<string, string>();
+  /** By gateway: time since its last notice or heartbeat. It does not advance while Redis is unreachable. */
+  private readonly silentMs = new Map<string, number>();
 
   /** Client ids with a kept session, as Redis has them now. */
-  refresh(clientIds: readonly string[]): void {
+  refresh(clientIds: readonly string[], elapsedMs: number): void {
     this.known = clientIds;
+    for (const [gateway, ms] of this.silentMs) {
+      if (ms < GONE_MS) this.silentMs.set(gateway, ms + elapsedMs);
+      else this.forget(gateway);
+    }
   }
 
   /** Something that gateways tell each other. */
   heard(topic: string, clientId: string): void {
     const gateway = topic.split('/')[1];
+    this.silentMs.set(gateway, 0);
     if (topic.endsWith(CAME)) this.connected.set(clientId, gateway);
     else if (topic.endsWith(WENT) && this.connected.get(clientId) === gateway) this.connected.delete(clientId);
   }
@@ -30,6 +39,11 @@ export class Elsewhere {
     const kept = new Set(this.known);
     for (const clientId of this.connected.keys())
       if (!kept.has(clientId) && !here(clientId)) yield this.view(clientId, false);
+  }
+
+  private forget(gateway: string): void {
+    this.silentMs.delete(gateway);
+    for (const [clientId, at] of this.connected) if (at === gateway) this.connected.delete(clientId);
   }
 
   private view(clientId: string, kept: boolean): ClientView {

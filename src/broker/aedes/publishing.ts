@@ -53,12 +53,13 @@ export class Publishing {
       done(new Error('stopped'));
       return;
     }
-    if (from === null && packet.topic.startsWith('$SYS/')) {
+    const settled = this.settled(packet);
+    // An orphaned will has no client either; below $SYS it was denied, and so is settled.
+    if (from === null && !settled && packet.topic.startsWith('$SYS/')) {
       // What brokers tell each other.
       tell(aedes, packet.topic, packet.payload).then(() => done(null), done);
       return;
     }
-    const settled = this.settled(packet);
     const front = from === null ? null : (from.conn as Front);
     // A will has no packet id.
     if (from !== null && packet.qos === 2 && packet.messageId !== undefined)

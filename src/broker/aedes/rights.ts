@@ -156,6 +156,11 @@ export class AedesRights {
         done(access.denyAction === 'disconnect' ? new Error('subscription not allowed') : null, null);
         return;
       }
+      // Other filters may have taken the room while the verdict was pending.
+      if (!this.roomFor(session, topic)) {
+        done(null, null);
+        return;
+      }
       this.subscribe(session, subscription);
       done(null, subscription);
     };

@@ -38,6 +38,8 @@ export class AedesSession implements Receiver {
   listener = '';
   /** Wall-clock milliseconds of the last connect or disconnect. */
   since = 0;
+  /** Monotonic milliseconds of the last disconnect. */
+  leftMs = 0;
   willTopic: string | null = null;
   /** It is a bridge by the bit in its CONNECT: its own messages do not come back. */
   bridge = false;

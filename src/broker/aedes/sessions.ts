@@ -209,6 +209,7 @@ export class AedesSessions {
     session.front = null;
     session.client = null;
     session.since = this.core.clock.now();
+    session.leftMs = this.core.clock.mono();
     session.lastError = why === '' ? null : why;
     if (session.announced) {
       session.announced = false;
@@ -261,9 +262,9 @@ export class AedesSessions {
   expire(): void {
     const { maxSessionExpiryMs } = this.core.limits;
     if (maxSessionExpiryMs === 0) return;
-    const before = this.core.clock.now() - maxSessionExpiryMs;
+    const before = this.core.clock.mono() - maxSessionExpiryMs;
     for (const session of [...this.byId.values()]) {
-      if (session.client !== null || session.since > before) continue;
+      if (session.client !== null || session.leftMs > before) continue;
       this.core.stats.expiredSessions++;
       this.core.log('info', 'SES-EXPIRED', { clientId: session.clientId });
       this.end(session);

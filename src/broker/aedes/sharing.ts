@@ -120,7 +120,7 @@ export class Sharing {
 
   private async look(): Promise<void> {
     try {
-      this.elsewhere.refresh(await this.store.clients());
+      this.elsewhere.refresh(await this.store.clients(), LOOK_MS);
     } catch {
       // Redis is away: what was known before is shown.
     }

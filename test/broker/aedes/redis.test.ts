@@ -1,9 +1,10 @@
 // Several gateways as one broker through a real Redis: what is published at one reaches clients of all, queues and retained messages are
 // shared, and a Redis that goes away loses nothing that was acknowledged.
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { Elsewhere } from '../../../src/broker/aedes/elsewhere.ts';
 import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet.ts';
 import { noRedis, startRedis, type TestRedis } from '../../harness/redis.ts';
-import type { Room } from '../room.ts';
+import type { Room, RoomOptions } from '../room.ts';
 import { openAedesRoom } from './room.ts';
 
 const V4 = { version: 4 } as const;
@@ -74,6 +75,41 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     expect((await there.message()).payload).toBe('2');
     const shown = [...b.broker.clients()].map((c) => `${c.clientId} ${c.connected} ${c.listener.split(' ')[0]}`);
     expect(shown.sort()).toEqual(['p true gateway', 's true gateway']);
+  });
+
+  /** Leaves a will at `a` and restarts `b`, which has heard no heartbeat of `a` when it looks for orphaned wills. */
+  async function orphanWill(topicName: string, payload: string, options: RoomOptions = {}): Promise<void> {
+    const will = { topicName, payload: Buffer.from(payload), retain: false, properties: null, delayInterval: 0 };
+    await a.client('testator', { ...V4, will: { ...will, qos: 0 } });
+    await b.stop();
+    vi.useFakeTimers({ toFake: ['setInterval'] });
+    try {
+      b = await openAedesRoom(options, redis.url);
+      vi.advanceTimersByTime(240_000);
+    } finally {
+      vi.useRealTimers();
+    }
+  }
+
+  test('a denied will below $SYS is not taken for a notice between gateways', async () => {
+    const victim = await a.client('victim', V4);
+    await victim.subscribe('t');
+    await orphanWill('$SYS/x/new/clients', 'victim');
+    await until(() => b.metric('denied_total', { action: 'will' }) === 1);
+    (await b.client('p', V4)).publish('t', 'still here');
+    expect((await victim.message()).payload).toBe('still here');
+  });
+
+  test('an orphaned will that cannot be judged counts as denied', async () => {
+    await orphanWill('t', 'gone', { authorizer: { publish: () => Promise.reject(new Error('down')) } });
+    await expect.poll(() => b.metric('denied_total', { action: 'will' })).toBe(1);
+  });
+
+  test('clients of a gateway without a heartbeat are no longer listed', async () => {
+    await a.client('c', V4);
+    await until(() => [...b.broker.clients()].length === 1);
+    await b.advance(200_000);
+    await expect.poll(() => [...b.broker.clients()]).toEqual([]);
   });
 
   test('a client that connects elsewhere is closed where it was', async () => {
@@ -229,4 +265,15 @@ describe('a Redis that does not answer', () => {
     expect(error).toMatchObject({ code: 'BROKER-ENGINE', exit: 1 });
     expect(String(error)).toMatch(/Redis does not answer/);
   });
+});
+
+test('clients of another gateway stay listed while its heartbeat goes on', () => {
+  const elsewhere = new Elsewhere();
+  elsewhere.heard('$SYS/alive/new/clients', 'a');
+  elsewhere.heard('$SYS/dead/new/clients', 'd');
+  for (let minute = 0; minute < 10; minute++) {
+    elsewhere.refresh([], 60_000);
+    elsewhere.heard('$SYS/alive/heartbeat', 'alive');
+  }
+  expect([...elsewhere.views(() => false)].map(({ clientId }) => clientId)).toEqual(['a']);
 });
