@@ -39,6 +39,9 @@ export class NativeLocalClient implements LocalClient, Flushable {
   private readonly access: () => Access;
   private readonly identity: Identity;
   private readonly publication: Publication;
+  /** True while `publication` and the batch are in use: what a receiver publishes meanwhile must touch neither. */
+  private routing = false;
+  private held: Hold | null = null;
   private readonly targets = new Map<LocalSubscription, LocalTarget>();
   private readonly topics = new Map<string, LocalTopic>();
   private verdictVersion = -1;
@@ -117,15 +120,23 @@ export class NativeLocalClient implements LocalClient, Flushable {
   ): PublishOutcome {
     const known = this.find(topic, qos, retain);
     if (known === null) return 'invalid-topic';
-    if (known.allowed !== true) {
-      if (known.plan === null) return this.denied(known);
-      this.flush();
-      return this.unusual(known.plan, known, this.read(known, bytes, start, end, qos, retain, properties));
-    }
-    const { core } = this;
+    const { plan } = known;
+    if (known.allowed !== true && plan === null) return this.denied(known);
     this.flush();
-    if (known.route.version !== core.router.version) known.route = core.router.route(topic);
     const publication = this.read(known, bytes, start, end, qos, retain, properties);
+    const { routing } = this;
+    this.routing = true;
+    try {
+      return plan === null ? this.route(known, publication) : this.unusual(plan, known, publication);
+    } finally {
+      this.routing = routing;
+      this.held = publication.held;
+    }
+  }
+
+  private route(known: LocalTopic, publication: Publication): PublishOutcome {
+    const { core } = this;
+    if (known.route.version !== core.router.version) known.route = core.router.route(known.route.topic);
     const receivers = core.router.publish(publication, known.route);
     if (publication.stored) core.journal.barrier(publication.hold());
     return receivers > 0 ? 'accepted' : 'no-subscribers';
@@ -140,7 +151,8 @@ export class NativeLocalClient implements LocalClient, Flushable {
     retain: boolean,
     properties: Properties | null,
   ): Publication {
-    const { core, publication } = this;
+    const { core } = this;
+    const publication = this.routing ? new Publication(this.publication.origin) : this.publication;
     publication.reset();
     publication.topic = known.route.topic;
     publication.topicUtf8 = known.utf8;
@@ -167,10 +179,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
       if (publication.stored) core.journal.barrier(publication.hold());
       return taken === SUCCESS ? 'accepted' : 'refused';
     }
-    if (known.route.version !== core.router.version) known.route = core.router.route(plan.topic);
-    const receivers = core.router.publish(publication, known.route);
-    if (publication.stored) core.journal.barrier(publication.hold());
-    return receivers > 0 ? 'accepted' : 'no-subscribers';
+    return this.route(known, publication);
   }
 
   publishSoon(topic: string, bytes: Uint8Array, start: number, end: number, count = 1, stride = 0): PublishOutcome {
@@ -194,8 +203,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
     if (cached === this.batched && batch.add(cached, bytes, start, end)) return this.batchedOutcome;
     const known = cached ?? this.find(topic, 0, false);
     if (known === null) return 'invalid-topic';
-    if (known.allowed !== true)
-      return known.plan === null ? this.denied(known) : this.publish(topic, bytes, start, end, 0, false);
+    if (known.allowed !== true || this.routing) return this.publish(topic, bytes, start, end, 0, false);
     if (known.route.version !== core.router.version) known.route = core.router.route(topic);
     this.turnTo(known);
     if (!batch.add(known, bytes, start, end)) {
@@ -253,14 +261,19 @@ export class NativeLocalClient implements LocalClient, Flushable {
     publication.buffer = batch.buffer;
     publication.wireVersion = 4;
     publication.step(0);
-    if (mixed && way.version !== router.version) this.flushEach();
-    else {
-      const route = way.version === router.version ? way : router.route(way.topic);
-      router.publishRun(publication, route, 0, batch.bytes, batch.count, batch.longest);
+    this.routing = true;
+    try {
+      if (mixed && way.version !== router.version) this.flushEach();
+      else {
+        const route = way.version === router.version ? way : router.route(way.topic);
+        router.publishRun(publication, route, 0, batch.bytes, batch.count, batch.longest);
+      }
+    } finally {
+      this.routing = false;
+      this.countedMessages = 0;
+      this.countedBytes = 0;
+      batch.clear();
     }
-    this.countedMessages = 0;
-    this.countedBytes = 0;
-    batch.clear();
   }
 
   /** Subscriptions have changed since the topics were found to go the same way. */
@@ -275,7 +288,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
   }
 
   lastHold(): Hold | null {
-    return this.publication.held;
+    return this.held;
   }
 
   relieve(source: Source): void {

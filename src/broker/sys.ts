@@ -4,6 +4,7 @@
 import { getHeapStatistics } from 'node:v8';
 import type { Timer } from '../base/clock.ts';
 import { Publication } from '../mqtt/message.ts';
+import { isTopicName } from '../mqtt/topic.ts';
 import type { Core } from '../session/session.ts';
 import type { BrokerEvent } from './broker.ts';
 
@@ -97,7 +98,7 @@ export class SysTree {
     if (/[+#/\0]/.test(client.clientId)) return;
     // Unheard, a topic for each client would only push other topics out of the tables of routes and counts.
     const topic = `$SYS/brokers/client_status/${client.clientId}`;
-    if (this.core.router.isSubscribed(topic)) this.publish(topic, JSON.stringify(body), false);
+    if (isTopicName(topic) && this.core.router.isSubscribed(topic)) this.publish(topic, JSON.stringify(body), false);
   }
 
   private publishAll(): void {

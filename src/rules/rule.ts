@@ -66,7 +66,9 @@ export class RunningRule implements Flushable {
   readonly options: RuleOptions;
   private readonly rule: CompiledRule;
   private readonly parts: RuleParts;
-  private readonly transform: Transform;
+  private transform: Transform;
+  /** True while the result in `transform` is being sent: a receiver may feed this rule again meanwhile. */
+  private sending = false;
   private readonly matched: Cell;
   private readonly passed: Cell;
   private readonly reasons = new Map<string, Cell>();
@@ -202,6 +204,7 @@ export class RunningRule implements Flushable {
     chain: Chain,
     publication: Publication | null,
   ): void {
+    if (this.sending) this.replaceTransform();
     const { transform } = this;
     this.matched.value++;
     const outcome = transform.run(source, input, qos, origin.clientId, origin.username);
@@ -228,7 +231,14 @@ export class RunningRule implements Flushable {
       return;
     }
     const { topic, bytes, start, end } = transform;
+    this.sending = true;
     this.send(chain, topic, bytes, start, end, outQos, this.propertiesOf(input), publication);
+    this.sending = false;
+  }
+
+  private replaceTransform(): void {
+    this.transform = new Transform(this.rule, () => this.parts.clock.now());
+    this.sending = false;
   }
 
   private kept(chain: Chain, input: RuleInput, qos: Qos): Kept {

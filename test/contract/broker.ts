@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import type { BrokerEvent, LocalOptions, LocalReceiver } from '../../src/broker/broker.ts';
 import { Hold } from '../../src/mqtt/message.ts';
 import type { Qos } from '../../src/mqtt/packet.ts';
-import { PUBACK } from '../../src/mqtt/packet.ts';
+import { PUBACK, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet.ts';
 import { type Room, type RoomOptions, settled } from '../broker/room.ts';
 
 const BRIDGE: LocalOptions = {
@@ -202,6 +202,59 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       room.broker.accessChanged();
       await publisher.published('t', '2', 1);
       expect((await client.messages()).map((m) => m.payload)).toEqual(['1']);
+    });
+
+    test('the limit of subscriptions holds within one SUBSCRIBE whose verdicts come later', async () => {
+      room = await open({ limits: { maxSubscriptions: 2 }, authorizer: { subscribe: async () => true } });
+      const client = await room.client('c', V4);
+      const options = { qos: 0, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
+      const subscriptions = ['a', 'b', 'c', 'd'].map((topicFilter) => ({ topicFilter, ...options }));
+      client.send({ type: SUBSCRIBE, packetId: 1, subscriptions, properties: null });
+      expect([...(await client.packet(SUBACK)).reasonCodes]).toEqual([0, 0, 0x80, 0x80]);
+    });
+
+    test('a session expires by elapsed time, wherever the wall clock is set', async () => {
+      room = await open({ limits: { maxSessionExpiryMs: 150_000 } });
+      await (await room.client('c', KEEP)).drop();
+      room.clock.setWall(Date.UTC(2040, 0, 1));
+      await room.advance(120_000);
+      expect([...room.broker.clients()]).toHaveLength(1);
+      room.clock.setWall(0);
+      await room.advance(120_000);
+      expect([...room.broker.clients()]).toHaveLength(0);
+    });
+
+    test('no status is published for a client id that is too long for a topic', async () => {
+      room = await open({ sysIntervalMs: 10_000, limits: { maxConnectSize: 131_072 } });
+      const monitor = await room.client('monitor', V4);
+      await monitor.subscribe('$SYS/brokers/client_status/#');
+      await room.client('x'.repeat(65_520), V4);
+      await room.client('short', V4);
+      expect((await monitor.message()).topic).toBe('$SYS/brokers/client_status/short');
+    });
+
+    test.each([
+      ['publish', 'publish'],
+      ['publish', 'publishSoon'],
+      ['publishSoon', 'publish'],
+      ['publishSoon', 'publishSoon'],
+    ] as const)('a message of %s() survives a receiver that calls %s() of the same client', async (outer, inner) => {
+      room = await open();
+      const local = room.broker.attach(BRIDGE);
+      const send = (how: typeof outer, topic: string): void => {
+        if (how === 'publish') local.publish(topic, Buffer.from(topic), 0, 1, 0, false);
+        else local.publishSoon(topic, Buffer.from(topic), 0, 1);
+      };
+      const receive = (): void => {
+        send(inner, 'b');
+        send(inner, 'c');
+      };
+      local.subscribe({ topicFilter: 'a', qos: 0, receiver: { receive }, retainHandling: 2 });
+      const receiver = new Listener();
+      for (const topicFilter of 'abc') local.subscribe({ topicFilter, qos: 0, receiver, retainHandling: 2 });
+      send(outer, 'a');
+      await settled();
+      expect(receiver.heard.sort()).toEqual(['a a 0', 'b b 0', 'c c 0']);
     });
 
     test('stop closes all clients and takes no more; a second one changes nothing', async () => {

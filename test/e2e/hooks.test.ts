@@ -47,6 +47,37 @@ function until(last: string, topicFilter: string): Promise<string[]> {
   });
 }
 
+describe('a handler that publishes', () => {
+  it('may feed the rule whose result it is handling', async () => {
+    const set = { source: 'topic' };
+    const own = await start({}, { rules: { copy: { from: ['in/+'], set, to: 'out/{1}' } } });
+    const feed = (name: string) => own.publish(`in/${name}`, '{}');
+    const got: string[] = [];
+    own.subscribe('go', () => Promise.all([feed('a'), feed('b')]));
+    own.subscribe('out/a', () => feed('c'));
+    own.subscribe('out/#', ({ topic, payload }) =>
+      got.push(`${topic} ${JSON.parse(Buffer.from(payload).toString()).source}`),
+    );
+    await own.publish('go', '');
+    expect(got.sort()).toEqual(['out/a in/a', 'out/b in/b', 'out/c in/c']);
+  });
+
+  it('gets the outcome of its own message, and so does the publisher that it serves', async () => {
+    const own = await start({});
+    const outcome = (topic: string) =>
+      own.publish(topic, '', { qos: 1 }).then(
+        () => 'accepted',
+        () => 'refused',
+      );
+    const inner: Promise<string>[] = [];
+    own.subscribe('bad/#', () => Promise.reject(new Error('no')));
+    own.subscribe('bad/outer', () => void inner.push(outcome('good/inner')));
+    own.subscribe('good/outer', () => void inner.push(outcome('bad/inner')));
+    expect([await outcome('bad/outer'), await outcome('good/outer')]).toEqual(['refused', 'accepted']);
+    expect(await Promise.all(inner)).toEqual(['accepted', 'refused']);
+  });
+});
+
 describe('hooks', () => {
   it('let in and keep out at CONNECT, and say to a client whether it was refused or could not be judged', async () => {
     await start({
