@@ -42,6 +42,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** Only while retained messages are owed. */
   private backlogs: Backlogs | null = null;
   private window = 0;
+  /** An unsendable message ends its exchange inside pump(), which must not recurse once for each of them. */
+  private pumping = false;
 
   constructor(options: OutboxOptions, resumable: boolean) {
     this.clientId = options.clientId;
@@ -239,8 +241,13 @@ export class Outbox implements SessionOutbox, FlightOwner {
   pump(): void {
     const peer = this.peer;
     if (peer === null || this.window === 0) return;
-    if (this.queue.length > 0) this.pumpQueue(peer);
-    if (this.backlogs !== null && this.queue.length === 0) this.pumpBacklogs(peer, this.backlogs);
+    this.pumping = true;
+    try {
+      if (this.queue.length > 0) this.pumpQueue(peer);
+      if (this.backlogs !== null && this.queue.length === 0) this.pumpBacklogs(peer, this.backlogs);
+    } finally {
+      this.pumping = false;
+    }
     if (this.hasRoom(peer)) this.tally.recovered('slow');
   }
 
@@ -279,7 +286,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   /** An exchange has ended. */
   windowOpened(): void {
-    if (this.queue.length > 0 || this.backlogs !== null) this.pump();
+    if ((this.queue.length > 0 || this.backlogs !== null) && !this.pumping) this.pump();
   }
 
   // ---- inside
@@ -355,6 +362,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
       (message, target) => this.deliverStored(peer, message, target),
     );
     if (backlogs.idle && this.backlogs === backlogs) this.backlogs = null;
+    // A deliver hook may have published to this session meanwhile.
+    if (this.peer === peer) this.pumpQueue(peer);
   }
 
   /** A retained message for a new subscription goes out with RETAIN 1 [MQTT-3.3.1-8]. */

@@ -15,6 +15,8 @@ export class SharedGroup {
    * of members.
    */
   private readonly refused = new WeakMap<Message, WeakSet<Receiver>>();
+  /** The message that offer() is passing from member to member. */
+  private offered: Message | null = null;
   private cursor = 0;
 
   constructor(shareName: string, filter: string) {
@@ -61,15 +63,30 @@ export class SharedGroup {
       this.refused.set(message, refused);
     }
     refused.add(except);
+    const { offered } = this;
+    // The loop of offer() goes on to the next member: recursion would overflow the stack in a large group.
+    if (offered === message) return false;
+    this.offered = message;
+    try {
+      return this.offer(message, refused);
+    } finally {
+      this.offered = offered;
+    }
+  }
+
+  /** Tries members until one does not refuse at once. True when the message was stored. */
+  private offer(message: Message, refused: WeakSet<Receiver>): boolean {
     const candidates = [...this.targets.values()].filter(
       ({ receiver }) => !refused.has(receiver) && receiver.mayReceive(message.topic),
     );
-    const target = this.choose(candidates);
-    if (target === null) return false;
     const publication = new Publication(message.origin);
     publication.load(message);
     publication.promised = true;
-    target.receiver.deliver(publication, target);
+    for (let target = this.choose(candidates); target !== null; target = this.choose(candidates)) {
+      target.receiver.deliver(publication, target);
+      if (!refused.has(target.receiver)) break;
+      candidates.splice(candidates.indexOf(target), 1);
+    }
     return publication.stored;
   }
 

@@ -316,6 +316,7 @@ export class Reader implements Intake {
       for (const chunk of this.takeUnread()) this.readAgain(chunk);
       if (this.state === 'reading' && this.ended) this.connection.end();
       else if (this.state === 'reading') this.connection.resume();
+      if (this.state === 'reading' && !this.ended) this.slowDown();
     } catch (error) {
       this.handler.fail(error);
     } finally {

@@ -522,3 +522,60 @@ describe('while a client is being authenticated', () => {
     expect(room.metric('clients_connected')).toBe(0);
   });
 });
+
+describe('a message that is too large for its receiver', () => {
+  const SMALL = { properties: { maximumPacketSize: 100 } };
+  const LARGE = Buffer.alloc(200);
+  const MANY = 5000;
+  const tooLarge = (): number => room.metric('publish_dropped_total', { reason: 'too_large' });
+
+  function publish(count: number, retain: boolean): void {
+    const local = room.broker.attach({ clientId: 'p', username: null, kind: 'api', bridge: null, trusted: true });
+    for (let n = 0; n < count; n++) local.publish(`t/${n}`, LARGE, 0, LARGE.length, 1, retain);
+  }
+
+  it('is skipped thousands of times in a row among retained messages', async () => {
+    await begin();
+    publish(MANY, true);
+    const client = await room.client('c', SMALL);
+    await client.subscribe('t/#', 1);
+    await settled(100);
+    expect(await client.messages()).toEqual([]);
+    expect(tooLarge()).toBe(MANY);
+  });
+
+  it('is skipped thousands of times in a row in a queue', async () => {
+    await begin({ limits: { outbox: { queueLength: MANY } } });
+    const first = await room.client('c', KEEP);
+    await first.subscribe('t/#', 1);
+    await first.drop();
+    publish(MANY, false);
+    expect(await (await room.client('c', { ...KEEP, ...SMALL })).messages()).toEqual([]);
+    expect(tooLarge()).toBe(MANY);
+  });
+
+  it('passes thousands of members of a shared subscription to reach the one that takes it', async () => {
+    await begin();
+    const join = async (n: number) => (await room.client(`c${n}`, SMALL)).subscribe('$share/g/t/#', 1);
+    await Promise.all(Array.from({ length: 2000 }, (_, n) => join(n)));
+    publish(1, false);
+    expect(tooLarge()).toBe(2000);
+    const last = await room.client('last');
+    await last.subscribe('$share/g/t/#', 1);
+    publish(1, false);
+    expect(await last.messages()).toHaveLength(1);
+  });
+});
+
+it('a client that does not read its answers is not read either when each chunk waits for a verdict', async () => {
+  await begin({ limits: { outbox: { writeBuffer: 1000 } }, authorizer: { publish: async () => true } });
+  const client = await room.client('c');
+  client.connection.pause();
+  const pings = Buffer.from('c000'.repeat(500), 'hex');
+  for (let n = 0; n < 20; n++) client.raw(Buffer.concat([client.publishBytes(`t/${n}`, '', 0), pings]));
+  await settled(100);
+  expect([...room.broker.clients()][0].unsentBytes).toBeLessThanOrEqual(3000);
+  client.connection.resume();
+  await settled(200);
+  expect(await client.arrived()).toBe(20 * 500);
+});
