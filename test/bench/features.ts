@@ -40,6 +40,7 @@ const LDAP: Side = {
   },
 };
 const ACCOUNTS = JSON.stringify({
+  defaultACLAccess: { publishClientReceive: true },
   clients: [{ username: 'bench', encoded_password: line7('', 'secret').slice(1), roles: [{ rolename: 'r' }] }],
   roles: [
     {
