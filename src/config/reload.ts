@@ -180,7 +180,12 @@ function same(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;
   if (a instanceof RegExp || b instanceof RegExp) return String(a) === String(b);
-  const x = Object.entries(a).filter(([key]) => !PLACES.has(key));
-  const y = new Map(Object.entries(b).filter(([key]) => !PLACES.has(key)));
+  const x = Object.entries(a).filter(isSetting);
+  const y = new Map(Object.entries(b).filter(isSetting));
   return x.length === y.size && x.every(([key, value]) => y.has(key) && same(value, y.get(key)));
+}
+
+/** False for positions in a file, and for functions, which are compiled from settings beside them. */
+function isSetting([key, value]: [string, unknown]): boolean {
+  return typeof value !== 'function' && !(PLACES.has(key) && typeof value === 'object');
 }

@@ -1,6 +1,6 @@
 // From file to Config: listeners, auth, mqtt, persistence, http_server, metrics, log, webhook, broker; what is refused or doubted.
 import { describe, expect, test } from 'vitest';
-import { config, problems, warnings } from '../harness/configfiles.ts';
+import { config, load, problems, warnings } from '../harness/configfiles.ts';
 
 const CERT = 'keyfile = "k.pem", certfile = "c.pem"';
 const MUTUAL = 'verify_peer = true, cacertfile = "a.pem"';
@@ -404,4 +404,13 @@ describe('log, webhook and broker', () => {
     expect(config('broker.engine = aedes\nmqtt.max_sessions = 0').mqtt.maxSessions).toBe(0);
     expect(refused('preset.session.a { clientid = "a" }')).toMatch(/^2:\d+ preset\.session: /);
   });
+});
+
+test.each(['http://', 'http://h:99999'])('tracing to %s with headers is refused at its url', (url) => {
+  expect(problems(`tracing { url = "${url}", headers { a = b } }`)).toEqual([expect.stringContaining('tracing.url')]);
+});
+
+test('the password in a discovery URL is masked', () => {
+  const { masked } = load('upstreams.u.discover { type = http, url = "https://user:pw@host/sd" }');
+  expect(masked).toMatchObject({ upstreams: { u: { discover: { url: 'https://user:***@host/sd' } } } });
 });

@@ -27,6 +27,11 @@ const warnings = (hocon: string): string[] =>
 const RULES = 'forwards = [ { local_topic = "out/#" } ], subscription = [ { local_topic = "in" } ]';
 
 describe('preset', () => {
+  test('applies in upper and lower case alike', () => {
+    const rest = `pair_url = "ipc:///tmp/x", ${RULES}`;
+    expect(pair(`preset = eKuiper, ${rest}`)).toEqual(pair(`preset = ekuiper, ${rest}`));
+  });
+
   test('ekuiper listens for a pair0 that speaks payloads, keeps frames for it and never holds a publisher', () => {
     expect(pair(`preset = ekuiper, ${RULES}`)).toMatchObject({
       urls: ['tcp://127.0.0.1:7081'],

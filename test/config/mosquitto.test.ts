@@ -525,3 +525,9 @@ describe('check and start', () => {
       expect(refusal(text)).toBe('not refused');
   });
 });
+
+test('an unsupported global plugin closes listeners with settings of their own to anonymous clients', () => {
+  const text = 'per_listener_settings true\nglobal_plugin /x.so\nlistener 1883\nallow_anonymous true\n';
+  const { config } = converted(text, 'm.conf', {}, { acceptWeaker: true }).load();
+  expect(config.listeners.map((listener) => listener.allowAnonymous)).toEqual([false]);
+});

@@ -167,3 +167,24 @@ describe('what is not known', () => {
     );
   });
 });
+
+test.each([[[1, 3]], [[2, 1]], [[0, 1]], [[10, 9]]])('key=value bridge rules numbered %j stay apart', (numbers) => {
+  const rules = numbers.flatMap((n) => [
+    `subscription.${n}.remote_topic=r${n}`,
+    `subscription.${n}.local_topic=l${n}`,
+    `subscription.${n}.qos=1`,
+  ]);
+  const lines = ['address=mqtt-tcp://h:1883', 'bridge_mode=true', ...rules].map((line) => `bridge.mqtt.b.${line}\n`);
+  const [bridge] = converted(lines.join(''), 'nanomq.conf').load().config.bridges.mqtt;
+  const sorted = [...numbers].sort((a, b) => a - b);
+  expect(bridge.subscription).toMatchObject(sorted.map((n) => ({ remoteTopic: `r${n}`, localTopic: `l${n}` })));
+});
+
+test("only NanoMQ's kinds of rules mark a file as written for NanoMQ", () => {
+  expect(warnings('rules { }')).toEqual([]);
+  for (const kind of ['repub', 'mysql']) expect(warnings(`rules.${kind}.rules = []`).join()).toContain('NanoMQ would');
+});
+
+test.each(['bridges.mqtt', 'listeners.ssl'])('a block named * in %s is a configuration error', (section) => {
+  expect(caught(() => load(`${section} { "*" { } }`))).toBeInstanceOf(ConfigError);
+});

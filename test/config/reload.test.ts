@@ -81,4 +81,21 @@ describe('the difference of two configurations', () => {
   test('tells what a section that comes takes', () => {
     expect(changes('', 'webhook { url = "http://h" }')).toEqual(['webhook added']);
   });
+
+  const proxy = (source: string, key: string): string => `upstreams.u.servers = [ { addr = "h:1" } ]
+    proxy.p { bind = "127.0.0.1:3", default = u, map { source = "${source}", values { "${key}" = u } } }`;
+
+  test('includes a setting named source', () => {
+    expect(changes(proxy('${clientid}', 'a'), proxy('${username}', 'a'))).toEqual(['proxy p changed']);
+  });
+
+  test('includes a proxy with networks only when they differ', () => {
+    const mapped = (network: string): string => proxy('${remote_addr}', network);
+    const routed = (network: string): string =>
+      `${mapped('a')}\nproxy.p.routes = [ { match.remote_addr = "${network}", upstream = u } ]`;
+    for (const text of [mapped, routed]) {
+      expect(changes(text('10.0.0.0/8'), text('10.0.0.0/8'))).toEqual([]);
+      expect(changes(text('10.0.0.0/8'), text('11.0.0.0/8'))).toEqual(['proxy p changed']);
+    }
+  });
 });

@@ -150,7 +150,8 @@ export function buildTracing(root: CheckedRoot, sink: Sink): TracingConfig | nul
   const { tracing } = root;
   if (tracing === null || !tracing.enable) return null;
   checkService(tracing, sink);
-  if (tracing.headers.length > 0 && tracing.url.startsWith('http:') && !isLoopback(new URL(tracing.url).hostname))
+  const isPlain = tracing.url.startsWith('http:') && URL.canParse(tracing.url);
+  if (tracing.headers.length > 0 && isPlain && !isLoopback(new URL(tracing.url).hostname))
     sink.doubt(tracing, 'headers', 'headers cross the network in clear; https:// is safer');
   const { enable: _, ...keys } = effective(TRACING, tracing);
   return { ...keys, tls: tracing.tls === null ? null : tlsClient(tracing.tls), source: sink.at(tracing) };

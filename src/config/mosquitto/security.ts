@@ -77,7 +77,7 @@ function placeOwn(
   }
   putFile(settings, 'password_file', block, 'password_file');
   putFile(settings, 'acl_file', block, 'acl_file');
-  const unasked = guards(security, null, report, importPlugin);
+  const unasked = guards(security, null, report, importPlugin) || isClosed;
   const line = word ?? settings.line('allow_anonymous');
   const said = own.flag('listener_allow_anonymous') ?? settings.flag('allow_anonymous');
   const byDefault = isFirst(draft, listener) || implicit !== null;

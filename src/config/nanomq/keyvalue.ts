@@ -52,6 +52,7 @@ export function readKeyValue(text: string, file: string, report: Report): BlockN
     if (off.some((prefix) => key.startsWith(prefix))) continue;
     placeLine(key, line, root, report);
   }
+  placeBridgeRules(lines, root);
   placeUsers(lines, root, report);
   switchBridges(lines, root, report);
   return root;
@@ -254,6 +255,7 @@ function placeHook({ at, value }: Line, root: BlockNode, key: string, report: Re
 // ---- bridges
 
 const BRIDGE_NEEDLESS = /^(?:quic_.*|parallel)$/;
+const BRIDGE_RULE = /^bridge\.mqtt\.([^.]{1,200})\.(forwards|subscription)\.(\d+)\.(\w+)$/;
 const BRIDGE_SECONDS = /^(?:keepalive|backoff_max)$/;
 
 function placeBridge(line: Line, root: BlockNode, key: string, report: Report): void {
@@ -262,11 +264,8 @@ function placeBridge(line: Line, root: BlockNode, key: string, report: Report): 
   const [, name, item] = found;
   const { at, value } = line;
   const bridge = child(child(child(root, 'bridges', at), 'mqtt', at), name, at);
-  const rule = /^(forwards|subscription)\.(\d+)\.(\w+)$/.exec(item);
-  if (rule !== null)
-    ruleAt(bridge, rule[1], Number(rule[2]), at).fields.set(rule[3], { at, value: textAsNode(value, at) });
-  else if (item === 'bridge_mode') return;
-  else if (BRIDGE_NEEDLESS.test(item)) report.cosmetic(at, key);
+  if (item === 'bridge_mode' || BRIDGE_RULE.test(key)) return;
+  if (BRIDGE_NEEDLESS.test(item)) report.cosmetic(at, key);
   else if (item === 'address') put(bridge, 'server', value, at);
   else if (BRIDGE_SECONDS.test(item) && /^\d+$/.test(value)) put(bridge, item, `${value}s`, at);
   else if (item.endsWith('.user_property')) {
@@ -290,15 +289,18 @@ function textAsNode(value: string, at: Position): Node {
     : { kind: 'scalar', value: number, text: value, quoted: typeof number === 'string', at };
 }
 
-/** Rules are numbered from 1 on, in any order. */
-function ruleAt(bridge: BlockNode, list: string, index: number, at: Position): BlockNode {
-  const before = bridge.fields.get(list)?.value;
-  const items = before?.kind === 'list' ? [...before.items] : [];
-  const position = Math.min(Math.max(index, 1) - 1, items.length);
-  const known = items[position];
-  if (known?.kind === 'block') return known;
-  const made = blockNode(at);
-  items[position] = made;
-  bridge.fields.set(list, { at, value: { kind: 'list', items, at } });
-  return made;
+/** Lines with the same number form one rule. Rules are sorted by number; gaps are allowed. */
+function placeBridgeRules(lines: Lines, root: BlockNode): void {
+  const fields = [...lines].flatMap(([key, line]) => {
+    const found = key.includes(FORBIDDEN_KEY) ? null : BRIDGE_RULE.exec(key);
+    return found === null ? [] : [{ ...line, name: found[1], list: found[2], number: Number(found[3]), key: found[4] }];
+  });
+  const rules = new Map<string, BlockNode>();
+  for (const { at, value, name, list, number, key } of fields.sort((a, b) => a.number - b.number)) {
+    const id = `${name}.${list}.${number}`;
+    const rule = rules.get(id) ?? blockNode(at);
+    if (!rules.has(id)) append(child(child(child(root, 'bridges', at), 'mqtt', at), name, at), list, rule, at);
+    rules.set(id, rule);
+    rule.fields.set(key, { at, value: textAsNode(value, at) });
+  }
 }

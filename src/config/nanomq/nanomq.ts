@@ -2,6 +2,7 @@
 // sees the tree. Called by config/load.ts for every file and by converting.ts: a nanomq.conf starts unchanged. What
 // cannot be taken over is warned about with its line; keys that simply have no effect are `ignored` rows of the schema.
 // Sources: NanoMQ 0.25.6, its documentation and example.
+import { DATABASES } from '../schema/rules.ts';
 import type { Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
 import { type BlockNode, blockNode, joinPath, type Member } from '../text/node.ts';
@@ -67,8 +68,9 @@ function dropValues(tree: BlockNode, path: readonly string[], sink: Sink): Block
 
 /** Keys that only files written for NanoMQ have. */
 const OWN_KEYS: readonly (readonly string[])[] = [
-  ...['system', 'sqlite', 'rules', 'plugin', 'exchange_client', 'parquet', 'authorization'].map((key) => [key]),
+  ...['system', 'sqlite', 'plugin', 'exchange_client', 'parquet', 'authorization'].map((key) => [key]),
   ...['property_size', 'retry_interval', 'await_rel_timeout', 'batch_resend', 'session'].map((key) => ['mqtt', key]),
+  ...['repub', ...DATABASES].map((key) => ['rules', key]),
   ['auth', 'cache'],
   ['bridges', 'mqtt', 'cache'],
   ['bridges', 'mqtt', 'nodes'],

@@ -10,7 +10,7 @@ export function change(block: BlockNode, path: readonly string[], edit: (member:
   const [name, ...rest] = path;
   if (name === '*') {
     let tree = block;
-    for (const key of block.fields.keys()) tree = change(tree, [key, ...rest], edit);
+    for (const key of block.fields.keys()) if (key !== '*') tree = change(tree, [key, ...rest], edit);
     return tree;
   }
   const member = block.fields.get(name);

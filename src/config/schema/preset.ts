@@ -61,7 +61,8 @@ export function withPreset<T>(key: Key<T>): Key<T> {
 function presetOf(node: Node): string | null {
   if (node.kind !== 'block') return null;
   const value = node.fields.get('preset')?.value;
-  return value?.kind === 'scalar' && Object.hasOwn(PRESETS, value.text) ? value.text : null;
+  const name = value?.kind === 'scalar' ? value.text.toLowerCase() : '';
+  return Object.hasOwn(PRESETS, name) ? name : null;
 }
 
 function filled(node: BlockNode, preset: Preset, known: object): BlockNode {

@@ -103,7 +103,7 @@ const REPUBS = block(
 );
 
 /** NanoMQ's rules that write to a database. */
-const DATABASES: ReadonlySet<string> = new Set(['sqlite', 'mysql', 'postgresql', 'timescaledb']);
+export const DATABASES: ReadonlySet<string> = new Set(['sqlite', 'mysql', 'postgresql', 'timescaledb']);
 
 export interface CheckedRules {
   readonly named: ReadonlyMap<string, ValueOf<typeof RULE>>;

@@ -1,8 +1,9 @@
 // The keys of upstreams, pools of servers for proxies: each once, with type, default and text. Data for schema.ts; to
 // add a key, add a row here and its name in code to proxy/proxy.ts, then run `make docs`. Sources: NGINX's upstream
 // module, whose defaults are kept where they suit MQTT.
+import { maskUrl } from '../values.ts';
 import { block, list, named, optional } from './blocks.ts';
-import { duration, flag, int, text, word } from './keys.ts';
+import { duration, flag, int, masked, text, word } from './keys.ts';
 import { checkBind, TLS_CLIENT } from './listeners.ts';
 import { checkTemplate } from './template.ts';
 
@@ -90,11 +91,14 @@ export const UPSTREAMS = named(
             check: checkBind,
           }),
           path: text({ default: '', text: 'With type file: the file.', example: '/etc/tidegate/servers.json' }),
-          url: text({
-            default: '',
-            text: 'With type http: the document. With type consul: the address of its HTTP API.',
-            example: 'http://127.0.0.1:8500',
-          }),
+          url: masked(
+            maskUrl,
+            text({
+              default: '',
+              text: 'With type http: the document. With type consul: the address of its HTTP API.',
+              example: 'http://127.0.0.1:8500',
+            }),
+          ),
           token: text({
             default: null,
             secret: true,
