@@ -228,4 +228,47 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     await page.getByRole('button', { name: 'Change bridge rules-engine' }).click();
     expect(await form.getByLabel('Preset').inputValue()).toBe('ekuiper');
   });
+
+  test('adding a user under a taken name is refused', async () => {
+    const page = await console('Security');
+    const form = page.getByRole('dialog');
+    for (const outcome of ['User twice added.', 'This name is taken.']) {
+      await page.getByRole('button', { name: 'Add a user' }).click();
+      await form.getByLabel('Name').fill('twice');
+      await form.getByLabel('Password').fill('long-enough');
+      await form.getByRole('button', { name: 'Save' }).click();
+      await page.getByText(outcome).waitFor();
+    }
+  }, 60_000);
+
+  test('a change or reload that is not fully applied names what is left', async () => {
+    const page = await console('Configuration');
+    await page.getByRole('button', { name: 'Change listeners.tcp.bind' }).click();
+    await page.getByLabel('listeners.tcp.bind', { exact: true }).fill(`127.0.0.1:${remote.port}`);
+    await page.getByRole('button', { name: 'Apply' }).click();
+    await page.getByText(/Could not be applied: listeners/).waitFor();
+    const json = { code: 209, data: { failed: [], need_restart: ['persistence'] } };
+    await page.route('**/reload', (route) => route.fulfill({ json }));
+    await page.getByRole('button', { name: 'Reload the file' }).click();
+    await page.getByText('Requires a restart: persistence').waitFor();
+    expect(await page.getByText(/^Applied|file reloaded/).count()).toBe(0);
+  }, 60_000);
+
+  test('a page opened in a background tab loads its data', async () => {
+    const page = await console('Configuration');
+    await page.addInitScript('Object.defineProperty(document, "hidden", { value: true })');
+    await page.reload();
+    await page.getByText('http_server.port', { exact: true }).waitFor();
+  }, 60_000);
+
+  test('a failed logout shows the error instead of the login page', async () => {
+    const page = await console('Configuration');
+    await page.route('**/logout', (route) => route.fulfill({ status: 503, json: { message: 'too busy' } }), {
+      times: 1,
+    });
+    await page.getByRole('button', { name: 'Log out' }).click();
+    await page.getByText('You are still logged in: too busy').waitFor();
+    await page.getByRole('button', { name: 'Log out' }).click();
+    await page.getByRole('button', { name: 'Log in' }).waitFor();
+  }, 60_000);
 });

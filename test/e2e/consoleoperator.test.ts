@@ -181,6 +181,11 @@ describe.skipIf(why !== null)(`what operators set up${why === null ? '' : `: ${w
     await dialog.getByLabel('Roles').fill('sender');
     await dialog.getByRole('button', { name: 'Save', exact: true }).click();
     await page.getByRole('cell', { name: 'pumps', exact: true }).waitFor();
+    await page.getByRole('button', { name: 'Add a group' }).click();
+    await dialog.getByLabel('Name', { exact: true }).fill('pumps');
+    await dialog.getByRole('button', { name: 'Save', exact: true }).click();
+    await dialog.getByText('This name is taken.').waitFor();
+    await dialog.getByRole('button', { name: 'Cancel' }).click();
 
     await page.getByRole('button', { name: 'Users', exact: true }).click();
     await page.getByRole('button', { name: 'Add an MQTT user' }).click();

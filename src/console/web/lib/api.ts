@@ -109,10 +109,12 @@ export async function login(credentials: Readonly<Record<string, string>>): Prom
 export async function logout(): Promise<void> {
   try {
     await call('POST', '/logout');
-  } finally {
-    left.set(true);
-    me.set(null);
+  } catch (error) {
+    // After any other failure the session is still valid.
+    if (!(error instanceof ApiError && error.status === 401)) throw error;
   }
+  left.set(true);
+  me.set(null);
 }
 
 /** A value in a path or query. */

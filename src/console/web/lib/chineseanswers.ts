@@ -42,6 +42,7 @@ export const ANSWERS: Readonly<Record<string, string>> = {
   'too many replays are running': '正在运行的回放过多',
   'no such upstream or server': '没有这个上游或服务器',
   'the body did not arrive in time': '请求体未及时到达',
+  'replace *** with the real secret': '请将 *** 替换为真实的密码或密钥',
   'reloaded, but not fully applied': '已读取，但未全部生效',
   'too many event streams are open': '打开的事件流过多',
   'too many tests at once': '同时进行的测试过多',

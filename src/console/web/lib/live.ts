@@ -230,14 +230,13 @@ export function useLoaded<T>(load: () => Promise<T>, key: string, everyMs = 0): 
   useEffect(() => {
     let current = true;
     const run = (): void => {
-      if (document.hidden) return;
       load().then(
         (value) => current && setState({ value, error: null }),
         (error: unknown) => current && setState((before) => ({ value: before.value, error })),
       );
     };
     run();
-    const timer = everyMs > 0 ? setInterval(run, everyMs) : null;
+    const timer = everyMs > 0 ? setInterval(() => document.hidden || run(), everyMs) : null;
     return () => {
       current = false;
       if (timer !== null) clearInterval(timer);

@@ -10,7 +10,7 @@ import { useStore } from '../lib/store.ts';
 import { answerText, language, t } from '../lib/words.ts';
 import { KeepCheck } from '../ui/keepcheck.tsx';
 import { Button, Check, Empty, Failed, IconButton, Panel, SearchBox } from '../ui/parts.tsx';
-import { attempt, tell } from '../ui/toast.tsx';
+import { tell } from '../ui/toast.tsx';
 
 type Staged = ReadonlyMap<string, string>;
 
@@ -100,16 +100,28 @@ interface Outcome {
   readonly text: string;
 }
 
+interface ReloadReply {
+  readonly data?: { readonly failed?: readonly string[]; readonly need_restart?: readonly string[] };
+}
+
+/** Shows what has not taken effect, or `done` if everything has. */
+function tellApplied({ data }: ReloadReply, done: string): void {
+  const { failed = [], need_restart: pending = [] } = data ?? {};
+  if (failed.length > 0) tell(t('Could not be applied: {n}', { n: failed.join(', ') }), true);
+  if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
+  if (failed.length + pending.length === 0) tell(done);
+}
+
 function StagedBar({ staged, onDone, onDrop }: { staged: Staged; onDone: () => void; onDrop: () => void }) {
   const keep = useStore(keeping) === true;
   const [outcome, setOutcome] = useState<Outcome | null>(null);
   const send = (check: boolean): void => {
     const body = { values: Object.fromEntries(staged), ...(check ? { check: true } : {}) };
-    call('POST', check ? '/config' : kept('/config'), body).then(
-      () => {
+    call<ReloadReply>('POST', check ? '/config' : kept('/config'), body).then(
+      (reply) => {
         setOutcome(check ? { good: true, text: t('These values are valid.') } : null);
         if (!check) {
-          tell(keep ? t('Applied and saved.') : t('Applied until the next restart.'));
+          tellApplied(reply, keep ? t('Applied and saved.') : t('Applied until the next restart.'));
           onDone();
         }
       },
@@ -184,6 +196,13 @@ function Section({
   );
 }
 
+function reloadFile(): Promise<void> {
+  return call<ReloadReply>('POST', '/reload').then(
+    (reply) => tellApplied(reply, t('Configuration file reloaded.')),
+    (error: unknown) => tell(textOf(error), true),
+  );
+}
+
 export function ConfigurationPage() {
   const config = useLoaded(() => fetchData<Readonly<Record<string, unknown>>>('/config'), 'config');
   const keys = useLoaded(loadKeys, 'keys');
@@ -207,9 +226,6 @@ export function ConfigurationPage() {
     else next.set(path, value);
     setStaged(next);
   };
-  const reread = (): void => {
-    void attempt(() => call('POST', '/reload'), t('Configuration file reloaded.')).then(config.reload);
-  };
   return (
     <>
       <div class="bar">
@@ -217,7 +233,7 @@ export function ConfigurationPage() {
         <Check label={t('Only changed from default')} value={only} onValue={setOnly} />
         <span class="spring" />
         {can('admin') && (
-          <Button icon="refresh" onClick={reread}>
+          <Button icon="refresh" onClick={() => void reloadFile().then(config.reload)}>
             {t('Reload the file')}
           </Button>
         )}

@@ -3,7 +3,7 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { ACL_TYPES, type Acl, type MqttGroup, type MqttRole, type MqttUser, namesOf, usesOf } from '../lib/accounts.ts';
-import { call, escaped } from '../lib/api.ts';
+import { ApiError, call, escaped } from '../lib/api.ts';
 import { bindForm } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
 import { type Closing, SaveFooter, SecretField, useSave } from '../ui/form.tsx';
@@ -61,7 +61,7 @@ export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: 
   const [groups, setGroups] = useState(namesOf(user?.groups).join('\n'));
   const [enabled, setEnabled] = useState(user?.disabled !== true);
   const send = (name: string): Promise<unknown> =>
-    call('PUT', `/mqtt/users/${escaped(name)}`, {
+    put(`/mqtt/users/${escaped(name)}`, user === null, {
       ...(password === '' ? {} : { password }),
       ...(clientId === (user?.clientid ?? '') ? {} : { clientid: clientId.trim() }),
       roles: usesOf(roles, 'rolename', user?.roles),
@@ -99,7 +99,7 @@ export function MqttGroupDialog({ group, ...closing }: Closing & { readonly grou
   const [roles, setRoles] = useState(namesOf(group?.roles).join('\n'));
   const [members, setMembers] = useState(namesOf(group?.clients).join('\n'));
   const send = (name: string): Promise<unknown> =>
-    call('PUT', `/mqtt/groups/${escaped(name)}`, {
+    put(`/mqtt/groups/${escaped(name)}`, group === null, {
       roles: usesOf(roles, 'rolename', group?.roles),
       clients: usesOf(members, 'username', group?.clients),
     });
@@ -187,7 +187,7 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
     (role?.acls ?? [EMPTY_ACL]).map((acl) => ({ ...acl, priority: String(acl.priority ?? '') })),
   );
   const send = (name: string): Promise<unknown> =>
-    call('PUT', `/mqtt/roles/${escaped(name)}`, {
+    put(`/mqtt/roles/${escaped(name)}`, role === null, {
       acls: acls.map(({ priority, topic, ...acl }) => ({
         ...acl,
         topic: topic.trim(),
@@ -216,4 +216,20 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
       </Button>
     </Frame>
   );
+}
+
+/** PUT also overwrites, so a new entry is looked up first: the list on the page may be filtered or cut short. */
+async function put(path: string, isNew: boolean, body: object): Promise<void> {
+  if (isNew && (await exists(path))) throw new Error(t('This name is taken.'));
+  await call('PUT', path, body);
+}
+
+async function exists(path: string): Promise<boolean> {
+  try {
+    await call('GET', path);
+    return true;
+  } catch (error) {
+    if (error instanceof ApiError && error.status === 404) return false;
+    throw error;
+  }
 }

@@ -43,6 +43,13 @@ function roles(): readonly (readonly [UserRole, string])[] {
   ];
 }
 
+/** PUT also overwrites, so the name of a new user is looked up first. */
+async function putUser(name: string, isNew: boolean, body: object): Promise<void> {
+  if (isNew && (await call<Users>('GET', '/users')).data.some(({ username }) => username === name))
+    throw new Error(t('This name is taken.'));
+  await call('PUT', kept(`/users/${escaped(name)}`), body);
+}
+
 /** @param user null for a new one */
 function UserDialog({ user, onClose, onSaved }: Closing & { readonly user: WebUser | null }) {
   const [name, setName] = useState(user?.username ?? '');
@@ -58,7 +65,7 @@ function UserDialog({ user, onClose, onSaved }: Closing & { readonly user: WebUs
     event.preventDefault();
     const body = { role, ...(password === '' ? {} : { password }) };
     const notice = user === null ? t('User {n} added.', { n: name }) : t('User {n} changed.', { n: name });
-    save(call('PUT', kept(`/users/${escaped(name.trim())}`), body), notice);
+    save(putUser(name.trim(), user === null, body), notice);
   };
   return (
     <Dialog title={user === null ? t('Add a user') : t('User {n}', { n: user.username })} onClose={onClose}>

@@ -2,7 +2,7 @@
 // logged in.
 import type { ComponentType } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { fetchData, left, logout, type Me, me, reachable } from '../lib/api.ts';
+import { fetchData, left, logout, type Me, me, reachable, textOf } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
 import { heardAt, Live, link, useLoaded } from '../lib/live.ts';
 import { hrefOf, place } from '../lib/route.ts';
@@ -27,7 +27,7 @@ import { TopicsPage } from '../pages/topics.tsx';
 import { Icon, Mark } from './icons.tsx';
 import { IconButton } from './parts.tsx';
 import { Switches } from './switches.tsx';
-import { Notices } from './toast.tsx';
+import { Notices, tell } from './toast.tsx';
 
 interface PageRow {
   readonly id: string;
@@ -108,9 +108,7 @@ function Header({ user }: { readonly user: Me }) {
         <b>{user.username}</b>
         <span>{t(user.role)}</span>
       </span>
-      {user.via === 'session' && (
-        <IconButton icon="out" label={t('Log out')} onClick={() => void logout().catch(() => {})} />
-      )}
+      {user.via === 'session' && <IconButton icon="out" label={t('Log out')} onClick={leave} />}
     </header>
   );
 }
@@ -196,4 +194,8 @@ export function App() {
       <Notices />
     </>
   );
+}
+
+function leave(): void {
+  logout().catch((error: unknown) => tell(t('You are still logged in: {n}', { n: textOf(error) }), true));
 }
