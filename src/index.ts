@@ -13,6 +13,7 @@ import { Gateway } from './gateway/gateway.ts';
 import { checkHooks, type GatewayHooks } from './gateway/hooks.ts';
 import type { ProgramTransports } from './gateway/programtransport.ts';
 import type { Hold, Publication } from './mqtt/message.ts';
+import { isMessageProperty } from './mqtt/messageproperty.ts';
 import type { Qos } from './mqtt/packet.ts';
 import type { Properties } from './mqtt/property.ts';
 import { IMPLEMENTATION_SPECIFIC_ERROR } from './mqtt/reason.ts';
@@ -199,6 +200,7 @@ export class EmbeddedGateway {
     while (this.held !== null) await this.held;
     const bytes = typeof payload === 'string' ? Buffer.from(payload) : payload;
     const { qos = 0, retain = false, properties = null } = options;
+    if (properties !== null) checkProperties(properties);
     this.gateway.turn.enter();
     let outcome: ReturnType<LocalClient['publish']>;
     try {
@@ -333,4 +335,12 @@ function sourceOf(source: GatewaySource): Pick<Parameters<typeof loadConfig>[0],
   if ('hocon' in source) return { text: { text: source.hocon, dialect: 'hocon' } };
   if ('toml' in source) return { text: { text: source.toml, dialect: 'toml' } };
   return { text: { text: JSON.stringify(source.tree), dialect: 'hocon' } };
+}
+
+/** Throws GatewayError CLI-USAGE for a property that a message cannot carry. */
+function checkProperties(properties: Properties): void {
+  for (const [name, value] of Object.entries(properties)) {
+    if (value !== undefined && !isMessageProperty(name, value))
+      throw new GatewayError('CLI-USAGE', `invalid message property: ${JSON.stringify(name)}`);
+  }
 }

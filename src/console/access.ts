@@ -11,7 +11,7 @@ import { type Answer, fail } from './answer.ts';
 import { type HttpSettings, type MatchesHash, ROLES, type Role, type WebUser } from './console.ts';
 import { TokenChecker, type TokenOwner } from './jwt.ts';
 import { LoginLimiter } from './limiter.ts';
-import { type KeptLogins, LoginSessions, sameText } from './login.ts';
+import { BY_TOKEN, type KeptLogins, LoginSessions, sameText } from './login.ts';
 import { Passwords } from './passwords.ts';
 import type { Caller, RequestHead } from './route.ts';
 import { asText } from './text.ts';
@@ -131,17 +131,16 @@ export class WebAccess {
     const found = await this.passwords.find(this.settings().users, username, password, isLocked);
     if (found === 'busy') return fail('unavailable', 'too many logins at once', '', { 'retry-after': '1' });
     if (found === 'none') return isLocked() ? this.lockedNow(asking) : this.refused(asking, 'credentials', 'password');
-    this.limiter.succeeded(asking.remote);
     return found;
   }
 
   /** Tells later whether a caller would still be let in as he was: for answers that stay open. */
-  ticket(asking: RequestHead, { username, via, lifeMs }: Caller): () => boolean {
+  ticket(asking: RequestHead, { username, via, lifeMs, trust = '' }: Caller): () => boolean {
     if (via === 'socket') return () => true;
     if (via === 'open') return () => isOpen(this.settings());
     if (via === 'jwt') {
       const endMs = this.clock.mono() + (lifeMs ?? 0);
-      return () => this.settings().jwt !== null && this.clock.mono() < endMs;
+      return () => this.holds(username, trust) && this.clock.mono() < endMs;
     }
     const token = this.tokenOf(asking);
     const session = via === 'session' && token !== null ? this.sessions.peek(token) : undefined;
@@ -152,9 +151,9 @@ export class WebAccess {
     return () => credentials !== null && this.holds(username, credentials);
   }
 
-  /** Whether a user still has the credentials that something was opened with; "" = opened with a token. */
+  /** Whether a user still has the credentials that something was opened with, or its token is still trusted. */
   private holds(username: string, credentials: string): boolean {
-    if (credentials === '') return true;
+    if (credentials.startsWith(BY_TOKEN)) return this.tokens.trusts(credentials, this.settings().jwt);
     const current = this.settings().users.find((user) => user.username === username);
     return current !== undefined && sameText(this.credentialsOf(current), credentials);
   }
@@ -227,7 +226,6 @@ export class WebAccess {
     if (waitSeconds > 0) return this.locked(waitSeconds);
     const owner = jwt === null ? null : await this.tokens.check(token, jwt);
     if (owner === null) return this.refused(asking, 'token', 'token');
-    this.limiter.succeeded(asking.remote);
     return { ...owner, via: 'jwt' };
   }
 

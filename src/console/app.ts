@@ -155,6 +155,8 @@ export class App {
 
   /** The gate in front of the router: well-formed targets only, and not too many at once. */
   private receive(toApp: RequestListener, incoming: IncomingMessage, outgoing: ServerResponse): void {
+    // The connection may have ended while the router was loading: no 'close' would release the slot.
+    if (outgoing.destroyed) return;
     outgoing.on('error', () => {});
     const target = readTarget(incoming.url ?? '');
     if (target === null) {

@@ -17,7 +17,7 @@ import type { ConsoleOptions, HttpSettings } from './console.ts';
 import { ControlSocket } from './controlsocket.ts';
 import { EventFeed } from './events.ts';
 import { LoginFile } from './keptlogins.ts';
-import { addressText, Listening, SERVER_OPTIONS } from './listening.ts';
+import { addressText, Listening, oneAtATime, SERVER_OPTIONS } from './listening.ts';
 import type { ProcessMetrics } from './process.ts';
 import type { ApiRoute } from './route.ts';
 import { allRoutes } from './routes.ts';
@@ -74,9 +74,9 @@ export class HttpServer implements Service {
   async start(): Promise<void> {
     const settings = this.options.settings();
     this.refuseOpenServer(settings);
-    if (settings.authType === 'jwt' && settings.jwt !== null) await this.access.tokens.prepare(settings.jwt);
+    if (settings.authType === 'jwt' && settings.jwt !== null) this.access.tokens.prepare(settings.jwt);
     await this.takeUpLogins();
-    const listener = this.whenAsked(() => this.app.listener(this.routes));
+    const listener = oneAtATime(this.whenAsked(() => this.app.listener(this.routes)));
     const server =
       settings.tls === null ? createServer(SERVER_OPTIONS, listener) : await this.tlsServer(settings.tls, listener);
     server.timeout = SILENT_MS;

@@ -2,12 +2,13 @@
 // access.ts. The library is loaded at the first token. Only asymmetric algorithms: a public key must never serve as a
 // shared secret (RFC 8725 3.1). Source: RFC 7519. A token needs `exp`; its role is the claim `role`, viewer when it has
 // none.
-import { createPublicKey, type KeyObject } from 'node:crypto';
+import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { readRegularFile } from '../base/regularfile.ts';
 import type { JwtSettings, Role } from './console.ts';
 import { ROLES } from './console.ts';
+import { BY_TOKEN } from './login.ts';
 
 /** Clocks of issuer and gateway may differ by this many seconds. */
 const TOLERANCE_SECONDS = 30;
@@ -19,20 +20,22 @@ export interface TokenOwner {
   readonly role: Role;
   /** How long the token still holds, in milliseconds. */
   readonly lifeMs: number;
+  /** Digest of the key, issuer and audience that the token was checked against. */
+  readonly trust: string;
 }
 
 export class TokenChecker {
   private readonly clock: Clock;
   private keyFile: string | null = null;
-  private key: Promise<KeyObject> | null = null;
+  private key: KeyObject | null = null;
 
   constructor(clock: Clock) {
     this.clock = clock;
   }
 
   /** Reads the key now, so that a wrong file is known at the start. Throws GatewayError AUTH-SOURCE. */
-  async prepare(settings: JwtSettings): Promise<void> {
-    await this.keyOf(settings.publicKeyFile);
+  prepare(settings: JwtSettings): void {
+    this.keyOf(settings.publicKeyFile);
   }
 
   /** Drops the key, so that the next token reads the file again. */
@@ -44,7 +47,8 @@ export class TokenChecker {
   async check(token: string, settings: JwtSettings): Promise<TokenOwner | null> {
     const { jwtVerify } = await import('jose');
     try {
-      const { payload } = await jwtVerify(token, await this.keyOf(settings.publicKeyFile), {
+      const trust = this.trustOf(settings);
+      const { payload } = await jwtVerify(token, this.keyOf(settings.publicKeyFile), {
         algorithms: ALGORITHMS,
         clockTolerance: TOLERANCE_SECONDS,
         currentDate: new Date(this.clock.now()),
@@ -55,27 +59,38 @@ export class TokenChecker {
       // A role that is not ours is a mistake of the issuer, not a viewer.
       const role = payload.role === undefined ? 'viewer' : ROLES.find((known) => known === payload.role);
       const lifeMs = Math.max(0, (payload.exp ?? 0) * 1000 - this.clock.now());
-      return role === undefined ? null : { username: payload.sub ?? 'token', role, lifeMs };
+      return role === undefined ? null : { username: payload.sub ?? 'token', role, lifeMs, trust };
     } catch {
       return null;
     }
   }
 
-  private keyOf(file: string): Promise<KeyObject> {
+  /** Whether the `trust` of a TokenOwner still applies. False while the key cannot be read. */
+  trusts(trust: string, settings: JwtSettings | null): boolean {
+    try {
+      return settings !== null && trust === this.trustOf(settings);
+    } catch {
+      return false;
+    }
+  }
+
+  private trustOf({ publicKeyFile, issuer, audience }: JwtSettings): string {
+    const key = this.keyOf(publicKeyFile).export({ type: 'spki', format: 'pem' });
+    const text = JSON.stringify([key, issuer, audience]);
+    return BY_TOKEN + createHash('sha256').update(text).digest('base64');
+  }
+
+  private keyOf(file: string): KeyObject {
     if (this.key === null || this.keyFile !== file) {
-      this.keyFile = file;
-      const key = readKey(file);
-      this.key = key;
       // A file that cannot be read is tried again with the next token.
-      key.catch(() => {
-        if (this.key === key) this.key = null;
-      });
+      this.key = readKey(file);
+      this.keyFile = file;
     }
     return this.key;
   }
 }
 
-async function readKey(file: string): Promise<KeyObject> {
+function readKey(file: string): KeyObject {
   try {
     return createPublicKey(readRegularFile(file));
   } catch (error) {

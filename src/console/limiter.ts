@@ -16,6 +16,7 @@ interface Entry {
   locked: boolean;
 }
 
+/** A success clears nothing: otherwise one valid account would allow unlimited guesses at the others. */
 export class LoginLimiter {
   private readonly clock: Clock;
   private readonly entries = new Map<string, Entry>();
@@ -47,12 +48,6 @@ export class LoginLimiter {
     entry.locked = true;
     entry.until = nowMs + LOCK_MS;
     return true;
-  }
-
-  succeeded(address: string): void {
-    const key = ownerOf(address);
-    const entry = this.entries.get(key);
-    if (entry !== undefined && !entry.locked) this.entries.delete(key);
   }
 
   private forgetOldest(): void {

@@ -1,6 +1,6 @@
 // A node:http or node:https server that is bound: limits of every HTTP server of the gateway, binding, and an end that
 // does not wait for peers who say nothing. Used by http.ts and metricsserver.ts.
-import type { Server } from 'node:http';
+import type { RequestListener, Server } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { GatewayError } from '../base/errors.ts';
@@ -29,6 +29,31 @@ function peerKey({ remoteAddress, remotePort }: Socket): string {
   return addressText(remoteAddress ?? '', remotePort ?? 0);
 }
 
+/** Pipelined requests that may wait on one connection. Node.js itself sets no limit while they are unanswered. */
+const MAX_PIPELINED = 64;
+
+/**
+ * Passes a pipelined request on only once the responses before it are sent. A response that is still queued when its
+ * connection ends never emits 'close', so anything acquired for it would leak.
+ */
+export function oneAtATime(listener: RequestListener): RequestListener {
+  const queues = new WeakMap<Socket, { length: number }>();
+  return (incoming, outgoing) => {
+    const { socket } = incoming;
+    if (outgoing.socket !== null) {
+      listener(incoming, outgoing);
+      return;
+    }
+    const queue = queues.get(socket) ?? { length: 0 };
+    queues.set(socket, queue);
+    if (++queue.length > MAX_PIPELINED) socket.destroy();
+    outgoing.once('socket', () => {
+      queue.length--;
+      if (!socket.destroyed) listener(incoming, outgoing);
+    });
+  };
+}
+
 export class Listening {
   readonly server: Server | TlsServer;
   readonly port: number;
@@ -44,7 +69,7 @@ export class Listening {
     this.port = port;
     this.most = most;
     server.on('connection', (socket: Socket) => this.admit(socket));
-    server.on('request', (incoming, outgoing) => {
+    const count = oneAtATime((incoming, outgoing) => {
       this.active++;
       const place = this.open.get(peerKey(incoming.socket));
       if (place !== undefined) place.requests++;
@@ -54,6 +79,7 @@ export class Listening {
         this.cutIfDone();
       });
     });
+    server.on('request', count);
   }
 
   /**

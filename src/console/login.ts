@@ -11,13 +11,15 @@ const MAX_OF_USER = 16;
 const IDLE_MS = 30 * 60_000;
 const LIFE_MS = 12 * 3600_000;
 const TOKEN_BYTES = 32;
+/** Prefix of the credentials of a session that was opened with a JWT. */
+export const BY_TOKEN = 'jwt:';
 
 export interface LoginSession {
   readonly username: string;
   readonly role: Role;
   /** What the page has to send as X-CSRF-Token with every change. */
   readonly csrf: string;
-  /** Hash of the credentials it was opened with: a changed password ends it. Empty for one opened with a token. */
+  /** Hash of the credentials it was opened with: a changed password, or JWT key, issuer or audience, ends it. */
   readonly credentials: string;
 }
 interface Entry {
@@ -63,8 +65,7 @@ export class LoginSessions {
     const [wallMs, monoMs] = [this.clock.now(), this.clock.mono()];
     const all: KeptLogins['sessions'][number][] = [];
     for (const [key, { session, endsMs, usedMs }] of this.entries) {
-      // One that was opened with a token would outlive a change of the key that the token was checked with.
-      if (monoMs > endsMs || monoMs - usedMs > IDLE_MS || session.credentials === '') continue;
+      if (monoMs > endsMs || monoMs - usedMs > IDLE_MS || session.credentials.startsWith(BY_TOKEN)) continue;
       // To the minute, so that reading pages does not change the file each time.
       const usedAt = Math.floor((wallMs - (monoMs - usedMs)) / 60_000) * 60_000;
       all.push({ key, ...session, endsAt: Math.round((wallMs + endsMs - monoMs) / 1000) * 1000, usedAt });
@@ -78,7 +79,7 @@ export class LoginSessions {
     for (const { key, endsAt, usedAt, username, role, csrf, credentials } of kept.slice(0, MAX_SESSIONS)) {
       const leftMs = endsAt - wallMs;
       const idleMs = Math.max(0, wallMs - usedAt);
-      if (!(leftMs > 0) || idleMs > IDLE_MS || credentials === '') continue;
+      if (!(leftMs > 0) || idleMs > IDLE_MS || credentials.startsWith(BY_TOKEN)) continue;
       const session = { username, role, csrf, credentials };
       this.entries.set(key, { session, endsMs: monoMs + Math.min(leftMs, LIFE_MS), usedMs: monoMs - idleMs });
     }

@@ -17,13 +17,15 @@ export class OpenStreams {
 
   /** @param mayRead asked again and again while the response is open */
   watch(response: ServerResponse, mayRead: () => boolean): void {
+    if (response.destroyed) return;
     this.streams.set(response, mayRead);
     response.once('close', () => this.forget(response));
     this.timer ??= this.clock.every(LOOK_MS, () => this.look());
   }
 
   private look(): void {
-    for (const [response, mayRead] of this.streams) if (!mayRead()) response.end();
+    // Not end(): a download that is cut short must not look complete.
+    for (const [response, mayRead] of this.streams) if (!mayRead()) response.destroy();
   }
 
   private forget(response: ServerResponse): void {

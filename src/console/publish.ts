@@ -6,6 +6,7 @@ import { strictBase64 } from '../base/base64.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Broker, PublishOutcome } from '../broker/broker.ts';
 import type { Hold } from '../mqtt/message.ts';
+import { isMessageProperty } from '../mqtt/messageproperty.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { type Answer, CODES, data, done, fail, isObject } from './answer.ts';
@@ -131,6 +132,8 @@ function readProperties(value: Json | undefined): Read<Properties | null> {
       default:
         return bad(`unknown property ${key}`, at);
     }
+    if (!Object.entries(found).every(([name, read]) => isMessageProperty(name, read)))
+      return bad(`${key} is too long or contains U+0000`, at);
   }
   return { value: found };
 }

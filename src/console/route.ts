@@ -12,6 +12,8 @@ export interface Caller {
   readonly via: 'open' | 'basic' | 'jwt' | 'session' | 'socket';
   /** Of a token: how long it still holds, in milliseconds. */
   readonly lifeMs?: number;
+  /** For a token: see TokenOwner. */
+  readonly trust?: string;
 }
 
 /** What is known of a request before anything of its body is read. */

@@ -23,7 +23,7 @@ async function login(access: WebAccess, audit: Audit, call: Call): Promise<Answe
     const owner = await access.fromToken(asking, token);
     if ('status' in owner) return owner;
     audit.loggedIn(owner.username, asking.remote);
-    return opened(access.sessions.open(owner.username, owner.role, '', owner.lifeMs), asking.secure);
+    return opened(access.sessions.open(owner.username, owner.role, owner.trust, owner.lifeMs), asking.secure);
   }
   if (typeof username !== 'string' || typeof password !== 'string') return fail('missing', 'username and password');
   const user = await access.checkPassword(asking, username, password);

@@ -11,6 +11,8 @@ const MAX_KEYS = 256;
 const MAX_VALUE = 8192;
 /** A path of keys as `--set` takes it. */
 const KEY = /^[A-Za-z0-9_-]{1,64}(\.[A-Za-z0-9_-]{1,64}){0,11}$/;
+/** A secret, or a URL with credentials, as GET /config shows it. */
+const MASKED = /^\*{3}$|[:/]\*{3}@/;
 
 type Values = Map<string, string | number | boolean>;
 
@@ -28,6 +30,7 @@ function readValues(document: JsonObject): Values | Answer {
       return fail('value', 'only single values can be set', pointer);
     }
     if (String(value).length > MAX_VALUE) return fail('value', `longer than ${MAX_VALUE} characters`, pointer);
+    if (MASKED.test(String(value))) return fail('value', 'replace *** with the real secret', pointer);
     read.set(key, value);
   }
   return read;

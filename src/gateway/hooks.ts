@@ -7,9 +7,9 @@ import { GatewayError } from '../base/errors.ts';
 import type { BrokerEvent, ClientView, Engine, LocalReceiver } from '../broker/broker.ts';
 import type { Alter, Altered } from '../delivery/delivery.ts';
 import type { Publication } from '../mqtt/message.ts';
+import { isMessageProperty } from '../mqtt/messageproperty.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
-import { isTopicName } from '../mqtt/topic.ts';
 
 /** A message that was accepted; the bytes are its own. */
 export interface PublishedMessage {
@@ -180,22 +180,7 @@ function replacement(answer: object, message: PublishedMessage): Altered | null 
 /** Whether these can be properties of a PUBLISH: an encoder must not meet anything else. */
 function areProperties(properties: unknown): properties is Properties {
   if (typeof properties !== 'object' || properties === null) return false;
-  return Object.entries(properties).every(([name, value]) => {
-    if (name === 'payloadFormatIndicator') return value === 0 || value === 1;
-    if (name === 'messageExpiryInterval') return Number.isInteger(value) && value >= 0 && value <= 0xffff_ffff;
-    if (name === 'contentType') return isText(value);
-    if (name === 'responseTopic') return isText(value) && isTopicName(value);
-    if (name === 'correlationData') return value instanceof Uint8Array && value.length <= 65_535;
-    return name === 'userProperties' && Array.isArray(value) && value.length <= 1000 && value.every(isPair);
-  });
-}
-
-function isPair(value: unknown): boolean {
-  return Array.isArray(value) && value.length === 2 && isText(value[0]) && isText(value[1]);
-}
-
-function isText(value: unknown): value is string {
-  return typeof value === 'string' && !value.includes('\0') && Buffer.byteLength(value) <= 65_535;
+  return Object.entries(properties).every(([name, value]) => isMessageProperty(name, value));
 }
 
 function messageOf(publication: Publication): PublishedMessage {

@@ -28,6 +28,15 @@ function cookieOf(reply: Reply): string {
 }
 
 describe('Basic credentials', () => {
+  test('valid requests between guesses do not prevent the lock', async () => {
+    const { server } = await stage();
+    for (let i = 0; i < 10; i++) {
+      expect((await ask(server.port, 'GET', '/api/v4/me', { user: VIEWER })).status).toBe(200);
+      await ask(server.port, 'GET', '/api/v4/me', { user: { ...ADMIN, password: `guess${i}` } });
+    }
+    expect((await ask(server.port, 'GET', '/api/v4/me')).status).toBe(429);
+  });
+
   test('a request without credentials is asked for them with code 104', async () => {
     const { server } = await stage();
     for (const [method, where] of [
@@ -322,6 +331,28 @@ describe('bearer tokens', () => {
     expect(found.json.data).toMatchObject({ username: 'ann', via: 'session' });
   });
 
+  test.each(['key', 'issuer', 'audience'])(
+    'a new %s ends sessions and cuts streams of earlier tokens',
+    async (what) => {
+      const made = await jwtStage();
+      const { port } = made.server;
+      const jwt = made.settings.jwt ?? expect.unreachable();
+      const body = { token: await token({}) };
+      const cookie = cookieOf(await ask(port, 'POST', '/api/v4/login', { user: null, body }));
+      const status = async () => (await ask(port, 'GET', '/api/v4/me', { user: null, headers: { cookie } })).status;
+      const headers = { authorization: `Bearer ${body.token}` };
+      const stream = await fetch(`http://127.0.0.1:${port}/api/v4/events`, { headers });
+      await made.server.reload();
+      expect(await status()).toBe(200);
+      const other = generateKeyPairSync('ec', { namedCurve: 'P-256' }).publicKey;
+      if (what === 'key') await writeFile(jwt.publicKeyFile, other.export({ type: 'spki', format: 'pem' }));
+      else made.settings = { ...made.settings, jwt: { ...jwt, [what]: 'other' } };
+      await made.server.reload();
+      expect(await status()).toBe(401);
+      await expect(stream.text()).rejects.toThrow('terminated');
+    },
+  );
+
   test('a server does not start when the key cannot be read', async () => {
     const made = new ConsoleStage();
     const jwt = { publicKeyFile: '/nonexistent/key.pem', issuer: null, audience: null };
@@ -331,6 +362,17 @@ describe('bearer tokens', () => {
 });
 
 describe('time', () => {
+  test('a streamed response whose reader loses access does not look complete', async () => {
+    const clock = new FakeClock();
+    const made = await new ConsoleStage({ clock }).start();
+    stages.push(made);
+    const headers = { authorization: basic(VIEWER) };
+    const stream = await fetch(`http://127.0.0.1:${made.server.port}/api/v4/events`, { headers });
+    made.settings = { ...made.settings, users: [ADMIN] };
+    clock.advance(2000);
+    await expect(stream.text()).rejects.toThrow('terminated');
+  });
+
   test('a session that is not used for half an hour ends, one in use does not', async () => {
     const clock = new FakeClock();
     const { LoginSessions } = await import('../../src/console/login.ts');

@@ -491,3 +491,31 @@ test('the body of a login has five seconds', async () => {
   expect(statusOf(await answer)).toBe(408);
   await timed.stop();
 });
+
+describe('pipelined requests', () => {
+  const get = (where: string): string => `GET ${where} HTTP/1.1\r\nHost: x\r\nAuthorization: ${basic(ADMIN)}\r\n\r\n`;
+
+  test.each(['/', '/healthz', '/api/v4/events'])('for %s hold nothing once their connection is gone', async (where) => {
+    const { port } = stage.server;
+    for (let i = 0; i < 4; i++) await raw(port, get('/api/v4/events') + get(where).repeat(40), /\r\n\r\n/);
+    await expect.poll(async () => (await ask(port, 'GET', '/metrics')).text).toMatch(/http_requests_running 0$/m);
+    expect(statusOf(await raw(port, get(where), /\r\n\r\n/))).toBe(200);
+  });
+
+  test('do not delay a stop once their connection is gone', async () => {
+    const silent = raw(stage.server.port, 'GET');
+    await raw(stage.server.port, get('/api/v4/events') + get('/'), /retry/);
+    await ask(stage.server.port, 'GET', '/healthz');
+    await stage.server.stop(3_600_000);
+    expect(await silent).toBe('');
+  });
+
+  test('are all answered, even more than limit_conn', async () => {
+    const text = await raw(stage.server.port, `${get('/').repeat(40)}GET / HTTP/1.0\r\n\r\n`);
+    expect(text.match(/HTTP\/1.1 200/g)).toHaveLength(41);
+  });
+
+  test('lose their connection when too many wait', async () => {
+    expect(await raw(stage.server.port, get('/api/v4/events') + get('/').repeat(100))).not.toContain('<p>hi');
+  });
+});

@@ -5,7 +5,7 @@ import path from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { nullLog } from '../../src/base/log.ts';
 import { LoginFile } from '../../src/console/keptlogins.ts';
-import { LoginSessions } from '../../src/console/login.ts';
+import { BY_TOKEN, LoginSessions } from '../../src/console/login.ts';
 import { FakeClock } from '../harness/clock.ts';
 
 let folder: string;
@@ -27,7 +27,7 @@ test('a session goes on after a restart with what is left of its time, one of a 
   const clock = new FakeClock();
   const before = new LoginSessions(clock);
   const { token, session } = before.open('alice', 'admin', 'hash');
-  const byToken = before.open('bob', 'viewer', '');
+  const byToken = before.open('bob', 'viewer', `${BY_TOKEN}key`);
   clock.advance(10 * MINUTE);
   const after = restarted(before, clock.now());
   expect(after.find(token)).toEqual(session);

@@ -36,13 +36,6 @@ test('failures of more than a minute ago are forgotten', () => {
   expect(limiter.waitSeconds('a')).toBe(0);
 });
 
-test('a success forgets the failures before it', () => {
-  const limiter = new LoginLimiter(new FakeClock());
-  failTimes(limiter, 'a', 9);
-  limiter.succeeded('a');
-  expect(failTimes(limiter, 'a', 9)).toEqual(new Array(9).fill(false));
-});
-
 test('five thousand addresses push the oldest out of the table and no newer one', () => {
   const limiter = new LoginLimiter(new FakeClock());
   failTimes(limiter, 'first', 10);

@@ -172,3 +172,18 @@ test.each(['subscribe', 'unsubscribe', 'subscribe_batch'])('POST /mqtt/%s does n
   const reply = await publish({}, where);
   expect([reply.status, reply.json.code]).toEqual([404, 102]);
 });
+
+test('properties that MQTT cannot carry are refused', async () => {
+  stage.settings = { ...stage.settings, maxBodyBytes: 0 };
+  const long = 'é'.repeat(32_768);
+  const texts = [long, 'a\0'].flatMap((text) => [
+    { content_type: text },
+    { user_properties: { a: text } },
+    { user_properties: { [text]: 'a' } },
+  ]);
+  for (const properties of [...texts, { correlation_data: long }])
+    expect((await publish({ topic: 't', payload: '', properties })).status).toBe(400);
+  expect(stage.broker.published).toEqual([]);
+  const properties = { content_type: 'a'.repeat(65_535), correlation_data: '\0' };
+  expect((await publish({ topic: 't', payload: '', properties })).status).toBe(200);
+});

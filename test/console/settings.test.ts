@@ -203,3 +203,11 @@ test('bridges are told with their counters, and a change of state by itself', as
   await until(/event: bridge\ndata: .*"state":"removed"/);
   sent.destroy();
 });
+
+test.each(['***', 'https://user:***@host/new', 'https://***@host'])(
+  'the masked value %s is not stored',
+  async (url) => {
+    const reply = await ask(await started(), 'POST', '/api/v4/config', { body: { values: { 'webhook.url': url } } });
+    expect([reply.status, reply.json.pointer]).toEqual([400, '/values/webhook.url']);
+  },
+);

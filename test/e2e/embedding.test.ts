@@ -87,6 +87,14 @@ describe('embedded gateway', () => {
     expect(() => createGateway({ tree: { mqtt: { max_qos: 9 } } })).toThrow(/max_qos/);
   });
 
+  it('refuses properties that MQTT cannot carry', async () => {
+    gateway = createGateway({ tree: { listeners: { tcp: { bind: '127.0.0.1:0' } } } });
+    await gateway.start();
+    for (const properties of [{ contentType: 'a'.repeat(70_000) }, { responseTopic: '#' }])
+      await expect(gateway.publish('a', 'x', { properties })).rejects.toThrow(Object.keys(properties)[0]);
+    await gateway.publish('a', 'x', { properties: { contentType: 'a', responseTopic: undefined } });
+  });
+
   it('refuses what is no topic name and what is no topic filter', async () => {
     gateway = createGateway({ tree: { listeners: { tcp: { bind: '127.0.0.1:0' } } } });
     await gateway.start();
