@@ -38,6 +38,10 @@ export class Fetcher {
   private lastHold: Hold | null = null;
   /** All subscriptions were granted in the session that the remote keeps. */
   private subscribed = false;
+  /** SUBSCRIBE packets of this connection that await their SUBACK. */
+  private unanswered = 0;
+  /** Removed filters that the remote session may still have; each stays here until its UNSUBACK. */
+  private readonly removed = new Set<string>();
 
   /** @param loops tells what has crossed this bridge before, and marks what crosses it now */
   constructor(options: MqttBridgeOptions, parts: MqttParts, warn: Log, loops: Loops) {
@@ -65,19 +69,21 @@ export class Fetcher {
   change(options: MqttBridgeOptions, remote: Remote | null): void {
     const before = this.rules;
     this.take(options);
-    if (remote === null) return;
     const wanted = new Set(options.subscription.map((rule) => rule.remoteTopic));
-    for (const { options: rule } of before) if (!wanted.has(rule.remoteTopic)) remote.unsubscribe(rule.remoteTopic);
-    this.subscribe(remote);
+    for (const { options: rule } of before) if (!wanted.has(rule.remoteTopic)) this.remove(remote, rule.remoteTopic);
+    if (remote !== null) this.subscribe(remote);
   }
 
   /** A connection is open. `resumed`: what the remote has granted before is still there. */
   attach(remote: Remote, resumed: boolean): void {
     if (!resumed || !this.subscribed) this.subscribe(remote);
+    for (const topicFilter of this.removed) this.remove(remote, topicFilter);
     this.transparent?.attach(this.filterSink(remote));
   }
 
   detach(): void {
+    if (this.unanswered > 0) this.subscribed = false;
+    this.unanswered = 0;
     this.transparent?.detach();
   }
 
@@ -109,7 +115,8 @@ export class Fetcher {
         const rule: FetchRule | undefined = rules[identifier - 1];
         if (rule?.takes(publication.topic) === true) code = Math.max(code, this.accept(rule, publication));
       }
-      return code;
+      // A kept session may hold messages with the identifiers of an earlier list of rules.
+      if (code >= 0) return code;
     }
     for (const rule of rules) {
       if (rule.takes(publication.topic)) return this.accept(rule, publication);
@@ -189,8 +196,16 @@ export class Fetcher {
     }
   }
 
+  private remove(remote: Remote | null, topicFilter: string): void {
+    this.removed.add(topicFilter);
+    remote?.unsubscribe(topicFilter, () => this.removed.delete(topicFilter));
+  }
+
   private ask(remote: Remote, wanted: SubscriptionRequest, identifier: number, rule: FetchRule | null): void {
+    this.removed.delete(wanted.topicFilter);
+    this.unanswered++;
     remote.subscribe(wanted, identifier, (reasonCode) => {
+      this.unanswered--;
       const refused = reasonCode >= 0x80 ? reasonText(reasonCode) : null;
       if (rule !== null) rule.refused = refused;
       if (refused === null) return;
@@ -208,7 +223,7 @@ export class Fetcher {
         this.ask(remote, { topicFilter, qos, noLocal: true, retainAsPublished: true, retainHandling: 0 }, 0, null);
       },
       unsubscribe: (topicFilter: string) => {
-        if (!ruled(topicFilter)) remote.unsubscribe(topicFilter);
+        if (!ruled(topicFilter)) this.remove(remote, topicFilter);
       },
     };
   }

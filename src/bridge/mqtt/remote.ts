@@ -185,10 +185,10 @@ export class Remote implements OutLink {
     this.requests.ask((packetId) => this.send(subscribePacket(this.options, packetId, request, identifier)), done);
   }
 
-  unsubscribe(topicFilter: string): void {
+  unsubscribe(topicFilter: string, done: () => void): void {
     const send = (packetId: number): void =>
       this.send({ type: UNSUBSCRIBE, packetId, topicFilters: [topicFilter], properties: null });
-    this.requests.ask(send, ignore);
+    this.requests.ask(send, done);
   }
 
   // ---- OutLink
@@ -378,5 +378,3 @@ export class Remote implements OutLink {
     this.requests.clear();
   }
 }
-
-function ignore(): void {}

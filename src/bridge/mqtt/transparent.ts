@@ -32,8 +32,7 @@ export class Transparent {
   /** A connection is open: it is told everything. */
   attach(sink: FilterSink): void {
     this.sink = sink;
-    this.known.clear();
-    this.look();
+    this.look(true);
   }
 
   detach(): void {
@@ -57,11 +56,12 @@ export class Transparent {
     if (this.timer !== null || this.sink === null) return;
     this.timer = this.clock.after(EVERY_MS, () => {
       this.timer = null;
-      this.look();
+      this.look(false);
     });
   }
 
-  private look(): void {
+  /** @param all whether filters that were subscribed to before are sent again */
+  private look(all: boolean): void {
     const { sink, known } = this;
     if (sink === null) return;
     const wanted = new Map<string, Qos>();
@@ -77,7 +77,7 @@ export class Transparent {
       sink.unsubscribe(topicFilter);
     }
     for (const [topicFilter, qos] of wanted) {
-      if (known.get(topicFilter) === qos) continue;
+      if (!all && known.get(topicFilter) === qos) continue;
       known.set(topicFilter, qos);
       sink.subscribe(topicFilter, qos);
     }

@@ -106,15 +106,16 @@ export class LoopTrial {
     const at = this.held.findIndex(
       ({ message }) => Buffer.compare(message.payload, subject?.payload ?? message.payload) === 0,
     );
-    const [one] = this.held.splice(at < 0 ? 0 : at, 1);
-    if (one === undefined) {
+    // Older messages of the topic go first, to keep the order.
+    const released = this.held.splice(0, at + 1);
+    if (released.length === 0) {
       this.end();
       return;
     }
-    this.heldBytes -= one.message.bytes;
+    for (const one of released) this.heldBytes -= one.message.bytes;
     this.asked = true;
     this.wait(ANSWER_MS, () => this.end());
-    this.user.letGo(one);
+    for (const one of released) this.user.letGo(one);
   }
 
   private wait(ms: number, then: () => void): void {

@@ -1,13 +1,19 @@
 // A bridge to a remote broker against a scripted remote: connecting, both directions, store and forward, loops, malice.
+
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { GatewayError } from '../../../src/base/errors.ts';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { encodeSpooled } from '../../../src/bridge/mqtt/spool.ts';
+import { Transparent } from '../../../src/bridge/mqtt/transparent.ts';
+import { LoopTrial } from '../../../src/bridge/mqtt/trial.ts';
+import type { SubscriptionView } from '../../../src/broker/broker.ts';
+import { encodePacket } from '../../../src/codec/packet.ts';
 import { encodePublish } from '../../../src/codec/publish.ts';
 import type { Hold } from '../../../src/mqtt/message.ts';
-import { DISCONNECT, PINGREQ, PUBREL, SUBSCRIBE, UNSUBSCRIBE } from '../../../src/mqtt/packet.ts';
+import { DISCONNECT, PINGREQ, PUBREL, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE } from '../../../src/mqtt/packet.ts';
 import type { StoredSession } from '../../../src/store/store.ts';
+import { FakeClock } from '../../harness/clock.ts';
 import {
   MqttBench,
   message,
@@ -17,6 +23,7 @@ import {
   PUBACK,
   PUBCOMP,
   PUBREC,
+  type RemoteCall,
 } from '../../harness/mqttremote.ts';
 
 let benches: MqttBench[] = [];
@@ -1084,4 +1091,83 @@ describe('as mosquitto has it', () => {
     expect((await call.publish()).payload).toBe('small');
     expect(b.dropped('too-large')).toBe(1);
   });
+});
+
+describe('a session that the remote has kept', () => {
+  const KEPT = {
+    protoVer: 5,
+    cleanStart: false,
+    subscription: [mqttSubscription('a/#'), mqttSubscription('b/#')],
+  } as const;
+  async function resume(b: MqttBench, call: RemoteCall, meanwhile = (): void => {}): Promise<RemoteCall> {
+    await b.clock.advanceAsync(10);
+    call.drop();
+    await b.state('retrying');
+    meanwhile();
+    await b.clock.advanceAsync(5000);
+    const next = await b.connected(null, true);
+    await b.clock.advanceAsync(10);
+    return next;
+  }
+
+  test('delivers its backlog although the rules have other identifiers now', async () => {
+    const b = bench(KEPT);
+    const call = await b.connected(null, true);
+    call.message('b/1', 'moved', 1, 7, { subscriptionIdentifiers: [1] });
+    await call.packet(PUBACK);
+    expect(b.broker.seen()).toEqual(['b/1 moved']);
+  });
+
+  test('is asked to drop a rule that was removed offline until it confirms', async () => {
+    const b = bench(KEPT);
+    const removals = (call: RemoteCall) => call.drain().packets.filter((packet) => packet.type === UNSUBSCRIBE);
+    const fewer = mqttOptions({ ...KEPT, subscription: [mqttSubscription('a/#')] });
+    const second = await resume(b, await b.connected(), () => void b.bridge.change(fewer));
+    expect(removals(second)).toMatchObject([{ topicFilters: ['b/#'] }]);
+    const third = await resume(b, second);
+    const [{ packetId }] = removals(third);
+    third.send(encodePacket(5, { type: UNSUBACK, packetId, reasonCodes: [0], properties: null }));
+    expect(removals(await resume(b, third))).toEqual([]);
+  });
+
+  test('gets the subscriptions again that it had not confirmed', async () => {
+    const b = bench(KEPT);
+    const second = await resume(b, await b.connected());
+    expect(second.drain().packets.map(({ type }) => type)).toEqual([SUBSCRIBE, SUBSCRIBE]);
+  });
+
+  test('loses a transparent filter whose last subscriber left while the bridge was offline', () => {
+    const local = [
+      { topicFilter: 'stays', qos: 0 },
+      { topicFilter: 'goes', qos: 0 },
+    ] as SubscriptionView[];
+    const transparent = new Transparent({ onEvent: () => () => {}, subscriptions: () => local }, new FakeClock());
+    transparent.attach({ subscribe: () => {}, unsubscribe: () => {} });
+    transparent.detach();
+    local.pop();
+    const sent: string[] = [];
+    transparent.attach({
+      subscribe: (filter) => sent.push(`+${filter}`),
+      unsubscribe: (filter) => sent.push(`-${filter}`),
+    });
+    expect(sent).toEqual(['-goes', '+stays']);
+  });
+});
+
+test('a topic that is tested for a loop keeps its order', () => {
+  const clock = new FakeClock();
+  const sent: string[] = [];
+  const trial = new LoopTrial(
+    clock,
+    { letGo: (one) => sent.push(String(one.message.payload)), proven: () => {} },
+    () => 0,
+  );
+  const held = (text: string) =>
+    ({ message: message('t', text), topic: 't', qos: 0, retain: false, rule: 0, hold: null }) as const;
+  trial.start(held('A'));
+  trial.take(held('B'));
+  clock.advance(700);
+  trial.take(held('A'));
+  clock.advance(10_000);
+  expect(sent).toEqual(['A', 'B', 'A']);
 });
