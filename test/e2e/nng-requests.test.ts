@@ -72,6 +72,17 @@ describe('type req', () => {
     { local_topic = "rpc/+/ask", timeout = 200ms, qos = 1, response_topic = "answers/{1}" },
     { local_topic = "framed/#", frame = topic, nng_delimiter = ":" } ] }`;
 
+  test('a request whose Response Topic is outside response_filter is dropped and counted', async () => {
+    gateway = await testGateway(CONF.replace('timeout = 200ms', 'response_filter = "answers/open/#"'));
+    await peer('req', 'r', (bytes, start, end, answer) => answer(bytes.subarray(start, end)));
+    const { ask, client } = await requester();
+    const first = ask('rpc/k/ask', 'forged', { responseTopic: 'answers/valve' });
+    await client.publishAsync('rpc/k/ask', 'fine', { qos: 1, properties: { responseTopic: 'answers/open/k' } });
+    expect(await first).toMatchObject({ topic: 'answers/open/k', text: 'fine' });
+    expect(await ask('rpc/k/ask', 'default')).toMatchObject({ topic: 'answers/k' });
+    expect(gateway.gateway.bridges.get('req', 'r')?.rules[0].dropped).toEqual({ denied: 1 });
+  });
+
   test('a reply goes to the Response Topic with the Correlation Data', async () => {
     gateway = await testGateway(CONF);
     await peer('req', 'r', (bytes, start, end, answer) => answer(Buffer.from(`re:${bytes.subarray(start, end)}`)));

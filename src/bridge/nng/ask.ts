@@ -7,6 +7,7 @@ import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillTemplate, parseTemplate, wildcardCount } from '../../mqtt/template.ts';
+import { matches } from '../../mqtt/topic.ts';
 import type { SpSocket } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RequestOptions, RuleView } from '../bridge.ts';
 import { DROPS, RuleCounters } from '../counters.ts';
@@ -83,6 +84,11 @@ export class NngAsk {
     const topic = responseTopic(rule, publication);
     if (topic === '') {
       counters.drop('no-response-topic');
+      return;
+    }
+    // The requester chooses this topic, but the reply is published with the rights of the bridge.
+    if (publication.properties?.responseTopic === topic && !matches(rule.responseFilter, topic)) {
+      counters.drop('denied');
       return;
     }
     const correlationData = publication.properties?.correlationData;

@@ -218,6 +218,12 @@ export const REQUEST = block(
       check: (topic) => (topic === '' ? null : checkTopicName(topic.replace(/\{(?:topic|[1-9][0-9]{0,2})\}/g, 'x'))),
       example: 'rpc/{1}/response',
     }),
+    response_filter: text({
+      default: '#',
+      text: 'Topic filter that the Response Topic of a request must match; other requests are dropped.',
+      check: checkRuleFilter,
+      example: 'response/#',
+    }),
     qos: QOS('QoS of the reply.'),
   },
   { unknown: 'error', text: 'One rule.' },
