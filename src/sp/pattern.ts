@@ -23,9 +23,8 @@ export interface PipeView {
 
 /** One peer as a pattern uses it. */
 export interface SpPeer extends PipeView {
-  /** Where the last message ends in all that was sent to this peer: what settled() takes. */
-  readonly position: number;
-  settled(position: number): 'waiting' | 'taken' | 'lost';
+  /** The receipt of the last message sent to this peer. */
+  receipt(): Receipt;
   /** Whether a body of `bytes` would leave now. */
   takes(bytes: number): boolean;
   /** Whether a body of `bytes` would be queued or sent rather than dropped. */

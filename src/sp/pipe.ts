@@ -12,7 +12,7 @@ import { CountingSink } from './countingsink.ts';
 import { FrameQueue } from './framequeue.ts';
 import { appendFrames } from './frames.ts';
 import { MessageWriter } from './messagewriter.ts';
-import type { PipeView, SpPeer } from './pattern.ts';
+import type { PipeView, Receipt, SpPeer } from './pattern.ts';
 import type { Framing, PipeContext } from './pipeowner.ts';
 import { PipeReader } from './pipereader.ts';
 
@@ -51,6 +51,8 @@ export class Pipe implements SpPeer, Flushable {
   /** Bytes of all messages that were ever sent here, and how many of them the transport has taken. */
   private sentBytes = 0;
   private takenBytes = 0;
+  /** How often drop_oldest has made room. Dropped messages do not count in `sentBytes`. */
+  private evictions = 0;
   /** The turn in which the window was exceeded last, and by how much it may be there. */
   private overTurn = -1;
   private overBytes = 0;
@@ -107,15 +109,18 @@ export class Pipe implements SpPeer, Flushable {
     this.reader.start(connection);
   }
 
-  /** Where the last message ends in all that was sent here: what settled() asks about. */
-  get position(): number {
-    return this.sentBytes;
-  }
-
-  /** What became of everything up to `position`. */
-  settled(position: number): 'waiting' | 'taken' | 'lost' {
-    if (position <= this.takenBytes) return 'taken';
-    return this.state === 'closed' ? 'lost' : 'waiting';
+  /** The receipt of the last message. A queued one counts as lost once the queue has dropped any since. */
+  receipt(): Receipt {
+    const { sentBytes, evictions } = this;
+    const queued = this.queue.frames > 0;
+    const refused = queued && this.dropping;
+    return {
+      state: () => {
+        if (refused || (queued && evictions !== this.evictions)) return 'lost';
+        if (sentBytes <= this.takenBytes) return 'taken';
+        return this.state === 'closed' ? 'lost' : 'waiting';
+      },
+    };
   }
 
   /** Whether a body of `bytes` would go out now: nothing waits before it, and the transport has not much left to do. */
@@ -283,14 +288,15 @@ export class Pipe implements SpPeer, Flushable {
     else if (this.dropping || queue.bytes + total > sendBuffer) {
       if (overflow !== 'drop_oldest') {
         this.dropping = true;
-        this.takenBytes += total;
+        this.sentBytes -= total;
         this.countDrops(1);
         return;
       }
       let count = 0;
       const before = queue.bytes;
       for (; queue.frames > 0 && queue.bytes + total > sendBuffer; count++) queue.dropHead();
-      this.takenBytes += before - queue.bytes;
+      this.sentBytes -= before - queue.bytes;
+      this.evictions++;
       this.countDrops(count);
     }
     queue.reserve(total);

@@ -67,6 +67,27 @@ describe('native socket on the wire', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
+  test.each(['drop_oldest', 'drop_newest'] as const)(
+    '%s never reports a message as taken because of drops',
+    async (overflow) => {
+      const pub = await open('pub0', { overflow, sendBuffer: 200_000 });
+      const peer = await greeted(pub, HELLO.sub);
+      const send = () => {
+        sendText(pub.socket, 'x'.repeat(50_000));
+        return pub.socket.receipt();
+      };
+      // In one turn: the peer cannot read meanwhile.
+      const receipts = Array.from({ length: 400 }, send);
+      const states = () => receipts.map((receipt) => receipt.state());
+      await expect.poll(states, { timeout: 10_000 }).not.toContain('waiting');
+      await pub.socket.stop(5000);
+      await peer.closed();
+      expect(states()).toContain('lost');
+      expect(states()[0]).toBe('taken');
+      expect(states().filter((state) => state === 'taken').length).toBeLessThanOrEqual(peer.bytes.length / 50_008);
+    },
+  );
+
   test('pub0 greets at once and frames a message', async () => {
     const pub = await open('pub0');
     const peer = raw(pub.port);

@@ -16,6 +16,11 @@ import type { Spool, SpooledFrame } from './spool.ts';
 
 /** How often is looked whether spooled frames have left: a crash within that time sends them again. */
 const LOOK_MS = 20;
+/**
+ * The spool frees frames only from the front, so one that a stalled peer holds keeps all later ones. It waits again
+ * when this many bytes have overtaken it.
+ */
+const OVERTAKEN_BYTES = 16 << 20;
 const NO_BYTES = new Uint8Array(0);
 
 interface Waiting {
@@ -29,6 +34,8 @@ interface Waiting {
 interface Handed {
   readonly waiting: Waiting;
   readonly receipt: Receipt;
+  /** The `doneBytes` of the spool beyond which the peer counts as stalled. */
+  readonly stalledAt: number;
 }
 
 export interface BacklogOptions {
@@ -47,6 +54,8 @@ export class FrameBacklog {
   keeps = false;
   /** Whether the socket drops by itself what a peer has no room for: then frames wait here until there is room. */
   paced = false;
+  /** Whether the publisher of a frame in memory waits until a peer's transport has it, not only the peer's queue. */
+  confirms = false;
   socket: SpSocket | null = null;
   private readonly options: BacklogOptions;
   private readonly waiting = new Fifo<Waiting>();
@@ -87,7 +96,7 @@ export class FrameBacklog {
 
   /** Frames that the spool keeps, those included that are on their way. */
   get spooledFrames(): number {
-    return this.spooledCount + this.handed.length;
+    return this.spooledCount + this.handed.filter(({ waiting }) => waiting.spooled !== null).length;
   }
 
   /** Takes a frame into memory; `hold` is done when it has been handed to a peer. */
@@ -160,6 +169,7 @@ export class FrameBacklog {
     this.look();
     this.timer?.cancel();
     this.timer = null;
+    for (const { waiting } of this.handed.reverse()) this.waiting.unshift(waiting);
     for (let next = this.waiting.shift(); next !== undefined; next = this.waiting.shift()) {
       if (next.spooled !== null) continue;
       next.counters.drop('stopped');
@@ -179,10 +189,10 @@ export class FrameBacklog {
     if (socket === null || (this.paced && !socket.ready(frame.length))) return false;
     if (!socket.send(NO_BYTES, frame, 0, frame.length)) return false;
     this.take(next);
-    if (next.spooled !== null) this.handedOver(next, socket);
     counters.forwarded.value++;
     counters.bytes.value += payloadBytes;
-    next.hold?.done();
+    if (next.spooled !== null || (this.confirms && next.hold !== null)) this.handedOver(next, socket);
+    else next.hold?.done();
     return true;
   }
 
@@ -194,7 +204,8 @@ export class FrameBacklog {
   }
 
   private handedOver(waiting: Waiting, socket: SpSocket): void {
-    this.handed.push({ waiting, receipt: socket.receipt() });
+    const { doneBytes, bytes } = this.options.spool;
+    this.handed.push({ waiting, receipt: socket.receipt(), stalledAt: doneBytes + bytes + OVERTAKEN_BYTES });
     if (this.soon) return;
     // A connection that takes it at once, with the end of this turn, spares the journal the frame.
     this.soon = true;
@@ -218,18 +229,23 @@ export class FrameBacklog {
   private look(): void {
     const still: Handed[] = [];
     const lost: Waiting[] = [];
+    const confirmed: Hold[] = [];
     for (const one of this.handed) {
       const state = one.receipt.state();
-      const { spooled } = one.waiting;
-      if (state === 'waiting') still.push(one);
-      else if (state === 'lost') lost.push(one.waiting);
+      const { spooled, hold } = one.waiting;
+      const stalled = this.options.spool.doneBytes > one.stalledAt;
+      if (state === 'waiting' && !stalled) still.push(one);
+      else if (state !== 'taken') lost.push(one.waiting);
       else if (spooled !== null) this.options.spool.done(spooled);
+      else if (hold !== null) confirmed.push(hold);
     }
     this.handed = still;
     for (const waiting of lost.reverse()) {
       this.waiting.unshift(waiting);
-      this.spooledCount++;
+      if (waiting.spooled === null) this.bytes += waiting.frame.length;
+      else this.spooledCount++;
     }
+    for (const hold of confirmed) hold.done();
     if (lost.length > 0) this.drain();
     if (this.handed.length > 0) this.lookLater();
   }

@@ -160,15 +160,11 @@ export class NngOut implements Forwarding {
     }
     const away = this.link.away;
     if (this.options.spool > 0 && rule.options.qos > 0 && (kept || away || backlog.spooling)) {
-      if (this.keepInSpool(rule, { head, bytes, start, end }, from, qos)) {
-        if (!away) backlog.drain();
-        return;
-      }
-    } else if (away && !backlog.keeps) {
-      rule.counters.drop('no-peer');
-      return;
-    }
-    this.keepInMemory(rule, { head, bytes, start, end }, from, qos);
+      const frame = { head, bytes, start, end };
+      if (!this.keepInSpool(rule, frame, from, qos)) this.keepInMemory(rule, frame, from, qos);
+      if (!away) backlog.drain();
+    } else if (away && !backlog.keeps) rule.counters.drop('no-peer');
+    else this.keepInMemory(rule, { head, bytes, start, end }, from, qos);
   }
 
   /**
@@ -267,6 +263,7 @@ export class NngOut implements Forwarding {
 
   private policy(): void {
     const { type, overflow, spool } = this.options;
+    this.backlog.confirms = spool > 0 && this.spool.durable;
     this.backlog.paced = overflow !== 'block';
     // What is published to nobody is gone, as with any publisher; a pipeline waits for its worker.
     this.backlog.keeps = spool > 0 || (type !== 'pub' && overflow === 'block');

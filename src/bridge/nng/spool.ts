@@ -19,6 +19,8 @@ const FORMAT = 1;
 const HEAD_BYTES = 7;
 /** What an object and its places in queues cost, so that a bound in bytes bounds small frames too. */
 const FRAME_COST = 150;
+/** How rule -1 is stored: a frame from a gateway rule, for a bridge without `forwards`. */
+const NO_RULE = 0xffff;
 
 const NO_FRAME = Buffer.alloc(0);
 
@@ -42,13 +44,16 @@ function decode({ sequence, bytes: stored }: SpoolEntry): SpooledFrame | null {
   if (bytes.length < HEAD_BYTES || bytes[0] !== FORMAT) return null;
   const frame = bytes.subarray(HEAD_BYTES);
   const payloadBytes = Math.min(bytes.readUInt32BE(3), frame.length);
-  return { sequence, frame, payloadBytes, rule: bytes.readUInt16BE(1), done: false };
+  const rule = bytes.readUInt16BE(1);
+  return { sequence, frame, payloadBytes, rule: rule === NO_RULE ? -1 : rule, done: false };
 }
 
 /** The frames of one bridge, oldest first. */
 export class Spool {
   /** Memory of all frames that are not done. */
   bytes = 0;
+  /** Total memory of the frames that were sent or dropped; only rises. */
+  doneBytes = 0;
   damaged = 0;
   private readonly keeping: Keeping;
   private readonly frames = new Fifo<SpooledFrame>();
@@ -88,7 +93,7 @@ export class Spool {
     const payloadBytes = end - start;
     const bytes = Buffer.allocUnsafeSlow(HEAD_BYTES + head.length + payloadBytes);
     bytes[0] = FORMAT;
-    bytes.writeUInt16BE(Math.min(rule, 0xffff), 1);
+    bytes.writeUInt16BE(rule < 0 ? NO_RULE : Math.min(rule, NO_RULE), 1);
     bytes.writeUInt32BE(payloadBytes, 3);
     copyBytes(head, 0, bytes, HEAD_BYTES, head.length);
     copyBytes(body, start, bytes, HEAD_BYTES + head.length, payloadBytes);
@@ -102,7 +107,9 @@ export class Spool {
   done(frame: SpooledFrame): void {
     if (frame.done) return;
     frame.done = true;
-    this.bytes -= spoolCost(frame.frame.length);
+    const cost = spoolCost(frame.frame.length);
+    this.bytes -= cost;
+    this.doneBytes += cost;
     this.trim();
   }
 

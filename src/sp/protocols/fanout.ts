@@ -47,7 +47,7 @@ export class Fanout {
   }
 
   receipt(): Receipt {
-    return receiptOf(this.host.peers.slice());
+    return receiptOf(this.host.peers);
   }
 
   /** Everything to one peer, whatever others do: the socket drops where it must. */
@@ -88,10 +88,10 @@ export function readyPeer(host: Host, bytes: number): boolean {
 
 /** The receipt of what was last sent to each of `peers`. */
 export function receiptOf(peers: readonly SpPeer[]): Receipt {
-  const positions = peers.map((peer) => peer.position);
+  const receipts = peers.map((peer) => peer.receipt());
   return {
     state: () => {
-      const states = peers.map((peer, i) => peer.settled(positions[i]));
+      const states = receipts.map((receipt) => receipt.state());
       return states.includes('taken') ? 'taken' : states.includes('waiting') ? 'waiting' : 'lost';
     },
   };

@@ -1,4 +1,5 @@
 // NNG bridge rules: src/bridge/nng/rules.ts against the truth tables of test/vectors.
+
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Compat, SubscriptionOptions } from '../../../src/bridge/bridge.ts';
@@ -6,6 +7,7 @@ import { FrameHead, FrameHeads } from '../../../src/bridge/nng/heads.ts';
 import { buildFrame } from '../../../src/bridge/nng/outgoing.ts';
 import { Extractor, ForwardHead } from '../../../src/bridge/nng/rules.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
+import { taking } from '../../harness/bridges.ts';
 import extractTable from '../../vectors/sp-extract.json' with { type: 'json' };
 import forwardTable from '../../vectors/sp-forward.json' with { type: 'json' };
 
@@ -152,4 +154,10 @@ describe('the cache of frame heads', () => {
     });
     expect(cached).toEqual([true, false, false]);
   });
+});
+
+test('a catch-all rule does not take the frames of another rule that follow in a run', () => {
+  const extractor = new Extractor([taking('a', 'own', '/'), taking('', 'rest', '/')], 'documented');
+  const run = Buffer.from('xxx1a/12');
+  expect([extractor.extract(run, 0, 4), extractor.alike(run, 0, 4, 2)]).toEqual(['match', 1]);
 });

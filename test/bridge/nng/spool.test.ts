@@ -1,15 +1,18 @@
 // What is kept for peers that are not there: src/bridge/nng/spool.ts and bridge/nng/backlog.ts behind bridges over a stub broker.
-import { afterEach, describe, expect, test } from 'vitest';
+
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.ts';
 import type { PubBridgeOptions } from '../../../src/bridge/bridge.ts';
 import { Spool, Spools, spoolCost } from '../../../src/bridge/nng/spool.ts';
 import type { SpoolEntry } from '../../../src/store/store.ts';
 import { BridgeBench, forward, pubBridge } from '../../harness/bridges.ts';
+import { SpoolStub } from '../../harness/mqttremote.ts';
 
 let bench: BridgeBench | null = null;
 afterEach(async () => {
   await bench?.stop();
   bench = null;
+  vi.restoreAllMocks();
 });
 
 async function start(more: Partial<PubBridgeOptions> = {}): Promise<BridgeBench> {
@@ -153,6 +156,11 @@ describe('the journal', () => {
     ]);
     expect(frame(again, 'two').sequence).toBe(kept[1].sequence + 1);
   });
+  test('gives back a frame that belongs to no rule of the bridge', () => {
+    const store = new SpoolStub();
+    new Spool('mqtt:x', store, systemClock, []).put(-1, Buffer.alloc(0), Buffer.from('x'), 0, 1);
+    expect([...new Spool('x', null, systemClock, store.entries).pending()]).toMatchObject([{ rule: -1 }]);
+  });
   test('drops what is left of bridges that are not configured any more', () => {
     told.length = 0;
     base = 0;
@@ -168,4 +176,50 @@ describe('the journal', () => {
     expect(told[1]).toBe('delete nng:push:p Infinity');
     expect([...spools.of({ type: 'push', name: 'p' }).pending()]).toEqual([]);
   });
+});
+
+describe('with overflow = block, a frame too large for a durable spool', () => {
+  function durable(): Promise<BridgeBench> {
+    vi.spyOn(Spool.prototype, 'durable', 'get').mockReturnValue(true);
+    return start({ spool: 100, overflow: 'block' });
+  }
+
+  test('goes to an idle peer', async () => {
+    const b = await durable();
+    const peer = await b.peer('sub0', 'inproc://p-pub');
+    const hold = b.broker.publish('a', 'large', 1);
+    await expect.poll(() => [peer.watch.bodies, hold?.open]).toEqual([['r:large'], false]);
+  });
+  test('is not acknowledged while it waits for a stalled peer, and goes to the next one', async () => {
+    const b = await durable();
+    const stalled = await b.peer('sub0', 'inproc://p-pub');
+    stalled.socket.pause();
+    for (let i = 0; i < 30; i++) b.broker.publish('zero', 'x'.repeat(100_000));
+    const hold = b.broker.publish('a', 'large', 1);
+    await new Promise(setImmediate);
+    expect(hold?.open).toBe(true);
+    await stalled.socket.stop(0);
+    const next = await b.peer('sub0', 'inproc://p-pub');
+    await expect.poll(() => [next.watch.bodies, hold?.open, hold?.outcome]).toEqual([['r:large'], false, 0]);
+  });
+});
+
+test('frames that a stalled peer holds go to another peer, so that the spool can free those behind them', async () => {
+  vi.spyOn(Spool.prototype, 'durable', 'get').mockReturnValue(true);
+  const b = await start({ type: 'push', overflow: 'block', spool: 4 << 20 });
+  const spool = b.spools.of({ type: 'push', name: 'p' });
+  const publish = async (count: number): Promise<void> => {
+    for (let i = 0; i < count; i++) {
+      b.broker.publish('a', 'x'.repeat(200_000), 1);
+      // Frames that find the spool full would bypass it.
+      do await new Promise(setImmediate);
+      while (spool.bytes > 2 << 20);
+    }
+  };
+  (await b.peer('pull0', 'inproc://p-pub')).socket.pause();
+  await b.peer('pull0', 'inproc://p-pub');
+  await publish(20);
+  expect(spool.bytes).toBeGreaterThan(0);
+  await publish(120);
+  await expect.poll(() => spool.bytes).toBe(0);
 });
