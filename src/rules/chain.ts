@@ -19,6 +19,7 @@ export class Chains {
   /** By the clientid of their client. */
   private readonly byClient = new Map<string, Chain>();
   private readonly byNames = new Map<string, Chain>();
+  private lastNumber = 0;
 
   constructor(broker: Pick<Broker, 'attach'>) {
     this.broker = broker;
@@ -37,7 +38,7 @@ export class Chains {
     const known = this.byNames.get(key);
     if (known !== undefined) return known;
     if (this.byNames.size >= MOST_CHAINS) return null;
-    const clientId = names.length === 1 ? `rule:${name}` : `rule:${name}~${this.byNames.size}`;
+    const clientId = names.length === 1 ? `rule:${name}` : `rule:${name}~${++this.lastNumber}`;
     const client = this.broker.attach({ clientId, username: null, kind: 'api', bridge: null, trusted: true });
     const made = { names, client };
     this.byNames.set(key, made);

@@ -6,12 +6,12 @@
 import { Environment, type ParseResult } from '@marcbachmann/cel-js';
 import { writeJson } from '../base/json.ts';
 import { compilePattern } from '../config/pattern.ts';
+import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode } from './loopcost.ts';
 
 const LONGEST_SOURCE = 4096;
 const LIMITS = { maxAstNodes: 1000, maxDepth: 48, maxListElements: 200, maxMapEntries: 200, maxCallArguments: 16 };
 /** Steps of nested comprehensions over one message: some tens of milliseconds. */
 const MOST_STEPS = 200_000;
-const MACROS: ReadonlySet<string> = new Set(['all', 'exists', 'exists_one', 'map', 'filter']);
 
 /** What an expression sees of a message. */
 export interface Scope {
@@ -35,12 +35,6 @@ export interface Expression {
   readonly loops: number;
   /** The value; throws Error with one line that says what is wrong with this message. */
   evaluate(scope: Scope): unknown;
-}
-
-/** One node of the library's syntax tree, as far as it is looked at. */
-interface SyntaxNode {
-  readonly op: string;
-  readonly args: unknown;
 }
 
 /** What is known of a tree once it has been looked through. */
@@ -152,10 +146,6 @@ export class Expressions {
   }
 }
 
-function isNode(value: unknown): value is SyntaxNode {
-  return typeof value === 'object' && value !== null && 'op' in value && 'args' in value;
-}
-
 /** Whether an object that is written out has the one key that the library's objects cannot have. */
 function hasPrototypeKey(entries: unknown): boolean {
   if (!Array.isArray(entries)) return false;
@@ -173,8 +163,10 @@ function fieldOf({ op, args }: SyntaxNode): string | null {
 
 function expressionOf(source: string, parsed: ParseResult, found: Found): Expression {
   const { names, fields, loops, splits } = found;
+  const reads = loopReads(parsed.ast);
   const evaluate = (scope: Scope): unknown => {
     if (loops > 1 || splits) bound(scope, loops, splits);
+    if (reads.length > 0) boundReads(scope, reads, splits);
     try {
       return parsed(scope as unknown as Record<string, unknown>);
     } catch (error) {
@@ -188,19 +180,6 @@ function expressionOf(source: string, parsed: ParseResult, found: Found): Expres
 function bound(scope: Scope, loops: number, splits: boolean): void {
   const largest = Math.max(largestIn(scope.payload, splits), largestIn(scope.properties, splits), 1);
   if (largest ** Math.max(loops, 1) > MOST_STEPS) throw new Error('the message is too large for nested loops');
-}
-
-/**
- * Entries of the largest list or object below `value`; where texts may be split, characters of the longest text.
- * O(value).
- */
-function largestIn(value: unknown, texts: boolean): number {
-  if (typeof value === 'string') return texts ? value.length : 0;
-  if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return 0;
-  const items: readonly unknown[] = Array.isArray(value) ? value : Object.values(value);
-  let most = items.length;
-  for (const item of items) most = Math.max(most, largestIn(item, texts));
-  return most;
 }
 
 function registerNumbers(environment: Environment): void {

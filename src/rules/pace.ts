@@ -1,10 +1,20 @@
 // How often a rule may speak about a topic: only when a value has changed, at most once in a while with the last
 // message kept. Used by rule.ts, one of each for a rule that asks for it. Bounded in topics: the oldest one is
 // forgotten, what it kept is sent.
+import { createHash } from 'node:crypto';
 import type { Clock, Timer } from '../base/clock.ts';
 
 /** Topics remembered by one rule. */
 const MOST_TOPICS = 100_000;
+/** Bytes of the messages that one throttle holds; beyond that, the oldest are sent early. */
+const MOST_BYTES = 32 << 20;
+/** Longer topics and values are remembered by their hash. */
+const LONG_CHARACTERS = 128;
+
+/** The text, or its hash behind a NUL, which no topic and no JSON text contains. */
+function shortened(text: string): string {
+  return text.length <= LONG_CHARACTERS ? text : `\0${createHash('sha256').update(text).digest('base64')}`;
+}
 
 export interface ChangedValue {
   readonly text: string;
@@ -22,12 +32,19 @@ export class Changes {
   }
 
   /** Whether the value of a topic differs enough from the last one that did. */
-  differs(topic: string, value: ChangedValue): boolean {
-    const before = this.last.get(topic);
+  differs(topic: string, { text, number }: ChangedValue): boolean {
+    const key = shortened(topic);
+    const value = { text: shortened(text), number };
+    const before = this.last.get(key);
     if (before !== undefined && !this.far(before, value)) return false;
     if (before === undefined && this.last.size >= MOST_TOPICS) forgetOldest(this.last);
-    this.last.set(topic, value);
+    this.last.set(key, value);
     return true;
+  }
+
+  /** Lets the next value of a topic pass: the last one did not reach its target. */
+  forget(topic: string): void {
+    this.last.delete(shortened(topic));
   }
 
   private far(before: ChangedValue, value: ChangedValue): boolean {
@@ -41,12 +58,13 @@ export class Changes {
  * `throttle`: the first message of a topic goes at once, of those that follow within the time the last one when it is
  * over.
  */
-export class TopicThrottle<T> {
+export class TopicThrottle<T extends { readonly bytes: number }> {
   private readonly ms: number;
   private readonly clock: Clock;
   private readonly send: (kept: T) => void;
   /** By topic, the one that is due first in front: every wait is as long. */
   private readonly waits = new Map<string, { dueMs: number; kept: T | null }>();
+  private keptBytes = 0;
   private timer: Timer | null = null;
 
   constructor(ms: number, clock: Clock, send: (kept: T) => void) {
@@ -57,20 +75,22 @@ export class TopicThrottle<T> {
 
   /** Whether a message of the topic may go now; when not, keep() has it sent later. */
   allows(topic: string): boolean {
-    const wait = this.waits.get(topic);
-    if (wait !== undefined) return false;
+    const key = shortened(topic);
+    if (this.waits.has(key)) return false;
     if (this.waits.size >= MOST_TOPICS) this.release(this.waits.keys().next().value ?? '');
-    this.waits.set(topic, { dueMs: this.clock.mono() + this.ms, kept: null });
+    this.waits.set(key, { dueMs: this.clock.mono() + this.ms, kept: null });
     this.arm();
     return true;
   }
 
   /** Keeps the last message of a topic that may not go yet; true when it took the place of another one. */
   keep(topic: string, message: T): boolean {
-    const wait = this.waits.get(topic);
+    const wait = this.waits.get(shortened(topic));
     if (wait === undefined) return false;
     const replaced = wait.kept !== null;
+    this.keptBytes += message.bytes - (wait.kept?.bytes ?? 0);
     wait.kept = message;
+    if (this.keptBytes > MOST_BYTES) this.makeRoom();
     return replaced;
   }
 
@@ -81,10 +101,22 @@ export class TopicThrottle<T> {
     for (const topic of [...this.waits.keys()]) this.release(topic);
   }
 
+  private makeRoom(): void {
+    for (const key of this.waits.keys()) {
+      if (this.keptBytes <= MOST_BYTES) return;
+      this.release(key);
+    }
+  }
+
+  private sendKept(kept: T): void {
+    this.keptBytes -= kept.bytes;
+    this.send(kept);
+  }
+
   private release(topic: string): void {
     const wait = this.waits.get(topic);
     this.waits.delete(topic);
-    if (wait !== undefined && wait.kept !== null) this.send(wait.kept);
+    if (wait !== undefined && wait.kept !== null) this.sendKept(wait.kept);
   }
 
   private arm(): void {
@@ -104,7 +136,7 @@ export class TopicThrottle<T> {
       if (kept === null) continue;
       // What is sent now begins the next wait.
       this.waits.set(topic, { dueMs: nowMs + this.ms, kept: null });
-      this.send(kept);
+      this.sendKept(kept);
     }
     this.arm();
   }

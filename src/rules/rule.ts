@@ -8,7 +8,7 @@ import type { Flushable, Turn } from '../base/turn.ts';
 import type { Broker, LocalClient, LocalReceiver, LocalSubscription } from '../broker/broker.ts';
 import { type Hold, type Origin, Publication, type Taker } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
-import type { Properties } from '../mqtt/property.ts';
+import { type Properties, propertiesMemory } from '../mqtt/property.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import { type Chain, type Chains, LONGEST_CHAIN } from './chain.ts';
 import type { CompiledRule, RuleSource } from './compiler.ts';
@@ -47,6 +47,8 @@ export interface RuleParts {
 
 /** A kept message and the chain it goes out by. */
 interface Kept {
+  /** Topic of the message it was made from. */
+  readonly from: string;
   readonly chain: Chain;
   readonly topic: string;
   readonly payload: Uint8Array;
@@ -57,6 +59,10 @@ interface Kept {
 /** What is published at the end of the turn, and the publisher that waits for it. */
 interface Pending extends Kept {
   readonly hold: Hold | null;
+}
+
+interface Throttled extends Kept {
+  readonly bytes: number;
 }
 
 const NOBODY: Origin = { kind: 'bridge', clientId: '', username: null, bridge: null };
@@ -73,7 +79,7 @@ export class RunningRule implements Flushable {
   private readonly passed: Cell;
   private readonly reasons = new Map<string, Cell>();
   private readonly changes: Changes | null;
-  private readonly throttle: TopicThrottle<Kept> | null;
+  private readonly throttle: TopicThrottle<Throttled> | null;
   private client: LocalClient | null = null;
   private readonly subscriptions: LocalSubscription[] = [];
   private readonly taps: (() => void)[] = [];
@@ -232,7 +238,7 @@ export class RunningRule implements Flushable {
     }
     const { topic, bytes, start, end } = transform;
     this.sending = true;
-    this.send(chain, topic, bytes, start, end, outQos, this.propertiesOf(input), publication);
+    this.send(input.topic, chain, topic, bytes, start, end, outQos, this.propertiesOf(input), publication);
     this.sending = false;
   }
 
@@ -241,21 +247,24 @@ export class RunningRule implements Flushable {
     this.sending = false;
   }
 
-  private kept(chain: Chain, input: RuleInput, qos: Qos): Kept {
+  private kept(chain: Chain, input: RuleInput, qos: Qos): Throttled {
     const { topic, bytes, start, end } = this.transform;
     const payload = Uint8Array.from(bytes.subarray(start, end));
-    return { chain, topic, payload, qos, properties: this.propertiesOf(input) };
+    const properties = this.propertiesOf(input);
+    const size = input.topic.length + topic.length + payload.length + propertiesMemory(properties);
+    return { from: input.topic, chain, topic, payload, qos, properties, bytes: size };
   }
 
   private sendLater(kept: Kept): void {
     const { turn } = this.parts;
     turn.enter();
     const { chain, topic, payload, qos, properties } = kept;
-    this.send(chain, topic, payload, 0, payload.length, qos, properties, null);
+    this.send(kept.from, chain, topic, payload, 0, payload.length, qos, properties, null);
     turn.leave();
   }
 
   private send(
+    from: string,
     chain: Chain,
     topic: string,
     bytes: Uint8Array,
@@ -276,7 +285,7 @@ export class RunningRule implements Flushable {
       output.buffer = bytes;
       output.payloadStart = start;
       output.payloadEnd = end;
-      if (!this.sendElsewhere(publication)) return;
+      if (!this.sendElsewhere(from, publication)) return;
       if (toNng !== '' || to === '') {
         this.passed.value++;
         return;
@@ -285,14 +294,14 @@ export class RunningRule implements Flushable {
     if (qos === 0 && !retain && properties === null && this.pending.length === 0) {
       const outcome = chain.client.publishSoon(topic, bytes, start, end);
       if (outcome === 'accepted' || outcome === 'no-subscribers') this.passed.value++;
-      else this.drop(outcome);
+      else this.lose(from, outcome);
       return;
     }
     const hold = publication !== null && publication.qos > 0 ? publication.hold() : null;
     hold?.add();
     // The message that came is gone by then, and so is what `set` has built.
     const payload = Uint8Array.from(bytes.subarray(start, end));
-    this.pending.push({ chain, topic, payload, qos, properties, hold });
+    this.pending.push({ from, chain, topic, payload, qos, properties, hold });
     this.parts.turn.touch(this);
   }
 
@@ -303,11 +312,11 @@ export class RunningRule implements Flushable {
     for (const one of pending) this.publish(one);
   }
 
-  private publish({ chain, topic, payload, qos, properties, hold }: Pending): void {
+  private publish({ from, chain, topic, payload, qos, properties, hold }: Pending): void {
     const { client } = chain;
     const outcome = client.publish(topic, payload, 0, payload.length, qos, this.options.retain, properties);
     if (outcome !== 'accepted' && outcome !== 'no-subscribers') {
-      this.drop(outcome);
+      this.lose(from, outcome);
       // Who can send again is told: what the rule made of the message is not kept anywhere.
       hold?.done(outcome === 'refused' ? QUOTA_EXCEEDED : 0);
       return;
@@ -315,24 +324,26 @@ export class RunningRule implements Flushable {
     this.passed.value++;
     if (hold === null) return;
     const waits = qos > 0 ? client.lastHold() : null;
+    this.forgetIfRefused(from, waits);
     if (waits === null) hold.done();
     else waits.whenDone((reasonCode) => hold.done(reasonCode));
   }
 
   /** Gives `output` to the bridge and the webhook; false when the bridge is not there. */
-  private sendElsewhere(publication: Publication | null): boolean {
+  private sendElsewhere(from: string, publication: Publication | null): boolean {
     const { toNng, toWebhook } = this.options;
     const { output } = this;
     const { targets } = this.parts;
     if (toWebhook && !targets.webhook(output)) this.drop('no-webhook');
     if (toNng === '') return true;
     if (!targets.nng(toNng, output)) {
-      this.drop('no-bridge');
+      this.lose(from, 'no-bridge');
       return false;
     }
     // A spool that is written to disk, or a queue that is full: the publisher waits for it as for the bridge's own
     // rules.
     if (publication !== null && output.stored) publication.stored = true;
+    this.forgetIfRefused(from, output.held);
     this.waitFor(output.held, publication);
     return true;
   }
@@ -350,6 +361,20 @@ export class RunningRule implements Flushable {
     const { properties } = input;
     if (properties === null || this.rule.set.length === 0) return properties;
     return { ...properties, payloadFormatIndicator: 1, contentType: 'application/json' };
+  }
+
+  /** Counts a result that its target did not take. The same value must pass `changed` when it is sent again. */
+  private lose(from: string, reason: string): void {
+    this.changes?.forget(from);
+    this.drop(reason);
+  }
+
+  private forgetIfRefused(from: string, hold: Hold | null): void {
+    const { changes } = this;
+    if (changes === null) return;
+    hold?.whenDone((reasonCode) => {
+      if (reasonCode >= 0x80) changes.forget(from);
+    });
   }
 
   private drop(reason: string): void {

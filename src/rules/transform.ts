@@ -60,6 +60,8 @@ export class Transform {
     now: EPOCH,
   };
   private readonly keys: readonly string[];
+  /** Whether `set` has "*". Keys can then repeat, and the last value wins. */
+  private readonly spreads: boolean;
   private readonly needs: { readonly payload: boolean; readonly properties: boolean; readonly now: boolean };
   /** Where fields of the payload are all that is read of it. */
   private readonly fields: PayloadFieldReader | null;
@@ -75,6 +77,7 @@ export class Transform {
     this.rule = rule;
     this.now = now;
     this.keys = rule.set.map(([name]) => `${JSON.stringify(name)}:`);
+    this.spreads = rule.set.some(([name]) => name === '*');
     const { names, options } = rule;
     this.keeps = options.toNng !== '' || options.toWebhook;
     const payload = names.has('payload') || options.payload === 'json';
@@ -158,21 +161,21 @@ export class Transform {
     this.end = input.payloadEnd;
     if (rule.set.length === 0) return 'passed';
     let json = '{';
-    let spread: Map<string, string> | null = null;
+    const spread = this.spreads ? new Map<string, string>() : null;
     for (let i = 0; i < rule.set.length; i++) {
       const [name, expression] = rule.set[i];
       try {
         const value = expression.evaluate(this.scope);
-        if (name === '*') spread = spreadOf(value, spread);
-        else if (spread !== null) spread.set(name, writeJson(value));
-        else json += (json.length > 1 ? ',' : '') + keys[i] + writeJson(value);
+        if (spread === null) json += (json.length > 1 ? ',' : '') + keys[i] + writeJson(value);
+        else if (name === '*') spreadInto(spread, value);
+        else spread.set(name, writeJson(value));
       } catch (error) {
         if (rule.options.lenient) continue;
         this.error = `set.${name}: ${textOf(error)}`;
         return 'error';
       }
     }
-    if (spread !== null) json = joinSpread(json, spread);
+    if (spread !== null) json = joinSpread(spread);
     this.write(`${json}}`);
     return 'passed';
   }
@@ -256,18 +259,16 @@ function propertiesOf(properties: Properties | null): unknown {
 }
 
 /** The fields of an object as JSON texts, after those that are there already. */
-function spreadOf(value: unknown, before: Map<string, string> | null): Map<string, string> {
+function spreadInto(fields: Map<string, string>, value: unknown): void {
   if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Uint8Array)
     throw new Error(`the value must be an object, not ${kindOf(value)}`);
-  const fields = before ?? new Map<string, string>();
   const entries: Iterable<readonly [unknown, unknown]> = value instanceof Map ? value : Object.entries(value);
   for (const [key, item] of entries) fields.set(String(key), writeJson(item));
-  return fields;
 }
 
-/** `json` has the fields before the first "*". */
-function joinSpread(json: string, fields: ReadonlyMap<string, string>): string {
-  let all = json;
+/** The JSON text of an object, without its closing brace. */
+function joinSpread(fields: ReadonlyMap<string, string>): string {
+  let all = '{';
   for (const [key, text] of fields) all += `${all.length > 1 ? ',' : ''}${JSON.stringify(key)}:${text}`;
   return all;
 }

@@ -6,26 +6,9 @@ import type { Properties } from '../../src/mqtt/property.ts';
 import { type CompiledRule, Compiler } from '../../src/rules/compiler.ts';
 import type { RuleOptions } from '../../src/rules/rules.ts';
 import { Transform } from '../../src/rules/transform.ts';
+import { RULE } from './support.ts';
 
 const NOW_MS = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
-const RULE: RuleOptions = {
-  name: 'r',
-  enable: true,
-  from: ['#'],
-  where: '',
-  set: [],
-  payload: 'auto',
-  to: 'out',
-  fallbackTopic: '',
-  toNng: '',
-  toWebhook: false,
-  qos: null,
-  retain: false,
-  changed: '',
-  by: 0,
-  throttleMs: 0,
-  lenient: false,
-};
 
 interface Vector {
   readonly name: string;
@@ -52,7 +35,7 @@ function payloadOf({ payload, base64, repeat, fill }: Vector): Buffer {
   return Buffer.from(payload ?? '');
 }
 /** The fields of an object in the order of its text, which an object with __proto__ would not have. */
-function compiled({ rule, from }: Vector): CompiledRule {
+function compiled({ rule, from }: Pick<Vector, 'rule' | 'from'>): CompiledRule {
   const { set = {}, sql, ...rest } = rule;
   const read = sql === undefined ? {} : readSql(sql);
   if (typeof read === 'string') throw new Error(read);
@@ -117,5 +100,42 @@ describe('what no rule may say', () => {
   ] as [Partial<RuleOptions>, unknown][])('%j', (options, problem) => {
     const result = compiler.compile({ ...RULE, ...options });
     expect('sources' in result ? [] : result.map(({ key, text: why }) => `${key}: ${why}`)).toEqual([problem]);
+  });
+});
+
+describe('a loop over a large message', () => {
+  const a = Array.from({ length: 3000 }, (_, i) => i);
+  const byName = Object.fromEntries(a.map((i) => [`k${i}`, i]));
+  const buffer = Buffer.from(
+    JSON.stringify({ a, few: [1, 2], byName, deep: { a, limit: 5 }, text: 'x'.repeat(50_000) }),
+  );
+  function errorOf(expression: string): string {
+    const rule = compiled({ rule: { set: { result: expression } } });
+    const transform = new Transform(rule, () => NOW_MS);
+    const input = { topic: 't', buffer, payloadStart: 0, payloadEnd: buffer.length, retain: false, properties: null };
+    transform.run(rule.sources[0], input, 0, '', null);
+    return transform.error;
+  }
+
+  test.each([
+    'payload.a.exists(x, x in payload.deep.a)',
+    'payload.a.exists(x, x in payload.deep["" + "a"])',
+    'payload.a.filter(x, true).exists(x, x in payload.?a.orValue([]))',
+    'payload.a.exists(x, payload.text.contains(string(x)))',
+    'payload.a.exists(x, size(payload.text) > x)',
+    'payload.a.exists(x, json(payload) != "")',
+    'size(payload.a.map(x, payload.deep))',
+  ])('is refused when every step reads a large value: %s', (expression) => {
+    expect(errorOf(expression)).toContain('too large');
+  });
+  test.each([
+    'payload.a.filter(x, x > payload.deep.limit)',
+    'payload.a.filter(x, x in payload.few)',
+    'payload.few.all(x, x in payload.a)',
+    '[1.0, 2.0].all(x, x in payload.a)',
+    'payload.a.map(x, x / size(payload.a) + payload.a.size())',
+    'payload.byName.all(k, payload.byName[k] >= 0)',
+  ])('runs when its steps are few or cheap: %s', (expression) => {
+    expect(errorOf(expression)).toBe('');
   });
 });
