@@ -267,18 +267,15 @@ async function edited(content: Content, options: PasswdOptions, io: Io): Promise
   }
   checkKind(content, options);
   const password = options.password === null ? await askPassword(io) : Buffer.from(options.password);
-  const mark = content.text.startsWith(BYTE_ORDER_MARK) ? BYTE_ORDER_MARK : '';
-  return (
-    mark +
-    setUser(content.text.slice(mark.length), user, await hashOf(options, password), options.hash === 'scram-sha-256')
-  );
+  return setUser(content.text, user, await hashOf(options, password), options.hash === 'scram-sha-256');
 }
 
 /** Does one edit; 0 when it is done. Throws CLI-USAGE or CLI-FAILED and has changed nothing then. */
 export async function passwd(options: PasswdOptions, io: Io): Promise<number> {
   checkUsage(options);
   const content = await readContent(options);
-  const text = await edited(content, options, io);
+  const mark = content.text.startsWith(BYTE_ORDER_MARK) ? BYTE_ORDER_MARK : '';
+  const text = mark + (await edited({ ...content, text: content.text.slice(mark.length) }, options, io));
   if (text !== content.text || options.create) await writeContent(content, text, options);
   const { mode } = await stat(options.file);
   if ((mode & 0o007) !== 0) io.stderr.write(`${options.file}: every user of this machine can read or change it\n`);

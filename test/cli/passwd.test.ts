@@ -63,6 +63,13 @@ describe('passwd', () => {
     expect(await accepts(folder.at('pw'), 'bob', 'passwörd')).toBe(false);
   });
 
+  it('reads the first line behind a byte order mark with -D and -U', async () => {
+    folder.put('pw', '\ufeffann:p\n# note: keep\n');
+    expect(await tool(['-D', folder.at('pw'), 'ann'])).toBe(0);
+    expect(await tool(['-U', folder.at('pw')])).toBe(0);
+    expect(readFileSync(folder.at('pw'), 'utf8')).toBe('\ufeff# note: keep\n');
+  });
+
   it('does not make a file that is there unless forced', async () => {
     folder.put('pw', MIXED);
     expect(await tool(['-c', '-b', folder.at('pw'), 'ann', 'p'])).toBe(1);

@@ -1,5 +1,5 @@
 // The control socket: who gets in by it, what `tidegate ctl` finds, what a gateway that was killed leaves.
-import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
+import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
@@ -38,7 +38,7 @@ describe('the control socket', () => {
     stage = await new ConsoleStage({ controlFolder: folder }).start();
     expect(statSync(folder).mode & 0o777).toBe(0o700);
     expect(statSync(own()).mode & 0o777).toBe(0o600);
-    expect(await localGateways(env())).toEqual([{ pid: process.pid, path: own(), open: true }]);
+    expect(await localGateways(env())).toEqual([{ pid: process.pid, path: own(), open: true, trusted: true }]);
     expect(await ctl('status')).toContain(`unix:${own()}`);
     await ctl('kick', 'nobody').catch(() => {});
     expect(await ctl('audit')).toContain('local');
@@ -61,6 +61,22 @@ describe('the control socket', () => {
     const server = createServer();
     await listen(server, path.join(folder, '1.sock'));
     expect(await localGateways(env())).toEqual([]);
+    server.close();
+  });
+
+  it('of another user is trusted by root only after sudo from that user, or when its folder is named', async () => {
+    const runtime = { XDG_RUNTIME_DIR: path.dirname(folder) };
+    const theirs = path.join(runtime.XDG_RUNTIME_DIR, 'tidegate');
+    const socket = path.join(theirs, '1.sock');
+    mkdirSync(theirs, { mode: 0o700 });
+    const server = createServer();
+    await listen(server, socket);
+    if (process.getuid?.() === 0) for (const one of [theirs, socket]) chownSync(one, 4321, 4321);
+    const trusted = async (more: Record<string, string>) =>
+      (await localGateways({ ...runtime, ...more }, 0)).find((one) => one.path === socket)?.trusted;
+    expect(await trusted({})).toBe(false);
+    expect(await trusted({ SUDO_UID: String(statSync(theirs).uid) })).toBe(true);
+    expect(await trusted({ TIDEGATE_RUN: theirs })).toBe(true);
     server.close();
   });
 

@@ -8,7 +8,7 @@ import { decodeConnack, encodeConnect } from '../../codec/connect.ts';
 import { readFrame } from '../../codec/frame.ts';
 import { encodePublish } from '../../codec/publish.ts';
 import { CONNACK, CONNECT, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet.ts';
-import { Block } from './block.ts';
+import { Block, topicDigits } from './block.ts';
 import {
   BLOCK_BYTES,
   blockCount,
@@ -155,7 +155,7 @@ export class MqttPublisher implements LoadPublisher {
     const payload = makePayload(size, this.index);
     const message = (n: number, packetId: number): Buffer =>
       encodePublish(version, {
-        topic: topicOf(this.options, n + this.index, this.index),
+        topic: topicOf(this.options, n, this.index),
         payload,
         qos,
         retain: false,
@@ -165,13 +165,14 @@ export class MqttPublisher implements LoadPublisher {
       });
     const limit = qos === 0 ? window / publishers : Math.min(this.options.inflight, receiveMaximum, window);
     const bytes = message(0, 1).length;
+    const digits = topicDigits(this.options.topics, this.index, (n) => message(n, 1));
     this.blockCount = blockCount(bytes, limit, rate / publishers);
     const blocks = qos === 0 ? 8 : Math.max(1, Math.floor(limit / this.blockCount));
     for (let b = 0; b < blocks; b++) {
       const first = b * this.blockCount;
       const messages: Buffer[] = [];
-      for (let i = 0; i < this.blockCount; i++) messages.push(message(first + i, first + i + 1));
-      const block = new Block(messages, bytes - size);
+      for (let i = 0; i < this.blockCount; i++) messages.push(message(0, first + i + 1));
+      const block = new Block(messages, bytes - size, digits);
       this.blocks.push(block);
       this.written.push(() => {
         this.acknowledged += block.pending;

@@ -11,7 +11,7 @@ import {
   TCP_HEADER_BYTES,
   writeFrameHeader,
 } from '../../codec/sp.ts';
-import { Block } from './block.ts';
+import { Block, topicDigits } from './block.ts';
 import {
   BLOCK_BYTES,
   blockCount,
@@ -94,9 +94,10 @@ export class SpPublisher extends SpWire implements LoadPublisher {
     };
     const { length } = frame(0);
     this.blockCount = blockCount(length, options.window, options.rate);
+    const digits = topicDigits(options.topics, 0, frame);
+    const frames = new Array<Buffer>(this.blockCount).fill(frame(0));
     for (let b = 0; b < 8; b++) {
-      const frames = Array.from({ length: this.blockCount }, (_, i) => frame(b * this.blockCount + i));
-      const block = new Block(frames, length - options.size);
+      const block = new Block(frames, length - options.size, digits);
       this.blocks.push(block);
       this.written.push(() => {
         this.acknowledged += block.pending;

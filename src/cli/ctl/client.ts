@@ -104,7 +104,7 @@ async function localSocket(options: CtlOptions, env: Env): Promise<string | null
   const asked = [url, config, user, password, passwordFile, token, env.TIDEGATE_URL, env.TIDEGATE_USER];
   if (set.length > 0 || [...asked, env.TIDEGATE_TOKEN].some((word) => word !== undefined)) return null;
   const found = await localGateways(env);
-  const open = found.filter((gateway) => gateway.open);
+  const open = found.filter((gateway) => gateway.open && gateway.trusted);
   if (open.length === 1) return open[0].path;
   if (open.length > 1) {
     const pids = open.map(({ pid }) => pid).join(', ');

@@ -4,13 +4,15 @@
 import { lstatSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { runFolders, SOCKET_NAME } from '../../base/runfolder.ts';
+import { runFolders, SERVICE_FOLDER, SOCKET_NAME } from '../../base/runfolder.ts';
 
 export interface LocalGateway {
   readonly pid: number;
   readonly path: string;
   /** Whether this user may connect. */
   readonly open: boolean;
+  /** Whether secrets may be sent there. Root also finds the sockets of other users, who could pose as a gateway. */
+  readonly trusted: boolean;
 }
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -21,26 +23,30 @@ const PROBE_MS = 2000;
 export async function localGateways(env: Env, uid: number = process.getuid?.() ?? -1): Promise<LocalGateway[]> {
   const found: LocalGateway[] = [];
   for (const folder of runFolders(env, uid)) {
-    for (const name of trustedNames(folder, uid)) {
+    const chosen = folder === SERVICE_FOLDER || folder === env.TIDEGATE_RUN;
+    for (const { name, owner } of socketsIn(folder, uid)) {
+      const trusted = chosen || owner === uid || owner === 0 || String(owner) === env.SUDO_UID;
       const path = join(folder, name);
       const outcome = await probe(path);
-      if (outcome !== 'gone') found.push({ pid: Number(SOCKET_NAME.exec(name)?.[1]), path, open: outcome === 'open' });
+      if (outcome !== 'gone')
+        found.push({ pid: Number(SOCKET_NAME.exec(name)?.[1]), path, open: outcome === 'open', trusted });
     }
   }
   return found.sort((a, b) => a.pid - b.pid);
 }
 
-function trustedNames(folder: string, uid: number): string[] {
+function socketsIn(folder: string, uid: number): { name: string; owner: number }[] {
   try {
     const stats = lstatSync(folder);
     // The folder of the service belongs to the service's user, and only root can make it.
-    const trusted = stats.uid === uid || stats.uid === 0 || uid === 0 || folder.startsWith('/run/');
-    if (!stats.isDirectory() || !trusted || (stats.mode & 0o022) !== 0) return [];
-    return readdirSync(folder).filter((name) => {
+    const eligible = stats.uid === uid || stats.uid === 0 || uid === 0 || folder.startsWith('/run/');
+    if (!stats.isDirectory() || !eligible || (stats.mode & 0o022) !== 0) return [];
+    const names = readdirSync(folder).filter((name) => {
       if (!SOCKET_NAME.test(name)) return false;
       const socket = lstatSync(join(folder, name), { throwIfNoEntry: false });
       return socket?.isSocket() === true && socket.uid === stats.uid;
     });
+    return names.map((name) => ({ name, owner: stats.uid }));
   } catch {
     return [];
   }

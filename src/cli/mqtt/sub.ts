@@ -99,7 +99,12 @@ class Printer {
     if (flags.filterOut.some((filter) => matches(filter, packet.topic))) return;
     if (flags.removeRetained === true && packet.retain) this.client.publish(packet.topic, '', { retain: true, qos: 1 });
     if (flags.randomFilter < 100 && Math.random() * 100 >= flags.randomFilter) return;
-    this.io.stdout.write(this.show(packet, this.now()));
+    try {
+      this.io.stdout.write(this.show(packet, this.now()));
+    } catch (error) {
+      if (flags.quiet !== true) this.io.stderr.write(`tidegate: ${errorText(error)}\n`);
+      return;
+    }
     this.seen++;
     if (flags.count !== undefined && this.seen >= flags.count) this.end();
   }

@@ -123,8 +123,11 @@ async function nngPair(options: NngPairOptions, io: Io): Promise<number> {
     const ended = (): boolean => over() || done();
     const messages = traced(bodies({ count: 1, hex: options.hex }, single, io.stdin), options.trace);
     const sending = sendBodies(station, head, messages, 0, ended);
-    sending.catch(() => station.wake());
-    while (!ended()) await station.change();
+    const receive = async (): Promise<void> => {
+      while (!ended()) await station.change();
+    };
+    const receiving = receive();
+    await Promise.race([receiving, sending.then(() => receiving)]);
   });
 }
 

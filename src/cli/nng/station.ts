@@ -119,9 +119,9 @@ export async function within(
   try {
     station.open(options);
     await work(over);
-    await station.socket.stop(STOP_MS);
   } finally {
     clearInterval(ticks);
+    await station.socket.stop(STOP_MS);
   }
   if (!over()) return 0;
   io.stderr.write('tidegate: timed out\n');

@@ -1,4 +1,5 @@
 // `tidegate bench`: its loads against a broker in the process, its figures against what is known to be true.
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import os from 'node:os';
@@ -11,6 +12,7 @@ import { LoadRun } from '../../../src/cli/bench/run.ts';
 import { runCli } from '../../../src/cli/cli.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
+import { boundOf, HEAD } from '../../harness/nnggateway.ts';
 import { freePort } from '../../harness/port.ts';
 
 let broker: TestGateway;
@@ -328,4 +330,25 @@ describe('tidegate bench', () => {
   ])('%j is wrong usage', async (argv) => {
     expect((await run(...argv)).code).toBe(64);
   });
+});
+
+it.each(['MQTT', 'SP'])('a load over %s uses every topic, however small its window is', async (kind) => {
+  const own = await testGateway(`${HEAD}bridges.nng.sub.s { enable = true, sub_url = "tcp://127.0.0.1:0",
+    subscription = [ { remote_topic = "bench", nng_delimiter = ":", local_topic = "{topic}" } ] }`);
+  const topics = new Set<string>();
+  own.gateway.broker
+    .attach({ clientId: 'counter', username: null, kind: 'api', bridge: null, trusted: true })
+    .subscribe({
+      topicFilter: 'bench/#',
+      qos: 0,
+      retainHandling: 2,
+      receiver: { receive: ({ topic }) => void topics.add(topic) },
+    });
+  const sp = kind === 'SP' ? ['--pub-url', boundOf(own, 'sub', 's'), '--prefix', 'bench/t{topic}:'] : [];
+  const load = ['--topics', '300', '--count', '400', '--window', '10'];
+  const io = fakeIo();
+  const code = await runCli(['bench', '-p', String(own.port), ...load, ...sp], io);
+  await own.stop();
+  expect(code, io.stderr.text()).toBe(0);
+  expect([...topics]).toEqual(Array.from({ length: 300 }, (_, n) => `bench/t${String(n).padStart(3, '0')}`));
 });

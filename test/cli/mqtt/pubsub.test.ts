@@ -444,3 +444,11 @@ describe('lines of standard input', () => {
     expect(io.stderr.text()).toContain('trying again');
   });
 });
+
+it('sub -F %J reports a payload that is not JSON and continues', async () => {
+  await watcher.publishAsync(`${topic}/a`, 'text', { qos: 1, retain: true });
+  await watcher.publishAsync(`${topic}/b`, '7', { qos: 1, retain: true });
+  const { code, out, err } = await subscribe('-t', `${topic}/a`, '-t', `${topic}/b`, '-C', '1', '-F', '%J');
+  expect([code, JSON.parse(out).payload]).toEqual([0, 7]);
+  expect(err).toContain('is not JSON');
+});

@@ -244,3 +244,15 @@ describe('nng req, rep, survey, respond, bus', () => {
     expect(io.stderr.text()).toContain('--data or --echo');
   });
 });
+
+test.each([
+  ['pair', 'pair0'],
+  ['push', 'pull0'],
+] as const)('%s --hex sends the lines before an invalid one, disconnects and fails', async (command, protocol) => {
+  const { url, watch } = await listening(protocol);
+  const { io, code } = run([command, '--dial', url, '--hex'], '41\nzz\n42\n');
+  expect(await code).toBe(64);
+  expect(io.stderr.text()).toContain('hex');
+  await watch.until(() => watch.count('pipe-down') === 1);
+  expect(watch.bodies).toEqual(['A']);
+});
