@@ -148,7 +148,7 @@ export class Web {
         past: () => this.parts.past()?.control() ?? null,
         documents: documentSchemas,
         listening: () => listeners.openCount >= current.config.listeners.length,
-        settings: () => httpSettings(first, current.config.httpServer ?? first),
+        settings: () => httpSettings(first, current.lastHttpServer ?? first),
         matchesHash,
         makeHash,
       },

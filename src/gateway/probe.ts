@@ -138,8 +138,36 @@ function tlsFinding(look: TlsLook, tls: TlsClientOptions, host: string, keys: Ke
 /** Everything of a bridge to a remote broker; each server in turn until one answers. */
 export async function probeMqttBridge(options: MqttBridgeOptions, publishTo: string | null): Promise<ProbeStep[]> {
   const signal = AbortSignal.timeout(PROBE_MS);
+  const tried: ProbeStep[] = [];
+  const lastStartMs = performance.now() + PROBE_MS - CONNECT_MS;
+  for (const [index, server] of [options.server, ...options.hybridServers].entries()) {
+    const pointer = index === 0 ? MQTT_KEYS.place : `/hybrid_servers/${index - 1}`;
+    if (performance.now() > lastStartMs) {
+      tried.push({ step: 'connect', outcome: 'skipped', text: 'not tested: no time left', pointer });
+      continue;
+    }
+    const found = await probeServer(server, options, publishTo, signal);
+    const steps = found.map((one) => (one.pointer === MQTT_KEYS.place ? { ...one, pointer } : one));
+    if (steps.some(({ step, outcome }) => step === 'mqtt' && outcome === 'ok'))
+      return [...tried.map(asWarning), ...steps];
+    tried.push(...steps);
+  }
+  return tried;
+}
+
+/** A server that fails does not fail the bridge if a later one accepts it. */
+function asWarning(step: ProbeStep): ProbeStep {
+  return step.outcome === 'failed' ? { ...step, outcome: 'warning' } : step;
+}
+
+async function probeServer(
+  server: string,
+  options: MqttBridgeOptions,
+  publishTo: string | null,
+  signal: AbortSignal,
+): Promise<ProbeStep[]> {
   const steps = new Steps();
-  const target = remoteTarget(options.server, options);
+  const target = remoteTarget(server, options);
   if (target === null) {
     steps.add({ step: 'resolve', outcome: 'failed', text: 'not a valid server address', pointer: '/server' });
     return steps.list;

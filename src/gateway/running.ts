@@ -77,6 +77,10 @@ const RELOADS = {
 
 export class RunningConfig {
   loaded: Loaded;
+  /** The last `http_server` that was configured: the server keeps running when a reload removes the section. */
+  lastHttpServer: Config['httpServer'];
+  /** Parts that the last reload could not apply; the next one tries them again, changed or not. */
+  private failed: readonly string[] = [];
   private readonly parts: RunningConfigParts;
   /** What the parts that take a restart were started with. */
   private readonly started: Loaded;
@@ -88,6 +92,7 @@ export class RunningConfig {
 
   constructor(loaded: Loaded, parts: RunningConfigParts) {
     this.loaded = loaded;
+    this.lastHttpServer = loaded.config.httpServer;
     this.started = loaded;
     this.parts = parts;
     this.kept = new KeptFile(loaded.file === null ? null : (loaded.files[0] ?? null), parts.load, parts.log);
@@ -229,9 +234,12 @@ export class RunningConfig {
     void running.broker.endSubscriptions((identity, filter) => running.access.deniesSubscription(identity, filter));
     const changes = diffConfig(this.loaded, next);
     this.loaded = next;
+    this.lastHttpServer = next.config.httpServer ?? this.lastHttpServer;
     this.set = set;
-    const bridges = !sparing || changes.some((change) => change.part.startsWith('bridges.'));
+    const bridges =
+      !sparing || this.failed.includes('bridges') || changes.some((change) => change.part.startsWith('bridges.'));
     const failed = await this.apply(running, next, changes, bridges);
+    this.failed = failed;
     const { usersAdded, usersRemoved, usersChanged } = access;
     const needRestart = diffConfig(this.started, next).filter((change) => change.restart);
     const report = {
@@ -258,6 +266,8 @@ export class RunningConfig {
     const { broker, bridges, control, listeners } = running;
     const { config } = next;
     const failed: string[] = [];
+    const due = (part: Change['part']): boolean =>
+      this.failed.includes(part) || changes.some((change) => change.part === part);
     const attempt = async (part: string, work: () => Promise<void>): Promise<void> => {
       try {
         await work();
@@ -266,9 +276,8 @@ export class RunningConfig {
         this.parts.log('error', 'GW-INTERNAL', { part, error: errorText(error) });
       }
     };
-    if (changes.some((change) => change.part === 'quotas'))
-      broker.setQuotas?.(await buildQuotas(config, this.parts.metrics));
-    if (changes.some((change) => change.part === 'sparkplug')) this.parts.onDemand().sparkplug?.apply(config.sparkplug);
+    if (due('quotas')) broker.setQuotas?.(await buildQuotas(config, this.parts.metrics));
+    if (due('sparkplug')) this.parts.onDemand().sparkplug?.apply(config.sparkplug);
     broker.setLimits(sessionLimits(config));
     broker.setSysInterval(config.mqtt.sysIntervalMs);
     broker.preset(presets(config));
@@ -276,19 +285,14 @@ export class RunningConfig {
     await attempt('listeners', async () => {
       const names = changes.filter((c) => c.part === 'listeners' && (c.rebind || c.kind !== 'changed'));
       const touched = new Set(names.map((change) => change.name ?? ''));
-      if (touched.size > 0) {
-        const closed = await listeners.apply(config.listeners, touched, config.mqtt.maxPacketSize);
-        failed.push(...closed.map((name) => `listeners.${name}`));
-      }
+      const closed = await listeners.apply(config.listeners, touched, config.mqtt.maxPacketSize);
+      failed.push(...closed.map((name) => `listeners.${name}`));
       failed.push(...(await listeners.reloadCertificates()).map((name) => `listeners.${name}: certificate`));
     });
-    if (changes.some((change) => change.part === 'rules') || withBridges)
-      await attempt('rules', () => running.rules.apply(config.rules, next.tree));
+    if (due('rules') || withBridges) await attempt('rules', () => running.rules.apply(config.rules, next.tree));
     if (withBridges) await attempt('bridges', () => bridges.apply(bridgeOptions(config)));
-    if (changes.some((change) => change.part === 'webhook'))
-      await attempt('webhook', () => this.parts.onDemand().applyWebhook(config));
-    if (changes.some((change) => change.part === 'record'))
-      await attempt('record', () => this.parts.onDemand().applyRecord(config));
+    if (due('webhook')) await attempt('webhook', () => this.parts.onDemand().applyWebhook(config));
+    if (due('record')) await attempt('record', () => this.parts.onDemand().applyRecord(config));
     await attempt('http_server: certificate', () => this.parts.renewHttp());
     await attempt('proxy', async () => {
       failed.push(...(await this.parts.onDemand().applyProxies(config)).map((name) => `proxy.${name}`));

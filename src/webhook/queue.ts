@@ -79,7 +79,11 @@ export class WebhookQueue {
 
   /** Puts a batch back whose events shall share smaller requests. */
   putBackApart(items: readonly Item[]): void {
-    for (const item of items) item.together = Math.ceil(items.length / 2);
+    for (const item of items) {
+      item.together = Math.ceil(items.length / 2);
+      // The failures of a batch count as one, however often it is split: they may be due to another event.
+      item.attempts = 1;
+    }
     this.putBack(items);
   }
 }

@@ -259,7 +259,6 @@ export class Webhook implements Service, LocalReceiver {
     this.failures.value++;
     const alone = items.length === 1;
     if (outcome === 'refused') {
-      for (const item of items) item.attempts++;
       // The service answers: one of them is what it does not want.
       if (alone) this.lose('refused', why);
       else this.queue.putBackApart(items);

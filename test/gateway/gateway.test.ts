@@ -268,3 +268,23 @@ test('a webhook that a reload has brought hears of the clients that a stop disco
   server.close();
   expect(bodies.map((body) => JSON.parse(body).action)).toEqual(['client_disconnected']);
 });
+
+test('a listener whose port was busy is tried again by every reload', async () => {
+  const busy = net.createServer().listen(0, '127.0.0.1');
+  await once(busy, 'listening');
+  const { port } = busy.address() as net.AddressInfo;
+  gateway = await testGateway(TCP);
+  const conf = `${TCP}listeners.ws { bind = "127.0.0.1:${port}" }`;
+  for (let i = 0; i < 2; i++) expect(await reload(conf)).toMatchObject({ report: { failed: ['listeners.ws'] } });
+  await once(busy.close(), 'close');
+  expect(await reload(conf)).toMatchObject({ report: { failed: [] } });
+  expect(await upgradeStatus(port, null)).toBe(101);
+});
+
+test('a webhook that could not start is tried again by every reload', async () => {
+  gateway = await testGateway(TCP);
+  const file = path.join(gateway.folder, 'missing.pem');
+  const conf = `${TCP}webhook { enable = true, url = "https://127.0.0.1:1/", events = [ { event = on_client_connack } ]
+    tls { ca = "${file}" } }`;
+  for (let i = 0; i < 2; i++) expect(await reload(conf)).toMatchObject({ report: { failed: ['webhook'] } });
+});

@@ -56,6 +56,22 @@ describe('a bridge to a remote broker', () => {
     ...more,
   });
 
+  it('tries hybrid_servers in turn, and fails only if no server accepts it', async () => {
+    const dead = 'mqtt-tcp://127.0.0.1:1';
+    const through = (second: string) =>
+      probe(document({ server: dead, hybrid_bridging: true, hybrid_servers: [second], subscription: [] }));
+    expect(short(await through(`mqtt-tcp://127.0.0.1:${remote.port}`))).toEqual([
+      'connect warning',
+      'connect ok',
+      'mqtt ok',
+      'publish skipped',
+    ]);
+    expect(await through('mqtt-tcp://127.0.0.1:2')).toMatchObject([
+      { outcome: 'failed', pointer: '/server' },
+      { outcome: 'failed', pointer: '/hybrid_servers/0' },
+    ]);
+  });
+
   it('is told what is granted and what is not, filter by filter', async () => {
     const steps = await probe(document());
     expect(short(steps)).toEqual([

@@ -49,6 +49,17 @@ test('each user has the role of the configuration, viewer where it says none', a
   expect((await call(port, null, '', 'GET', '/me')).status).toBe(401);
 });
 
+test('a removed user stays removed when http_server leaves the configuration', async () => {
+  const ann = 'username = ann, password = pw-of-ann';
+  const port = await given(`${ann}, users.vic { password = pw-of-vic }`);
+  for (const conf of [`${BASE}http_server { port = 0, ${ann} }`, BASE]) {
+    writeFileSync(path.join(gateway?.folder ?? '', 'test.conf'), conf);
+    expect(await gateway?.gateway.reload()).toMatchObject({ ok: true });
+  }
+  expect(await role(port, 'ann', 'pw-of-ann')).toBe('admin');
+  expect((await call(port, 'vic', 'pw-of-vic', 'GET', '/me')).status).toBe(401);
+});
+
 test('a hashed password lets its user in, and the hash itself lets nobody in', async () => {
   const pbkdf2 = await makePbkdf2(Buffer.from('pw-of-ann'), 1000);
   const argon2 = await loadArgon2();

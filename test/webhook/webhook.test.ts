@@ -337,3 +337,11 @@ describe.skipIf(!hasOpenssl())('a service with TLS (openssl is needed)', () => {
     await expect(bench({ url: 'https://localhost/', tls })).rejects.toMatchObject({ code: 'TRANSPORT-TLS' });
   });
 });
+
+test('splitting a batch does not use up the retries of its events', async () => {
+  const b = await bench({ poolSize: 1, batch: { size: 16, intervalMs: 20 } });
+  b.service.answers.push(400, 400, 400, 400, 503);
+  for (let i = 0; i < 16; i++) b.broker.publish('a/1', `e${i}`, 0);
+  await b.service.until(() => b.service.posts.length >= 6);
+  expect(b.service.posts.slice(4, 6).map((post) => post.batch)).toEqual([['e0'], ['e0']]);
+});
