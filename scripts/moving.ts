@@ -30,7 +30,7 @@ function row(option: Option): string {
   const names = [option.key, ...(option.aliases ?? [])].map((name) => `\`${name}\``).join(', ');
   const since = option.since === undefined ? '' : ` (${option.since})`;
   const to = option.to === undefined ? '' : `becomes \`${option.to}\``;
-  const harmless = option.harmless === undefined ? '' : `nothing to do with \`${option.harmless}\``;
+  const harmless = option.harmless === undefined ? '' : `no difference with \`${option.harmless}\``;
   const text = [to, option.text, harmless].filter((part) => part !== '').join('; ');
   return `| ${names}${since} | ${WORDS[option.verdict]} | ${text} |`;
 }
@@ -42,15 +42,15 @@ function table(title: string, fits: (option: Option) => boolean): string {
 
 const INTRO = `# From mosquitto
 
-\`tidegate convert /etc/mosquitto/mosquitto.conf -o tidegate.conf\` takes a mosquitto.conf over, with the folders it includes. Password files
+\`tidegate convert /etc/mosquitto/mosquitto.conf -o tidegate.conf\` converts a mosquitto.conf, including the folders it includes. Password files
 and ACL files are used as they are. The command keeps the meaning of every line, or prints the line with its file and number and says what is
 different; the written file begins with the same list. What would make security weaker is refused: the exit code is 3 and nothing is
-written. \`--accept-weaker\` leaves such lines out instead. Files that mosquitto itself does not start with end with code 78 and the line.
+written. \`--accept-weaker\` leaves such lines out instead. For a file that mosquitto itself rejects, it reports the line and exits with code 78.
 What is written has passed every check of \`tidegate check\`.
 
 Where mosquitto 2.0 and 2.1 differ, the import does what 2.0.11 does and says so, except where 2.1 is the safer one. Options before the
 first \`listener\` open port 1883 on every address, as there. The order of \`include_dir\` is that of 2.0.11, without regard to case.
-The database is a step of its own, with both brokers stopped: \`tidegate store import tidegate.db /var/lib/mosquitto/mosquitto.db\` takes
+Import the database separately, with both brokers stopped: \`tidegate store import tidegate.db /var/lib/mosquitto/mosquitto.db\` takes
 retained messages, sessions, subscriptions and queued messages over (see below).
 
 \`tidegate check\` and \`tidegate start\` recognise a mosquitto.conf and name the command.`;
@@ -83,7 +83,7 @@ alone on its name; \`password_file\` and \`acl_file\` are asked about what it le
 | \`$share/name/filter\` | compared as text: a denial of \`filter\` is evaded | a denial of \`filter\` counts too |
 | \`%u\`, \`%c\` in a topic | plain text (2.1 replaces them) | replaced where they are a whole level; a name with \`+\`, \`#\` or \`/\` gets no right |
 | \`setDefaultACLAccess\` by \`mosquitto_ctrl\` | answers and changes nothing | changes it |
-| unknown acltype, wrong topic, wrong type of a value in a list | left out without a word | the command is refused |
+| unknown acltype, wrong topic, wrong type of a value in a list | silently ignored | the command is refused |
 | unknown group in \`modifyClient\`, unknown client in \`modifyGroup\` | left out; the others are removed | refused, nothing is changed |
 | \`clients\` of \`createGroup\` | left out | become members |
 | \`setAnonymousGroup\` with an empty name | refused | no group any more |
@@ -91,7 +91,7 @@ alone on its name; \`password_file\` and \`acl_file\` are asked about what it le
 | empty name, name with control characters | accepted, cut at a NUL | refused |
 | a role twice | \`Internal error\` | \`Client already has this role\` |
 | file that cannot be written | answers success | the command is refused and changes nothing |
-| \`correlationData\` in a list of commands | kept for a later entry that is no object | answered with its own command only |
+| \`correlationData\` in a list of commands | kept for a later entry that is not an object | answered with its own command only |
 | hashes | PBKDF2-SHA512, 101 rounds | the same form, 10,000 rounds; argon2id of 2.1 is read |
 | bounds | none | 1 MiB and 1,000 commands a message, 64 waiting, 50,000 names of a kind |
 `;

@@ -272,7 +272,7 @@ export class Aedes extends EventEmitter {
         if (error !== null && error !== undefined) done(false);
         else if (granted === null || granted === undefined) done(false);
         else if (granted.topic !== subscription.topic || granted.qos !== subscription.qos)
-          throw refused('authorizeSubscribe cannot change a subscription: topics.rewrite of the configuration does it');
+          throw refused('authorizeSubscribe cannot change a subscription: use topics.rewrite in the configuration');
         else done(true);
       }),
     );
@@ -283,7 +283,7 @@ export class Aedes extends EventEmitter {
     const answer = this.authorizeForward?.(this.clientOf(hook), packet);
     if (answer === null || answer === undefined) return false;
     if (answer.topic !== message.topic)
-      throw refused('authorizeForward cannot change the topic: topics.rewrite of the configuration does it');
+      throw refused('authorizeForward cannot change the topic: use topics.rewrite in the configuration');
     return { payload: answer.payload, properties: answer.properties ?? null };
   }
 
@@ -331,11 +331,11 @@ function readOnly(packet: Omit<AedesPacket, 'payload'>): AedesPacket {
   return new Proxy(packet as AedesPacket, {
     get(target, name) {
       if (name === 'payload')
-        throw refused('the payload is not available in authorizePublish: validation of the configuration checks it');
+        throw refused('the payload is not available in authorizePublish: use validation in the configuration');
       return Reflect.get(target, name) as unknown;
     },
     set() {
-      throw refused('authorizePublish cannot change a packet: topics.rewrite and authorizeForward do it');
+      throw refused('authorizePublish cannot change a packet: use topics.rewrite or authorizeForward');
     },
   });
 }

@@ -1,4 +1,4 @@
-# The Prometheus of compose.monitoring.yaml as Grafana's source of data.
+# The Prometheus of compose.monitoring.yaml as Grafana's data source.
 apiVersion: 1
 datasources:
   - name: Prometheus

@@ -1,4 +1,4 @@
-# Alerts for a Tidegate gateway. Each says what is wrong in words that can be acted on. `promtool check rules` takes this file.
+# Alerts for a Tidegate gateway. Validate this file with `promtool check rules`.
 groups:
   - name: tidegate
     rules:
@@ -14,7 +14,7 @@ groups:
         labels: { severity: info }
         annotations:
           summary: "Gateway {{ $labels.instance }} has been restarted"
-          description: "It has been up for {{ $value | humanizeDuration }}. Several of these in a row mean that it does not stay up."
+          description: "It has been up for {{ $value | humanizeDuration }}. Several of these in a row indicate a crash loop."
       - alert: TidegateDropsMessages
         expr: sum by (instance, reason) (rate(tidegate_publish_dropped_total[5m])) > 0
         for: 5m
@@ -34,28 +34,28 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Bridge {{ $labels.bridge }} on {{ $labels.instance }} does not reach its broker"
-          description: "Messages wait here until it does, as far as there is room. Its last error is on the Bridges page and in `tidegate ctl bridges`."
+          summary: "Bridge {{ $labels.bridge }} on {{ $labels.instance }} cannot reach its broker"
+          description: "Messages are queued until it reconnects, up to the queue limit. Its last error is on the Bridges page and in `tidegate ctl bridges`."
       - alert: TidegateBridgeRuleDrops
         expr: sum by (instance, bridge, reason) (rate(tidegate_bridge_dropped_total{reason!="no-peer"}[5m])) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Bridge {{ $labels.bridge }} on {{ $labels.instance }} drops messages ({{ $labels.reason }})"
-          description: "{{ $value | humanize }} a second that a rule took and did not pass on."
+          description: "{{ $value | humanize }} messages per second matched a rule but were not forwarded."
       - alert: TidegateBridgeDrops
         expr: rate(tidegate_bridge_queue_dropped_total[5m]) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: "Bridge {{ $labels.bridge }} on {{ $labels.instance }} drops frames"
-          description: "{{ $value | humanize }} a second: a peer reads slower than messages come. A larger send_buffer or overflow = block helps, or a faster peer."
+          description: "{{ $value | humanize }} a second: a peer cannot keep up. A larger send_buffer or overflow = block helps, or a faster peer."
       - alert: TidegateBridgeUnmatched
         expr: rate(tidegate_bridge_unmatched_total[15m]) > 1
         for: 15m
         labels: { severity: info }
         annotations:
-          summary: "Bridge {{ $labels.bridge }} on {{ $labels.instance }} gets frames that no rule takes"
+          summary: "Bridge {{ $labels.bridge }} on {{ $labels.instance }} receives frames that match no rule"
           description: "{{ $value | humanize }} a second. The rule tester shows why."
       - alert: TidegateCertificateExpires
         expr: tidegate_certificate_expires_timestamp_seconds - time() < 14 * 86400
@@ -68,33 +68,33 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The store of {{ $labels.instance }} takes no messages"
-          description: "Disk full, max_size reached or writing fails: publishes to durable sessions are refused until it does again."
+          summary: "The store of {{ $labels.instance }} is not accepting messages"
+          description: "Disk full, max_size reached or writing fails: publishes to durable sessions are refused until it recovers."
       - alert: TidegateStoreFails
         expr: increase(tidegate_store_failed_batches_total[10m]) > 0
         labels: { severity: warning }
         annotations:
           summary: "The store of {{ $labels.instance }} could not write"
-          description: "{{ $value | humanize }} batches in ten minutes, tried again since. The disk is full or fails: look at the log."
+          description: "{{ $value | humanize }} batches in ten minutes, since retried. The disk is full or failing: check the log."
       - alert: TidegateLimitReached
         expr: sum by (instance, limit) (increase(tidegate_limited_total[10m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} refuses for lack of room: {{ $labels.limit }}"
-          description: "{{ $value | humanize }} refusals in ten minutes: mqtt.max_sessions, max_subscriptions, max_retained_messages and their like, or the store takes nothing new (store)."
+          summary: "{{ $labels.instance }} has reached a limit: {{ $labels.limit }}"
+          description: "{{ $value | humanize }} refusals in ten minutes: mqtt.max_sessions, max_subscriptions, max_retained_messages or a similar limit, or the store accepts nothing new (store)."
       - alert: TidegateSlow
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(tidegate_publish_latency_seconds_bucket[5m]))) > 0.25
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "Messages spend long inside {{ $labels.instance }}"
+          summary: "High message latency on {{ $labels.instance }}"
           description: "One in a hundred takes more than {{ $value | humanizeDuration }}: the processor, the disk or a receiver is at its limit."
       - alert: TidegateUpstreamDown
         expr: tidegate_proxy_upstream_usable == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "No server of {{ $labels.upstream }} takes connections"
+          summary: "No server of {{ $labels.upstream }} accepts connections"
           description: "The proxy of {{ $labels.instance }} refuses clients that are routed there. `tidegate ctl upstreams` has the last errors."
       - alert: TidegateWebhookDrops
         expr: sum by (instance, reason) (rate(tidegate_webhook_dropped_total[5m])) > 0
@@ -102,21 +102,21 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Webhook events of {{ $labels.instance }} are lost ({{ $labels.reason }})"
-          description: "{{ $value | humanize }} a second: the service is away, too slow, or refuses them."
+          description: "{{ $value | humanize }} a second: the service is down, too slow, or refuses them."
       - alert: TidegateConfigurationRefused
         expr: tidegate_config_ok == 0
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "The last reload of {{ $labels.instance }} did not go through"
-          description: "What ran before goes on. `tidegate check` tells what is wrong, the log (GW-RELOAD-FAILED, GW-RELOAD) what could not be applied."
+          summary: "The last reload of {{ $labels.instance }} failed"
+          description: "The previous configuration remains active. `tidegate check` shows what is wrong, the log (GW-RELOAD-FAILED, GW-RELOAD) what could not be applied."
       - alert: TidegateLoopDelay
         expr: nodejs_eventloop_lag_p99_seconds{job="tidegate"} > 0.25
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "Gateway {{ $labels.instance }} answers late"
-          description: "Its event loop is {{ $value | humanizeDuration }} late at p99: the processor is too busy for what the gateway has to do."
+          summary: "Gateway {{ $labels.instance }} is responding slowly"
+          description: "Its event loop is {{ $value | humanizeDuration }} late at p99: the processor is overloaded."
       - alert: TidegateMemoryGrows
         expr: predict_linear(process_resident_memory_bytes{job="tidegate"}[1h], 4 * 3600) > 2 * process_resident_memory_bytes{job="tidegate"}
         for: 1h
@@ -130,20 +130,20 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Gateway {{ $labels.instance }} uses {{ $value | humanizePercentage }} of its file descriptors"
-          description: "Each connection is one. Check the limit of the service (LimitNOFILE)."
+          description: "Each connection uses one. Check the limit of the service (LimitNOFILE)."
       - alert: TidegateLoginFailures
         expr: increase(tidegate_http_login_failures_total[10m]) > 20
         labels: { severity: warning }
         annotations:
-          summary: "Somebody tries passwords at the console of {{ $labels.instance }}"
-          description: "{{ $value | humanize }} wrong ones in ten minutes. The log (WEB-DENIED, WEB-LOCKED) has the addresses."
+          summary: "Repeated failed logins at the console of {{ $labels.instance }}"
+          description: "{{ $value | humanize }} failed logins in ten minutes. The log (WEB-DENIED, WEB-LOCKED) has the addresses."
       - alert: TidegateRefusesConnections
         expr: rate(tidegate_connections_refused_total[10m]) > 1
         for: 10m
         labels: { severity: info }
         annotations:
           summary: "Gateway {{ $labels.instance }} refuses connections"
-          description: "{{ $value | humanize }} a second: wrong credentials, limits, or clients that speak something else. The log says which."
+          description: "{{ $value | humanize }} a second: wrong credentials, limits, or clients that use another protocol. The log says which."
       - alert: TidegateRecordingMissed
         expr: increase(tidegate_recording_missed_messages_total[10m]) > 0
         labels: { severity: warning }

@@ -127,7 +127,10 @@ export class AclFile {
   private warnOf(filter: string, line: number): void {
     const levels = filter.split('/');
     const partial = levels.some((level) => level.length > 2 && (level.includes('%c') || level.includes('%u')));
-    if (partial) this.warnings.push(`${this.path}:${line}: %c and %u count only as a whole level, here they are text`);
+    if (partial)
+      this.warnings.push(
+        `${this.path}:${line}: %c and %u are substituted only as a whole level; here they are literal`,
+      );
     else if (!levels.includes('%c') && !levels.includes('%u')) {
       this.warnings.push(`${this.path}:${line}: a pattern without %c and %u applies to every client`);
     }

@@ -128,17 +128,19 @@ export class ChainAuthorizer implements Authorizer {
     const realm = this.realm();
     const { acl, aclSubscribe, rules, rights, accounts } = realm;
     if (action === 'publish' && !mayWrite(topic) && (topic !== CONTROL_TOPIC || accounts === null))
-      return { allowed: false, rule: 'topics of the server cannot be written' };
+      return { allowed: false, rule: 'server topics are read-only' };
     const decision = decide(realm, identity, action, topic);
     const opinions: (Explanation | null)[] = [accounts?.verdict(identity, action, topic) ?? null];
     if (decision === 'nobody' || (action === 'publish' && topic === CONTROL_TOPIC && !this.mayControl(identity)))
-      opinions.push({ allowed: false, rule: 'no entry of a role matches and there is no other source of rights' });
+      opinions.push({ allowed: false, rule: 'no role entry matches and there is no other source of rights' });
     if (decision !== 'others') {
       // The account has the say.
     } else if (acl !== null && action === 'subscribe') {
       const reaches = aclSubscribe === 'mosquitto' || acl.reaches(identity, topic);
       const rule =
-        aclSubscribe === 'mosquitto' ? 'granted, deliveries are filtered' : 'whether any rule gives it a message';
+        aclSubscribe === 'mosquitto'
+          ? 'granted, deliveries are filtered'
+          : 'whether any rule lets it receive a message';
       opinions.push({ allowed: reaches, rule: `${acl.path}: ${rule}` });
     } else if (acl !== null) opinions.push(acl.explain(identity, topic, action === 'publish' ? WRITE : READ));
     if (rules !== null && decision === 'others') opinions.push(rules.explain(identity, action, topic));

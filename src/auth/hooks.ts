@@ -85,7 +85,7 @@ const LOG_PERIOD_MS = 10_000;
 
 const FAILURES = {
   name: 'tidegate_hook_failures_total',
-  text: 'Calls of functions of the embedding program that threw, rejected, gave no answer in time or a wrong one',
+  text: 'Hook calls that threw, rejected, timed out or returned an invalid result',
   type: 'counter',
   unit: 'items',
 } as const;
@@ -249,7 +249,7 @@ function safeText(error: unknown): string {
   try {
     return errorText(error);
   } catch {
-    return 'an error without a text';
+    return 'an error without a message';
   }
 }
 

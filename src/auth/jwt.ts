@@ -88,10 +88,10 @@ function algorithmsFor(options: JwtOptions, kind: string): string[] {
   const wanted = options.algorithms.length === 0 ? fitting : options.algorithms;
   for (const algorithm of wanted) {
     if (!fitting.includes(algorithm)) {
-      throw new GatewayError('AUTH-SOURCE', `auth.jwt.algorithms: ${algorithm} does not fit the key`);
+      throw new GatewayError('AUTH-SOURCE', `auth.jwt.algorithms: ${algorithm} does not match the key`);
     }
   }
-  if (wanted.length === 0) throw new GatewayError('AUTH-SOURCE', 'auth.jwt: no algorithm fits the key');
+  if (wanted.length === 0) throw new GatewayError('AUTH-SOURCE', 'auth.jwt: no algorithm matches the key');
   return [...wanted];
 }
 
@@ -214,7 +214,7 @@ export class JwtAuth implements UserSource, Rights {
   explain(identity: Identity, action: Action, topic: string): Explanation | null {
     if (this.expired(identity)) return { allowed: false, rule: 'the token has expired' };
     const rules = this.rulesFor(identity);
-    if (rules === 'unknown') return { allowed: false, rule: 'what its token granted is not known' };
+    if (rules === 'unknown') return { allowed: false, rule: 'the rights granted by its token are unknown' };
     return rules === null ? null : rules.explain(identity, action, topic);
   }
 

@@ -41,7 +41,7 @@ export function parsePasswordFile(file: TextFile): PasswordFile {
     const hash = parseHash(encoded);
     if (typeof hash === 'string') throw lineError(file.path, line, hash);
     const twin = users.get(name);
-    if (twin !== undefined) throw lineError(file.path, line, `the user of line ${twin.line} again`);
+    if (twin !== undefined) throw lineError(file.path, line, `duplicate of the user on line ${twin.line}`);
     users.set(name, { hash, encoded, line });
   }
   return { path: file.path, users, mode: file.mode };

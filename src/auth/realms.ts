@@ -249,7 +249,8 @@ async function remoteKeysFor(options: AuthOptions, tools: Tools): Promise<Remote
   let keys: RemoteKeys | null = null;
   if (remote !== null) {
     const { fetchKeys, clock, log } = tools.deps;
-    if (fetchKeys === undefined) throw new GatewayError('AUTH-SOURCE', 'auth.jwt: nothing here can fetch keys by URL');
+    if (fetchKeys === undefined)
+      throw new GatewayError('AUTH-SOURCE', 'auth.jwt: fetching keys by URL is not available');
     keys = new RemoteKeys(remote, { fetch: fetchKeys, clock, log }, await import('jose'));
     void keys.refresh();
   }

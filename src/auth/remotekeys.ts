@@ -160,12 +160,12 @@ export class RemoteKeys {
     const at = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
     const document = await this.get(at);
     // Another issuer's document would put another issuer's keys in place.
-    if (document.issuer !== issuer) throw new Error(`${shown(at)}: it is the document of another issuer`);
+    if (document.issuer !== issuer) throw new Error(`${shown(at)}: the document belongs to another issuer`);
     const uri = document.jwks_uri;
     if (typeof uri !== 'string' || !/^https?:\/\//.test(uri) || !URL.canParse(uri))
       throw new Error(`${shown(at)}: jwks_uri is missing or not a web address`);
     if (at.startsWith('https:') && !uri.startsWith('https:'))
-      throw new Error(`${shown(at)}: jwks_uri leaves TLS, keys are not fetched over http`);
+      throw new Error(`${shown(at)}: jwks_uri does not use TLS; keys are not fetched over http`);
     return uri;
   }
 

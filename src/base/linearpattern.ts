@@ -9,7 +9,7 @@ const MOST_STEPS = 500_000;
 /** The text is too long for the pattern: whether it fits is not known. */
 export class TextTooLong extends Error {
   constructor(characters: number, most: number) {
-    super(`a text of ${characters} characters, its pattern reads ${most}`);
+    super(`a text of ${characters} characters exceeds the limit of its pattern, ${most}`);
     this.name = 'TextTooLong';
   }
 }

@@ -36,7 +36,7 @@ export const BRIDGE_METRICS = {
   },
   refused: {
     name: 'tidegate_bridge_peers_refused_total',
-    text: 'SP peers closed for what they sent, by reason',
+    text: 'SP peers disconnected for invalid input, by reason',
     type: 'counter',
     unit: 'connections',
   },

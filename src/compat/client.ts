@@ -50,7 +50,7 @@ export class AedesClient extends EventEmitter {
   }
 
   subscribe(): never {
-    throw refused('client.subscribe() is not available: topics.auto_subscribe of the option gateway does it');
+    throw refused('client.subscribe() is not available: set topics.auto_subscribe in the gateway option');
   }
 
   unsubscribe(): never {

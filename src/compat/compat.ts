@@ -76,13 +76,13 @@ const OPTIONS = new Set<string>([...HOOKS, ...NEEDLESS, ...['gateway', 'log', 'i
 /** What would be a silent change of behaviour. */
 const NOT_HERE: Readonly<Record<string, string>> = {
   mq: 'several gateways share a broker with broker.engine = aedes and broker.redis',
-  persistence: 'messages and sessions are kept with persistence.path of the option gateway',
-  decodeProtocol: 'listeners of the option gateway read the PROXY protocol',
-  connectTimeout: 'a client has 10 seconds for its CONNECT; listeners of the option gateway have connect_timeout',
-  keepaliveLimit: 'mqtt of the option gateway has the keep-alive keys',
+  persistence: 'messages and sessions are stored if the gateway option sets persistence.path',
+  decodeProtocol: 'listeners in the gateway option read the PROXY protocol',
+  connectTimeout: 'a client has 10 seconds for its CONNECT; listeners in the gateway option have connect_timeout',
+  keepaliveLimit: 'keep-alive is configured under mqtt in the gateway option',
   maxClientsIdLength: 'client ids may be as long as the specification allows',
-  trustProxy: 'listeners of the option gateway read the PROXY protocol',
-  trustedProxies: 'listeners of the option gateway read the PROXY protocol',
+  trustProxy: 'listeners in the gateway option read the PROXY protocol',
+  trustedProxies: 'listeners in the gateway option read the PROXY protocol',
 };
 
 /** Throws GatewayError for an option that is unknown or not available. */

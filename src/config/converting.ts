@@ -64,7 +64,7 @@ export function readForConvert(options: ConvertFrom): ConvertedTree {
   const lookup = (name: string) => {
     const value = Object.hasOwn(env, name) ? env[name] : undefined;
     const at = { file, line: 0, column: 0 };
-    if (value !== undefined) dropped.push({ at, key: `\${${name}}`, message: 'written as the value it has now' });
+    if (value !== undefined) dropped.push({ at, key: `\${${name}}`, message: 'replaced by its current value' });
     return value;
   };
   const sink = new Sink();

@@ -35,11 +35,11 @@ function checkTopics(
   cannot: (block: object, key: string, what: string) => void,
 ): void {
   if (topics.rewrite.length > 0) cannot(topics, 'rewrite', 'passes topics on as they are');
-  if (topics.auto_subscribe.length > 0) cannot(topics, 'auto_subscribe', 'subscribes only what clients ask for');
+  if (topics.auto_subscribe.length > 0) cannot(topics, 'auto_subscribe', 'has no automatic subscriptions');
   if (topics.exclusive_subscriptions) cannot(topics, 'exclusive_subscriptions', 'has no exclusive subscriptions');
   if (topics.delayed.enable) cannot(topics.delayed, 'enable', 'delays no messages');
   for (const quota of quotas.values()) if (quota.enable) cannot(quota, 'per', 'has no quotas');
-  for (const rule of validation.values()) if (rule.enable) cannot(rule, 'topics', 'does not look at payloads');
+  for (const rule of validation.values()) if (rule.enable) cannot(rule, 'topics', 'does not inspect payloads');
 }
 
 export function checkEngine(root: CheckedRoot, persists: boolean, sink: Sink): void {
@@ -50,7 +50,7 @@ export function checkEngine(root: CheckedRoot, persists: boolean, sink: Sink): v
       broker,
       'redis',
       'acknowledged means kept by this Redis (appendfsync always), for kept sessions; ' +
-        'bridges and clean sessions may miss messages while Redis is away: docs/broker-engines.md',
+        'bridges and clean sessions may miss messages while Redis is unreachable: docs/broker-engines.md',
     );
   const cannot = (block: object, key: string, what: string): void =>
     sink.refuse(block, key, `engine = aedes ${what}; engine = native can`);
@@ -72,13 +72,14 @@ export function checkEngine(root: CheckedRoot, persists: boolean, sink: Sink): v
     cannot(mqtt, 'shared_available', 'has no shared subscriptions');
   for (const key of BOUNDS)
     if (sink.written(mqtt, key) && mqtt[key] !== 0)
-      cannot(mqtt, key, 'bounds neither sessions nor subscriptions nor retained messages');
-  if (mqtt.max_payload_size > 0) cannot(mqtt, 'max_payload_size', 'does not look at the size of payloads');
+      cannot(mqtt, key, 'does not limit sessions, subscriptions or retained messages');
+  if (mqtt.max_payload_size > 0) cannot(mqtt, 'max_payload_size', 'does not limit the payload size');
   if (mqtt.clientid_prefix !== '') cannot(mqtt, 'clientid_prefix', 'takes every client id');
   for (const { block } of listenerBlocks(root)) checkListener(block, cannot);
   checkTopics(root, cannot);
   if (tracing?.enable && (tracing.ratio > 0 || tracing.parents))
     cannot(tracing, 'parents', 'traces no messages (metrics alone: ratio = 0, parents = false)');
-  if (preset !== null && preset.session.size > 0) cannot(preset, 'session', 'keeps no session before its client');
-  if (auth.scram_file !== null) cannot(auth, 'scram_file', 'speaks no MQTT 5.0, which enhanced authentication needs');
+  if (preset !== null && preset.session.size > 0) cannot(preset, 'session', 'has no preset sessions');
+  if (auth.scram_file !== null)
+    cannot(auth, 'scram_file', 'does not support MQTT 5.0, which enhanced authentication needs');
 }

@@ -33,7 +33,7 @@ export function readKept(path: string): BlockNode {
   const tree = treeOf(path, '/', lookup, files, []);
   if (files.length === 1 && !refers) return tree;
   // What they lead to, perhaps a secret, would be written in their place, or lost.
-  const message = 'a file that the gateway writes can include nothing and refer to nothing outside of it';
+  const message = 'a file that the gateway writes cannot contain includes or outside references';
   throw new ConfigError([{ at: { file: path, line: 1, column: 1 }, key: 'syntax', message }]);
 }
 

@@ -43,7 +43,7 @@ export class Sink {
     if (first === undefined) return [];
     const names = this.needlessKeys.map(({ at, key }) => `${key} (line ${at.line})`);
     const shown = names.length > MAX_NAMED ? [...names.slice(0, MAX_NAMED), `${names.length - MAX_NAMED} more`] : names;
-    return [{ at: first.at, key: 'needless here', message: `no effect, and nothing is missed: ${shown.join(', ')}` }];
+    return [{ at: first.at, key: 'needless here', message: `no effect, and not needed: ${shown.join(', ')}` }];
   }
 
   /** Whether more would not be kept: what is only looked up to be told may be left out. */

@@ -135,7 +135,7 @@ function checkNngForm(url: string): string | null {
     case 'unix':
       return 'unknown scheme unix://; write ipc:///path';
     default:
-      return `unknown scheme ${scheme}://; known are ${NNG_SCHEMES}`;
+      return `unknown scheme ${scheme}://; valid names: ${NNG_SCHEMES}`;
   }
 }
 

@@ -38,7 +38,7 @@ export function buildWebUsers(http: HttpKeys, sink: Sink): WebUserConfig[] {
     users.push({ username, password, role: 'admin' });
   }
   for (const [name, user] of http.users) {
-    const badName = name === username ? 'http_server.username is this user already' : wrongName(name);
+    const badName = name === username ? 'http_server.username already defines this user' : wrongName(name);
     if (badName !== null) sink.refuse(user, 'role', badName);
     const badPassword = wrongPassword(user.password);
     if (badPassword !== null) sink.refuse(user, 'password', badPassword);

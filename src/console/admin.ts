@@ -67,7 +67,7 @@ export function adminRoutes(options: ConsoleOptions, audit: Audit): ApiRoute[] {
       ],
     ),
     get('/api/v4/store', 'the store: size, state, waiting commits', () => data(options.store?.() ?? { enable: false })),
-    get('/api/v4/certificates', 'certificates of the configuration: names, dates, what is wrong with them', () =>
+    get('/api/v4/certificates', 'configured certificates: names, dates and problems', () =>
       data((options.certificates?.() ?? []).map(certificateRow)),
     ),
     get('/api/v4/log', 'the last log lines', (call) => logLines(options, call), 'admin', [

@@ -34,7 +34,7 @@ const SECURITY_HEADERS: Readonly<Record<string, string>> = {
 const NO_PAGES: Answer = {
   status: 404,
   contentType: 'text/plain; charset=utf-8',
-  body: 'The pages of the console are not built: `make build` makes them. The REST API is at /api/v4.\n',
+  body: 'The pages of the console are not built: run `make build`. The REST API is at /api/v4.\n',
 };
 
 /** Links between pages of the documentation are relative to its folder. */

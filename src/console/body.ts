@@ -110,7 +110,7 @@ function tooDeep(text: string): boolean {
 export function parseJson(body: Uint8Array): { readonly value: Json } | { readonly problem: string } {
   try {
     const text = utf8.decode(body);
-    if (tooDeep(text)) return { problem: 'it is nested too deep' };
+    if (tooDeep(text)) return { problem: 'it is nested too deeply' };
     const value: Json = JSON.parse(text);
     return { value };
   } catch (error) {

@@ -115,7 +115,7 @@ export class EventFeed {
     this.slowLog = limitLog(log, () => clock.mono(), 10_000);
     this.dropped = metrics.cell({
       name: 'tidegate_http_event_readers_dropped_total',
-      text: 'Readers of the event stream that were cut off because they did not keep up.',
+      text: 'Event stream readers disconnected for being too slow.',
       type: 'counter',
       unit: 'connections',
     });

@@ -38,7 +38,7 @@ export function healthRoutes(options: ConsoleOptions): ApiRoute[] {
     get('/healthz', 'the process answers', () => json({ status: 'ok' }), 'public'),
     get(
       '/readyz',
-      'the gateway serves: started, listeners open, the store takes messages, bridges up',
+      'readiness: started, listeners open, store accepting messages, bridges up',
       (call) => readiness(options, call),
       'public',
       [{ name: 'bridges', text: 'false: ignore the state of bridges', type: 'boolean' }],

@@ -115,7 +115,7 @@ export function describe(
     info: {
       title: 'Tidegate REST API',
       version,
-      description: 'Paths and shapes of NanoMQ under /api/v4, and what goes beyond them.',
+      description: 'Paths and shapes of NanoMQ under /api/v4, plus extensions.',
     },
     servers: [{ url: '/' }],
     security: [{ basic: [] }, { bearer: [] }, { session: [] }],

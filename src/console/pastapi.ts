@@ -123,7 +123,7 @@ export function pastRoutes({ past, clock }: ConsoleOptions): ApiRoute[] {
     ),
     get(
       '/api/v4/happenings',
-      'what happened: starts, changes and by whom, bridges, alarms, clients in sums; newest first',
+      'what happened: starts, changes and by whom, bridges, alarms, client totals; newest first',
       (call) => (control === null ? none() : events(control, clock.now(), call)),
       'viewer',
       EVENTS_QUERY,

@@ -55,13 +55,13 @@ export class ProcessMetrics implements Service {
         return (used.user + used.system) / 1e6;
       },
     );
-    metrics.read(gauge('process_resident_memory_bytes', 'Memory the process has in RAM.', 'bytes'), residentBytes);
+    metrics.read(gauge('process_resident_memory_bytes', 'Resident memory of the process.', 'bytes'), residentBytes);
     metrics.read(
       gauge('process_start_time_seconds', 'When the process started, seconds since the epoch.', 'seconds'),
       () => startedSeconds,
     );
     const build = { version: this.version, node: process.version };
-    metrics.read(gauge('tidegate_build_info', 'Always 1; the labels say what runs.', 'none'), () => 1, build);
+    metrics.read(gauge('tidegate_build_info', 'Always 1; the labels identify the build.', 'none'), () => 1, build);
     metrics.read(gauge('process_max_fds', 'File descriptors the process may have open.', 'items'), maxDescriptors);
     metrics.read(gauge('process_open_fds', 'Open file descriptors.', 'items'), () => this.openFds());
     metrics.read(gauge('tidegate_uptime_seconds', 'How long the gateway has been running.', 'seconds'), () =>

@@ -206,7 +206,7 @@ export function recordingRoutes({ past, clock }: ConsoleOptions): ApiRoute[] {
     ]),
     get(
       `${path}/series`,
-      'numbers of recorded payloads, thinned out: count, min, max, mean and last of each step, at most 10 topics',
+      'downsampled values from recorded payloads: count, min, max, mean and last of each step, at most 10 topics',
       using(series),
       'operator',
       [

@@ -37,7 +37,7 @@ export function sessionRoutes(access: WebAccess, audit: Audit): ApiRoute[] {
     method: 'POST',
     path: '/api/v4/login',
     role: 'public',
-    text: 'opens a session: a cookie and the token that changes have to send',
+    text: 'opens a session: a cookie and the CSRF token required for changes',
     query: [],
     body: 'json',
     quiet: true,

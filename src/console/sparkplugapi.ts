@@ -11,10 +11,14 @@ import { ANY, FLAG, INT, list, nullable, object, TEXT, words } from './shape.ts'
 const ROOT = '/api/v4/sparkplug';
 const NODE = `${ROOT}/nodes/{group}/{node}`;
 const LISTING: readonly QueryParameter[] = [
-  { name: 'search', text: 'part of the name, upper or lower case', type: 'string' },
+  { name: 'search', text: 'part of the name, case-insensitive', type: 'string' },
   ...PAGE_QUERY,
 ];
-const DEVICE: QueryParameter = { name: 'device', text: 'a device of the edge node instead of itself', type: 'string' };
+const DEVICE: QueryParameter = {
+  name: 'device',
+  text: 'a device of the edge node, instead of the node itself',
+  type: 'string',
+};
 
 const NODE_ROW = object({
   group: TEXT,
@@ -103,7 +107,7 @@ export function sparkplugRoutes(options: ConsoleOptions): ApiRoute[] {
   const nodes = enabled((known, call) => listing(known.nodes(), call));
   const decoding = (call: Call): Promise<Answer> => decode(options, call);
   return [
-    get(ROOT, 'whether Sparkplug B is followed, and the host applications', status),
+    get(ROOT, 'whether Sparkplug B is tracked, and the host applications', status),
     get(`${ROOT}/nodes`, 'Sparkplug edge nodes, each followed by its devices', nodes, 'viewer', LISTING),
     get(`${NODE}/metrics`, 'latest values of a node or device', enabled(metrics), 'operator', [DEVICE, ...LISTING]),
     write('POST', `${NODE}/rebirth`, 'asks an edge node for its births', 'none', 'operator', enabled(rebirth)),

@@ -108,7 +108,7 @@ async function list(options: ConsoleOptions, call: Call, values: boolean): Promi
   const test = readTest(call.query);
   if (typeof test !== 'function') return test;
   const traffic = broker.traffic?.();
-  if (traffic === undefined) return fail('unavailable', 'this broker engine does not count topic by topic');
+  if (traffic === undefined) return fail('unavailable', 'this broker engine has no per-topic counters');
   const sum = { topic: '', messages: 0, bytes: 0, messageRate: 0, byteRate: 0 };
   const keep = (view: TopicView): boolean => {
     if (!test(view)) return false;

@@ -39,7 +39,7 @@ function named(options: ConsoleOptions, call: Call): { name: string; user: WebUs
 async function passwordValues(options: ConsoleOptions, key: string, password: Json | undefined, values: Values) {
   if (password === undefined) return null;
   if (typeof password !== 'string' || password.length < LEAST_PASSWORD || password.length > LONGEST_PASSWORD)
-    return fail('value', `password has ${LEAST_PASSWORD} to ${LONGEST_PASSWORD} characters`, '/password');
+    return fail('value', `password must have ${LEAST_PASSWORD} to ${LONGEST_PASSWORD} characters`, '/password');
   if (options.makeHash === undefined) return fail('unavailable', 'passwords cannot be hashed here');
   values.set(`${key}.password`, await options.makeHash(password));
   return null;

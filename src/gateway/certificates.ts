@@ -30,7 +30,7 @@ const PEM = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----/g;
 export const CERTIFICATE_METRICS = {
   expires: {
     name: 'tidegate_certificate_expires_timestamp_seconds',
-    text: 'When a certificate of the configuration expires, seconds since the epoch; of a bundle the next one.',
+    text: 'When a configured certificate expires, seconds since the epoch; for a bundle, the earliest expiry.',
     type: 'gauge',
     unit: 'seconds',
   },

@@ -29,11 +29,11 @@ function connecting(
   owner: 'user' | 'client_id',
 ): Explanation {
   if (known === undefined) return { allowed: true, rule: 'no session has this client id' };
-  const whose = `the session of this client id is that of ${nameOf(known)}`;
+  const whose = `the session of this client id belongs to ${nameOf(known)}`;
   if (owner === 'client_id') return { allowed: true, rule: `${whose}; auth.session_owner lets any user continue it` };
   const { realm = '' } = known;
   if (realm === null)
-    return { allowed: false, rule: `${whose}; of which users is not known: an earlier version kept it` };
+    return { allowed: false, rule: `${whose}; its set of users is unknown because an earlier version stored it` };
   const allowed = known.username === username && realm === access.access(listener).realm;
   return { allowed, rule: allowed ? whose : `${whose} (auth.session_owner)` };
 }
@@ -41,5 +41,5 @@ function connecting(
 function nameOf({ username, listener, realm }: Identity): string {
   const name = username === null ? 'a client without a user name' : `the user ${username}`;
   const users = realm ? ` of ${realm}` : '';
-  return listener === '' ? `${name}${users}` : `${name}${users}, last here through ${listener}`;
+  return listener === '' ? `${name}${users}` : `${name}${users}, last connected through ${listener}`;
 }

@@ -101,7 +101,7 @@ function accountsPath({ auth, persistence }: Config, folder: string | null): str
   if (file !== null) return resolve(file);
   if (persistence.enable) return resolve(dirname(persistence.path), ACCOUNTS_FILE);
   if (folder !== null) return join(folder, ACCOUNTS_FILE);
-  throw new GatewayError('CFG-INVALID', 'auth.dynamic_security.file: required where nothing is persisted');
+  throw new GatewayError('CFG-INVALID', 'auth.dynamic_security.file: required when persistence is off');
 }
 
 /** Where logins of the console are kept; null = nowhere. */

@@ -16,13 +16,13 @@ const LOG_PERIOD_MS = 10_000;
 
 const CALLS = {
   name: 'tidegate_plugin_calls_total',
-  text: 'Calls of hooks of plugins',
+  text: 'Plugin hook calls',
   type: 'counter',
   unit: 'items',
 } as const;
 const TIME = {
   name: 'tidegate_plugin_seconds_total',
-  text: 'Time on the event loop that hooks of plugins have taken',
+  text: 'Event loop time spent in plugin hooks',
   type: 'counter',
   unit: 'seconds',
 } as const;
@@ -81,7 +81,7 @@ async function load(file: string, parts: PluginParts): Promise<GatewayHooks> {
   } catch (error) {
     throw new GatewayError('CFG-INVALID', `plugins: ${file}: ${errorText(error)}`, error);
   }
-  if (hooks === null) throw new GatewayError('CFG-INVALID', `plugins: ${file}: the default export gives no hooks`);
+  if (hooks === null) throw new GatewayError('CFG-INVALID', `plugins: ${file}: the default export provides no hooks`);
   return measured(plugin, hooks, parts, warn);
 }
 

@@ -33,7 +33,7 @@ function day(ms: number): string {
 /** Why the certificate of a server is not accepted. */
 export function tlsTrouble(code: string, certificate: CertificateFacts | null, wanted: string, keys: Keys): Finding {
   if (UNKNOWN_AUTHORITY.has(code))
-    return { text: 'signed by an authority that is not trusted: give its certificate', pointer: keys.ca };
+    return { text: 'signed by an authority that is not trusted: provide its certificate', pointer: keys.ca };
   if (code === 'CERT_HAS_EXPIRED')
     return { text: `the certificate expired on ${day(certificate?.validTo ?? Number.NaN)}`, pointer: keys.place };
   if (code === 'CERT_NOT_YET_VALID') {

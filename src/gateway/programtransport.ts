@@ -22,7 +22,7 @@ export type ProgramTransports = Readonly<Record<string, ProgramTransport>>;
 function transportOf(transports: ProgramTransports, name: string, call: 'dial' | 'listen'): ProgramTransport {
   const found = Object.hasOwn(transports, name) ? transports[name] : undefined;
   if (found === undefined)
-    throw new GatewayError('TRANSPORT-BIND', `program://${name}: the program has given no transport of this name`);
+    throw new GatewayError('TRANSPORT-BIND', `program://${name}: the program has registered no transport of this name`);
   if (typeof found[call] !== 'function')
     throw new GatewayError('TRANSPORT-BIND', `program://${name}: the transport has no ${call}()`);
   return found;

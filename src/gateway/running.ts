@@ -64,7 +64,7 @@ type Values = ReadonlyMap<string, string | number | boolean>;
 
 const OK = {
   name: 'tidegate_config_ok',
-  text: '1 while the last reload of the configuration went through, 0 after one that failed or could not be applied in full',
+  text: '1 if the last configuration reload succeeded, 0 if it failed or was only partly applied',
   type: 'gauge',
   unit: 'none',
 } as const;

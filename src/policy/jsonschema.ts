@@ -92,7 +92,7 @@ export function compileSchema(text: string): SchemaCheck | string {
     return `the schema is not JSON: ${errorText(error)}`;
   }
   if (typeof schema === 'boolean') return () => schema === true;
-  if (!isObject(schema)) return 'a schema is a JSON object';
+  if (!isObject(schema)) return 'a schema must be a JSON object';
   if ('$async' in schema) return 'asynchronous schemas are not supported';
   try {
     const engine = engineFor(schema);

@@ -17,7 +17,7 @@ export type PayloadRuleOptions = Omit<ValidationConfig, 'enable' | 'schema' | 's
 
 const CHECKS = {
   name: 'tidegate_payload_checks_total',
-  text: 'Messages checked by a rule of validation, by outcome',
+  text: 'Messages checked by a validation rule, by outcome',
   type: 'counter',
   unit: 'messages',
 } as const;

@@ -91,7 +91,7 @@ class OneClient implements ClientPolicy {
   ) {
     this.all = all;
     this.mount = mount ?? '';
-    this.unfit = mount === null ? 'the names of the client do not fit the mount point' : null;
+    this.unfit = mount === null ? 'the client id or user name is not valid in the mount point' : null;
     this.publishes = publishes;
     this.subscribes = subscribes;
     this.subscriptions = subscriptions;

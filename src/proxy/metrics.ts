@@ -10,19 +10,15 @@ function gauge(name: string, text: string, unit: MetricSpec['unit']): MetricSpec
 }
 
 export const PROXY_METRICS = {
-  accepted: counter('connections', 'Connections that clients have opened', 'connections'),
-  active: gauge('active', 'Connections of clients that are open', 'connections'),
+  accepted: counter('connections', 'Client connections opened', 'connections'),
+  active: gauge('active', 'Open client connections', 'connections'),
   refused: counter('refused', 'Connections that reached no server, by status of the access log', 'connections'),
   closed: counter('closed', 'Sessions that have ended, by reason', 'connections'),
-  bytes: counter('bytes', 'Bytes of clients: in, and out to them', 'bytes'),
+  bytes: counter('bytes', 'Bytes received from and sent to clients', 'bytes'),
   rewritten: counter('rewritten', 'CONNECT packets that were rewritten', 'packets'),
-  connack: counter('connack', 'Answers of servers to CONNECT, by reason code', 'packets'),
-  filtered: counter('filtered', 'Packets that a filter has stopped, by kind', 'packets'),
-  topicSessions: gauge(
-    'topic_sessions',
-    'Sessions that clients of a proxy with topics have with servers',
-    'connections',
-  ),
+  connack: counter('connack', 'Server responses to CONNECT, by reason code', 'packets'),
+  filtered: counter('filtered', 'Packets blocked by a filter, by kind', 'packets'),
+  topicSessions: gauge('topic_sessions', 'Server sessions opened for routing by topic', 'connections'),
   topicLost: counter(
     'topic_sessions_lost',
     'Sessions with servers that ended while their client was connected',
@@ -31,7 +27,7 @@ export const PROXY_METRICS = {
   topicRefused: counter('topic_refused', 'PUBLISH and SUBSCRIBE packets not forwarded to any server', 'packets'),
   topicForeign: counter(
     'topic_foreign',
-    'Messages of a server on topics of another upstream, not passed on',
+    'Server messages dropped because their topic belongs to another upstream',
     'packets',
   ),
   logLost: counter('access_log_lost', 'Lines of access logs that could not be written', 'items'),
@@ -39,14 +35,14 @@ export const PROXY_METRICS = {
 
 export const UPSTREAM_METRICS = {
   connections: gauge('upstream_connections', 'Connections to the servers of a pool', 'connections'),
-  usable: gauge('upstream_usable', 'Servers of a pool that take connections now', 'items'),
-  sticky: gauge('upstream_sticky', 'Keys of a pool whose server is remembered', 'items'),
+  usable: gauge('upstream_usable', 'Servers in a pool that currently accept connections', 'items'),
+  sticky: gauge('upstream_sticky', 'Keys in the sticky table of a pool', 'items'),
   connects: counter('upstream_connects', 'Connections made to servers', 'connections'),
   failures: counter('upstream_failures', 'Connections to servers that failed', 'connections'),
   discovered: gauge('upstream_discovered', 'Servers that discovery has found for a pool', 'items'),
   discoveryFailing: gauge(
     'upstream_discovery_failing',
-    'Whether the last answer of discovery could not be used (1) or could (0)',
+    '1 if the last discovery response was unusable, else 0',
     'items',
   ),
   checks: counter('upstream_checks', 'Health checks, by result', 'items'),

@@ -91,7 +91,7 @@ function refuse(status: Status, reason: string, code: number): ProxyRefusal {
 }
 
 const REWRITE_REFUSALS: Readonly<Record<RewriteFailure, ProxyRefusal>> = {
-  'bad-value': refuse(500, 'a value of set cannot be in CONNECT', CLIENT_IDENTIFIER_NOT_VALID),
+  'bad-value': refuse(500, 'a value from set is not valid in CONNECT', CLIENT_IDENTIFIER_NOT_VALID),
   'empty-clientid': refuse(400, 'set leaves no client id', CLIENT_IDENTIFIER_NOT_VALID),
   'password-without-username': refuse(
     403,
@@ -101,7 +101,7 @@ const REWRITE_REFUSALS: Readonly<Record<RewriteFailure, ProxyRefusal>> = {
 };
 
 const NOT_ALLOWED = refuse(403, 'client is not allowed', NOT_AUTHORIZED);
-const TOO_LONG = refuse(400, 'a text of the client is too long for a pattern', CLIENT_IDENTIFIER_NOT_VALID);
+const TOO_LONG = refuse(400, 'a client field is too long for a pattern', CLIENT_IDENTIFIER_NOT_VALID);
 
 /** What `decide` says; a refusal where a pattern does not read a text of the client. */
 function decided<T>(decide: () => T): T | ProxyRefusal {

@@ -86,7 +86,7 @@ export function foreignOwner(core: Core, known: Owned, identity: Identity): Refu
     owner: known.identity.username,
     ownerListener: known.identity.listener,
   });
-  return { reasonCode: CLIENT_IDENTIFIER_NOT_VALID, why: 'the client id has a session of another user' };
+  return { reasonCode: CLIENT_IDENTIFIER_NOT_VALID, why: 'the session of this client id belongs to another user' };
 }
 
 /** Whether its names fit the mount point of its listener. */

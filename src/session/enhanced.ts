@@ -68,7 +68,7 @@ export class EnhancedAuthentication {
       throw new ProtocolError(PROTOCOL_ERROR, 'AUTH without an Authentication Method'); // section 3.15.2.2.2
     }
     if (packet.properties.authenticationMethod !== this.method) {
-      throw new ProtocolError(BAD_AUTHENTICATION_METHOD, 'AUTH with another method than CONNECT'); // [MQTT-4.12.0-5]
+      throw new ProtocolError(BAD_AUTHENTICATION_METHOD, 'AUTH with a different method from CONNECT'); // [MQTT-4.12.0-5]
     }
     if (packet.reasonCode === RE_AUTHENTICATE && again !== null) {
       const steps = this.begin(again);

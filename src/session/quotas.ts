@@ -34,7 +34,7 @@ export function checkSessions(core: Core, known: Session | undefined, whose: Who
   for (const scope of core.quotas.of(whose, core.clock.mono())) {
     if (!scope.full('sessions') || known?.scopes.includes(scope) === true) continue;
     scope.count('sessions', 'refused');
-    return { reasonCode: QUOTA_EXCEEDED, why: 'too many sessions by quota' };
+    return { reasonCode: QUOTA_EXCEEDED, why: 'session quota exceeded' };
   }
   return null;
 }

@@ -78,7 +78,7 @@ export class SubscriptionAnswers {
         // Before 5.0 an UNSUBACK cannot say that it failed.
         if (this.version < 5) {
           if (this.client.isOpen())
-            this.client.disconnect(QUOTA_EXCEEDED, 'the end of a subscription could not be stored');
+            this.client.disconnect(QUOTA_EXCEEDED, 'the removal of a subscription could not be stored');
           return;
         }
       }

@@ -105,7 +105,7 @@ export class Throttle implements PublishTaker {
       if (scope.action === 'disconnect') {
         scope.count(what, 'refused');
         const code = crowded ? QUOTA_EXCEEDED : MESSAGE_RATE_TOO_HIGH;
-        throw new ProtocolError(code, crowded ? 'too many messages in flight' : 'messages come too fast');
+        throw new ProtocolError(code, crowded ? 'too many messages in flight' : 'message rate exceeded');
       }
       if (scope.action === 'drop' && qos === 0) {
         scope.count(what, 'dropped');

@@ -73,6 +73,6 @@ export function hasProtocol(protocol: Protocol): boolean {
 export function protocolNumber(nn: Library, protocol: Protocol): number {
   const name = NAMES[protocol];
   if (name === undefined)
-    throw new GatewayError('SP-DRIVER', `the driver nanomsg has no ${protocol}, use driver = native`);
+    throw new GatewayError('SP-DRIVER', `the nanomsg driver does not support ${protocol}, use driver = native`);
   return nn[name];
 }

@@ -222,7 +222,10 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
     if (this.state !== 'open' || this.byUrl.has(url)) return;
     const parsed = parseSpUrl(url);
     if (!SCHEMES.includes(parsed.scheme))
-      throw new GatewayError('SP-DRIVER', `the driver nanomsg has no ${parsed.scheme}://, use driver = native`);
+      throw new GatewayError(
+        'SP-DRIVER',
+        `the nanomsg driver does not support ${parsed.scheme}://, use driver = native`,
+      );
     if (this.options.ipcGroup !== null && parsed.scheme === 'ipc')
       throw new GatewayError('SP-DRIVER', 'ipc_group needs driver = native');
     // The library aborts the process when it connects with IPv6 switched on (an assertion in usock_posix.inc).

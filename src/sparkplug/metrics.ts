@@ -21,14 +21,14 @@ export const SPARKPLUG_METRICS = {
   },
   problems: {
     name: 'tidegate_sparkplug_problems_total',
-    text: 'Sparkplug messages that could not be followed as they came, by reason',
+    text: 'Sparkplug messages that could not be tracked, by reason',
     type: 'counter',
     unit: 'messages',
   },
   known: { name: 'tidegate_sparkplug_known', text: 'Edge nodes and devices, by state', type: 'gauge', unit: 'items' },
   evicted: {
     name: 'tidegate_sparkplug_evicted_total',
-    text: 'Edge nodes and devices that were not online and were forgotten to stay within max_memory',
+    text: 'Edge nodes and devices evicted while not online, to stay within max_memory',
     type: 'counter',
     unit: 'items',
   },

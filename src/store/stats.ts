@@ -77,9 +77,9 @@ export class StoreStats {
       { name: 'tidegate_store_batch_events', text: 'Events in a batch.', type: 'histogram', unit: 'items' },
       EVENTS,
     );
-    this.batchSeconds = seconds('batch', 'From sending a batch to its confirmation.');
-    this.applySeconds = seconds('apply', 'Writing the rows of a batch.');
-    this.commitSeconds = seconds('commit', 'Commit of a batch: the wait for the disk.');
+    this.batchSeconds = seconds('batch', 'Time from sending a batch to its confirmation.');
+    this.applySeconds = seconds('apply', 'Time spent writing the rows of a batch.');
+    this.commitSeconds = seconds('commit', 'Time spent waiting for the disk to commit a batch.');
   }
 
   get usedBytes(): number {

@@ -10,7 +10,7 @@ export const TRACING_METRICS = {
   },
   skipped: {
     name: 'tidegate_tracing_skipped_total',
-    text: 'Messages that were chosen and not traced, because of tracing.max_rate',
+    text: 'Messages sampled but not traced because of tracing.max_rate',
     type: 'counter',
     unit: 'messages',
   },

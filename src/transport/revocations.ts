@@ -181,7 +181,7 @@ function scopeOf(extensions: Der | undefined, name: string): Pick<List, 'authori
       if (fullName?.tag === EXPLICIT_0) for (const point of children(fullName)) points.push(point.whole);
       else if (part.tag === 0x82) authoritiesOnly = booleanOf(part);
       else if (part.tag !== 0x81)
-        throw new Error(`${name}: indirect lists and lists of some reasons are not supported`);
+        throw new Error(`${name}: indirect lists and lists limited to some reasons are not supported`);
     }
   }
   return { authoritiesOnly, points };

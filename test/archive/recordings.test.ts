@@ -262,7 +262,7 @@ test('figures are kept for as many steps as their level has; events for as many 
   expect(second.rows[0].text).toBe('e1993');
 });
 
-test('a damaged file is set aside and a new one begun; a foreign or newer one is left alone', () => {
+test('a damaged file is set aside and a new one created; a foreign or newer one is left alone', () => {
   const damaged = path.join(folder, 'damaged.db');
   writeFileSync(damaged, Buffer.alloc(8192, 0x41));
   const opened = openArchive(damaged, false);

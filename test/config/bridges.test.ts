@@ -131,7 +131,7 @@ describe('bridges.nng', () => {
     [
       'a scheme the driver lacks',
       'bridges.nng.sub.s { enable = true, driver = nanomsg, sub_url = "abstract://x" }',
-      'driver = nanomsg has no abstract://',
+      'driver = nanomsg does not support abstract://',
     ],
     [
       'an unknown key',

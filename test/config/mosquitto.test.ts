@@ -314,7 +314,7 @@ sys_interval 0`;
       sysIntervalMs: 0,
     });
     expect(told(text)).toBe(
-      '8:1: memory_limit: is mqtt.memory_budget: it bounds what waits for clients, not the memory of the process',
+      '8:1: memory_limit: is mqtt.memory_budget: it limits the data queued for clients, not the memory of the process',
     );
   });
 

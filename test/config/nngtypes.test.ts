@@ -33,7 +33,7 @@ describe('bridges.nng.push, pull and pair', () => {
       expect.stringContaining('nothing is published'),
     ]);
   });
-  test('the driver nanomsg has no pair1 and no spool', () => {
+  test('the nanomsg driver supports neither pair1 nor a spool', () => {
     expect(problems(pair(undefined, 'protocol = pair1, driver = nanomsg,'))).toEqual([
       expect.stringContaining('bridges.nng.pair.d.protocol'),
     ]);

@@ -47,7 +47,7 @@ describe('rule SQL', () => {
   });
 
   test.each([
-    ['SELECT id FROM "a"', 'id is not supported: packet identifiers mean nothing behind the broker'],
+    ['SELECT id FROM "a"', 'id is not supported: packet identifiers are not available to rules'],
     ['SELECT password FROM "a"', 'password is not supported: passwords never leave the gateway'],
     ['SELECT payload FROM a', 'a where a topic filter in quotes was expected'],
     ['SELECT payload FROM "a" GROUP BY topic', 'GROUP is not supported'],
@@ -57,7 +57,7 @@ describe('rule SQL', () => {
     ['SELECT __proto__ FROM "a"', '__proto__ is not a field: qos, topic, clientid, username, timestamp, payload'],
     ['SELECT topic.x FROM "a"', 'topic has no fields of its own'],
     ['SELECT topic FROM "a" WHERE', 'a field is missing at the end'],
-    ['SELECT topic FROM "a" WHERE topic = qos', 'a comparison is with a number or a text in quotes, not with qos'],
+    ['SELECT topic FROM "a" WHERE topic = qos', 'a comparison needs a number or a quoted string, not qos'],
     ['SELECT topic', 'FROM is missing'],
     ['DELETE FROM "a"', 'DELETE is not supported'],
     ['SELECT topic FROM "a" WHERE (topic = "x"', 'a closing bracket is missing'],

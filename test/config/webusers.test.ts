@@ -55,7 +55,7 @@ test.each([
   [`users.a { password = "$6$MDEyMzQ1Njc4OWFiY2RlZg==$${DIGEST}" }`, 'the salt is not'],
   ['username = a, password = "$6$x"', 'password: this is not a complete hash'],
   ['users."a:b" { password = p }', 'a user name must not contain a colon'],
-  ['username = a, password = p, users.a { password = q }', 'http_server.username is this user already'],
+  ['username = a, password = p, users.a { password = q }', 'http_server.username already defines this user'],
   ['users.a { password = p, rol = admin }', 'did you mean role?'],
 ])('%s is refused', (text, expected) => {
   expect(problem(text)).toContain(expected);

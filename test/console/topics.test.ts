@@ -72,7 +72,7 @@ test.each(['?sort=rate', '?sort=', '?filter=a/%23/b', '?limit=0'])('%s is refuse
   expect([reply.status, reply.json.code]).toEqual([400, 108]);
 });
 
-test('an engine that does not count topic by topic is said so', async () => {
+test('an engine that has no per-topic counters is said so', async () => {
   await stage.stop();
   const broker: Broker = Object.assign(new BrokerStandIn(), { traffic: undefined });
   stage = await new ConsoleStage({ broker }).start();

@@ -359,7 +359,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
   test('everything is reached by keyboard, the page after the menu', async () => {
     const page = await console();
     await page.keyboard.press('Tab');
-    await page.getByRole('button', { name: 'Skip to the page' }).press('Enter');
+    await page.getByRole('button', { name: 'Skip to content' }).press('Enter');
     expect(await page.evaluate('document.activeElement.id')).toBe('main');
   });
 
@@ -378,7 +378,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
       expect(await page.getByRole('switch').count()).toBe(0);
       expect(await page.getByRole('link', { name: /Log|Security/ }).count()).toBe(0);
       await show(page, 'Messages');
-      await page.getByText('requires the role operator').waitFor();
+      await page.getByText('requires the operator role').waitFor();
     } finally {
       await opened?.page.context().close();
       opened = null;

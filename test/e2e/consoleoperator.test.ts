@@ -215,7 +215,7 @@ describe.skipIf(why !== null)(`what operators set up${why === null ? '' : `: ${w
     await explain.getByLabel('User').fill('pump-7');
     await explain.getByRole('button', { name: 'Explain' }).click();
     await explain
-      .getByText('This client is not connected. Judged as: user pump-7, any listener, any address.')
+      .getByText('This client is not connected. Checked as: user pump-7, any listener, any address.')
       .waitFor();
 
     await show(page, 'MQTT users');

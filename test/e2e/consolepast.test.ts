@@ -68,7 +68,7 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
   test('charts of an hour have what was before the restart, and show time and values under the pointer', async () => {
     const page = await console('Overview');
     const history = page.waitForResponse(/history\?from=-60m/);
-    await page.getByRole('group', { name: 'Range of the charts' }).getByRole('button', { name: '1h' }).click();
+    await page.getByRole('group', { name: 'Chart range' }).getByRole('button', { name: '1h' }).click();
     const chart = page.getByRole('img', { name: /^Connections/ });
     await chart.locator('canvas').waitFor();
     const figure = page.locator('figure.chart', { has: chart });
@@ -94,7 +94,7 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     await expect.poll(() => page.locator('.log-line', { hasText: 'ready' }).count()).toBe(2);
     // Nobody logs in here; an alarm may come from a busy machine.
     await page.getByLabel('Kind').selectOption('login');
-    await page.getByText('No events in this time.').waitFor();
+    await page.getByText('No events in this period.').waitFor();
     await page.getByLabel('Kind').selectOption('gateway');
     await page.getByLabel('Text or field').fill('stops');
     await expect.poll(() => page.locator('.log-line').count()).toBe(1);
@@ -108,13 +108,13 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     await expect.poll(() => page.locator('.recorded > li').count()).toBe(15);
     await page.locator('.recorded > li').first().getByRole('button').click();
     await page.locator('.recorded-one').getByText('"temperature": 49').waitFor();
-    await page.getByLabel('Field of the JSON').fill('temperature');
+    await page.getByLabel('JSON field').fill('temperature');
     await page.getByRole('button', { name: 'Draw' }).click();
     await page.getByRole('img', { name: /^temperature\. plant\/1: \d+/ }).waitFor();
     await client.subscribeAsync('again/#', { qos: 1 });
     const came: string[] = [];
     client.on('message', (topic, payload) => came.push(`${topic} ${payload}`));
-    await page.getByLabel('Prefix of the topics').fill('again/');
+    await page.getByLabel('Topic prefix').fill('again/');
     await page.getByLabel('Speed').selectOption('0');
     await page.getByRole('button', { name: 'Publish again' }).click();
     await page.getByText('15 published').waitFor();
@@ -246,7 +246,7 @@ http_server { port = ${port}, username = "admin", password = "${password}" }
       await page.getByRole('dialog').getByLabel('Name').fill('half-typed');
       await running.stop();
       running = await testGateway(conf(port, 'second-Pw'));
-      await page.getByText('The session has ended. Log in to go on.').waitFor({ timeout: 30_000 });
+      await page.getByText('The session has ended. Log in to continue.').waitFor({ timeout: 30_000 });
       await picture(page, 'login-again');
       expect(await page.getByLabel('Name').isVisible()).toBe(false);
       await logIn(page, 'second-Pw');

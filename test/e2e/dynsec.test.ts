@@ -161,7 +161,7 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec', () => {
   it.each<[string, Command | string, string | undefined, string | undefined]>([
     ['no JSON', 'x', 'Payload not valid JSON', 'Payload not valid JSON'],
     ['no commands', '{}', 'Invalid/missing commands', 'Invalid/missing commands'],
-    ['a command that is no object', '{"commands":[1]}', 'Command not an object', 'Command not an object'],
+    ['a command that is not an object', '{"commands":[1]}', 'Command not an object', 'Command not an object'],
     ['a command without a name', '{"commands":[{}]}', 'Missing command', 'Missing command'],
     ['an unknown command', { command: 'constructor' }, 'Unknown command', 'Unknown command'],
     ['an empty name', { command: 'createClient', username: '' }, 'Invalid/missing username', undefined],

@@ -97,7 +97,7 @@ describe('a JSON Schema', () => {
     ['a reference to elsewhere', { $ref: 'https://example.org/s.json' }, "can't resolve reference"],
     ['a pattern without a bound', { pattern: '(a)\\1' }, 'unbounded time'],
     ['an asynchronous one', { $async: true }, 'asynchronous'],
-    ['a list', [], 'a schema is a JSON object'],
+    ['a list', [], 'a schema must be a JSON object'],
   ])('with %s is refused', (_, schema, text) => {
     expect(check(schema, {})).toContain(text);
   });

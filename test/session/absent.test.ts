@@ -211,7 +211,7 @@ it('a retained message of a publisher whose rights a web server knows is deliver
   of.close();
 });
 
-describe('a will whose time comes while its client is away', () => {
+describe('a will whose time comes while its client is offline', () => {
   async function delayed(
     of: AccessControl,
     how: object,

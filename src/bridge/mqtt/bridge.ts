@@ -252,7 +252,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
   }
 
   paused(rule: number, topic: string, left: readonly HeldForward[]): void {
-    this.condition.lastError = `loop: what forwards[${rule}] sends comes back; the rule waits`;
+    this.condition.lastError = `loop: what forwards[${rule}] sends comes back; the rule is paused`;
     this.log('error', 'MQB-LOOP-PAUSED', { ...this.labels, rule, topic, again_ms: LOOP_PAUSE_MS });
     for (const { hold } of left) {
       this.forwards[rule].counters.drop('loop');

@@ -85,7 +85,7 @@ class Answers {
   private take(chunk: Buffer): void {
     this.readBytes += chunk.length;
     if (this.readBytes > MAX_READ_BYTES) {
-      this.fail(new Error('the broker sends more than a test reads'));
+      this.fail(new Error('the broker sent too much data for a connection test'));
       return;
     }
     try {

@@ -123,7 +123,7 @@ export class Remote implements OutLink {
       unkept: (packetId, reasonCode, refused) => {
         // The remote sends it again: a message that is in memory is not to be taken a second time.
         if (refused) session.refused(packetId);
-        this.fail('lost', `a message of the remote broker could not be kept, ${reasonText(reasonCode)}`, null);
+        this.fail('lost', `a message from the remote broker could not be kept, ${reasonText(reasonCode)}`, null);
       },
     });
     this.inbox = new RemoteInbox(session, this.acks, user, options.connProperties.topicAliasMaximum);

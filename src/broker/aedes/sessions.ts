@@ -20,7 +20,7 @@ import { AedesSession, type AedesSessionParts } from './session.ts';
 const IDENTIFIER_REJECTED = 2;
 const SERVER_UNAVAILABLE = 3;
 const REFUSED = 5;
-const FOREIGN = 'the client id has a session of another user';
+const FOREIGN = 'the session of this client id belongs to another user';
 
 /** Remembers no duplicates: the order of delivery is kept by relay.ts, and QoS 0 may overtake what is being stored. */
 const NO_DUPLICATES = new Proxy(Object.freeze(Object.create(null) as object), {

@@ -167,7 +167,7 @@ export class MqttSubscriber implements Subscriber {
       const qos = (flags >> 1) & 3;
       const topicBytes = (buffer[bodyStart] << 8) | buffer[bodyStart + 1];
       if (!this.meter.look(buffer, end - this.options.size, timeUs))
-        throw new ProtocolError(0x82, 'a message that is not ours');
+        throw new ProtocolError(0x82, 'a message from outside this benchmark');
       this.meter.received++;
       if (qos > 0) {
         this.idAt = bodyStart + 2 + topicBytes - packetStart;

@@ -171,7 +171,7 @@ export class SpSubscriber extends SpWire implements Subscriber {
       const fits =
         meter.look(buffer, at + bytes - size, timeUs) &&
         (count === 1 || meter.look(buffer, last + bytes - size, timeUs));
-      if (!fits) throw new ProtocolError(0x82, 'a frame that is not ours');
+      if (!fits) throw new ProtocolError(0x82, 'a frame from outside this benchmark');
       meter.received += count;
       at = last + bytes;
     }

@@ -45,7 +45,7 @@ async function events(work: Work, { from, to, kind, search, limit }: EventOption
 
 /** Adds `events`. */
 export function addEventsCommand(ctl: Command, add: Adder, wholeNumber: (text: string) => number): void {
-  add<EventOptions>(ctl, 'events', 'what happened, over restarts: changes, bridges, alarms; newest first', events)
+  add<EventOptions>(ctl, 'events', 'event history across restarts: changes, bridges, alarms; newest first', events)
     .option('--from <time>', 'earliest time: -2h, -7d, ISO 8601 or milliseconds', '-30d')
     .option('--to <time>', 'latest time, now by default')
     .option('--kind <kinds>', 'gateway, configuration, bridge, alarm, login, clients; with commas')

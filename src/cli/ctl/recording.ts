@@ -83,7 +83,7 @@ async function exported(
   try {
     await pipeline(response, io.stdout, { end: false });
   } catch (error) {
-    throw new GatewayError('CLI-FAILED', `the export has ended early: ${errorText(error)}`, error);
+    throw new GatewayError('CLI-FAILED', `the export ended early: ${errorText(error)}`, error);
   }
 }
 

@@ -53,10 +53,10 @@ function sumLine(title: string, sum: TableRow): string {
 
 /** Adds `topics`. */
 export function addTopicCommand(ctl: Command, add: Adder, wholeNumber: (text: string) => number): void {
-  add<TopicOptions>(ctl, 'topics', 'what is published, topic by topic, busiest first', async (work, options) => {
+  add<TopicOptions>(ctl, 'topics', 'traffic per topic, busiest first', async (work, options) => {
     const { rows, meta } = await list(work.client, options);
     const others = rowOf(meta.others);
-    const rest = Number(others.messages) > 0 ? sumLine('topics not counted one by one', others) : '';
+    const rest = Number(others.messages) > 0 ? sumLine('topics not counted individually', others) : '';
     const columns = options.values === true ? [...COLUMNS, column('LAST VALUE', 'value')] : COLUMNS;
     say(work, rows, `${table(columns, rows)}${sumLine(`${String(meta.count)} topics`, rowOf(meta.sum))}${rest}`);
   })

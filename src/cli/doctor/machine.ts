@@ -102,7 +102,7 @@ export async function checkService(config: Config, ask: Ask = askSystem): Promis
     }),
   );
   if (values.get('LoadState') !== 'loaded') {
-    found.skip('tidegate is not a service of systemd here');
+    found.skip('tidegate is not installed as a systemd service');
     return found.list;
   }
   found.ok(`tidegate.service is ${values.get('ActiveState')}, as user ${values.get('User') || 'root'}`);

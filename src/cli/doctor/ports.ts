@@ -52,7 +52,9 @@ export async function checkPorts(config: Config, pids: readonly number[]): Promi
 function adviceFor(code: string | undefined, port: number, owner: { pid: number; name: string } | null): string {
   if (code === 'EADDRINUSE') {
     const who =
-      owner === null ? `\`ss -ltnp 'sport = :${port}'\` as root shows who` : `${owner.name} (${owner.pid}) has it`;
+      owner === null
+        ? `\`ss -ltnp 'sport = :${port}'\` as root shows the process`
+        : `${owner.name} (${owner.pid}) has it`;
     return `stop that program or choose another port: ${who}`;
   }
   if (code === 'EACCES')

@@ -9,28 +9,28 @@ export interface StarterConfig {
   readonly next: readonly string[];
 }
 
-const HEAD = `# Every key with its text and default: docs/reference-config.md, or tidegate.reference.conf.
+const HEAD = `# All keys with descriptions and defaults: docs/reference-config.md, or tidegate.reference.conf.
 # Check a change with \`tidegate check -c FILE\`, the machine with \`tidegate doctor -c FILE\`; SIGHUP reloads.
 `;
 
 const CONSOLE = `
-# The console and the REST API: http://127.0.0.1:8081. Without users only this machine gets in, as admin.
+# The console and the REST API: http://127.0.0.1:8081. Without users, access is local only, as admin.
 # To open it for others, set users first: docs/rest-api.md, "Users".
 http_server { ip_addr = "127.0.0.1", port = 8081 }
 `;
 
 const STORE = `
-# What was acknowledged is on the disk: sessions, queued and retained messages survive a restart and a power cut.
+# Acknowledged data is on disk: sessions, queued and retained messages survive a restart and a power cut.
 persistence {
   path = "data/tidegate.db"
-  # Bytes of the database; when it is full, new QoS 1 and 2 messages are refused, not lost.
+  # Maximum database size; when it is full, new QoS 1 and 2 messages are refused, not lost.
   max_size = 1GB
 }
 `;
 
 const LOCAL = `# A gateway for the programs of this machine.
 ${HEAD}
-# MQTT clients of this machine. Nobody else reaches it, so no password is asked for.
+# Local MQTT clients. The port is not reachable from elsewhere, so no password is required.
 listeners.tcp { bind = "127.0.0.1:1883" }
 ${STORE}${CONSOLE}
 # One bridge each way between MQTT and NNG processes; remove what you do not need.
@@ -70,7 +70,7 @@ log { level = info }
 
 const CENTRAL = `# A gateway at the edge: keeps messages while the link is down and passes them to a central broker over TLS.
 ${HEAD}
-# Devices of this machine. For devices of the network set "0.0.0.0:1883" and, below, users.
+# Local devices. For devices on the network, set "0.0.0.0:1883" and enable users below.
 listeners.tcp { bind = "127.0.0.1:1883" }
 # auth { allow_anonymous = false, password_file = "passwd" }
 ${STORE}${CONSOLE}
@@ -79,26 +79,26 @@ bridges.mqtt.central {
   proto_ver = 5
   # The name of this gateway at the central broker; each needs its own.
   clientid  = "edge-1"
-  # From the environment, so that no password stands here: CENTRAL_USER and CENTRAL_PASSWORD.
+  # Read from the environment, to keep passwords out of this file: CENTRAL_USER and CENTRAL_PASSWORD.
   username  = \${?CENTRAL_USER}
   password  = \${?CENTRAL_PASSWORD}
 
-  # A durable session: the broker keeps what comes for us while the link is down, a day long.
+  # A durable session: the broker queues our messages for up to a day while the link is down.
   clean_start = false
   conn_properties { session_expiry_interval = 86400 }
-  # QoS 0 messages wait as well; what may wait, in messages.
+  # Queue QoS 0 messages too. The queue limit is in messages.
   retry_qos_0 = true
   max_send_queue_len = 100000
 
   ssl {
     # The certificate authority of the broker, PEM. Without this line: those of the system.
     # cacertfile = "central-ca.pem"
-    # A certificate of our own, where the broker asks for one.
+    # A client certificate, if the broker requires one.
     # certfile = "edge-1.pem"
     # keyfile  = "edge-1.key"
   }
 
-  # Local topics below plants/edge-1 there, and commands for us back.
+  # Publish local topics under plants/edge-1 at the broker, and receive commands from there.
   forwards     = [ { local_topic = "sensor/#", remote_topic = "plants/edge-1/sensor/#", qos = 1 } ]
   subscription = [ { remote_topic = "plants/edge-1/set/#", local_topic = "set/#", qos = 1 } ]
 }
@@ -106,8 +106,8 @@ bridges.mqtt.central {
 log { level = info }
 `;
 
-const MOSQUITTO = `# In the place of mosquitto: MQTT for the network with users and rights.
-# An existing mosquitto.conf is taken over by \`tidegate convert mosquitto.conf -o FILE\` instead.
+const MOSQUITTO = `# A replacement for mosquitto: MQTT for the network with users and rights.
+# To import an existing mosquitto.conf, run \`tidegate convert mosquitto.conf -o FILE\` instead.
 ${HEAD}
 listeners.tcp { bind = "0.0.0.0:1883" }
 
@@ -116,7 +116,7 @@ listeners.tcp { bind = "0.0.0.0:1883" }
 # MQTT over WebSocket, for browsers.
 # listeners.ws { bind = "0.0.0.0:8083/mqtt" }
 
-# Users and rights in the files that mosquitto has, in the same formats.
+# Users and rights, in mosquitto's file formats.
 auth {
   allow_anonymous = false
   password_file   = "passwd"
@@ -124,9 +124,9 @@ auth {
 }
 ${STORE}${CONSOLE}
 mqtt {
-  # As mosquitto: messages of at most 256 MB are possible; this is what a client may send.
+  # The largest packet a client may send; up to 256 MB, as in mosquitto.
   max_packet_size = 1MB
-  # Messages that wait for one client while it is away.
+  # Messages queued for each offline client.
   max_mqueue_len = 1000
 }
 

@@ -195,7 +195,7 @@ function part(text: string, what: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw usage(`-L: the ${what} has a wrong % escape`);
+    throw usage(`-L: the ${what} has an invalid % escape`);
   }
 }
 

@@ -172,7 +172,7 @@ export function tellLine(journal: Journal, json: string, known: Set<string>): vo
   const it = parsed.output;
   if ('clientId' in it) {
     if (it.type === 'session') known.add(it.clientId);
-    else if (!known.has(it.clientId)) throw new Error('clientId: its session comes first');
+    else if (!known.has(it.clientId)) throw new Error('clientId: its session must come first');
   }
   switch (it.type) {
     case 'tidegate-store':

@@ -54,7 +54,7 @@ class Reader {
   }
 
   read(bytes: Buffer): ReadDatabase {
-    if (bytes.length < 23 || !bytes.subarray(0, 15).equals(MAGIC)) throw new Error('not a database of mosquitto');
+    if (bytes.length < 23 || !bytes.subarray(0, 15).equals(MAGIC)) throw new Error('not a mosquitto database');
     const version = bytes.readUInt32BE(19);
     if (version !== VERSION) throw new Error(`format ${version}; only ${VERSION} is read`);
     const chunks: { type: number; body: Buffer }[] = [];
@@ -216,6 +216,6 @@ export function readMosquittoDb(bytes: Buffer, time: TimeBase): ReadDatabase {
     return new Reader(time).read(bytes);
   } catch (error) {
     const text = error instanceof RangeError ? 'a chunk is cut off' : error instanceof Error ? error.message : '';
-    throw new GatewayError('CLI-FAILED', `the database of mosquitto cannot be read: ${text}`, error);
+    throw new GatewayError('CLI-FAILED', `the mosquitto database cannot be read: ${text}`, error);
   }
 }

@@ -57,7 +57,7 @@ export function checkStore(path: string, out: Writable): boolean {
       out.write(`${name.padEnd(14)}${value}\n`);
     };
     const pageBytes = number('PRAGMA page_size');
-    fact('format', format === FORMAT_VERSION ? format : `${format} (the next start makes it ${FORMAT_VERSION})`);
+    fact('format', format === FORMAT_VERSION ? format : `${format} (the next start migrates it to ${FORMAT_VERSION})`);
     fact('size', `${statSync(path).size} bytes, ${number('PRAGMA freelist_count') * pageBytes} free`);
     for (const [text] of db.prepare('PRAGMA integrity_check(20)', true).all([]))
       if (text !== 'ok') problems.push(String(text).replaceAll('\n', ' '));
@@ -159,7 +159,7 @@ export async function importStore(path: string, input: Readable, force: boolean)
     if (!force && sessions.length + retained.length + spools.size > 0) {
       throw new GatewayError(
         'CLI-FAILED',
-        `${path} is not empty (--force adds to it, replacing what has the same name)`,
+        `${path} is not empty (--force adds to it, replacing entries of the same name)`,
       );
     }
     let count = 0;
@@ -248,10 +248,7 @@ export function registerStore(program: Command, context: Context): void {
   store
     .command('import')
     .argument('<file>', 'the database (persistence.path), created if missing')
-    .argument(
-      '[lines]',
-      'a file of JSON lines instead of standard input, or the database of a mosquitto that is stopped',
-    )
+    .argument('[lines]', 'a file of JSON lines instead of standard input, or the database of a stopped mosquitto')
     .option('--force', 'add to a store that is not empty')
     .description('read JSON lines as export writes them, or mosquitto.db')
     .action(async (file: string, lines: string | undefined, options: { force?: boolean }) => {

@@ -93,7 +93,7 @@ function buildCommon(
     if (open) sink.refuse(block, key, 'mode = dial requires a host and a port to connect to');
   }
   const missing = block.driver === 'nanomsg' ? schemes.find((scheme) => !NANOMSG_SCHEMES.includes(scheme)) : undefined;
-  if (missing !== undefined) sink.refuse(block, key, `driver = nanomsg has no ${missing}://`);
+  if (missing !== undefined) sink.refuse(block, key, `driver = nanomsg does not support ${missing}://`);
   return {
     enable: block.enable ?? compat !== 'documented',
     urls,
@@ -139,7 +139,7 @@ export function buildPair(name: string, block: PairKeys, compat: NngCompat, sink
   const { pairUrl: urls, tls: _, ...own } = effective(NNG_PAIR, block);
   const common = buildCommon(block, 'pair_url', urls, compat, sink);
   if (own.driver === 'nanomsg' && own.protocol === 'pair1')
-    sink.refuse(block, 'protocol', 'driver = nanomsg has no pair1');
+    sink.refuse(block, 'protocol', 'driver = nanomsg does not support pair1');
   // Either direction may be left out, but not both.
   const forwards = sending(block, common.enable && block.subscription.length === 0, sink);
   const subscription = receiving(block, common.enable && block.forwards.length === 0, compat, sink);
@@ -150,7 +150,7 @@ export function buildReq(name: string, block: ReqKeys, compat: NngCompat, sink: 
   const { reqUrl: urls, ...own } = effective(NNG_REQ, block);
   const common = buildCommon(block, 'req_url', urls, compat, sink);
   if (common.enable && block.requests.length === 0)
-    sink.doubt(block, 'requests', 'there are no rules, so nothing is asked');
+    sink.doubt(block, 'requests', 'there are no rules, so no requests are sent');
   needsNative(block, sink);
   const requests = block.requests.map((rule) => ({
     ...effective(REQUEST, rule),
@@ -167,7 +167,7 @@ export function buildRep(name: string, block: RepKeys, compat: NngCompat, sink: 
 }
 
 function needsNative(block: ReqKeys | RepKeys, sink: Sink): void {
-  if (block.driver === 'nanomsg') sink.refuse(block, 'driver', 'driver = nanomsg has no requests');
+  if (block.driver === 'nanomsg') sink.refuse(block, 'driver', 'driver = nanomsg does not support requests');
 }
 
 function sending(block: PubKeys | PushKeys | PairKeys, needed: boolean, sink: Sink): ForwardRuleConfig[] {

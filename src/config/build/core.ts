@@ -53,7 +53,7 @@ export function buildRecord(root: CheckedRoot, persistence: PersistenceConfig, s
   const { topics, path } = root.record;
   if (topics.length > 0 && path === '' && !persistence.enable)
     sink.refuse(root.record, 'path', 'is missing: without persistence.path there is no folder for the recording');
-  if (path !== '' && path === persistence.path) sink.refuse(root.record, 'path', 'is the database of persistence');
+  if (path !== '' && path === persistence.path) sink.refuse(root.record, 'path', 'is the persistence database');
   return effective(RECORD, root.record);
 }
 

@@ -125,17 +125,13 @@ function checkTemplates(block: ProxyKeys, hasEnv: HasEnv, sink: Sink): void {
     // A PROXY header tells the common name of a client without TLS of its own.
     const told = block.proxy_protocol && block.tls === null;
     if (typeof template === 'string' && needsCertificate(template, told) && !block.tls?.verify_peer)
-      sink.doubt(
-        block.set,
-        key,
-        'is made of client certificates, but tls.verify_peer asks for none: no client can connect',
-      );
+      sink.doubt(block.set, key, 'uses client certificates, but tls.verify_peer is off: no client can connect');
   }
 }
 
 function checkShares(split: ProxyKeys['split'], sink: Sink): void {
   const sum = split.reduce((total, { percent }) => total + Math.max(0, percent), 0);
-  if (sum > 10_000) sink.refuse(split[split.length - 1], 'percent', 'the shares are more than 100 percent');
+  if (sum > 10_000) sink.refuse(split[split.length - 1], 'percent', 'the shares add up to more than 100 percent');
 }
 
 function mapEntries(map: NonNullable<ProxyKeys['map']>, sink: Sink): MapEntry[] {
@@ -164,7 +160,7 @@ function checkUdp(block: ProxyKeys, sink: Sink): void {
   if (block.protocol !== 'udp') return;
   if (block.bind.length > 1) sink.refuse(block, 'bind', 'protocol = udp takes one address: use another proxy for each');
   if (block.preread) sink.refuse(block, 'protocol', 'protocol = udp requires preread = false: it carries no CONNECT');
-  if (block.tls !== null) sink.refuse(block, 'tls', 'protocol = udp has no TLS');
+  if (block.tls !== null) sink.refuse(block, 'tls', 'protocol = udp does not support TLS');
   if (block.proxy_protocol) sink.refuse(block, 'proxy_protocol', 'protocol = udp has no PROXY protocol header');
   if (block.default === LOCAL) sink.refuse(block, 'default', 'the built-in broker does not speak udp');
 }
@@ -239,7 +235,7 @@ function checkTopics(block: ProxyKeys, pools: readonly string[], sink: Sink): vo
     sink.refuse(
       block,
       'topics',
-      'routes to local are not possible with topics: give a listener of this gateway an upstream',
+      'routes to local are not possible with topics: define an upstream that points to a listener of this gateway',
     );
   if (routing.max_held_bytes < routing.max_packet_bytes)
     sink.refuse(routing, 'max_held_bytes', 'is less than max_packet_bytes');
@@ -255,7 +251,7 @@ function leadsTo(block: ProxyKeys): readonly (string | null)[] {
 }
 
 function noPool(name: string, pools: readonly string[]): string {
-  if (name === LOCAL) return 'local is not possible here: give a listener of this gateway an upstream';
+  if (name === LOCAL) return 'local is not possible here: define an upstream that points to a listener of this gateway';
   const close = nearest(name, pools);
   return `there is no upstreams.${name}${close === null ? '' : `; did you mean ${close}?`}`;
 }
@@ -268,9 +264,9 @@ function checkPlain(block: ProxyKeys, sink: Sink): void {
   if (block.map !== null) sink.refuse(block, 'map', 'preread = false reads no CONNECT, only default is used');
   if (block.split.length > 0) sink.refuse(block, 'split', 'preread = false reads no CONNECT, only default is used');
   if (block.limit_conn.per_clientid > 0)
-    sink.refuse(block.limit_conn, 'per_clientid', 'preread = false knows no client id');
+    sink.refuse(block.limit_conn, 'per_clientid', 'preread = false reads no client id');
   if (block.limit_conn.per_username > 0)
-    sink.refuse(block.limit_conn, 'per_username', 'preread = false knows no username');
+    sink.refuse(block.limit_conn, 'per_username', 'preread = false reads no username');
   if (block.allow.length + block.deny.length > 0)
     sink.refuse(block, block.deny.length > 0 ? 'deny' : 'allow', 'with preread = false, nothing can be matched');
 }

@@ -9,11 +9,7 @@ export const BRIDGE: readonly Option[] = [
   structure.carried('connection', 'words', '', { to: 'bridges.mqtt.<name>' }),
   bridge.carried('address', 'words', '', { to: 'server, hybrid_servers', aliases: ['addresses'] }),
   bridge.carried('bridge_alpn', 'text', '', { to: 'ssl.alpn' }),
-  bridge.cosmetic(
-    'bridge_attempt_unsubscribe',
-    'flag',
-    'nothing is unsubscribed that this bridge has not subscribed to',
-  ),
+  bridge.cosmetic('bridge_attempt_unsubscribe', 'flag', 'the bridge removes only its own subscriptions'),
   bridge.carried('bridge_bind_address', 'text', '', { to: 'tcp.bind_interface' }),
   bridge.carried('bridge_cafile', 'text', 'TLS stays TLS', { to: 'ssl.cacertfile' }),
   bridge.carried('bridge_capath', 'text', 'a folder of hashed names', { to: 'ssl.cacertfile' }),
@@ -26,17 +22,17 @@ export const BRIDGE: readonly Option[] = [
   }),
   bridge.carried('bridge_keyfile', 'text', '', { to: 'ssl.keyfile' }),
   bridge.carried('bridge_max_packet_size', 'int', '', { to: 'max_packet_size' }),
-  bridge.cosmetic('bridge_max_topic_alias', 'int', 'aliases are a matter of the connection', { since: '2.1' }),
+  bridge.cosmetic('bridge_max_topic_alias', 'int', 'aliases affect only the connection', { since: '2.1' }),
   bridge.carried('bridge_outgoing_retain', 'flag', '', { to: 'forwards[].retain' }),
   bridge.carried('bridge_protocol_version', 'words', '', { to: 'proto_ver' }),
-  bridge.carried('bridge_psk', 'text', 'TLS by a key, without certificates', { to: 'ssl.psk' }),
+  bridge.carried('bridge_psk', 'text', 'TLS with a pre-shared key instead of certificates', { to: 'ssl.psk' }),
   bridge.carried('bridge_receive_maximum', 'int', '', {
     to: 'conn_properties.receive_maximum',
     min: 1,
     max: 65535,
     since: '2.1',
   }),
-  bridge.cosmetic('bridge_reload_type', 'words', 'a bridge that changes is connected again at once', { since: '2.1' }),
+  bridge.cosmetic('bridge_reload_type', 'words', 'a changed bridge reconnects at once', { since: '2.1' }),
   bridge.refused('bridge_require_ocsp', 'flag', 'a revoked certificate of the remote broker would be accepted', {
     harmless: 'false',
   }),
@@ -48,7 +44,7 @@ export const BRIDGE: readonly Option[] = [
   bridge.cosmetic('bridge_tcp_user_timeout', 'int', 'an idle connection is probed', {
     since: '2.1',
   }),
-  bridge.carried('bridge_tls_use_os_certs', 'flag', 'TLS with the authorities of the system', {
+  bridge.carried('bridge_tls_use_os_certs', 'flag', 'TLS with the system CA certificates', {
     to: 'ssl',
     aliases: ['bridge_use_system_ca'],
     since: '2.1',
@@ -59,17 +55,17 @@ export const BRIDGE: readonly Option[] = [
   bridge.carried('cleansession', 'flag', 'absent = the session is kept', { to: 'clean_start' }),
   bridge.lost('idle_timeout', 'int', 'goes with start_type lazy'),
   bridge.carried('keepalive_interval', 'int', '', { to: 'keepalive', max: 65535 }),
-  bridge.lost('local_cleansession', 'flag', 'what waits for the remote broker is kept as cleansession says'),
+  bridge.lost('local_cleansession', 'flag', 'cleansession decides whether queued messages are kept'),
   bridge.lost('local_clientid', 'text', 'a bridge has no client id on its own broker'),
   bridge.lost('local_password', 'text', 'a bridge does not log in on its own broker'),
-  bridge.lost('local_username', 'text', 'a bridge does not log in on its own broker, no rights are asked for it'),
+  bridge.lost('local_username', 'text', 'a bridge does not log in on its own broker, so no rights are checked for it'),
   bridge.carried('notification_topic', 'text', '', { to: 'notifications.topic' }),
   bridge.carried('notifications', 'flag', 'at the remote broker with QoS 0', { to: 'notifications' }),
   bridge.carried('notifications_local_only', 'flag', '', { to: 'notifications.local_only' }),
   bridge.carried('remote_clientid', 'text', 'absent = hostname.connection', { to: 'clientid', aliases: ['clientid'] }),
   bridge.carried('remote_password', 'text', '', { to: 'password', aliases: ['password'] }),
   bridge.carried('remote_username', 'text', '', { to: 'username', aliases: ['username'] }),
-  bridge.changed('restart_timeout', 'words', 'the longest pause between two attempts; it begins short and has jitter', {
+  bridge.changed('restart_timeout', 'words', 'the maximum reconnect delay; delays start short and have jitter', {
     to: 'backoff_max',
   }),
   bridge.carried('round_robin', 'flag', 'false: no return to the first address while another is connected', {

@@ -85,7 +85,7 @@ function placeMemory(global: Settings, root: BlockNode, report: Report): void {
   const at = global.line('memory_limit')?.at;
   if (limit === null || limit <= 0 || at === undefined) return;
   put(root, 'mqtt.memory_budget', Math.max(limit, LEAST_MEMORY), at);
-  const message = 'is mqtt.memory_budget: it bounds what waits for clients, not the memory of the process';
+  const message = 'is mqtt.memory_budget: it limits the data queued for clients, not the memory of the process';
   report.change(at, 'memory_limit', message);
 }
 
@@ -120,7 +120,7 @@ function placePersistence(global: Settings, root: BlockNode, at: Position, repor
   const location = global.line('persistence_location');
   if (global.flag('persistence') !== true || line === undefined) {
     if (location !== undefined)
-      report.change(location.at, location.key, 'not carried over: without persistence true it turns nothing on');
+      report.change(location.at, location.key, 'not carried over: without persistence true it has no effect');
     return;
   }
   const folder = location === undefined ? '' : `${location.value.replace(/\/+$/, '')}/`;

@@ -30,12 +30,12 @@ export const GENERAL: readonly Option[] = [
       harmless: 'false',
     },
   ),
-  global.cosmetic('autosave_interval', 'int', 'what is acknowledged is on disk at once (persistence.sync = ack)'),
+  global.cosmetic('autosave_interval', 'int', 'acknowledged data is already on disk (persistence.sync = ack)'),
   global.cosmetic('autosave_on_changes', 'flag', 'the same'),
   global.carried('check_retain_source', 'flag', '', { to: 'auth.check_retain_source' }),
   global.carried('clientid_prefixes', 'text', '', { to: 'mqtt.clientid_prefix' }),
-  global.cosmetic('connection_messages', 'flag', 'clients are logged as they come and go at the level info'),
-  global.lost('enable_control_api', 'flag', 'topics below $CONTROL do nothing; the REST API and `tidegate ctl` do', {
+  global.cosmetic('connection_messages', 'flag', 'connects and disconnects are logged at level info'),
+  global.lost('enable_control_api', 'flag', 'topics below $CONTROL do nothing; use the REST API or `tidegate ctl`', {
     harmless: 'false',
     since: '2.1',
   }),
@@ -63,7 +63,7 @@ export const GENERAL: readonly Option[] = [
   global.carried('max_packet_size', 'int', '', { to: 'mqtt.max_packet_size', min: 20, max: 2 ** 31 - 1 }),
   global.carried('max_queued_bytes', 'int', '', { to: 'mqtt.max_mqueue_bytes' }),
   global.carried('max_queued_messages', 'int', '', { to: 'mqtt.max_mqueue_len' }),
-  global.changed('memory_limit', 'int', 'bounds what waits for clients, not the whole process', {
+  global.changed('memory_limit', 'int', 'limits the data queued for clients, not the whole process', {
     to: 'mqtt.memory_budget',
     harmless: '0',
   }),
@@ -75,13 +75,13 @@ export const GENERAL: readonly Option[] = [
   global.cosmetic('persistence_file', 'text', 'the database is called tidegate.db'),
   global.carried('persistence_location', 'text', 'no effect by itself', { to: 'persistence.path' }),
   global.carried('persistent_client_expiration', 'words', '', { to: 'mqtt.max_session_expiry' }),
-  global.cosmetic('pid_file', 'text', 'the service manager knows the process'),
+  global.cosmetic('pid_file', 'text', 'the service manager tracks the process'),
   global.carried('queue_qos0_messages', 'flag', '', { to: 'mqtt.queue_qos0' }),
   global.carried('retain_available', 'flag', '', { to: 'mqtt.retain_available' }),
-  global.lost('retain_expiry_interval', 'int', 'retained messages stay until they are replaced or their own expiry', {
+  global.lost('retain_expiry_interval', 'int', 'retained messages stay until they are replaced or expire', {
     since: '2.1',
   }),
-  global.cosmetic('retry_interval', 'int', 'gone from mosquitto too'),
+  global.cosmetic('retry_interval', 'int', 'removed from mosquitto too'),
   global.cosmetic('set_tcp_nodelay', 'flag', 'always on'),
   global.carried('sys_interval', 'int', '', { to: 'mqtt.sys_interval', min: 0, max: 65535 }),
   global.lost(
@@ -95,7 +95,7 @@ export const GENERAL: readonly Option[] = [
   global.lost(
     'user',
     'text',
-    'the gateway stays the user that starts it: set User= in its systemd unit, do not start it as root',
+    'the gateway runs as the user that starts it: set User= in its systemd unit, do not start it as root',
   ),
   global.cosmetic('websockets_log_level', 'int', ''),
   global.cosmetic('websockets_headers_size', 'int', 'requests may have 16 KB of headers', {
@@ -113,7 +113,7 @@ export const GENERAL: readonly Option[] = [
   plugin.refused('plugin_load', 'words', 'its checks would be skipped', { since: '2.1' }),
   plugin.refused('plugin_use', 'text', 'its checks would be skipped', { since: '2.1' }),
   plugin.refused('plugin_opt_*', 'text', 'goes with its plugin', { aliases: ['auth_opt_*'] }),
-  plugin.cosmetic('auth_plugin_deny_special_chars', 'flag', 'names with + or # never pass rules that put them in'),
+  plugin.cosmetic('auth_plugin_deny_special_chars', 'flag', 'names with + or # never match rules that substitute them'),
 
   global.carried(
     'log_dest',
@@ -123,8 +123,8 @@ export const GENERAL: readonly Option[] = [
       to: 'log.to, log.dir, log.file',
     },
   ),
-  global.cosmetic('log_facility', 'int', 'there is no syslog of its own: the service manager takes the console'),
+  global.cosmetic('log_facility', 'int', 'syslog is not supported: the service manager collects console output'),
   global.cosmetic('log_timestamp', 'flag', 'every line has a timestamp'),
   global.cosmetic('log_timestamp_format', 'text', ''),
-  global.carried('log_type', 'words', 'the least important of them is the level', { to: 'log.level' }),
+  global.carried('log_type', 'words', 'the most verbose type sets the level', { to: 'log.level' }),
 ];

@@ -30,8 +30,7 @@ export function linesOf(text: string, file: string): { lines: Line[]; odd: Oddit
   for (const [i, raw] of rows.entries()) {
     const at = { file, line: i + 1, column: 1 };
     const marked = i === 0 && raw.startsWith('\ufeff');
-    if (marked)
-      odd.push({ at, message: 'begins with a byte order mark, with which mosquitto does not start; left out' });
+    if (marked) odd.push({ at, message: 'begins with a byte order mark, which mosquitto rejects; left out' });
     const row = (marked ? raw.slice(1) : raw).replace(/\r+$/, '');
     if (row.startsWith('#')) continue;
     const found = SETTING.exec(row);
@@ -45,11 +44,11 @@ export function linesOf(text: string, file: string): { lines: Line[]; odd: Oddit
     const column = (marked ? 1 : 0) + indent.length + 1;
     lines.push({ at: { ...at, column }, key, value: rest.replace(/[ \t]+$/, '') });
     if (`${indent}${gap}`.includes('\t'))
-      odd.push({ at, message: 'has a tab where mosquitto takes blanks only and does not start; read as a blank' });
+      odd.push({ at, message: 'has a tab, which mosquitto rejects here; read as a space' });
   }
   if (firstComment !== null) {
     const many = comments === 1 ? 'is an indented comment' : `is the first of ${comments} indented comments`;
-    odd.push({ at: firstComment, message: `${many}, with which mosquitto does not start; taken as comments` });
+    odd.push({ at: firstComment, message: `${many}, which mosquitto rejects; taken as comments` });
   }
   return { lines, odd };
 }

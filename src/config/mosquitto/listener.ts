@@ -22,7 +22,7 @@ export const LISTENER: readonly Option[] = [
   listener.carried('ciphers_tls1.3', 'text', '', { to: 'ciphers' }),
   listener.carried('crlfile', 'text', '', { to: 'crlfile' }),
   listener.cosmetic('dhparamfile', 'text', 'groups for key exchange are chosen by OpenSSL'),
-  listener.lost('disable_client_cert_date_checks', 'flag', 'certificates that are out of date are refused', {
+  listener.lost('disable_client_cert_date_checks', 'flag', 'certificates outside their validity period are refused', {
     harmless: 'false',
     since: '2.1',
   }),
@@ -46,7 +46,9 @@ export const LISTENER: readonly Option[] = [
   listener.cosmetic('max_topic_alias_broker', 'int', 'aliases towards clients are off: mqtt.max_topic_alias_out', {
     since: '2.1',
   }),
-  listener.carried('mount_point', 'text', 'taken off again towards clients, as from 2.0.12 on', { to: 'mount_point' }),
+  listener.carried('mount_point', 'text', 'stripped from outgoing topics, as in 2.0.12 and later', {
+    to: 'mount_point',
+  }),
   listener.carried('protocol', 'words', 'mqtt and websockets; http_api is left out', { to: 'the kind of listener' }),
   listener.refused(
     'proxy_protocol_v2_require_tls',

@@ -87,7 +87,7 @@ function tellFirst({ settings, security, at }: ListenerDraft, others: number, re
   const keys = [...settings.keys(), ...security.settings.keys()].filter((key) => key !== 'port');
   const line = settings.line(keys[0] ?? '') ?? security.settings.line(keys[0] ?? '');
   const more = others > 0 ? ', beside the listeners below it' : '';
-  const message = `comes before any listener, so mosquitto opens port 1883 on every address${more}; so does this`;
+  const message = `comes before any listener, so mosquitto opens port 1883 on every address${more}; so does Tidegate`;
   report.change(line?.at ?? at, line?.key ?? 'listener', message);
 }
 
@@ -183,7 +183,7 @@ function placeLimits(settings: Settings, block: BlockNode, report: Report): void
   const mount = settings.line('mount_point');
   if (mount !== undefined) put(block, 'mount_point', mount.value, mount.at);
   if (mount !== undefined && /%[cu]/.test(mount.value))
-    report.change(mount.at, mount.key, '%c and %u stand for names of the client here, in mosquitto for themselves');
+    report.change(mount.at, mount.key, '%c and %u are substituted here but literal in mosquitto');
   const named = settings.line('use_username_as_clientid');
   if (named !== undefined && settings.flag('use_username_as_clientid') === true)
     put(block, 'use_username_as_clientid', true, named.at);
@@ -207,7 +207,7 @@ function placeProxy(settings: Settings, block: BlockNode, tls: boolean, report: 
   report.change(
     asked.at,
     asked.key,
-    'mosquitto 2.1 takes the certificate from the PROXY header, as here; 2.0 ignores the option on a listener without TLS and lets everybody in',
+    'mosquitto 2.1 takes the certificate from the PROXY header, as here; 2.0 ignores the option on a listener without TLS and accepts every client',
   );
 }
 
@@ -255,7 +255,7 @@ function placeTls({ settings, at }: ListenerDraft, block: BlockNode, isUnix: boo
     report.change(
       path.at,
       path.key,
-      'not carried over: cafile is there; certificates of authorities only in here are refused',
+      'not carried over: cafile is set; authorities found only in this folder are not trusted',
     );
   const crl = settings.line('crlfile');
   if (crl !== undefined) put(block, 'crlfile', crl.value, crl.at);
@@ -314,7 +314,7 @@ function placeIdentity(
   if (required && !hasAuthorities) {
     put(block, 'enable', false, requiredAt);
     const message =
-      'without cafile or capath no certificate is good and nobody can connect: the listener is written with enable = false';
+      'without cafile or capath no certificate is trusted and nobody can connect: the listener is written with enable = false';
     report.change(requiredAt, 'require_certificate', message);
   } else if (required) {
     put(block, 'verify_peer', true, requiredAt);

@@ -135,11 +135,7 @@ class FileReader {
 
   private keep(option: Option, line: Line, settings: Settings): void {
     if (option.kind === 'text' && settings.has(option.key))
-      this.report.change(
-        line.at,
-        line.key,
-        'is given twice, with which mosquitto 2.0 does not start; the last one counts',
-      );
+      this.report.change(line.at, line.key, 'is given twice, which mosquitto 2.0 rejects; the last one counts');
     settings.set(option.key, line);
     if (!isHarmless(option, line)) this.tell(option, line);
   }

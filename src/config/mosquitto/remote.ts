@@ -92,7 +92,7 @@ function placeTls(settings: Settings, block: BlockNode, report: Report): void {
       report.change(
         line.at,
         line.key,
-        'TLS with the authorities of the system; with this alone mosquitto 2.0 speaks clear text',
+        'TLS with the system CA certificates; with this alone mosquitto 2.0 speaks clear text',
       );
   }
   copy('bridge_certfile', 'certfile');
@@ -128,7 +128,7 @@ function placeClient({ settings, at, name }: BridgeDraft, block: BlockNode, host
     report.change(
       at,
       'connection',
-      `has no remote_clientid: ${hostname}.${name}, with the name of this machine, is written down`,
+      `has no remote_clientid: ${hostname}.${name} is used, based on the name of this machine`,
     );
   for (const [from, to] of [
     ['remote_username', 'username'],

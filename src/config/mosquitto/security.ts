@@ -43,14 +43,14 @@ function placeShared(
   const line = settings.line('allow_anonymous');
   let open = settings.flag('allow_anonymous') ?? implicit;
   if (implicit && line !== undefined && !open && local) {
-    const message = 'mosquitto 2.0 lets anybody in while no listener is named, 2.1 and this do not';
+    const message = 'mosquitto 2.0 accepts any client if no listener is defined; 2.1 and Tidegate do not';
     report.change(line.at, line.key, message);
   }
   if (perListener) open = local;
   put(root, 'auth.allow_anonymous', open && !unasked, line?.at ?? at);
   if (listeners.some((listener) => listener.implicit === 'default') && line === undefined && !perListener) {
     const message =
-      'no listener is named and allow_anonymous is not given: mosquitto 2.0 lets anybody in from anywhere; so does this';
+      'no listener is named and allow_anonymous is not given: mosquitto 2.0 accepts any client from anywhere; so does Tidegate';
     report.change(at, 'allow_anonymous', message);
   }
   return unasked;
@@ -84,7 +84,7 @@ function placeOwn(
   if (byDefault && said === null) tellDefault(at, report);
   const prefix = settings.line('auto_id_prefix');
   if (prefix !== undefined && isFirst(draft, listener))
-    report.change(prefix.at, prefix.key, 'counts here; mosquitto 2.0 forgets it for the default listener');
+    report.change(prefix.at, prefix.key, 'applies here; mosquitto 2.0 ignores it for the default listener');
   put(block, 'allow_anonymous', (said ?? byDefault) && !unasked, line?.at ?? at);
 }
 
@@ -94,7 +94,7 @@ function isFirst(draft: ConversionDraft, { draft: listener }: PlacedListener): b
 
 function tellDefault(at: Position, report: Report): void {
   const message =
-    'mosquitto 2.0 lets anybody in to the default listener while its allow_anonymous is not given; so does this, 2.1 does not start';
+    'mosquitto 2.0 accepts any client on the default listener unless allow_anonymous is set; so does Tidegate, 2.1 does not start';
   report.change(at, 'allow_anonymous', message);
 }
 
@@ -133,7 +133,7 @@ function guards(security: SecurityDraft, root: BlockNode | null, report: Report,
     if (outcome === 'taken') continue;
     unasked = true;
     if (outcome === 'reported') continue;
-    const message = `${plugin.path} would not be asked who may log in and what they may do; asked for, its listeners take no anonymous clients`;
+    const message = `${plugin.path} would not be asked who may log in and what they may do; with --accept-weaker, its listeners refuse anonymous clients`;
     report.refuse(plugin.at, plugin.key, message);
   }
   return unasked;

@@ -3,14 +3,14 @@
 // scripts/moving.ts.
 
 export const NANOMQ_CHOICES: readonly string[] = [
-  'What is not written is open on loopback only: listeners, http_server and anonymous clients; --nanomq-defaults takes the defaults of NanoMQ.',
+  'Unless configured, these are limited to loopback: listeners, http_server and anonymous clients; --nanomq-defaults takes the defaults of NanoMQ.',
   'allow_anonymous = true accepts clients without a username; wrong credentials are refused all the same.',
   'allow_anonymous = false without a source of users refuses every client.',
   'max_packet_size also applies to TCP; NanoMQ ignores it there.',
   'A QoS 2 message that is sent twice is delivered once.',
   'A client whose subscriptions overlap gets one copy of a message.',
-  'An acl_req that does not answer, and a source that cannot be read, refuse.',
+  'Access is refused if acl_req does not respond or a source cannot be read.',
   'Writes to topics below $SYS are refused.',
-  'Versions below TLS 1.2 are not supported, and without ciphers no RSA key exchange and no CBC.',
-  'WebSocket listeners take pages of the same host only; origins = ["*"] takes those of any.',
+  'Versions below TLS 1.2 are not supported, and RSA key exchange and CBC are off unless ciphers enables them.',
+  'WebSocket listeners accept only pages from the same host; origins = ["*"] accepts any.',
 ];

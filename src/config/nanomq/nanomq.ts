@@ -46,7 +46,7 @@ function withHttp(tree: BlockNode, sink: Sink): BlockNode {
   const auth = tree.fields.get('auth')?.value;
   const old = auth?.kind === 'block' ? auth.fields.get('http') : undefined;
   if (auth?.kind !== 'block' || old === undefined || auth.fields.has('http_auth')) return tree;
-  sink.warn(old.at, 'auth.http', 'is read as auth.http_auth, its name now');
+  sink.warn(old.at, 'auth.http', 'is read as auth.http_auth, its current name');
   const fields = new Map([...auth.fields].map(([key, member]) => [key === 'http' ? 'http_auth' : key, member]));
   return change(tree, ['auth'], (member) => ({ at: member.at, value: { ...auth, fields } }));
 }

@@ -32,7 +32,7 @@ const ACL_WHO = {
 /** A mistake here could leave the gateway open, so unknown keys are errors. */
 export const ACL_RULE = block(
   {
-    permit: word(['allow', 'deny'], { text: 'What clients that match are given.', example: 'allow' }),
+    permit: word(['allow', 'deny'], { text: 'Verdict for matching clients.', example: 'allow' }),
     action: word(['publish', 'subscribe', 'pubsub'], { default: 'pubsub', text: 'Actions the rule covers.' }),
     topics: list(text({ text: 'A topic filter.' }), {
       single: true,
@@ -71,7 +71,7 @@ export const HTTP_AUTH = optional(
       text: 'Time allowed for an answer; without one the client is refused.',
     }),
     connect_timeout: duration({ default: '5s', min: 1, text: 'Time allowed to connect to the service.' }),
-    pool_size: int({ default: 32, min: 1, max: 1024, text: 'Largest number of concurrent requests.' }),
+    pool_size: int({ default: 32, min: 1, max: 1024, text: 'Maximum number of concurrent requests.' }),
     cache_ttl: duration({ default: '0s', text: 'How long permission answers are cached. 0 = no cache.' }),
     auth_req: optional(HTTP_REQUEST, {
       unknown: 'error',
@@ -95,13 +95,13 @@ export const REMOTE_KEYS = {
     maskUrl,
     text({
       default: null,
-      text: 'Where the JWK set with the public keys is fetched.',
+      text: 'URL of the JWK set with the public keys.',
       example: 'https://login.example/keys',
     }),
   ),
   issuer_discovery: flag({
     default: false,
-    text: 'Find the JWK set by the document /.well-known/openid-configuration below issuer.',
+    text: 'Discover the JWK set through /.well-known/openid-configuration below issuer.',
   }),
   jwks_refresh: duration({
     default: '10m',
@@ -110,17 +110,17 @@ export const REMOTE_KEYS = {
   }),
   jwks_stale: duration({
     default: '1h',
-    text: 'How long after jwks_refresh the old keys still hold while they cannot be fetched; then tokens are refused.',
+    text: 'How long after jwks_refresh the old keys remain valid if fetching fails; then tokens are refused.',
   }),
-  jwks_timeout: duration({ default: '5s', min: 1, max: 60_000, text: 'For each request for keys.' }),
+  jwks_timeout: duration({ default: '5s', min: 1, max: 60_000, text: 'Timeout of each key request.' }),
   jwks_cacertfile: text({
     default: null,
-    text: 'Authorities of the server with the keys, PEM; absent = those of the system.',
+    text: 'CA certificates for the key server, PEM; absent = those of the system.',
     example: '/etc/tidegate/certs/login-ca.pem',
   }),
   jwks_certfile: text({
     default: null,
-    text: 'Certificate that is shown to the server with the keys, PEM.',
+    text: 'Client certificate for the key server, PEM.',
     example: '/etc/tidegate/certs/gateway.pem',
   }),
   jwks_certkeyfile: text({
@@ -135,7 +135,7 @@ export const JWT = {
   secret: text({
     default: null,
     secret: true,
-    text: 'Shared secret of at least 32 bytes, for HS256, HS384 and HS512. One of this, keyfile, jwks_url and issuer_discovery.',
+    text: 'Shared secret of at least 32 bytes, for HS256, HS384 and HS512. Set exactly one of secret, keyfile, jwks_url and issuer_discovery.',
     example: 'change-me-to-a-long-random-text-',
   }),
   keyfile: text({
@@ -151,7 +151,7 @@ export const JWT = {
   issuer: text({ default: null, text: 'Required value of the claim iss.', example: 'https://login.example' }),
   audience: text({ default: null, text: 'Value that the claim aud must contain.', example: 'tidegate' }),
   require_expiry: flag({ default: true, text: 'Refuse tokens without the claim exp, because they never expire.' }),
-  clock_tolerance: duration({ default: '5s', max: 3_600_000, text: 'Largest accepted difference between the clocks.' }),
+  clock_tolerance: duration({ default: '5s', max: 3_600_000, text: 'Maximum clock skew.' }),
   username_claims: list(text({ text: 'A claim.' }), {
     default: ['username', 'sub'],
     text: 'The first of these claims found in the token is the username.',
@@ -233,10 +233,10 @@ export const AUTH = block(
     }),
     dynamic_security: optional(
       {
-        enable: flag({ default: true, text: 'Whether these users have a say.' }),
+        enable: flag({ default: true, text: 'Whether these users are enabled.' }),
         file: text({
           default: null,
-          text: 'Where they are kept, in the format of dynamic-security.json of mosquitto. Default: dynamic-security.json beside the database, or in tidegate.d where nothing is persisted.',
+          text: 'File that stores them, in the dynamic-security.json format of mosquitto. Default: dynamic-security.json beside the database, or in tidegate.d when persistence is off.',
           example: '/var/lib/tidegate/dynamic-security.json',
         }),
         control_topic: flag({

@@ -59,7 +59,7 @@ export const HTTP_SERVER = optional(
       },
       { unknown: 'warn', text: 'For auth_type = jwt.' },
     ),
-    limit_conn: int({ default: 32, restart: true, text: 'Largest number of connections. 0 = no limit.' }),
+    limit_conn: int({ default: 32, restart: true, text: 'Maximum number of connections. 0 = no limit.' }),
     max_body: size({ default: '1MB', restart: true, text: 'Largest request body. 0 = no limit.' }),
     last_values: size({
       default: '16MB',

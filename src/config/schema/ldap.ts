@@ -31,12 +31,12 @@ export const LDAP = optional(
     }),
     cacertfile: text({
       default: null,
-      text: 'Authorities of the LDAP servers, PEM; absent = those of the system.',
+      text: 'CA certificates for the LDAP servers, PEM; absent = those of the system.',
       example: '/etc/tidegate/certs/ldap-ca.pem',
     }),
     certfile: text({
       default: null,
-      text: 'Certificate that is shown to the LDAP servers, PEM.',
+      text: 'Client certificate for the LDAP servers, PEM.',
       example: '/etc/tidegate/certs/gateway.pem',
     }),
     keyfile: text({
@@ -89,7 +89,7 @@ export const LDAP = optional(
       max: 60_000,
       text: 'Time allowed for an answer; without one the client is refused.',
     }),
-    pool_size: int({ default: 8, min: 1, max: 256, text: 'Largest number of concurrent requests.' }),
+    pool_size: int({ default: 8, min: 1, max: 256, text: 'Maximum number of concurrent requests.' }),
     recheck: duration({
       default: '5m',
       text: 'How often users with a session, and their groups, are looked up again. 0 = only at login.',

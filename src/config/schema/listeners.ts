@@ -93,7 +93,7 @@ export const TLS_SERVER = {
   }),
   crlfile: text({
     default: null,
-    text: 'Lists of revoked certificates, PEM; the authority that issued a client certificate needs one that is in date.',
+    text: 'Certificate revocation lists, PEM; the issuer of each client certificate needs a current one.',
     example: '/etc/tidegate/certs/ca.crl',
   }),
   key_password: text({ default: null, secret: true, text: 'Password of the private key.', example: 'change-me' }),
@@ -114,10 +114,10 @@ export const TLS_SESSIONS = {
     text: 'Groups for the key exchange in OpenSSL notation, preferred first. Absent = the defaults of Node.js.',
     example: 'X25519:P-256',
   }),
-  session_tickets: flag({ default: true, text: 'Whether clients may take up a TLS session again.' }),
+  session_tickets: flag({ default: true, text: 'Whether clients may resume a TLS session.' }),
   ticket_keys: text({
     default: null,
-    text: 'File of 48 random bytes that encrypt session tickets: sessions outlive a restart, and are taken up by other gateways with the same file. Absent = new keys at each start and reload.',
+    text: 'File of 48 random bytes that encrypt session tickets: sessions outlive a restart, and can be resumed at other gateways with the same file. Absent = new keys at each start and reload.',
     example: '/etc/tidegate/certs/ticket.key',
   }),
 };
@@ -182,7 +182,7 @@ export const LISTENER = {
   enable: flag({ default: true, text: 'Whether the listener is opened.' }),
   max_connections: int({
     default: 0,
-    text: 'Largest number of connections on this listener; further ones are closed. 0 = no limit.',
+    text: 'Maximum number of connections on this listener; further ones are closed. 0 = no limit.',
   }),
   connect_timeout: duration({
     default: '10s',
@@ -227,7 +227,7 @@ export const LISTENER = {
   }),
   mount_point: text({
     default: '',
-    text: 'Placed before every topic and filter of clients on this listener and removed from what they receive, so they see only topics below it; rights are judged with it. %c = client id, %u = username.',
+    text: 'Placed before every topic and filter of clients on this listener and removed from what they receive, so they see only topics below it; rights are checked against the full topic. %c = client id, %u = username.',
     example: 'tenants/%u/',
     check: checkMountPoint,
   }),
@@ -247,7 +247,7 @@ export const PROXY_FROM = {
 const PROXY_CERTIFICATE = {
   proxy_protocol_certificate: word(['off', 'required', 'username'], {
     default: 'off',
-    text: 'Client certificate in the PROXY header (version 2): required = connections whose header does not tell of a verified one are closed; username = required, its common name is the username, and passwords are not checked.',
+    text: 'Client certificate in the PROXY header (version 2): required = connections whose header does not report a verified one are closed; username = required, its common name is the username, and passwords are not checked.',
   }),
 };
 const IDENTITY = {

@@ -25,7 +25,7 @@ const MAX_CHARACTERS = 4096;
 function unknown(name: string): string | null {
   if (LOG_FIELDS.includes(name) || CAPTURED.test(name)) return null;
   const close = nearest(name, LOG_FIELDS);
-  const hint = close === null ? `; known are ${LOG_FIELDS.join(', ')} and match.NAME` : `; did you mean ${close}?`;
+  const hint = close === null ? `; valid names: ${LOG_FIELDS.join(', ')} and match.NAME` : `; did you mean ${close}?`;
   return `unknown field ${JSON.stringify(name.slice(0, 40))}${hint}`;
 }
 
@@ -34,7 +34,7 @@ function wrongTemplate(text: string): string | null {
   if (names.length === 0)
     return 'text, json, a template such as "$' + '{clientid} $' + '{status}" or a list of keys expected';
   // A line is one line, whatever is in it.
-  if (/\p{Cc}/u.test(text)) return 'a template has no control characters';
+  if (/\p{Cc}/u.test(text)) return 'a template must not contain control characters';
   if (text.length > MAX_CHARACTERS) return `a template has at most ${MAX_CHARACTERS} characters`;
   return names.map(unknown).find((problem) => problem !== null) ?? null;
 }
@@ -43,7 +43,7 @@ export const LOG_FORMAT: Key<string | readonly string[]> = {
   doc: {
     type: 'text | json | template | list of keys',
     default: 'text',
-    text: 'Form of a line; a list names the keys of a JSON object, a template is escaped like text.',
+    text: 'Line format; a list names the keys of a JSON object, a template is escaped like text.',
     example: ['time', 'clientid', 'status'],
   },
   inside: null,

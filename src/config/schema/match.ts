@@ -48,7 +48,7 @@ function condition(field: string, op: MatchOp, value: string): RouteCondition | 
   const known = FIELDS.find((name) => name === field);
   if (known === undefined) {
     const close = nearest(field, FIELDS);
-    return `unknown field${close === null ? '' : `; did you mean ${close}?`}; known are ${FIELDS.join(', ')}`;
+    return `unknown field${close === null ? '' : `; did you mean ${close}?`}; valid names: ${FIELDS.join(', ')}`;
   }
   if (op === '==' || op === '!=') {
     // No address holds a slash.

@@ -62,7 +62,7 @@ export const MQTT = block(
     max_topic_levels: int({
       default: 128,
       max: 65535,
-      text: 'Largest number of levels of a topic or filter. 0 = no limit.',
+      text: 'Maximum number of levels of a topic or filter. 0 = no limit.',
     }),
     clientid_prefix: text({
       default: '',
@@ -70,25 +70,25 @@ export const MQTT = block(
     }),
     max_sessions: int({
       default: 100_000,
-      text: 'Largest number of sessions, online and offline. A client that needs another one is refused (0x97, before MQTT 5 code 3). 0 = no limit.',
+      text: 'Maximum number of sessions, online and offline. A client that needs another one is refused (0x97, before MQTT 5 code 3). 0 = no limit.',
     }),
     max_subscriptions: int({
       default: 10_000,
-      text: 'Largest number of subscriptions of one session; further ones are refused (0x97, before MQTT 5 0x80). 0 = no limit.',
+      text: 'Maximum number of subscriptions of one session; further ones are refused (0x97, before MQTT 5 0x80). 0 = no limit.',
     }),
     max_total_subscriptions: int({
       default: 1_000_000,
-      text: 'Largest number of subscriptions of all sessions together. 0 = no limit.',
+      text: 'Maximum number of subscriptions of all sessions together. 0 = no limit.',
     }),
     max_retained_messages: int({
       default: 1_000_000,
-      text: 'Largest number of retained messages. A publish that would add another is refused (0x97); at QoS 0 it is not stored. 0 = no limit.',
+      text: 'Maximum number of retained messages. A publish that would add another is refused (0x97); at QoS 0 it is not stored. 0 = no limit.',
     }),
     max_retained_bytes: size({ default: '256MB', text: 'Memory of all retained messages together. 0 = no limit.' }),
     max_client_write_buffer: size({
       default: '4MB',
       min: 1024,
-      text: 'Largest amount of unsent data for a slow client. Beyond it, QoS 0 is dropped, and QoS 1 and 2 wait in the queue.',
+      text: 'Maximum amount of unsent data for a slow client. Beyond it, QoS 0 is dropped, and QoS 1 and 2 wait in the queue.',
     }),
     send_timeout: duration({
       default: '30s',
@@ -100,11 +100,11 @@ export const MQTT = block(
     }),
     max_pending_connections: int({
       default: 10_000,
-      text: 'Largest number of connections not yet accepted by a CONNACK; further ones are closed. 0 = no limit.',
+      text: 'Maximum number of connections not yet accepted by a CONNACK; further ones are closed. 0 = no limit.',
     }),
     max_matching_filters: int({
       default: 1000,
-      text: 'Largest number of topic filters of one client that match the same topic. If more match, the newest are removed and the client is disconnected (0x97). 0 = no limit.',
+      text: 'Maximum number of topic filters of one client that match the same topic. If more match, the newest are removed and the client is disconnected (0x97). 0 = no limit.',
     }),
     memory_budget: size({
       default: '0B',
@@ -120,7 +120,7 @@ export const MQTT = block(
       default: '10s',
       text: 'How often the values below $SYS are published. 0 = no $SYS.',
     }),
-    property_size: needless('the number of properties is not limited by a key of its own; no effect', 'number'),
+    property_size: needless('the number of properties has no separate limit; no effect', 'number'),
     retry_interval: needless('messages are resent when a client reconnects, not after a time; no effect', 'duration'),
     await_rel_timeout: needless('QoS 2 messages wait for their PUBREL until the session ends; no effect', 'duration'),
     batch_resend: needless('queued messages are always sent in batches; no effect', 'true | false'),

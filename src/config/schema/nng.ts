@@ -48,7 +48,7 @@ export const FORWARD = block(
     rate_limit: int({
       default: 0,
       max: 1_000_000_000,
-      text: 'Largest rate of the rule, messages per second; further ones are dropped and counted. 0 = no limit.',
+      text: 'Maximum rate of the rule, messages per second; further ones are dropped and counted. 0 = no limit.',
     }),
   },
   { unknown: 'error', text: 'One rule.' },
@@ -80,7 +80,7 @@ export const SUBSCRIPTION = block(
     rate_limit: int({
       default: 0,
       max: 1_000_000_000,
-      text: 'Largest rate of the rule, messages per second; further ones are dropped and counted. 0 = no limit.',
+      text: 'Maximum rate of the rule, messages per second; further ones are dropped and counted. 0 = no limit.',
     }),
   },
   { unknown: 'error', text: 'One rule.' },
@@ -139,7 +139,7 @@ function urls(direction: string) {
 
 function sending(overflow: 'drop_oldest' | 'block') {
   return {
-    send_buffer: size({ default: '4MB', min: 1, text: 'Largest size of the send queue of one peer, in bytes.' }),
+    send_buffer: size({ default: '4MB', min: 1, text: 'Maximum size of the send queue of one peer, in bytes.' }),
     overflow: word(['drop_oldest', 'drop_newest', 'block'], {
       default: overflow,
       text: 'When the queue of a peer is full: drop messages for that peer, or slow down publishers of QoS 1 and 2.',
@@ -233,7 +233,7 @@ export const NNG_REQ = block(
   {
     ...NNG_PLAIN,
     req_url: urls('req'),
-    send_buffer: size({ default: '4MB', min: 1, text: 'Largest size of the requests awaiting a reply, in bytes.' }),
+    send_buffer: size({ default: '4MB', min: 1, text: 'Maximum size of the requests awaiting a reply, in bytes.' }),
     requests: list(REQUEST, { text: 'Rules for MQTT requests answered by a peer.' }),
   },
   { unknown: 'error', text: 'Requests from MQTT clients, answered by a local process (req0).' },

@@ -25,7 +25,7 @@ export const PERSISTENCE = block(
     max_size: size({
       default: '1GB',
       restart: true,
-      text: 'Largest size of the database; beyond it, QoS 1 and 2 publishes to persistent sessions are refused. 0 = no limit.',
+      text: 'Maximum size of the database; beyond it, QoS 1 and 2 publishes to persistent sessions are refused. 0 = no limit.',
     }),
     on_corrupt: word(['start', 'stop'], {
       default: 'start',

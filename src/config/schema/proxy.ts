@@ -132,7 +132,7 @@ const FILTER = block(
       default: 'ignore',
       text: 'Reaction to a PUBLISH that is not allowed. ignore = drop it, with a reason code where MQTT has one.',
     }),
-    messages: rateKey('Largest rate of PUBLISH packets of one client; further ones wait. 0 = no limit.'),
+    messages: rateKey('Maximum rate of PUBLISH packets of one client; further ones wait. 0 = no limit.'),
     user_properties: pairs({
       text: 'User properties added to every PUBLISH of an MQTT 5 client; templates.',
       example: { gateway: 'edge-1' },
@@ -160,7 +160,7 @@ const TOPIC_RULE = block(
     upstream: text({ text: 'Name of the upstream that these topics belong to.', example: 'alarms' }),
     clientid: text({
       default: null,
-      text: 'Template of the client id there. Default: the one that the upstream of the route gets.',
+      text: 'Template of the client id at that upstream. Default: the id sent to the upstream of the route.',
       example: `\${clientid}-alarms`,
       check: checkTemplate,
     }),
@@ -172,9 +172,9 @@ const TOPIC_ROUTING = block(
   {
     lost: word(['close', 'refuse', 'wait'], {
       default: 'close',
-      text: 'A server of a connected client is lost. close: the client is closed. refuse: its topics are refused until it is back. wait: they wait for it, within max_held_bytes.',
+      text: 'What to do when a connected client loses a server. close: disconnect the client. refuse: its topics are refused until it is back. wait: they wait for it, within max_held_bytes.',
     }),
-    max_sessions: int({ default: 8, min: 1, max: 64, text: 'Sessions with servers that one client may have.' }),
+    max_sessions: int({ default: 8, min: 1, max: 64, text: 'Maximum number of server sessions per client.' }),
     max_packet_bytes: size({
       default: '1MB',
       min: 256,
@@ -184,11 +184,11 @@ const TOPIC_ROUTING = block(
     max_held_bytes: size({
       default: '4MB',
       min: 1024,
-      text: 'Bytes held for one client: packets that are not complete, and what waits for a server.',
+      text: 'Bytes held for one client: incomplete packets and data queued for servers.',
     }),
     memory_bytes: size({ default: '256MB', min: 1024, text: 'Bytes held for all clients of this proxy.' }),
   },
-  { unknown: 'error', text: 'How clients of a proxy with topics are served.' },
+  { unknown: 'error', text: 'Settings for routing by topic.' },
 );
 
 export const PROXY = named(
@@ -255,7 +255,7 @@ export const PROXY = named(
       }),
       next_upstream: block(
         {
-          tries: int({ default: 0, text: 'Largest number of servers tried for one client. 0 = all.' }),
+          tries: int({ default: 0, text: 'Maximum number of servers tried for one client. 0 = all.' }),
           timeout: duration({ default: '0s', text: 'Time within which another server may be tried. 0 = no limit.' }),
         },
         { unknown: 'error', text: 'Retry with another server when a server cannot be reached.' },
@@ -289,31 +289,31 @@ export const PROXY = named(
         example: 'main',
       }),
       topics: list(TOPIC_RULE, {
-        text: 'Routing by topic: one client has sessions with the servers of several upstreams. The first filter that fits decides, everything else goes where the route leads.',
+        text: 'Routing by topic: one client has sessions with the servers of several upstreams. The first matching filter decides; other topics follow the route.',
       }),
       topic_routing: TOPIC_ROUTING,
-      max_connections: int({ default: 0, text: 'Largest number of connections. 0 = no limit.' }),
+      max_connections: int({ default: 0, text: 'Maximum number of connections. 0 = no limit.' }),
       limit_conn: block(
         {
-          per_ip: int({ default: 0, text: 'Largest number of connections of one address. 0 = no limit.' }),
-          per_clientid: int({ default: 0, text: 'Largest number of connections of one client id. 0 = no limit.' }),
-          per_username: int({ default: 0, text: 'Largest number of connections of one username. 0 = no limit.' }),
+          per_ip: int({ default: 0, text: 'Maximum number of connections per address. 0 = no limit.' }),
+          per_clientid: int({ default: 0, text: 'Maximum number of connections per client id. 0 = no limit.' }),
+          per_username: int({ default: 0, text: 'Maximum number of connections per username. 0 = no limit.' }),
         },
         { unknown: 'error', text: 'Connection limits.' },
       ),
       limit_rate: block(
         {
-          connects: rateKey('Largest rate of accepted CONNECT packets. 0 = no limit.'),
-          per_ip: rateKey('Largest rate of connections of one address. 0 = no limit.'),
-          per_clientid: rateKey('Largest rate of CONNECT packets of one client id. 0 = no limit.'),
+          connects: rateKey('Maximum rate of accepted CONNECT packets. 0 = no limit.'),
+          per_ip: rateKey('Maximum rate of connections per address. 0 = no limit.'),
+          per_clientid: rateKey('Maximum rate of CONNECT packets per client id. 0 = no limit.'),
           burst: int({
             default: 10,
             min: 1,
-            text: 'Connections of one address or client id that may come at once, where that is more than in a second.',
+            text: 'Burst of connections allowed per address or client id, if larger than the rate per second.',
           }),
           ban: duration({
             default: '0s',
-            text: 'How long an address or client id that came too often is refused. 0 = until its rate allows it again.',
+            text: 'How long an address or client id is refused after exceeding its rate. 0 = until its rate allows it again.',
           }),
         },
         { unknown: 'error', text: 'Rate limits.' },

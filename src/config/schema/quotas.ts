@@ -9,7 +9,7 @@ const QUOTA = block(
   {
     enable: flag({ default: true, text: 'Whether the quota is active.' }),
     per: word(['client', 'user', 'listener', 'address'], {
-      text: 'What the limits are for: one client id, all clients of one username (anonymous ones count as one), of one listener, of one IP address (IPv6: its /64 network).',
+      text: 'Scope of the limits: one client id, all clients of one username (anonymous ones count as one), of one listener, of one IP address (IPv6: its /64 network).',
       example: 'client',
     }),
     listener: text({
@@ -23,15 +23,15 @@ const QUOTA = block(
     burst: decimal({
       default: 1,
       min: 0,
-      text: 'Seconds whose amount may come at once, for the three limits per second.',
+      text: 'Burst allowance for the three rate limits, in seconds of traffic.',
     }),
     subscriptions: none('Subscriptions of their sessions, connected or not; more get 0x97.'),
     sessions: none('Sessions, connected or not; more get 0x97.'),
-    retained: none('Retained messages published by them; more are refused like a full store.'),
-    inflight: none('QoS 1 and 2 messages from them that wait for an acknowledgement of the gateway.'),
+    retained: none('Retained messages published by them; more are refused as if the store were full.'),
+    inflight: none('QoS 1 and 2 messages from them that the gateway has not yet acknowledged.'),
     action: word(['delay', 'drop', 'disconnect'], {
       default: 'delay',
-      text: 'When publishes, bytes or inflight are exceeded: delay = the client is not read until it is due; drop = QoS 0 is dropped, QoS 1 and 2 are delayed; disconnect = 0x96 (inflight: 0x97). connects: delay = CONNACK waits up to 5 seconds; otherwise and beyond, refused with 0x9F.',
+      text: 'When publishes, bytes or inflight are exceeded: delay = reading from the client pauses until it is within its quota; drop = QoS 0 is dropped, QoS 1 and 2 are delayed; disconnect = 0x96 (inflight: 0x97). connects: delay = CONNACK waits up to 5 seconds; otherwise and beyond, refused with 0x9F.',
     }),
   },
   { unknown: 'error', text: 'One quota.' },
@@ -39,5 +39,5 @@ const QUOTA = block(
 
 export const QUOTAS = named(QUOTA, {
   example: 'devices',
-  text: 'What clients may use. A client must stay within every quota that concerns it.',
+  text: 'Usage limits for clients. A client must stay within every quota that applies to it.',
 });

@@ -21,12 +21,12 @@ export const RECORD = block(
     }),
     max_size: size({
       default: '1GB',
-      text: 'Largest size of the file in use; beyond it, the oldest recorded messages are deleted. 0 = no limit.',
+      text: 'Maximum size of the file in use; beyond it, the oldest recorded messages are deleted. 0 = no limit.',
     }),
     path: text({
       default: '',
       restart: true,
-      text: 'File of the recording. Empty = beside the database of persistence, with -archive in its name.',
+      text: 'File of the recording. Empty = next to the persistence database, with -archive in its name.',
     }),
   },
   { unknown: 'error', text: 'Recording of messages for later queries, export and replay: docs/recording.md.' },

@@ -10,8 +10,8 @@ import { TLS_CLIENT } from './listeners.ts';
 const HEX = /^(?:[0-9a-f]{2}){1,256}$/i;
 const LEVEL = (what: string) => digit([0, 1, 2], { default: null, text: `QoS; absent = ${what}.`, example: 1 });
 const AFFIXES = {
-  prefix: text({ default: '', text: 'Put before the topic.' }),
-  suffix: text({ default: '', text: 'Put after the topic.' }),
+  prefix: text({ default: '', text: 'Prefix added to the topic.' }),
+  suffix: text({ default: '', text: 'Suffix added to the topic.' }),
 };
 export const MQTT_FORWARD = block(
   {
@@ -222,7 +222,7 @@ export const MQTT_BRIDGE = block(
     max_inflight: int({
       default: 0,
       max: 65_000,
-      text: 'Largest number of unacknowledged QoS 1 and 2 messages. 0 = the Receive Maximum of the remote broker with MQTT 5, else 19; fewer if the remote broker closes the connection because of them.',
+      text: 'Maximum number of unacknowledged QoS 1 and 2 messages. 0 = the Receive Maximum of the remote broker with MQTT 5, else 19; fewer if the remote broker closes the connection because of them.',
     }),
     max_send_queue_len: int({
       default: 1024,

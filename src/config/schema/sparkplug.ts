@@ -4,7 +4,7 @@ import { block, list } from './blocks.ts';
 import { flag, int, size, text } from './keys.ts';
 
 function checkName(name: string): string | null {
-  return name.slice(0, -1).includes('*') ? '* may stand only at the end' : null;
+  return name.slice(0, -1).includes('*') ? '* is allowed only at the end' : null;
 }
 
 export const SPARKPLUG = block(
@@ -12,7 +12,7 @@ export const SPARKPLUG = block(
     enable: flag({
       default: false,
       restart: true,
-      text: 'Follow Sparkplug B edge nodes, devices and hosts, and decode their metrics for rules.',
+      text: 'Track Sparkplug B edge nodes, devices and hosts, and decode their metrics for rules.',
     }),
     host_id: text({
       default: null,
@@ -28,13 +28,13 @@ export const SPARKPLUG = block(
     certificates: flag({ default: false, text: 'Retain the latest births below $sparkplug/certificates/.' }),
     export_metrics: list(text({ text: 'Name of a metric.', check: checkName }), {
       single: true,
-      text: 'Sparkplug metrics whose values are exported to Prometheus; a final * stands for any rest of the name.',
+      text: 'Sparkplug metrics whose values are exported to Prometheus; a trailing * matches any suffix.',
       example: ['temperature', 'Motor/*'],
     }),
     max_series: int({
       default: 2000,
       max: 100_000,
-      text: 'Largest number of exported states, and of exported values. 0 = none.',
+      text: 'Maximum number of exported states, and of exported values. 0 = none.',
     }),
     max_memory: size({ default: '32MB', min: 16_384, text: 'Memory for edge nodes, devices and their metrics.' }),
     max_payload: size({ default: '1MB', min: 1024, text: 'Larger Sparkplug messages are delivered but not decoded.' }),

@@ -33,9 +33,9 @@ const REWRITE = block(
       default: 'all',
       text: 'publish = topics of messages and wills; subscribe = filters of SUBSCRIBE and UNSUBSCRIBE.',
     }),
-    from: text({ text: 'Topic filter of what is rewritten.', example: 'old/+/#', check: checkFrom }),
+    from: text({ text: 'Filter for the topics to rewrite.', example: 'old/+/#', check: checkFrom }),
     to: text({
-      text: 'New topic: {1} {2} ... = what the wildcards of from stand for, {topic} = the whole topic, %c = client id, %u = username.',
+      text: 'New topic: {1} {2} ... = the levels matched by the wildcards of from, {topic} = the whole topic, %c = client id, %u = username.',
       example: 'new/{1}/{2}',
       check: checkTo,
     }),
@@ -48,7 +48,7 @@ const REWRITE = block(
 const AUTO_SUBSCRIPTION = block(
   {
     topic: text({
-      text: 'Topic filter; %c = client id, %u = username. A client whose name is empty or holds / + or # goes without.',
+      text: 'Topic filter; %c = client id, %u = username. Skipped for a client whose name is empty or contains / + or #.',
       example: 'commands/%c/#',
       check: checkOwn,
     }),
@@ -67,7 +67,7 @@ const AUTO_SUBSCRIPTION = block(
 export const TOPICS = block(
   {
     rewrite: list(REWRITE, {
-      text: 'Rules that rewrite topics, in order: the first whose filter matches applies. Rights are judged on the new topic.',
+      text: 'Rules that rewrite topics, in order: the first whose filter matches applies. Rights are checked against the new topic.',
     }),
     auto_subscribe: list(AUTO_SUBSCRIPTION, {
       text: 'Subscriptions that clients get when they connect, as far as their rights allow.',
@@ -83,7 +83,12 @@ export const TOPICS = block(
           text: 'Publish messages on $delayed/<seconds>/<topic> that many seconds later on <topic>.',
         }),
         max_delay: seconds({ default: 86_400, min: 1, max: MOST_DELAY_SECONDS, text: 'Longest delay.' }),
-        max_messages: int({ default: 10_000, min: 1, max: 1_000_000, text: 'Delayed messages at the same time.' }),
+        max_messages: int({
+          default: 10_000,
+          min: 1,
+          max: 1_000_000,
+          text: 'Maximum number of pending delayed messages.',
+        }),
         max_bytes: size({ default: '64MB', min: 1024, text: 'Bytes of all delayed messages.' }),
         max_share: int({
           default: 50,
@@ -95,7 +100,7 @@ export const TOPICS = block(
       { unknown: 'error', text: 'Delayed messages.' },
     ),
   },
-  { unknown: 'error', text: 'Topics of clients: rewriting, subscriptions by configuration, delayed messages.' },
+  { unknown: 'error', text: 'Topics of clients: rewriting, automatic subscriptions, delayed messages.' },
 );
 
 const RULE = block(

@@ -28,21 +28,21 @@ const KEYS = needRestart({
   }),
   parents: flag({
     default: true,
-    text: 'Whether messages are traced whose traceparent says that they are sampled.',
+    text: 'Trace messages whose traceparent has the sampled flag.',
   }),
   max_rate: int({
     default: 100,
     min: 1,
     max: 100_000,
-    text: 'Largest number of messages traced per second; the others are counted and not traced.',
+    text: 'Maximum number of messages traced per second; the others are counted and not traced.',
   }),
   queue: int({
     default: 2048,
     min: 1,
     max: 100_000,
-    text: 'Largest number of spans that wait for the collector; more are dropped and counted.',
+    text: 'Maximum number of spans that wait for the collector; more are dropped and counted.',
   }),
-  batch: int({ default: 512, min: 1, max: 10_000, text: 'Largest number of spans in one request.' }),
+  batch: int({ default: 512, min: 1, max: 10_000, text: 'Maximum number of spans in one request.' }),
   interval: duration({
     default: '5s',
     min: 10,
@@ -52,11 +52,11 @@ const KEYS = needRestart({
     default: '60s',
     text: 'How often the metrics are exported. 0 = never.',
   }),
-  timeout: duration({ default: '10s', min: 1, text: 'Time the collector is allowed for an answer.' }),
+  timeout: duration({ default: '10s', min: 1, text: 'Timeout of requests to the collector.' }),
   tls: optional(needRestart(TLS_CLIENT), { unknown: 'error', text: 'TLS settings for a collector with https://.' }),
 });
 
 export const TRACING = optional(KEYS, {
   unknown: 'error',
-  text: 'Traces of single messages and metrics for an OpenTelemetry collector. Off without this block.',
+  text: 'Traces of individual messages and metrics for an OpenTelemetry collector. Off without this block.',
 });

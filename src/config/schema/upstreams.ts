@@ -26,7 +26,7 @@ const SERVER = block(
       min: 1,
       text: 'Time window for max_fails, and time a failed server is not used.',
     }),
-    max_conns: int({ default: 0, text: 'Largest number of connections. 0 = no limit.' }),
+    max_conns: int({ default: 0, text: 'Maximum number of connections. 0 = no limit.' }),
   },
   { unknown: 'error', text: 'One server.' },
 );
@@ -59,12 +59,12 @@ export const UPSTREAMS = named(
             default: 100_000,
             min: 1,
             max: 10_000_000,
-            text: 'Largest number of keys. Beyond it, the one that was used longest ago is forgotten.',
+            text: 'Maximum number of keys. Beyond it, the least recently used one is evicted.',
           }),
         },
         {
           unknown: 'error',
-          text: 'A client goes to the server that its key was connected to the last time, while that can be used; balance selects one for new keys.',
+          text: 'A client returns to the server last used for its key, while that can be used; balance selects one for new keys.',
         },
       ),
       servers: list(SERVER, { text: 'The servers. Required without discover.' }),

@@ -50,7 +50,7 @@ export const WEBHOOK = optional(
       { encoding: word(['plain', 'base64', 'base62'], { default: 'plain', text: 'Encoding of payloads.' }) },
       { unknown: 'warn', text: 'Format of the request body.' },
     ),
-    pool_size: int({ default: 32, min: 1, max: 1024, text: 'Largest number of concurrent requests.' }),
+    pool_size: int({ default: 32, min: 1, max: 1024, text: 'Maximum number of concurrent requests.' }),
     cancel_timeout: duration({ default: '5s', unit: 'ms', text: 'Time allowed for an answer.' }),
     batch: block(
       {
@@ -58,7 +58,7 @@ export const WEBHOOK = optional(
           default: 1,
           min: 1,
           max: 1000,
-          text: 'Largest number of events in one request. 1 = one event per request, as NanoMQ sends them; more = always a JSON array of events.',
+          text: 'Maximum number of events in one request. 1 = one event per request, as NanoMQ sends them; more = always a JSON array of events.',
         }),
         interval: duration({
           default: '100ms',

@@ -199,7 +199,7 @@ class Resolver {
         const size = this.size(result) + this.size(part);
         result = this.sized({ kind: 'list', items: [...result.items, ...part.items], at: result.at }, size);
       } else {
-        const message = 'texts, lists and blocks cannot be joined with each other';
+        const message = 'strings, lists and blocks cannot be joined with each other';
         throw new ConfigError([{ at: part.at, key: raw.key, message }]);
       }
     }

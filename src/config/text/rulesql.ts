@@ -24,7 +24,7 @@ const FIELDS: Readonly<Record<string, string>> = {
   payload: 'payload',
 };
 const UNSUPPORTED: Readonly<Record<string, string>> = {
-  id: 'packet identifiers mean nothing behind the broker',
+  id: 'packet identifiers are not available to rules',
   password: 'passwords never leave the gateway',
 };
 const OPERATORS: Readonly<Record<string, string>> = {
@@ -165,7 +165,7 @@ class Reader {
     if (token.kind === 'number') return token.text;
     const word = token.text.toLowerCase();
     if (word === 'true' || word === 'false' || word === 'null') return word;
-    throw new SqlError(`a comparison is with a number or a text in quotes, not with ${token.text}`);
+    throw new SqlError(`a comparison needs a number or a quoted string, not ${token.text}`);
   }
 
   private take(kind: Token['kind'], what: string): Token {

@@ -95,7 +95,7 @@ export class Scanner {
   }
 
   unexpected(): string {
-    const hint = ':=+?!@*&^`\\$'.includes(this.peek()) ? '; a text with this sign needs quotes' : '';
+    const hint = ':=+?!@*&^`\\$'.includes(this.peek()) ? '; a string with this character needs quotes' : '';
     return `a comma or a new line expected, found ${this.found()}${hint}`;
   }
 
@@ -123,7 +123,7 @@ export class Scanner {
       value += plain;
       const c = this.peek();
       if (c === '"') break;
-      if (c !== '\\') this.failAt(at, 'this text has no closing quote');
+      if (c !== '\\') this.failAt(at, 'this string has no closing quote');
       value += this.parseEscape();
     }
     this.pos++;
@@ -149,7 +149,7 @@ export class Scanner {
   private parseTripleString(at: Position): string {
     const from = this.pos + 3;
     let end = this.text.indexOf('"""', from);
-    if (end < 0) this.failAt(at, 'this text has no closing """');
+    if (end < 0) this.failAt(at, 'this string has no closing """');
     while (this.text[end + 3] === '"') end++;
     const value = this.text.slice(from, end);
     for (let i = value.indexOf('\n'); i >= 0; i = value.indexOf('\n', i + 1)) this.newLine(from + i + 1);

@@ -34,7 +34,7 @@ function serversOf(
     return foundServer(at.host, at.port, extra);
   };
   if (typeof item === 'string') return [one(item, {})];
-  if (!isRecord(item)) throw new Error('a server is a text or a block');
+  if (!isRecord(item)) throw new Error('a server must be a string or a block');
   if (Array.isArray(item.targets)) {
     const metadata = metadataOf(item.labels);
     const extra = { weight: metadata[weightLabel] ?? 1, backup: metadata.backup, metadata };

@@ -206,13 +206,13 @@ describe('local to remote', () => {
     expect(b.dropped('loop')).toBe(1);
   });
 
-  test('QoS 0 is dropped while the remote is away, and counted', async () => {
+  test('QoS 0 is dropped while the remote is unreachable, and counted', async () => {
     const b = bench(FORWARD);
     b.publish('up/a', 'lost', 0);
     expect(b.dropped('away')).toBe(1);
   });
 
-  test('retry_qos_0 keeps QoS 0 while the remote is away', async () => {
+  test('retry_qos_0 keeps QoS 0 while the remote is unreachable', async () => {
     const b = bench({ ...FORWARD, retryQos0: true });
     b.publish('up/a', 'kept', 0);
     const call = await b.connected();

@@ -239,7 +239,7 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     await noKeys('tidegate:[mq]*');
   });
 
-  test('while Redis is away QoS 1 is not acknowledged; clients here still get QoS 0', async () => {
+  test('while Redis is unreachable QoS 1 is not acknowledged; clients here still get QoS 0', async () => {
     const subscriber = await a.client('s', V4);
     await subscriber.subscribe('#', 0);
     const publisher = await a.client('p', V4);

@@ -430,7 +430,7 @@ describe('topics', () => {
       'plant/1          0.25      6 B        20      60 B',
       'silent              0      0 B         5       9 B',
       '3 topics: 40 messages and 78.1 KB a second, 425 messages in all',
-      'topics not counted one by one: 0.50 messages and 5 B a second, 7 messages in all',
+      'topics not counted individually: 0.50 messages and 5 B a second, 7 messages in all',
       '',
     ]);
   });

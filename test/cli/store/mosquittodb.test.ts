@@ -62,7 +62,7 @@ it.skipIf(programPath('mosquitto') === null)('the database of mosquitto comes in
     try {
       expect(readMosquittoDb(bytes.subarray(0, end), time).restored.retained.length).toBeLessThanOrEqual(1);
     } catch (error) {
-      expect(String(error)).toContain('the database of mosquitto cannot be read');
+      expect(String(error)).toContain('the mosquitto database cannot be read');
     }
   }
 });

@@ -96,8 +96,8 @@ describe('HOCON', () => {
 
 describe('HOCON mistakes', () => {
   const cases: [string, string, string][] = [
-    ['a text without an end', 'a {\n  b = "x\n}', '2:7 syntax: this text has no closing quote'],
-    ['a triple-quoted text without an end', '\na = """x', '2:5 syntax: this text has no closing """'],
+    ['a text without an end', 'a {\n  b = "x\n}', '2:7 syntax: this string has no closing quote'],
+    ['a triple-quoted text without an end', '\na = """x', '2:5 syntax: this string has no closing """'],
     ['a brace too many', 'a { b = 1 }\n}', '2:1 syntax: a closing brace without an opening one'],
     ['a brace too few', 'x = 1\n  a {\n b = 1', '2:6 syntax: this brace is never closed'],
     ['a bracket too few', 'a = [1,', '1:5 syntax: this bracket is never closed'],
@@ -105,13 +105,17 @@ describe('HOCON mistakes', () => {
     [
       'an unquoted address',
       'bind = 0.0.0.0:1883',
-      '1:15 syntax: a comma or a new line expected, found ":"; a text with this sign needs quotes',
+      '1:15 syntax: a comma or a new line expected, found ":"; a string with this character needs quotes',
     ],
     ['a dollar without a brace', 'a = $x', '1:5 syntax: "$" must be followed by "{"; put the value in quotes'],
     ['a reference without an end', 'a = ${x', '1:5 syntax: this ${ has no closing brace'],
     ['an unknown escape', 'a = "\\x"', '1:6 syntax: unknown escape; write \\\\ for a backslash'],
     ['half of a surrogate pair', 'a = "\\ud83d"', '1:5 syntax: this string contains half of a surrogate pair'],
-    ['text joined with a block', 'a = x { b = 1 }', '1:7 a: texts, lists and blocks cannot be joined with each other'],
+    [
+      'text joined with a block',
+      'a = x { b = 1 }',
+      '1:7 a: strings, lists and blocks cannot be joined with each other',
+    ],
     ['a list at the top', '[1]', '1:1 syntax: the file must be a block of keys, not a list'],
     ['text after the last brace', '{ a = 1 }\nb', '2:1 syntax: nothing may follow the last brace, found "b"'],
     [

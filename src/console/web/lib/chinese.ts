@@ -135,7 +135,7 @@ export const CHINESE: Readonly<Record<string, string>> = {
   From: '来自',
   Bridge: '桥接',
   Size: '大小',
-  'Reading and publishing messages requires the role operator.': '查看和发布消息需要操作员角色。',
+  'Reading and publishing messages requires the operator role.': '查看和发布消息需要操作员角色。',
   'accepts no messages': '不再接收消息',
   'persistence is off': '未启用持久化',
   '{n} free': '剩余 {n}',
@@ -274,7 +274,7 @@ export const CHINESE: Readonly<Record<string, string>> = {
   Proxy: '代理',
   Security: '安全',
   Configuration: '配置',
-  'Skip to the page': '跳到页面内容',
+  'Skip to content': '跳到页面内容',
   Documentation: '文档',
   'Role: {role}': '角色：{role}',
   'Log out': '退出登录',
@@ -315,7 +315,7 @@ export const CHINESE: Readonly<Record<string, string>> = {
   'User {n}': '用户 {n}',
   Role: '角色',
   'at least 8 characters; stored as a hash': '至少 8 个字符；以哈希保存',
-  'Only tokens are accepted; their claim role sets the permissions. Users with passwords cannot log in.':
+  'Only tokens are accepted; their role claim sets the permissions. Users with passwords cannot log in.':
     '仅接受令牌；其 role 声明决定权限。使用密码的用户无法登录。',
   'No login: anyone on this machine is admin; the console is not reachable from elsewhere.':
     '无需登录：本机上的任何人都是管理员；无法从其他机器访问控制台。',

@@ -36,7 +36,7 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'tls+mqtt-tcp://host:8883 over TLS, mqtt-tcp://host:1883 without':
     '使用 TLS：tls+mqtt-tcp://host:8883；不使用：mqtt-tcp://host:1883',
   'Durable session': '持久会话',
-  'Kept by the broker, seconds': '代理端保留会话的秒数',
+  'Session expiry, seconds': '代理端保留会话的秒数',
   'Read a file': '读取文件',
   'Read a file: {n}': '读取文件：{n}',
   'Certificates: a path on the gateway, or the PEM text itself.': '证书：填写网关上的路径，或直接粘贴 PEM 文本。',
@@ -46,7 +46,7 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'if the broker requires one': '代理端要求时填写',
   'Private key': '私钥',
   'of the client certificate': '客户端证书的私钥',
-  'Password of the key': '私钥密码',
+  'Key password': '私钥密码',
   'Name in the certificate': '证书中的名称',
   'the host of the server': '服务器的主机名',
   'Verify the certificate': '验证证书',
@@ -74,7 +74,7 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   'Remove right {n}': '删除权限 {n}',
   '%c = client id, %u = user name': '%c = 客户端 ID，%u = 用户名',
   Priority: '优先级',
-  'the highest is looked at first': '数值最大的最先匹配',
+  'the highest is evaluated first': '数值最大的最先匹配',
   'Add a role': '添加角色',
   'Role {n}': '角色 {n}',
   'Add a right': '添加权限',
@@ -84,14 +84,14 @@ export const ADMIN_WORDS: Readonly<Record<string, string>> = {
   any: '任意',
   'Remove {n}': '删除 {n}',
   'Remove {n}?': '删除 {n}？',
-  'Where no role decides': '没有角色决定时',
-  'MQTT users are managed here once auth.dynamic_security is set in the configuration. Until then, they are in password files.':
+  'When no role matches': '没有角色决定时',
+  'Set auth.dynamic_security to manage MQTT users here. Until then, they are in password files.':
     '在配置中设置 auth.dynamic_security 后，可在此管理 MQTT 用户。在此之前，用户保存在密码文件中。',
   Show: '显示',
   'None found.': '没有找到。',
   'Its connections end immediately.': '其连接会立即断开。',
   'Its members lose these rights immediately; they stay connected.': '其成员会立即失去这些权限，但保持连接。',
-  'This client is not connected. Judged as: {user}, {listener}, {address}.':
+  'This client is not connected. Checked as: {user}, {listener}, {address}.':
     '该客户端未连接。按以下身份判断：{user}，{listener}，{address}。',
   'no user name': '无用户名',
   'user {n}': '用户 {n}',

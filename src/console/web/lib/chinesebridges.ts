@@ -42,7 +42,7 @@ export const BRIDGE_WORDS: Readonly<Record<string, string>> = {
   'No bridges yet. A bridge forwards MQTT messages to NNG peers, or NNG frames to MQTT.':
     '还没有桥接。桥接把 MQTT 消息送到 NNG 对端，或把 NNG 帧送到 MQTT。',
   'Remove bridge {n}?': '删除桥接 {n}？',
-  'Its connections are closed. If the bridge is in the configuration file, it returns with the next restart.':
+  'Its connections are closed. A bridge defined in the configuration file returns at the next restart.':
     '其连接会断开。如果桥接在配置文件中，下次启动时会恢复。',
   '{n} is defined in other files, so it is kept but disabled.': '{n} 由其他文件定义，因此保留但已停用。',
   'Its connections are closed. A bridge defined in the configuration file stays there, disabled.':

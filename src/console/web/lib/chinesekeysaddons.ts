@@ -7,9 +7,9 @@ export const ADDON_KEYS: Readonly<Record<string, string>> = {
     '目录服务器，ldap:// 或 ldaps://。一台失败时尝试下一台。',
   'Require StartTLS on ldap://. With false, passwords are sent unencrypted.':
     '对 ldap:// 强制使用 StartTLS。设为 false 时密码以明文发送。',
-  'Authorities of the LDAP servers, PEM; absent = those of the system.':
+  'CA certificates for the LDAP servers, PEM; absent = those of the system.':
     'LDAP 服务器的 CA 证书（PEM）；未设置时使用系统证书。',
-  'Certificate that is shown to the LDAP servers, PEM.': '向 LDAP 服务器出示的证书（PEM）。',
+  'Client certificate for the LDAP servers, PEM.': '向 LDAP 服务器出示的证书（PEM）。',
   'File with the key of that certificate, PEM.': '该证书的私钥文件（PEM）。',
   'Account that searches for users and groups. Absent = search anonymously.':
     '用于查找用户和组的账号。未设置时匿名查找。',
@@ -26,16 +26,16 @@ export const ADDON_KEYS: Readonly<Record<string, string>> = {
   'Only members of one of these groups may connect. Empty = all users.': '仅允许这些组的成员连接。留空表示所有用户。',
   'How often users with a session, and their groups, are looked up again. 0 = only at login.':
     '重新查询已有会话的用户及其所属组的间隔。0 表示仅在登录时查询。',
-  'Follow Sparkplug B edge nodes, devices and hosts, and decode their metrics for rules.':
+  'Track Sparkplug B edge nodes, devices and hosts, and decode their metrics for rules.':
     '跟踪 Sparkplug B 边缘节点、设备和主机，并为规则解码其指标。',
   'Act as a host application: publish STATE under this id. Absent = publish none.':
     '作为主机应用，以此 ID 发布 STATE。未设置时不发布。',
   'Ask an edge node for its births after a gap in seq, or data that no birth has declared.':
     'seq 不连续或收到未声明的数据时，请求边缘节点重发上线消息。',
   'Retain the latest births below $sparkplug/certificates/.': '在 $sparkplug/certificates/ 下保留最新的上线消息。',
-  'Sparkplug metrics whose values are exported to Prometheus; a final * stands for any rest of the name.':
+  'Sparkplug metrics whose values are exported to Prometheus; a trailing * matches any suffix.':
     '导出到 Prometheus 的 Sparkplug 指标；末尾的 * 匹配名称的其余部分。',
-  'Largest number of exported states, and of exported values. 0 = none.':
+  'Maximum number of exported states, and of exported values. 0 = none.':
     '导出的状态和数值各自的数量上限。0 表示不导出。',
   'Memory for edge nodes, devices and their metrics.': '边缘节点、设备及其指标可用的内存。',
   'Larger Sparkplug messages are delivered but not decoded.': '超过此大小的 Sparkplug 消息照常投递，但不解码。',

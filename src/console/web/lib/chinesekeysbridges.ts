@@ -29,7 +29,7 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     '与 verify 一起使用：证书是否必须与该名称匹配。false = 接受受信任机构签发的任何证书。',
   'URLs on which the publisher socket listens or which it dials: one or several.':
     '发布套接字监听或连接的 URL：一个或多个。',
-  'Largest size of the send queue of one peer, in bytes.': '一个对端发送队列的最大字节数。',
+  'Maximum size of the send queue of one peer, in bytes.': '一个对端发送队列的最大字节数。',
   'When the queue of a peer is full: drop messages for that peer, or slow down publishers of QoS 1 and 2.':
     '对端队列已满时：丢弃给该对端的消息，或放慢 QoS 1 和 2 的发布者。',
   'Bytes of frames kept while no peer is connected (rules with qos 1 or 2); with persistence also across restarts. 0 = none.':
@@ -49,7 +49,7 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     '帧的内容。topic：主题、分隔符和消息内容。payload：仅消息内容，eKuiper 和 Neuron 使用这种形式。',
   'Trace header (26 bytes) in front of the payload: strip = remove, keep = leave as it is, add = insert one with the ids of the User Property traceparent, or with new ids.':
     '消息内容之前的跟踪头（26 字节）：strip = 去除，keep = 保持不变，add = 插入一个，ID 取自 User Property traceparent，没有则新建。',
-  'Largest rate of the rule, messages per second; further ones are dropped and counted. 0 = no limit.':
+  'Maximum rate of the rule, messages per second; further ones are dropped and counted. 0 = no limit.':
     '规则的最大速率，每秒消息数；超出的被丢弃并计数。0 = 不限。',
   'URLs on which the subscriber socket listens or which it dials: one or several.':
     '订阅套接字监听或连接的 URL：一个或多个。',
@@ -74,7 +74,7 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     'pair 套接字监听或连接的 URL：一个或多个。',
   'SP protocol; the peer must use the same.': 'SP 协议；对端必须使用相同的协议。',
   'URLs on which the req socket listens or which it dials: one or several.': 'req 套接字监听或连接的 URL：一个或多个。',
-  'Largest size of the requests awaiting a reply, in bytes.': '等待应答的请求的最大字节数。',
+  'Maximum size of the requests awaiting a reply, in bytes.': '等待应答的请求的最大字节数。',
   'MQTT topic filter of the requests.': '请求的 MQTT 主题过滤器。',
   'Content of a frame. payload: only the payload. topic: topic, delimiter and payload.':
     '帧的内容。payload：仅消息内容。topic：主题、分隔符和消息内容。',
@@ -147,8 +147,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Also send the matching retained messages each time the bridge connects.': '桥接每次连接时，也发送匹配的保留消息。',
   'Topic used when a {json:} field of remote_topic is missing. Empty = the message is dropped and counted.':
     'remote_topic 的 {json:} 字段缺失时使用的主题。空 = 丢弃该消息并计数。',
-  'Put before the topic.': '加在主题之前。',
-  'Put after the topic.': '加在主题之后。',
+  'Prefix added to the topic.': '加在主题之前。',
+  'Suffix added to the topic.': '加在主题之后。',
   'Topic filter at the remote broker.': '远端代理上的主题过滤器。',
   'Local topic to publish to; may contain {json:field}. Empty = unchanged.':
     '要发布到的本地主题；可包含 {json:field}。空 = 不变。',
@@ -160,7 +160,7 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Topic used when a {json:} field of local_topic is missing. Empty = the message is dropped and counted.':
     'local_topic 的 {json:} 字段缺失时使用的主题。空 = 丢弃该消息并计数。',
   'Subscription Identifier.': 'Subscription Identifier。',
-  'Largest number of unacknowledged QoS 1 and 2 messages. 0 = the Receive Maximum of the remote broker with MQTT 5, else 19; fewer if the remote broker closes the connection because of them.':
+  'Maximum number of unacknowledged QoS 1 and 2 messages. 0 = the Receive Maximum of the remote broker with MQTT 5, else 19; fewer if the remote broker closes the connection because of them.':
     '未确认的 QoS 1 和 2 消息的最大数量。0 = MQTT 5 时为远端代理的 Receive Maximum，否则为 19；远端代理因此断开时会减少。',
   'Messages kept while the remote broker is unreachable. 0 = no limit.': '远端代理不可达时保留的消息数。0 = 不限。',
   'Messages received and not yet published. 0 = no limit.': '已接收但尚未发布的消息数。0 = 不限。',

@@ -21,7 +21,7 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
     '会话的空闲结束时间。auto = 其保活时间的 1.5 倍加 10 秒。0 = 从不。',
   'A side that has closed its sending direction may still receive. off = the session ends.':
     '已关闭发送方向的一端仍可接收。off = 会话结束。',
-  'Largest number of servers tried for one client. 0 = all.': '为一个客户端尝试的最大服务器数。0 = 全部。',
+  'Maximum number of servers tried for one client. 0 = all.': '为一个客户端尝试的最大服务器数。0 = 全部。',
   'Time within which another server may be tried. 0 = no limit.': '可以尝试另一台服务器的时间。0 = 不限。',
   'Reaction to a refused client. connack: send a CONNACK with the reason, then close.':
     '对被拒绝客户端的处理。connack：发送带原因的 CONNACK 后关闭。',
@@ -45,20 +45,20 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
     '没有路由、映射或 split 匹配的客户端的上游。未设置 = 拒绝。',
   'Topic filter.': '主题过滤器。',
   'Name of the upstream that these topics belong to.': '这些主题所属的上游名称。',
-  'Template of the client id there. Default: the one that the upstream of the route gets.':
+  'Template of the client id at that upstream. Default: the id sent to the upstream of the route.':
     '在那里使用的客户端 ID 的模板。默认：与路由的上游得到的相同。',
-  'A server of a connected client is lost. close: the client is closed. refuse: its topics are refused until it is back. wait: they wait for it, within max_held_bytes.':
+  'What to do when a connected client loses a server. close: disconnect the client. refuse: its topics are refused until it is back. wait: they wait for it, within max_held_bytes.':
     '已连接客户端的服务器丢失时。close：关闭客户端。refuse：在恢复之前拒绝其主题。wait：在 max_held_bytes 内等待。',
-  'Sessions with servers that one client may have.': '一个客户端可拥有的服务器会话数。',
+  'Maximum number of server sessions per client.': '一个客户端可拥有的服务器会话数。',
   'Largest packet, to and from clients.': '往来客户端的最大报文。',
-  'Bytes held for one client: packets that are not complete, and what waits for a server.':
+  'Bytes held for one client: incomplete packets and data queued for servers.':
     '为一个客户端保存的字节：不完整的报文和等待服务器的内容。',
   'Bytes held for all clients of this proxy.': '为该代理服务器的所有客户端保存的字节。',
-  'Largest number of connections. 0 = no limit.': '最大连接数。0 = 不限。',
-  'Largest number of connections of one address. 0 = no limit.': '一个地址的最大连接数。0 = 不限。',
-  'Largest number of connections of one client id. 0 = no limit.': '一个客户端 ID 的最大连接数。0 = 不限。',
-  'Largest number of connections of one username. 0 = no limit.': '一个用户名的最大连接数。0 = 不限。',
-  'Largest rate of accepted CONNECT packets. 0 = no limit.': '接受 CONNECT 报文的最大速率。0 = 不限。',
+  'Maximum number of connections. 0 = no limit.': '最大连接数。0 = 不限。',
+  'Maximum number of connections per address. 0 = no limit.': '一个地址的最大连接数。0 = 不限。',
+  'Maximum number of connections per client id. 0 = no limit.': '一个客户端 ID 的最大连接数。0 = 不限。',
+  'Maximum number of connections per username. 0 = no limit.': '一个用户名的最大连接数。0 = 不限。',
+  'Maximum rate of accepted CONNECT packets. 0 = no limit.': '接受 CONNECT 报文的最大速率。0 = 不限。',
   'Clients that match one of these are refused.': '匹配其中之一的客户端被拒绝。',
   'If not empty, clients that match none of these are refused.': '非空时，不匹配其中任何一个的客户端被拒绝。',
   'Read every packet and apply filter. off = bytes are forwarded unread.':
@@ -71,12 +71,12 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
   'Subscriptions must not overlap these.': '订阅不得与这些重叠。',
   'Reaction to a PUBLISH that is not allowed. ignore = drop it, with a reason code where MQTT has one.':
     '对不允许的 PUBLISH 的处理。ignore = 丢弃，MQTT 支持时带原因码。',
-  'Largest rate of PUBLISH packets of one client; further ones wait. 0 = no limit.':
+  'Maximum rate of PUBLISH packets of one client; further ones wait. 0 = no limit.':
     '一个客户端 PUBLISH 报文的最大速率；超出的等待。0 = 不限。',
   'User properties added to every PUBLISH of an MQTT 5 client; templates.':
     '添加到 MQTT 5 客户端每个 PUBLISH 的用户属性；模板。',
   'Path of the file.': '文件的路径。',
-  'Form of a line; a list names the keys of a JSON object, a template is escaped like text.':
+  'Line format; a list names the keys of a JSON object, a template is escaped like text.':
     '一行的形式；列表给出 JSON 对象的键，模板按文本转义。',
   'Size at which the file is renamed to <file>.1. 0 = never.': '文件达到此大小时改名为 <file>.1。0 = 从不。',
   'Number of old files to keep.': '保留的旧文件数。',
@@ -84,18 +84,18 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
   'Template of the value hashed by hash and consistent_hash.': 'hash 和 consistent_hash 所哈希的值的模板。',
   'Template of the key, such as the client id.': '键的模板，例如客户端标识符。',
   'How long a key is remembered after its last connection has ended.': '最后一个连接结束后键保留多久。',
-  'Largest number of keys. Beyond it, the one that was used longest ago is forgotten.':
+  'Maximum number of keys. Beyond it, the least recently used one is evicted.':
     '键的最大数量。超出时忘记最久未使用的键。',
-  'Largest rate of connections of one address. 0 = no limit.': '一个地址的最大连接速率。0 = 不限。',
-  'Largest rate of CONNECT packets of one client id. 0 = no limit.': '一个客户端标识符的 CONNECT 最大速率。0 = 不限。',
-  'Connections of one address or client id that may come at once, where that is more than in a second.':
+  'Maximum rate of connections per address. 0 = no limit.': '一个地址的最大连接速率。0 = 不限。',
+  'Maximum rate of CONNECT packets per client id. 0 = no limit.': '一个客户端标识符的 CONNECT 最大速率。0 = 不限。',
+  'Burst of connections allowed per address or client id, if larger than the rate per second.':
     '一个地址或客户端标识符可以同时到来的连接数，当它多于每秒的数量时适用。',
-  'How long an address or client id that came too often is refused. 0 = until its rate allows it again.':
+  'How long an address or client id is refused after exceeding its rate. 0 = until its rate allows it again.':
     '来得过于频繁的地址或客户端标识符被拒绝多久。0 = 直到其速率再次允许。',
   'Groups for the key exchange in OpenSSL notation, preferred first. Absent = the defaults of Node.js.':
     '密钥交换所用的组，OpenSSL 写法，首选在前。未设置 = Node.js 的默认值。',
-  'Whether clients may take up a TLS session again.': '客户端是否可以恢复 TLS 会话。',
-  'File of 48 random bytes that encrypt session tickets: sessions outlive a restart, and are taken up by other gateways with the same file. Absent = new keys at each start and reload.':
+  'Whether clients may resume a TLS session.': '客户端是否可以恢复 TLS 会话。',
+  'File of 48 random bytes that encrypt session tickets: sessions outlive a restart, and can be resumed at other gateways with the same file. Absent = new keys at each start and reload.':
     '加密会话票据的 48 字节随机文件：会话在重启后仍可恢复，也可由使用同一文件的其他网关恢复。未设置 = 每次启动和重新加载都用新密钥。',
   'host:port, or unix:/path.': 'host:port，或 unix:/path。',
   'Share of connections.': '连接的份额。',
@@ -157,7 +157,7 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
   'Whether events are sent.': '是否发送事件。',
   'URL that receives the events as POST requests.': '以 POST 请求接收事件的 URL。',
   'Encoding of payloads.': '消息内容的编码。',
-  'Largest number of events in one request. 1 = one event per request, as NanoMQ sends them; more = always a JSON array of events.':
+  'Maximum number of events in one request. 1 = one event per request, as NanoMQ sends them; more = always a JSON array of events.':
     '一个请求中的最大事件数。1 = 每个请求一个事件，与 NanoMQ 相同；更多 = 始终为事件的 JSON 数组。',
   'Longest time an event waits for the request to fill.': '事件等待请求填满的最长时间。',
   'Event to report.': '要报告的事件。',
@@ -169,16 +169,15 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
   'Name of this gateway, as service.name.': '此网关的名称，即 service.name。',
   'Share of the messages without a traceparent that are traced: 0 = none, 0.001 = one in a thousand, 1 = all.':
     '没有 traceparent 的消息中被追踪的比例：0 = 无，0.001 = 千分之一，1 = 全部。',
-  'Whether messages are traced whose traceparent says that they are sampled.':
-    '是否追踪其 traceparent 标明已采样的消息。',
-  'Largest number of messages traced per second; the others are counted and not traced.':
+  'Trace messages whose traceparent has the sampled flag.': '是否追踪其 traceparent 标明已采样的消息。',
+  'Maximum number of messages traced per second; the others are counted and not traced.':
     '每秒追踪的最大消息数；其余的只计数，不追踪。',
-  'Largest number of spans that wait for the collector; more are dropped and counted.':
+  'Maximum number of spans that wait for the collector; more are dropped and counted.':
     '等待收集器的最大跨度数；更多的被丢弃并计数。',
-  'Largest number of spans in one request.': '一个请求中的最大跨度数。',
+  'Maximum number of spans in one request.': '一个请求中的最大跨度数。',
   'Longest time a span waits for the request to fill.': '跨度等待请求填满的最长时间。',
   'How often the metrics are exported. 0 = never.': '导出指标的间隔。0 = 从不。',
-  'Time the collector is allowed for an answer.': '收集器回答的允许时间。',
+  'Timeout of requests to the collector.': '收集器回答的允许时间。',
   'Lowest level that is logged.': '记录的最低级别。',
   'Where log lines are written: console, file or both.': '日志写到哪里：控制台、文件或两者。',
   'Folder of the log file; empty = the working directory.': '日志文件的文件夹；空 = 工作目录。',

@@ -186,9 +186,7 @@ function RemoveBridge({
       <p>
         {keep === true
           ? t('Its connections are closed. A bridge defined in the configuration file stays there, disabled.')
-          : t(
-              'Its connections are closed. If the bridge is in the configuration file, it returns with the next restart.',
-            )}
+          : t('Its connections are closed. A bridge defined in the configuration file returns at the next restart.')}
       </p>
     </Confirm>
   );

@@ -55,7 +55,7 @@ export function EventsPage() {
       </div>
       <Failed error={error} />
       <Scroll look="panel flush log-box" label={t('Events')}>
-        {rows !== null && rows.length === 0 && <Empty>{t('No events in this time.')}</Empty>}
+        {rows !== null && rows.length === 0 && <Empty>{t('No events in this period.')}</Empty>}
         <ol class="plain log-lines">
           {(rows ?? []).map((row) => (
             <li key={row.id} class={`log-line event ${row.level}`}>

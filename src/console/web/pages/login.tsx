@@ -54,7 +54,7 @@ export function LoginPage({ again = false }: { readonly again?: boolean }) {
             <Mark />
             <h1>Tidegate</h1>
             <p class="muted">
-              {again ? t('The session has ended. Log in to go on.') : t('Gateway between MQTT and NNG')}
+              {again ? t('The session has ended. Log in to continue.') : t('Gateway between MQTT and NNG')}
             </p>
           </div>
           {token === null ? (

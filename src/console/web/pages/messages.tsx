@@ -277,7 +277,7 @@ function Live() {
 
 export function MessagesPage() {
   if (!can('operator')) {
-    return <Empty>{t('Reading and publishing messages requires the role operator.')}</Empty>;
+    return <Empty>{t('Reading and publishing messages requires the operator role.')}</Empty>;
   }
   return (
     <div class="pair wide-right">

@@ -174,7 +174,7 @@ function AclFields({
             ['deny', t('denied')],
           ]}
         />
-        <TextField label={t('Priority')} {...field('priority')} hint={t('the highest is looked at first')} mono />
+        <TextField label={t('Priority')} {...field('priority')} hint={t('the highest is evaluated first')} mono />
       </div>
     </fieldset>
   );

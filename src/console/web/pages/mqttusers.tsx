@@ -130,7 +130,7 @@ function DefaultAccess() {
     void attempt(() => call('PUT', '/mqtt/default_access', { [name]: on }), t('Saved.')).then(loaded.reload);
   };
   return (
-    <Panel title={t('Where no role decides')}>
+    <Panel title={t('When no role matches')}>
       <Failed error={loaded.error} />
       <ul class="plain line">
         {flags.map(([name, value]) => (
@@ -182,11 +182,7 @@ function EditDialog({ kind, row, ...closing }: Closing & { readonly kind: Kind; 
 
 function NotConfigured() {
   return (
-    <Empty>
-      {t(
-        'MQTT users are managed here once auth.dynamic_security is set in the configuration. Until then, they are in password files.',
-      )}
-    </Empty>
+    <Empty>{t('Set auth.dynamic_security to manage MQTT users here. Until then, they are in password files.')}</Empty>
   );
 }
 

@@ -109,7 +109,7 @@ function Charts({ now }: { readonly now: Stats | null }) {
     <>
       <div class="bar">
         <Choice
-          label={t('Range of the charts')}
+          label={t('Chart range')}
           value={range}
           onValue={setRange}
           options={RANGES.map((one) => [one, one === 'live' ? t('10 min') : one])}

@@ -92,7 +92,7 @@ export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
   return (
     <>
       <Failed error={error} />
-      {rows.length === 0 && error === null && <Empty>{t('No messages in this time.')}</Empty>}
+      {rows.length === 0 && error === null && <Empty>{t('No messages in this period.')}</Empty>}
       <ol class="plain recorded">
         {rows.map((row, i) => (
           <li key={`${row.time}/${i}`}>
@@ -151,7 +151,7 @@ export function Series({ wanted, field }: { readonly wanted: RecordingQuery; rea
         height={200}
         spans
       />
-      {found.some(({ cut }) => cut) && <p class="warn-text">{t('There are more messages than are drawn here.')}</p>}
+      {found.some(({ cut }) => cut) && <p class="warn-text">{t('The chart does not show all messages.')}</p>}
     </>
   );
 }
@@ -186,7 +186,7 @@ export function RecordingPage() {
         <StatusFacts now={now} />
       </Panel>
       {!can('operator') ? (
-        <Empty>{t('Recorded messages can be seen by operators.')}</Empty>
+        <Empty>{t('Viewing recorded messages requires the operator role.')}</Empty>
       ) : (
         <>
           <div class="bar">
@@ -197,7 +197,7 @@ export function RecordingPage() {
           <Panel title={t('As a chart')}>
             <div class="bar">
               <TextField
-                label={t('Field of the JSON')}
+                label={t('JSON field')}
                 hint={t('such as data.temperature; empty: the payload is a number')}
                 value={field}
                 onValue={setField}

@@ -107,7 +107,7 @@ function Connection({ values: form, field }: Form<RemoteForm>) {
         <Check label={t('Durable session')} {...field('durable')} />
       </div>
       {form.durable && form.proto_ver === '5' && (
-        <TextField label={t('Kept by the broker, seconds')} {...field('expiry')} mono />
+        <TextField label={t('Session expiry, seconds')} {...field('expiry')} mono />
       )}
     </>
   );

@@ -66,8 +66,8 @@ export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
     <Panel title={t('Publish again')}>
       <div class="bar">
         <TextField
-          label={t('Prefix of the topics')}
-          hint={t('stands before each recorded topic')}
+          label={t('Topic prefix')}
+          hint={t('added in front of each recorded topic')}
           value={prefix}
           onValue={setPrefix}
           mono

@@ -23,7 +23,7 @@ function JudgedAs({ verdict }: { readonly verdict: Verdict }) {
   const { username, address, listener } = verdict.as;
   return (
     <p class="note">
-      {t('This client is not connected. Judged as: {user}, {listener}, {address}.', {
+      {t('This client is not connected. Checked as: {user}, {listener}, {address}.', {
         user: username === null ? t('no user name') : t('user {n}', { n: username }),
         listener: listener === '' ? t('any listener') : t('listener {n}', { n: listener }),
         address: address === '' ? t('any address') : t('address {n}', { n: address }),

@@ -55,7 +55,7 @@ export function TlsFields({ values: tls, field, problems }: Form<TlsForm>) {
           placeholder={t('of the client certificate')}
         />
         <SecretField
-          label={t('Password of the key')}
+          label={t('Key password')}
           {...field('keyPassword')}
           hint={tls.hasKeyPassword ? t('empty = unchanged') : undefined}
         />

@@ -45,7 +45,7 @@ export function TopicHistory({ topic }: { readonly topic: string }) {
         <Choice label={t('Since')} value={since} onValue={setSince} options={literalOptions(SINCE)} />
         {field !== null && numbers.length > 1 && (
           <SelectField
-            label={t('Field of the JSON')}
+            label={t('JSON field')}
             value={field}
             onValue={setAsked}
             options={numbers.map((path) => [path, path])}

@@ -95,7 +95,7 @@ function Note({ users }: { readonly users: Users }) {
   if (users.auth_type === 'jwt')
     return (
       <p class="note">
-        {t('Only tokens are accepted; their claim role sets the permissions. Users with passwords cannot log in.')}
+        {t('Only tokens are accepted; their role claim sets the permissions. Users with passwords cannot log in.')}
       </p>
     );
   if (users.auth_type === 'no_auth' || users.data.length === 0) {

@@ -135,7 +135,7 @@ function Console({ user, active }: { readonly user: Me; readonly active: boolean
   return (
     <div class={stale ? 'shell stale' : 'shell'}>
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
-        {t('Skip to the page')}
+        {t('Skip to content')}
       </button>
       <Header user={user} />
       <nav class="side" aria-label={t('Pages')}>
