@@ -59,8 +59,12 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   '': { values: [...BELOW, 'console', 'cli', 'gateway', 'compat'], seams: [] },
 };
 
-/** Columns of a comment. */
+/** Columns of a line. */
 const WIDTH = 120;
+/** Translation tables, whose keys are whole English paragraphs and cannot be wrapped. */
+const UNWRAPPED = /^console\/web\/lib\/chinesekeys/;
+/** Files that may depend on each other through types. */
+const TYPE_CYCLE_FILES = 3;
 
 /** What runs at import time by design: the command, and worker threads. */
 function isEntry(file: string): boolean {
@@ -174,14 +178,31 @@ class Check {
 
   run(): void {
     for (const module of this.modules) {
+      this.width(module);
       if (isPage(module.file)) continue;
       this.layers(module);
       this.barrels(module);
-      this.width(module);
       if (!isEntry(module.file)) this.effects(module);
     }
     this.cycles();
+    this.typeCycles();
     this.homonyms();
+  }
+
+  /** Reports each group of files that all reach one another, type imports included, at its first file. */
+  private typeCycles(): void {
+    const imports = new Map(this.modules.map((module) => [module.file, module.imports.filter(({ lazy }) => !lazy)]));
+    const reach = new Map<string, Set<string>>();
+    for (const { file } of this.modules) {
+      const reached = new Set([file]);
+      for (const from of reached) for (const { target } of imports.get(from) ?? []) reached.add(target);
+      reach.set(file, reached);
+    }
+    for (const module of this.modules) {
+      const group = [...(reach.get(module.file) ?? [])].filter((file) => reach.get(file)?.has(module.file)).sort();
+      if (group.length > TYPE_CYCLE_FILES && group[0] === module.file)
+        this.add(module, 0, `cycle of types over ${group.length} files: ${group.join(', ')}`);
+    }
   }
 
   /** The name of an exported class or type means one thing in the whole tree. */
@@ -200,12 +221,12 @@ class Check {
     }
   }
 
-  /** Comments are not wrapped by the formatter, so that their width is checked here. */
+  /** The formatter wraps neither comments nor strings, so the width is checked here. */
   private width(module: Module): void {
+    if (UNWRAPPED.test(module.file)) return;
     let at = 0;
     for (const line of module.source.split('\n')) {
-      if (line.length > WIDTH && /^\s*(?:\/\/|\*|\/\*)/.test(line))
-        this.add(module, at, `a comment of ${line.length} columns, ${WIDTH} is the most`);
+      if (line.length > WIDTH) this.add(module, at, `a line of ${line.length} columns; the limit is ${WIDTH}`);
       at += line.length + 1;
     }
   }

@@ -42,7 +42,7 @@ import type { Qos, SubscriptionRequest, Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { Policies, Quotas, QuotaView } from '../policy/policy.ts';
 import type { LastMessage, TopicView } from '../router/router.ts';
-import type { SessionLimits } from '../session/session.ts';
+import type { SessionLimits } from '../session/limits.ts';
 import type { Journal, Restored } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
 

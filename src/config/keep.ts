@@ -9,9 +9,9 @@ import { type BlockNode, blockNode, type Member, type Node, type ScalarNode } fr
 import { writeHocon } from './text/write.ts';
 
 const PLACE = { file: 'kept', line: 0, column: 0 };
-const HEADER = `# Changes that were kept: by the console, the REST API or tidegate ctl. Read after the main configuration file.
-# The gateway rewrites this file on every change. Comments and references in it would be lost: write your own in another file
-# of this folder.
+const HEADER = `# Changes that were kept: by the console, the REST API or tidegate ctl.
+# Read after the main configuration file. The gateway rewrites this file on every change.
+# Comments and references in it would be lost: write your own in another file of this folder.
 `;
 
 /** The file's text for a tree. */

@@ -245,7 +245,9 @@ class Reader implements IncludeSource {
   }
 
   private outside(at: Position, key: string): ConfigError {
-    const message = `only files below ${this.folder}, the folder of the main file, can be included: move the file there, or write its content in its place`;
+    const message =
+      `only files below ${this.folder}, the folder of the main file, ` +
+      'can be included: move the file there, or write its content in its place';
     return new ConfigError([{ at, key, message }]);
   }
 

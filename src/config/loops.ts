@@ -28,7 +28,9 @@ export function warnLoops(nng: NngConfig, sink: Sink): void {
       for (const rule of sub.subscription) {
         const forward = pub.forwards.find((candidate) => comesBack(rule, candidate));
         if (!rule.enable || forward === undefined) continue;
-        const message = `what this rule publishes is forwarded by bridges.nng.${pub.type}.${pub.name} (line ${forward.source.line}) and could come back`;
+        const message =
+          `what this rule publishes is forwarded by bridges.nng.${pub.type}.${pub.name} ` +
+          `(line ${forward.source.line}) and could come back`;
         sink.warn(rule.source, `bridges.nng.${sub.type}.${sub.name}`, message);
       }
     }

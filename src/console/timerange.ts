@@ -10,7 +10,9 @@ export function rangeQuery(since = '-1h'): QueryParameter[] {
   return [
     {
       name: 'from',
-      text: `earliest time: milliseconds since the epoch, ISO 8601, or a relative time such as -10m, -2h, -7d; ${since} by default`,
+      text:
+        'earliest time: milliseconds since the epoch, ISO 8601, ' +
+        `or a relative time such as -10m, -2h, -7d; ${since} by default`,
       type: 'string',
     },
     { name: 'to', text: 'latest time, in the same format as from; now by default', type: 'string' },

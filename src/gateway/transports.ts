@@ -134,7 +134,8 @@ export function checkDescriptors(listenerCount: number, descriptors = new Descri
   if (listenerCount === 0 || free === null || free > ACCEPT_RESERVE) return;
   throw new GatewayError(
     'GW-DESCRIPTORS',
-    `${free} of ${limit} are free and ${ACCEPT_RESERVE} are reserved: no client could connect (raise ulimit -n, LimitNOFILE of the service)`,
+    `${free} of ${limit} are free and ${ACCEPT_RESERVE} are reserved: ` +
+      'no client could connect (raise ulimit -n, LimitNOFILE of the service)',
   );
 }
 

@@ -2,19 +2,17 @@
 // changes the rules for clients that come from then on; the listener is opened anew only when its address or its TLS
 // files are others. Counts survive both.
 import { type Timer, within } from '../base/clock.ts';
-import type { Cell } from '../base/metrics.ts';
 import { hintFor } from '../codec/hint.ts';
 import type { Bound, Connection } from '../transport/transport.ts';
 import { type AccessEntry, type AccessLog, FAULTS } from './accesslog.ts';
 import { addressFacts } from './facts.ts';
-import type { InspectCells } from './inspect.ts';
+import type { ProxyCells, ProxyHome } from './home.ts';
 import { ConnectionCount, KeyedRate, Rate } from './limits.ts';
 import { PROXY_METRICS as M } from './metrics.ts';
 import type { Pool } from './pool.ts';
 import type { ProxyListener, ProxyOptions, ProxyParts } from './proxy.ts';
 import { Relay } from './relay.ts';
 import { makeRules, type ProxyRules } from './rules.ts';
-import type { TopicCells } from './topics/ends.ts';
 import { ProxyExchanges } from './topics/exchanges.ts';
 
 /** How often sessions are looked at: idle times are exact to this. */
@@ -30,24 +28,14 @@ export interface EntranceContext {
   accessLog(file: string): AccessLog | undefined;
 }
 
-interface Cells {
-  readonly accepted: Cell;
-  readonly active: Cell;
-  readonly rewritten: Cell;
-  readonly bytesIn: Cell;
-  readonly bytesOut: Cell;
-  readonly filtered: InspectCells;
-  readonly topics: TopicCells;
-}
-
-export class Entrance {
+export class Entrance implements ProxyHome {
   readonly parts: ProxyParts;
   readonly connects = new Rate();
   readonly ratesOfIds = new KeyedRate();
   readonly byClientId = new ConnectionCount();
   readonly byUsername = new ConnectionCount();
   readonly exchanges = new ProxyExchanges();
-  readonly cells: Cells;
+  readonly cells: ProxyCells;
   private readonly byAddress = new ConnectionCount();
   private readonly ratesOfAddresses = new KeyedRate();
   private readonly name: string;

@@ -16,6 +16,7 @@
 //   filter.ts                What a client may publish and subscribe to behind a proxy with `inspect`
 //   guard.ts                 The filter of one client at work: takes what both sides send
 //   health.ts                Active health checks
+//   home.ts                  What the sessions of a proxy need from it: pools, counters and shared state
 //   inspect.ts               Every packet between one client and its server, with `inspect`
 //   layout.ts                Where the fields of a CONNECT stand
 //   limits.ts                Limits of a proxy: connections of one key at a time, events a second

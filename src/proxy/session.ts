@@ -4,9 +4,9 @@
 import type { Connection } from '../transport/transport.ts';
 import type { Status } from './accesslog.ts';
 import { ConnackWatch } from './connack.ts';
-import type { Entrance } from './entrance.ts';
 import type { Facts } from './facts.ts';
 import type { FilterGuard } from './guard.ts';
+import type { ProxyHome } from './home.ts';
 import type { Out } from './packetstream.ts';
 import { Splice, type SpliceEnd } from './splice.ts';
 import type { Counts } from './tally.ts';
@@ -32,7 +32,7 @@ export interface Load {
 }
 
 export interface ProxySessionParts {
-  readonly home: Entrance;
+  readonly home: ProxyHome;
   readonly client: Connection;
   readonly server: Connection;
   readonly facts: Facts;

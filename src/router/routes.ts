@@ -5,7 +5,7 @@ import { ENTRY_BYTES, Ledger, MAP_BYTES, OBJECT_BYTES, pathBytes, textBytes } fr
 import type { Receiver, Target } from '../delivery/delivery.ts';
 import type { Message, Origin, Publication } from '../mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
-import { parseShare } from '../mqtt/topic.ts';
+import { isShared, parseShare } from '../mqtt/topic.ts';
 import type { Journal } from '../store/store.ts';
 import { TopicTable } from './known.ts';
 import { RETAINED_NODE_BYTES, RetainedStore } from './retained.ts';
@@ -360,7 +360,7 @@ export class Routes implements Router {
 }
 
 function subscriptionBytes(topicFilter: string): number {
-  return SUBSCRIPTION_BYTES + textBytes(topicFilter) + (topicFilter.startsWith('$share/') ? SHARED_BYTES : 0);
+  return SUBSCRIPTION_BYTES + textBytes(topicFilter) + (isShared(topicFilter) ? SHARED_BYTES : 0);
 }
 
 function* withoutPauses(messages: Iterator<Message | null>): Generator<Message, undefined> {

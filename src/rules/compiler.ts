@@ -2,7 +2,7 @@
 // Used by engine.ts, for what runs, for what is tried and before a configuration is taken. Pure.
 
 import { parseTemplate, type Template, wildcardCount } from '../mqtt/template.ts';
-import { isTopicFilter, isTopicName, matches } from '../mqtt/topic.ts';
+import { isShared, isTopicFilter, isTopicName, matches } from '../mqtt/topic.ts';
 import { type Expression, Expressions } from './expression.ts';
 import type { PayloadDecoder, RuleOptions } from './rules.ts';
 
@@ -88,7 +88,7 @@ function sourcesOf(options: RuleOptions, problems: RuleProblem[]): RuleSource[] 
     problems.push({ key: 'fallback_topic', text: `"${fallbackTopic}" is not a topic name` });
   return from.map((filter) => {
     const bridge = filter.startsWith(NNG_SOURCE) ? filter.slice(NNG_SOURCE.length) : null;
-    if (bridge === null && (!isTopicFilter(filter) || filter.startsWith('$share/')))
+    if (bridge === null && (!isTopicFilter(filter) || isShared(filter)))
       problems.push({ key: 'from', text: `"${filter}" is not a topic filter` });
     const captures = bridge === null ? wildcardCount(filter) : 0;
     const template = parseTemplate(to, captures, ['topic', 'json']);

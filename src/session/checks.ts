@@ -15,17 +15,10 @@ import {
 } from '../mqtt/reason.ts';
 import { exceedsLevels, isTopicName } from '../mqtt/topic.ts';
 import { sessionExpiry } from './opening.ts';
+import type { Refusal } from './peer.ts';
 import type { Registry } from './registry.ts';
 import type { Core, SessionLimits } from './session.ts';
 import { sessionBytes } from './weight.ts';
-
-/** A CONNECT that is not accepted. */
-export interface Refusal {
-  readonly reasonCode: number;
-  readonly why: string;
-  /** The connection is closed without a CONNACK. */
-  readonly silent?: boolean;
-}
 
 /** Checks that need nobody else. Gives the refusal, or null. */
 export function checkLimits(

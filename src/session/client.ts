@@ -20,8 +20,7 @@ import {
 } from '../mqtt/reason.ts';
 import type { CloseReason, Connection } from '../transport/transport.ts';
 import { Admission } from './admission.ts';
-import type { Opened } from './opening.ts';
-import type { Arriving, ServedPeer } from './peer.ts';
+import type { Arriving, Opened, ServedPeer } from './peer.ts';
 import { type PacketHandler, Reader } from './reader.ts';
 import type { Registry } from './registry.ts';
 import { Served } from './served.ts';

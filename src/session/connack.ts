@@ -4,7 +4,7 @@ import { encodeConnack } from '../codec/connect.ts';
 import { CONNACK, type ConnectPacket, type Qos, type Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { QOS_NOT_SUPPORTED, RETAIN_NOT_SUPPORTED, returnCode, SUCCESS, TOPIC_NAME_INVALID } from '../mqtt/reason.ts';
-import type { Refusal } from './checks.ts';
+import type { Refusal } from './peer.ts';
 import type { Core, SessionLimits } from './session.ts';
 
 export interface Accepted {

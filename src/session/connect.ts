@@ -9,18 +9,10 @@ import type { ConnectPacket } from '../mqtt/packet.ts';
 import { NOT_AUTHORIZED, PACKET_TOO_LARGE } from '../mqtt/reason.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { Admission } from './admission.ts';
-import {
-  checkLimits,
-  checkOwner,
-  checkPlace,
-  checkPrefix,
-  checkRoom,
-  mostQos,
-  notStored,
-  type Refusal,
-} from './checks.ts';
+import { checkLimits, checkOwner, checkPlace, checkPrefix, checkRoom, mostQos, notStored } from './checks.ts';
 import { encodeAccepted } from './connack.ts';
 import { openSession } from './opening.ts';
+import type { Refusal } from './peer.ts';
 import { checkSessions, takeTurn } from './quotas.ts';
 
 /** The client's AUTH packets decide: admission goes on when they have. */

@@ -15,7 +15,7 @@ import {
   RE_AUTHENTICATE,
   SUCCESS,
 } from '../mqtt/reason.ts';
-import type { Refusal } from './checks.ts';
+import type { Refusal } from './peer.ts';
 
 /** What the exchange asks of its connection. */
 export interface Authenticating {
@@ -68,7 +68,7 @@ export class EnhancedAuthentication {
       throw new ProtocolError(PROTOCOL_ERROR, 'AUTH without an Authentication Method'); // section 3.15.2.2.2
     }
     if (packet.properties.authenticationMethod !== this.method) {
-      throw new ProtocolError(BAD_AUTHENTICATION_METHOD, 'AUTH with a different method from CONNECT'); // [MQTT-4.12.0-5]
+      throw new ProtocolError(BAD_AUTHENTICATION_METHOD, 'AUTH method differs from that of CONNECT'); // [MQTT-4.12.0-5]
     }
     if (packet.reasonCode === RE_AUTHENTICATE && again !== null) {
       const steps = this.begin(again);
@@ -131,7 +131,8 @@ export function takeAuth(
 ): void {
   if (version < 5) throw new ProtocolError(MALFORMED_PACKET, 'packet type 15 before MQTT 5.0');
   const packet = decodePacket(version, buffer, frame) as AuthPacket;
-  if (enhanced === null) throw new ProtocolError(PROTOCOL_ERROR, 'AUTH without an Authentication Method in CONNECT'); // [MQTT-4.12.0-7]
+  // [MQTT-4.12.0-7]
+  if (enhanced === null) throw new ProtocolError(PROTOCOL_ERROR, 'AUTH without an Authentication Method in CONNECT');
   enhanced.auth(packet, again);
 }
 

@@ -2,7 +2,7 @@
 // it lives is settled. Called by connect.ts for a client that has passed every check. Sends nothing.
 import type { Identity } from '../auth/auth.ts';
 import type { ConnectPacket } from '../mqtt/packet.ts';
-import type { ClientLink } from './peer.ts';
+import type { ClientLink, Opened } from './peer.ts';
 import { enterScopes } from './quotas.ts';
 import type { Registry } from './registry.ts';
 import type { Core, SessionLimits } from './session.ts';
@@ -27,17 +27,6 @@ function keepAliveOf(limits: SessionLimits, packet: ConnectPacket): number {
   const most = limits.maxKeepaliveSeconds;
   if (packet.version < 5 || most === 0 || most >= 65_535) return packet.keepAlive;
   return packet.keepAlive === 0 || packet.keepAlive > most ? most : packet.keepAlive;
-}
-
-/** The session a client has been given. */
-export interface Opened {
-  readonly session: Session;
-  /** There was one already and it is continued. */
-  readonly present: boolean;
-  /** The store was told something that CONNACK has to wait for. */
-  readonly waits: boolean;
-  /** The store does not know the session yet. */
-  readonly fresh: boolean;
 }
 
 /**

@@ -3,7 +3,7 @@
 import type { Writer } from '../base/writer.ts';
 import type { ListenerContext } from '../broker/broker.ts';
 import type { Connection } from '../transport/transport.ts';
-import type { Opened } from './opening.ts';
+import type { Session } from './state.ts';
 
 export interface ClientLink {
   readonly connection: Connection;
@@ -34,4 +34,23 @@ export interface Arriving extends ClientLink {
 export interface ServedPeer extends ClientLink {
   /** The client has sent DISCONNECT. `afterCommit`: the connection closes when the store has its effects. */
   leaves(reasonCode: number, withWill: boolean, afterCommit: boolean): void;
+}
+
+/** The session a client has been given. */
+export interface Opened {
+  readonly session: Session;
+  /** There was one already and it is continued. */
+  readonly present: boolean;
+  /** The store was told something that CONNACK has to wait for. */
+  readonly waits: boolean;
+  /** The store does not know the session yet. */
+  readonly fresh: boolean;
+}
+
+/** A CONNECT that is not accepted. */
+export interface Refusal {
+  readonly reasonCode: number;
+  readonly why: string;
+  /** The connection is closed without a CONNACK. */
+  readonly silent?: boolean;
 }

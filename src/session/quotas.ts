@@ -2,7 +2,7 @@
 // and subscribe.ts. Without quotas a session has none, and each of these is a loop over nothing.
 import { CONNECTION_RATE_EXCEEDED, QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import type { Usage, Whose } from '../policy/policy.ts';
-import type { Refusal } from './checks.ts';
+import type { Refusal } from './peer.ts';
 import type { Core } from './session.ts';
 import type { Session } from './state.ts';
 

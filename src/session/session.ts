@@ -23,6 +23,7 @@
 //   firstpacket.ts    The first packet of a connection by itself
 //   held.ts           How much may wait for acknowledgements that something holds back
 //   intake.ts         The one buffer that all connections of a broker read to
+//   limits.ts         The configured limits that sessions obey
 //   named.ts          The topic of each PUBLISH of one connection: by its bytes or its alias
 //   opening.ts        The session that a client gets: an older connection of its client id ends
 //   origin.ts         What is kept of a client with its messages and session
@@ -55,10 +56,9 @@ import type { Slab } from '../base/slab.ts';
 import type { Turn } from '../base/turn.ts';
 import type { BlockPool } from '../base/writer.ts';
 import type { BrokerEvent } from '../broker/broker.ts';
-import type { Alter, DeliveryStats, MakeOutbox, OutboxLimits, Sent } from '../delivery/delivery.ts';
-import type { Qos } from '../mqtt/packet.ts';
+import type { Alter, DeliveryStats, MakeOutbox, Sent } from '../delivery/delivery.ts';
 import type { Policies, Quotas } from '../policy/policy.ts';
-import type { RetainedLimits, Router } from '../router/router.ts';
+import type { Router } from '../router/router.ts';
 import type { Journal } from '../store/store.ts';
 import type { Budget } from './budget.ts';
 import type { Caps } from './caps.ts';
@@ -67,55 +67,10 @@ import type { Delayed } from './delayed.ts';
 import type { Exclusives } from './exclusive.ts';
 import type { Held } from './held.ts';
 import type { IntakeBuffer } from './intake.ts';
+import type { SessionLimits } from './limits.ts';
 import type { Pace } from './pace.ts';
 
-/** What clients may ask for. 0 = no limit, except where said. */
-export interface SessionLimits {
-  /** Bytes of a whole packet. */
-  readonly maxPacketSize: number;
-  /** Bytes of a payload; a publish with more is acknowledged and has no effect. */
-  readonly maxPayloadSize: number;
-  /** Bytes of a CONNECT, judged from its header. */
-  readonly maxConnectSize: number;
-  /** 0 = no aliases. */
-  readonly maxTopicAlias: number;
-  readonly keepaliveMultiplier: number;
-  /** Seconds; 0 = whatever the client asks for. */
-  readonly maxKeepaliveSeconds: number;
-  /** Unacknowledged QoS 1 and 2 publishes of one client: the Receive Maximum it is told. */
-  readonly maxAwaitingRel: number;
-  readonly maxSessionExpiryMs: number;
-  readonly maxQos: Qos;
-  readonly retainAvailable: boolean;
-  readonly wildcardAvailable: boolean;
-  readonly sharedAvailable: boolean;
-  readonly maxTopicLevels: number;
-  /** What client ids have to begin with; '' = anything. */
-  readonly clientIdPrefix: string;
-  readonly maxSessions: number;
-  /** Of one session, and of all together. */
-  readonly maxSubscriptions: number;
-  readonly maxTotalSubscriptions: number;
-  readonly retained: RetainedLimits;
-  readonly sendTimeoutMs: number;
-  /** A retained message reaches a new subscription only while its publisher may still write the topic. */
-  readonly checkRetainSource: boolean;
-  /** A client id whose session is another user's: refused, or continued by whoever is let in with it. */
-  readonly sessionOwner: 'user' | 'client_id';
-  /** New connections a second over all listeners. */
-  readonly maxConnectRate: number;
-  /** Connections that have not been let in yet. */
-  readonly maxPendingConnections: number;
-  /** Bytes of unsent output and queued messages of all clients together, above which publishers are slowed down. */
-  readonly memoryBudget: number;
-  /** Bytes of sessions, subscriptions and retained messages together; above it the newest is refused. */
-  readonly keptBudget: number;
-  /** Filters of one client that may match one topic. */
-  readonly maxMatching: number;
-  /** Bytes for the last message of each topic; none are kept without it. */
-  readonly lastValueBytes?: number;
-  readonly outbox: OutboxLimits;
-}
+export type { SessionLimits } from './limits.ts';
 
 /** Counters of the inbound half, changed in place; declared as metrics by broker/. */
 export interface SessionStats {

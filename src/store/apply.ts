@@ -214,7 +214,8 @@ export class Applier {
         const bridge = r.text();
         const sequence = r.f64();
         this.prepared(
-          'INSERT INTO spool (bridge, sequence, bytes) VALUES (?, ?, ?) ON CONFLICT (bridge, sequence) DO UPDATE SET bytes = excluded.bytes',
+          'INSERT INTO spool (bridge, sequence, bytes) VALUES (?, ?, ?) ' +
+            'ON CONFLICT (bridge, sequence) DO UPDATE SET bytes = excluded.bytes',
         ).run([bridge, sequence, r.blob()]);
         return;
       }
@@ -299,8 +300,9 @@ export class Applier {
   private retained(r: FrameReader): void {
     const [topic, flags, expiresAt, properties, origin, payload] = readMessage(r);
     this.prepared(
-      `INSERT INTO retained VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic) DO UPDATE SET payload = excluded.payload, flags = excluded.flags,
-       expires_at = excluded.expires_at, properties = excluded.properties, origin = excluded.origin, publisher = excluded.publisher`,
+      `INSERT INTO retained VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic) DO UPDATE
+       SET payload = excluded.payload, flags = excluded.flags, expires_at = excluded.expires_at,
+       properties = excluded.properties, origin = excluded.origin, publisher = excluded.publisher`,
     ).run([topic, payload, flags, expiresAt, properties, origin, this.publisher(r.text())]);
   }
 

@@ -181,7 +181,8 @@ export function openDatabase(path: string, only?: Database['driver']): Database 
   } catch (error) {
     throw new SqliteError(
       0,
-      `no SQLite here: needs Node.js 22.13 or newer, or the optional package libsql (${(error as Error).message.split('\n')[0]})`,
+      'no SQLite here: needs Node.js 22.13 or newer, ' +
+        `or the optional package libsql (${(error as Error).message.split('\n')[0]})`,
       error,
     );
   }

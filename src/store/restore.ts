@@ -43,15 +43,21 @@ const SAME = 0;
 
 const SELECT: Record<Table, string> = {
   session:
-    'SELECT id, client_id, username, expires_at, expiry_interval, protocol, arrival, valid_until FROM session WHERE id > ? ORDER BY id LIMIT ?',
+    'SELECT id, client_id, username, expires_at, expiry_interval, protocol, arrival, valid_until ' +
+    'FROM session WHERE id > ? ORDER BY id LIMIT ?',
   subscription: 'SELECT session, topic_filter, options, identifier FROM subscription ORDER BY session, topic_filter',
   inbound: 'SELECT session, packet_id FROM inbound ORDER BY session, packet_id',
   will: 'SELECT session, due_at, topic, payload, flags, expires_at, properties, origin FROM will ORDER BY session',
-  message: `SELECT id, topic, payload, flags, expires_at, properties, ${ORIGIN} id) THEN ${SAME} ELSE origin END FROM message WHERE id > ? ORDER BY id LIMIT ?`,
+  message:
+    `SELECT id, topic, payload, flags, expires_at, properties, ${ORIGIN} id) THEN ${SAME} ELSE origin END ` +
+    'FROM message WHERE id > ? ORDER BY id LIMIT ?',
   queued:
-    'SELECT session, sequence, message, flags, state, packet_id, identifiers, share FROM queued ORDER BY session, sequence',
+    'SELECT session, sequence, message, flags, state, packet_id, identifiers, share ' +
+    'FROM queued ORDER BY session, sequence',
   publisher: 'SELECT id, arrival FROM publisher WHERE id > ? ORDER BY id LIMIT ?',
-  retained: `SELECT rowid, topic, payload, flags, expires_at, properties, ${ORIGIN} rowid) THEN ${SAME} ELSE origin END, publisher FROM retained WHERE rowid > ? ORDER BY rowid LIMIT ?`,
+  retained:
+    `SELECT rowid, topic, payload, flags, expires_at, properties, ${ORIGIN} rowid) THEN ${SAME} ELSE origin END, ` +
+    'publisher FROM retained WHERE rowid > ? ORDER BY rowid LIMIT ?',
   spool: 'SELECT id, bridge, sequence, bytes FROM spool WHERE id > ? ORDER BY id LIMIT ?',
 };
 /** Tables whose rows carry payloads are read in steps, so that a large store does not stand in memory twice. */

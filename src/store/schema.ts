@@ -17,7 +17,8 @@ CREATE TABLE format (version INTEGER PRIMARY KEY, applied_at INTEGER);
 CREATE TABLE session (
   id INTEGER PRIMARY KEY, client_id TEXT, username TEXT, expires_at INTEGER, expiry_interval INTEGER, protocol INTEGER);
 CREATE TABLE subscription (
-  session INTEGER, topic_filter TEXT, options INTEGER, identifier INTEGER, PRIMARY KEY (session, topic_filter)) WITHOUT ROWID;
+  session INTEGER, topic_filter TEXT, options INTEGER, identifier INTEGER,
+  PRIMARY KEY (session, topic_filter)) WITHOUT ROWID;
 CREATE TABLE message (
   id INTEGER PRIMARY KEY, topic TEXT, payload BLOB, flags INTEGER, expires_at INTEGER, properties BLOB, origin BLOB);
 CREATE TABLE queued (
@@ -25,7 +26,8 @@ CREATE TABLE queued (
   PRIMARY KEY (session, sequence)) WITHOUT ROWID;
 CREATE TABLE inbound (session INTEGER, packet_id INTEGER, PRIMARY KEY (session, packet_id)) WITHOUT ROWID;
 CREATE TABLE will (
-  session INTEGER PRIMARY KEY, due_at INTEGER, topic TEXT, payload BLOB, flags INTEGER, expires_at INTEGER, properties BLOB, origin BLOB);
+  session INTEGER PRIMARY KEY, due_at INTEGER, topic TEXT, payload BLOB, flags INTEGER, expires_at INTEGER,
+  properties BLOB, origin BLOB);
 CREATE TABLE retained (
   topic TEXT PRIMARY KEY, payload BLOB, flags INTEGER, expires_at INTEGER, properties BLOB, origin BLOB);
 CREATE TABLE spool (id INTEGER PRIMARY KEY, bridge TEXT, sequence INTEGER, bytes BLOB);

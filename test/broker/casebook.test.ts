@@ -1,5 +1,5 @@
 // Faults that were reported of brokers in the field, each with the smallest input that shows it: what a broker has to do instead.
-// The tags B0nn are the rows of the casebook; bytes are those of the reports. Flows of whole sessions are in test/session.
+// Bytes are those of the reports. Flows of whole sessions are in test/session.
 import { afterEach, describe, expect, it } from 'vitest';
 import { run } from '../harness/conversation.ts';
 import { type TalkLimits, talkPlace } from '../harness/talkplace.ts';
@@ -47,7 +47,7 @@ function row(name: string, steps: string[], limits: TalkLimits = {}): void {
 }
 
 describe('packets and topics', () => {
-  row('a SUBSCRIBE that ends right after its filter closes the connection and stores nothing (3.1.1) [B026]', [
+  row('a SUBSCRIBE that ends right after its filter closes the connection and stores nothing (3.1.1)', [
     ...W4,
     C4,
     OK4,
@@ -59,14 +59,14 @@ describe('packets and topics', () => {
     'W quiet',
     'A quiet',
   ]);
-  row('a SUBSCRIBE that ends right after its filter is answered with DISCONNECT 0x81 (5.0) [B026]', [
+  row('a SUBSCRIBE that ends right after its filter is answered with DISCONNECT 0x81 (5.0)', [
     C5,
     OK5,
     'A > 82 08 00 01 00 00 03 61 2f 62',
     'A < e0 .. 81 ...',
     'A closed',
   ]);
-  row('a QoS 1 PUBLISH without packet id closes and delivers nothing [B027]', [
+  row('a QoS 1 PUBLISH without packet id closes and delivers nothing', [
     ...W4,
     `W > ${subscribe4('a')}`,
     'W < 90 03 00 01 00',
@@ -76,21 +76,16 @@ describe('packets and topics', () => {
     'A closed',
     'W quiet',
   ]);
-  row('packet id 0 closes [B027] [MQTT-2.3.1-1]', [C4, OK4, 'A > 32 06 00 01 61 00 00 78', 'A closed']);
-  row('a SUBSCRIBE with QoS 3 closes (3.1.1) [B028] [MQTT-3.8.3-4]', [
-    C4,
-    OK4,
-    'A > 82 06 00 01 00 01 61 03',
-    'A closed',
-  ]);
-  row('a SUBSCRIBE with QoS 3 closes with a reason (5.0) [B028]', [
+  row('packet id 0 closes [MQTT-2.3.1-1]', [C4, OK4, 'A > 32 06 00 01 61 00 00 78', 'A closed']);
+  row('a SUBSCRIBE with QoS 3 closes (3.1.1) [MQTT-3.8.3-4]', [C4, OK4, 'A > 82 06 00 01 00 01 61 03', 'A closed']);
+  row('a SUBSCRIBE with QoS 3 closes with a reason (5.0)', [
     C5,
     OK5,
     'A > 82 07 00 01 00 00 01 61 03',
     'A < e0 .. 82 ...',
     'A closed',
   ]);
-  row('several packets in one write are all handled, in order [B029] [MQTT-6.0.0-2]', [
+  row('several packets in one write are all handled, in order [MQTT-6.0.0-2]', [
     ...W4,
     `W > ${subscribe4('#')}`,
     'W < 90 03 00 01 00',
@@ -101,7 +96,7 @@ describe('packets and topics', () => {
     'W < 30 05 00 02 74 32 32',
     'W < 30 05 00 02 74 33 33',
   ]);
-  row('+ takes an empty level, and a/+ does not take a [B031]', [
+  row('+ takes an empty level, and a/+ does not take a', [
     ...W4,
     `W > ${subscribe4('a/+/c')}`,
     'W < 90 03 00 01 00',
@@ -117,7 +112,7 @@ describe('packets and topics', () => {
     `W < ${packet(0x30, text('/'), '33').replace(/..(?=.)/g, '$& ')}`,
     'W quiet',
   ]);
-  row('overlapping filters give one copy at the highest QoS [B032] [MQTT-3.3.5-1]', [
+  row('overlapping filters give one copy at the highest QoS [MQTT-3.3.5-1]', [
     ...W4,
     `W > ${subscribe4('dev/+', 0)}`,
     'W < 90 03 00 01 00',
@@ -130,21 +125,21 @@ describe('packets and topics', () => {
     'W < 32 0a 00 05 64 65 76 2f 31 [p] 78',
     'W quiet',
   ]);
-  row('PUBREL for an unknown packet id gets PUBCOMP, the connection stays (3.1.1) [B033] [MQTT-4.3.3-2]', [
+  row('PUBREL for an unknown packet id gets PUBCOMP, the connection stays (3.1.1) [MQTT-4.3.3-2]', [
     C4,
     OK4,
     'A > 62 02 00 07',
     'A < 70 02 00 07',
     'A quiet',
   ]);
-  row('PUBREL for an unknown packet id gets PUBCOMP 0x92, the connection stays (5.0) [B033]', [
+  row('PUBREL for an unknown packet id gets PUBCOMP 0x92, the connection stays (5.0)', [
     C5,
     OK5,
     'A > 62 02 00 07',
     'A < 70 .. 00 07 92 ...',
     'A quiet',
   ]);
-  row('a QoS 2 PUBLISH that comes again and again is delivered once [B034] [MQTT-4.3.3-10]', [
+  row('a QoS 2 PUBLISH that comes again and again is delivered once [MQTT-4.3.3-10]', [
     ...W4,
     `W > ${subscribe4('q', 0)}`,
     'W < 90 03 00 01 00',
@@ -158,7 +153,7 @@ describe('packets and topics', () => {
     'W < 30 04 00 01 71 78',
     'W quiet',
   ]);
-  row('a TLS hello and an HTTP request on the plain port are closed, others go on [B035]', [
+  row('a TLS hello and an HTTP request on the plain port are closed, others go on', [
     ...W4,
     'A > 16 03 01 01 01 01 00 00 fd 03 03 78*250',
     'A closed',
@@ -166,7 +161,7 @@ describe('packets and topics', () => {
     'A closed',
     'W quiet',
   ]);
-  row('nothing behind a bad packet in the same segment has an effect [B036] [MQTT-3.8.1-1]', [
+  row('nothing behind a bad packet in the same segment has an effect [MQTT-3.8.1-1]', [
     ...W4,
     `W > ${subscribe4('#')}`,
     'W < 90 03 00 01 00',
@@ -175,13 +170,13 @@ describe('packets and topics', () => {
     'A closed',
     'W quiet',
   ]);
-  row('a CONNECT with more properties announced than it has is refused [B037]', [
+  row('a CONNECT with more properties announced than it has is refused', [
     'A > 10 0e 00 04 4d 51 54 54 05 02 00 3c 7f 00 01 61',
     'A < 20 .. 00 81 ...',
     'A closed',
   ]);
   for (const filter of ['#abc', 'a/#/b', 'a+', '']) {
-    row(`the filter '${filter}' closes the connection, also in UNSUBSCRIBE [B038] [MQTT-4.7.1-2]`, [
+    row(`the filter '${filter}' closes the connection, also in UNSUBSCRIBE [MQTT-4.7.1-2]`, [
       C4,
       OK4,
       `A > ${subscribe4(filter)}`,
@@ -197,7 +192,7 @@ describe('packets and topics', () => {
       'B closed',
     ]);
   }
-  row('a PUBLISH to a wildcard closes, with 0x90 in 5.0 [B038] [MQTT-3.3.2-2]', [
+  row('a PUBLISH to a wildcard closes, with 0x90 in 5.0 [MQTT-3.3.2-2]', [
     C4,
     OK4,
     `A > ${packet(0x30, text('a/+'), '78')}`,
@@ -208,7 +203,7 @@ describe('packets and topics', () => {
     'A < e0 .. 90 ...',
     'A closed',
   ]);
-  row('a/b/# finds the retained message of a/b [B039]', [
+  row('a/b/# finds the retained message of a/b', [
     C4,
     OK4,
     `A > ${packet(0x31, text('a/b'), '31')}`,
@@ -217,7 +212,7 @@ describe('packets and topics', () => {
     'A < 90 03 00 01 00',
     'A < 31 06 00 03 61 2f 62 31',
   ]);
-  row('the last of two retained QoS 2 values is kept, from a session that stays [B041]', [
+  row('the last of two retained QoS 2 values is kept, from a session that stays', [
     'A > 10 0d 00 04 4d 51 54 54 04 00 00 00 00 01 61',
     OK4,
     'A > 35 08 00 01 74 00 01 66 6f 6f',
@@ -234,7 +229,7 @@ describe('packets and topics', () => {
     'W quiet',
   ]);
   for (const bytes of ['00 00', 'f0 00', '20 02 00 00', '90 03 00 01 00']) {
-    row(`a client that sends ${bytes} is closed at once [B042]`, [
+    row(`a client that sends ${bytes} is closed at once`, [
       C4,
       OK4,
       `A > ${bytes}`,
@@ -247,11 +242,11 @@ describe('packets and topics', () => {
     ]);
   }
   row(
-    'a Remaining Length of four bytes is taken, one of five is not [B043] [MQTT-1.5.5-1]',
+    'a Remaining Length of four bytes is taken, one of five is not [MQTT-1.5.5-1]',
     [C4, OK4, `A > ${packet(0x30, text('t'), '78'.repeat(3 << 20))}`, 'A quiet', 'A > 30 ff ff ff ff 01', 'A closed'],
     { maxPacketSize: 4 << 20 },
   );
-  row('PUBREC is sent once, however long PUBREL takes [B044] [MQTT-4.4.0-1]', [
+  row('PUBREC is sent once, however long PUBREL takes [MQTT-4.4.0-1]', [
     C4,
     OK4,
     'A > 34 06 00 01 71 00 07 78',
@@ -261,7 +256,7 @@ describe('packets and topics', () => {
     'A > 62 02 00 07',
     'A < 70 02 00 07',
   ]);
-  row('a tab in a topic is taken, U+0000 closes [B045] [MQTT-1.5.3-2]', [
+  row('a tab in a topic is taken, U+0000 closes [MQTT-1.5.3-2]', [
     ...W4,
     `W > ${subscribe4('#')}`,
     'W < 90 03 00 01 00',
@@ -274,22 +269,19 @@ describe('packets and topics', () => {
     'A closed',
     'W quiet',
   ]);
-  row(
-    'an empty client id without clean session is refused with 2 in 3.1.1 and given one in 5.0 [B046] [MQTT-3.1.3-8]',
-    [
-      'A > 10 0c 00 04 4d 51 54 54 04 00 00 3c 00 00',
-      'A < 20 02 00 02',
-      'A closed',
-      'A > 10 0d 00 04 4d 51 54 54 05 02 00 3c 00 00 00',
-      'A < 20 .. 00 00 .. ... 12 00 ...',
-    ],
-  );
-  row('a user name and a password of length 0 are credentials like others [B047]', [
+  row('an empty client id without clean session is refused with 2 in 3.1.1 and given one in 5.0 [MQTT-3.1.3-8]', [
+    'A > 10 0c 00 04 4d 51 54 54 04 00 00 3c 00 00',
+    'A < 20 02 00 02',
+    'A closed',
+    'A > 10 0d 00 04 4d 51 54 54 05 02 00 3c 00 00 00',
+    'A < 20 .. 00 00 .. ... 12 00 ...',
+  ]);
+  row('a user name and a password of length 0 are credentials like others', [
     'A > 10 11 00 04 4d 51 54 54 04 c2 00 3c 00 01 61 00 00 00 00',
     'A < 20 02 00 00',
   ]);
   row(
-    'a client that only publishes is not silent; after one and a half times the keep alive of silence it is closed [B048] [MQTT-3.1.2-24]',
+    'a client that only publishes is not silent; after one and a half times the keep alive of silence it is closed [MQTT-3.1.2-24]',
     [
       'A > 10 0d 00 04 4d 51 54 54 04 02 00 02 00 01 61',
       OK4,
@@ -306,7 +298,7 @@ describe('packets and topics', () => {
 });
 
 describe('MQTT 5.0', () => {
-  row("a publisher's alias never reaches a subscriber, an unknown one closes [B049] [MQTT-3.3.2-7]", [
+  row("a publisher's alias never reaches a subscriber, an unknown one closes [MQTT-3.3.2-7]", [
     ...W5,
     `W > ${subscribe5('test')}`,
     'W < 90 .. 00 01 00 00',
@@ -321,11 +313,11 @@ describe('MQTT 5.0', () => {
     'A closed',
   ]);
   row(
-    'an alias where none was offered closes with 0x94 [B049]',
+    'an alias where none was offered closes with 0x94',
     [C5, OK5, 'A > 30 0c 00 04 74 65 73 74 03 23 00 01 68 69', 'A < e0 .. 94 ...', 'A closed'],
     { maxTopicAlias: 0 },
   );
-  row('the older of two connections with one client id is told 0x8E and closed [B050] [MQTT-3.1.4-3]', [
+  row('the older of two connections with one client id is told 0x8E and closed [MQTT-3.1.4-3]', [
     'A > 10 10 00 04 4d 51 54 54 05 02 00 00 00 00 03 64 75 70',
     OK5,
     'B > 10 10 00 04 4d 51 54 54 05 02 00 00 00 00 03 64 75 70',
@@ -336,23 +328,20 @@ describe('MQTT 5.0', () => {
   ]);
   const will = (delay: string, expiry: string): string =>
     packet(0x10, text('MQTT'), '05 06 00 00 05 11', expiry, text('x'), '05 18', delay, text('w'), text('gone'));
-  row(
-    'a will comes when its session ends, if that is before its delay is over, and carries no delay [B051] [MQTT-3.1.2-8]',
-    [
-      ...W5,
-      `W > ${subscribe5('w')}`,
-      'W < 90 .. 00 01 00 00',
-      `A > ${will('00 00 00 1e', '00 00 00 05')}`,
-      OK5,
-      'A drops',
-      'clock 4s',
-      'W quiet',
-      'clock 2s',
-      'W < 30 08 00 01 77 00 67 6f 6e 65',
-      'W quiet',
-    ],
-  );
-  row('a will with a delay comes at once where the session ends with its connection [B051]', [
+  row('a will comes when its session ends, if that is before its delay is over, and carries no delay [MQTT-3.1.2-8]', [
+    ...W5,
+    `W > ${subscribe5('w')}`,
+    'W < 90 .. 00 01 00 00',
+    `A > ${will('00 00 00 1e', '00 00 00 05')}`,
+    OK5,
+    'A drops',
+    'clock 4s',
+    'W quiet',
+    'clock 2s',
+    'W < 30 08 00 01 77 00 67 6f 6e 65',
+    'W quiet',
+  ]);
+  row('a will with a delay comes at once where the session ends with its connection', [
     ...W5,
     `W > ${subscribe5('w')}`,
     'W < 90 .. 00 01 00 00',
@@ -362,7 +351,7 @@ describe('MQTT 5.0', () => {
     'W < 30 08 00 01 77 00 67 6f 6e 65',
   ]);
   row(
-    'of two messages that waited the expired one is gone, the other tells the time left [B052] [MQTT-3.3.2-5] [MQTT-3.3.2-6]',
+    'of two messages that waited the expired one is gone, the other tells the time left [MQTT-3.3.2-5] [MQTT-3.3.2-6]',
     [
       'A > 10 13 00 04 4d 51 54 54 05 00 00 00 05 11 00 00 0e 10 00 01 61',
       OK5,
@@ -381,31 +370,31 @@ describe('MQTT 5.0', () => {
       'A quiet',
     ],
   );
-  row('CONNACK has no property that only a client may send [B053]', [
+  row('CONNACK has no property that only a client may send', [
     'A > 10 10 00 04 4d 51 54 54 05 02 00 3c 02 17 01 00 01 61',
     // Receive Maximum, Maximum Packet Size, Topic Alias Maximum.
     'A < 20 0e 00 00 0b 21 00 64 27 00 10 00 00 22 00 0a',
   ]);
-  row('a client that sends a Subscription Identifier in PUBLISH is told 0x82 [B055] [MQTT-3.3.4-6]', [
+  row('a client that sends a Subscription Identifier in PUBLISH is told 0x82 [MQTT-3.3.4-6]', [
     C5,
     OK5,
     'A > 30 07 00 01 74 02 0b 01 78',
     'A < e0 .. 82 ...',
     'A closed',
   ]);
-  row('a property that comes twice is a protocol error [B056]', [
+  row('a property that comes twice is a protocol error', [
     'A > 10 18 00 04 4d 51 54 54 05 02 00 3c 0a 27 00 00 08 34 27 00 00 04 00 00 01 61',
     'A < 20 .. 00 82 ...',
     'A closed',
   ]);
-  row('No Local on a shared subscription is a protocol error [B057] [MQTT-3.8.3-4]', [
+  row('No Local on a shared subscription is a protocol error [MQTT-3.8.3-4]', [
     C5,
     OK5,
     'A > 82 10 00 01 00 00 0a 24 73 68 61 72 65 2f 67 2f 74 04',
     'A < e0 .. 82 ...',
     'A closed',
   ]);
-  row('reserved subscription options close [B058] [MQTT-3.8.3-5]', [
+  row('reserved subscription options close [MQTT-3.8.3-5]', [
     C5,
     OK5,
     'A > 82 07 00 01 00 00 01 74 c0',
@@ -418,7 +407,7 @@ describe('MQTT 5.0', () => {
     'A closed',
   ]);
   row(
-    'a Response Topic with a wildcard is a protocol error; correlation data and user properties pass unchanged [B059] [MQTT-3.3.2-14]',
+    'a Response Topic with a wildcard is a protocol error; correlation data and user properties pass unchanged [MQTT-3.3.2-14]',
     [
       ...W5,
       `W > ${subscribe5('t')}`,
@@ -432,7 +421,7 @@ describe('MQTT 5.0', () => {
       'A closed',
     ],
   );
-  row('a property that does not belong to PUBLISH is malformed [B060]', [
+  row('a property that does not belong to PUBLISH is malformed', [
     C5,
     OK5,
     'A > 30 0a 00 01 74 05 11 00 00 00 01 78',
@@ -440,7 +429,7 @@ describe('MQTT 5.0', () => {
     'A closed',
   ]);
   row(
-    'a third QoS 2 publish where two are allowed closes with 0x93 [B061] [MQTT-3.3.4-7]',
+    'a third QoS 2 publish where two are allowed closes with 0x93 [MQTT-3.3.4-7]',
     [
       C5,
       'A < 20 .. 00 00 .. ... 21 00 02 ...',
@@ -452,7 +441,7 @@ describe('MQTT 5.0', () => {
     ],
     { maxAwaitingRel: 2 },
   );
-  row('PUBREC with an error frees the slot: no PUBREL, the next message comes [B062]', [
+  row('PUBREC with an error frees the slot: no PUBREL, the next message comes', [
     'A > 10 11 00 04 4d 51 54 54 05 02 00 00 03 21 00 01 00 01 61',
     OK5,
     `A > ${subscribe5('t', '02')}`,
@@ -469,7 +458,7 @@ describe('MQTT 5.0', () => {
     'A quiet',
   ]);
   row(
-    'a packet above what the client takes is left out, one above what the broker takes is told 0x95 [B063] [MQTT-3.1.2-25]',
+    'a packet above what the client takes is left out, one above what the broker takes is told 0x95 [MQTT-3.1.2-25]',
     [
       'A > 10 13 00 04 4d 51 54 54 05 02 00 00 05 27 00 00 00 1e 00 01 61',
       'A < 20 .. 00 00 .. ... 27 00 10 00 00 ...',
@@ -485,7 +474,7 @@ describe('MQTT 5.0', () => {
       'W closed',
     ],
   );
-  row('a resumed session gets no retained messages again [B064]', [
+  row('a resumed session gets no retained messages again', [
     'A > 10 13 00 04 4d 51 54 54 05 00 00 00 05 11 00 00 0e 10 00 01 61',
     OK5,
     `A > ${subscribe5('t', '01')}`,
@@ -497,7 +486,7 @@ describe('MQTT 5.0', () => {
     'A < 20 .. 01 00 ...',
     'A quiet',
   ]);
-  row('clean start 0 alone keeps no session in 5.0; an expiry does, and 0xFFFFFFFF for ever [B065]', [
+  row('clean start 0 alone keeps no session in 5.0; an expiry does, and 0xFFFFFFFF for ever', [
     'A > 10 0e 00 04 4d 51 54 54 05 00 00 00 00 00 01 61',
     OK5,
     'A drops',

@@ -135,7 +135,7 @@ describe('listeners', () => {
   test('none at all is one on this machine that lets anybody in', () => {
     expect(listeners('max_queued_messages 7')).toEqual(['tcp localhost:1883 open']);
     expect(listeners('allow_anonymous false')).toEqual(['tcp localhost:1883']);
-    expect(told('allow_anonymous false')).toContain('1:1: allow_anonymous: mosquitto 2.0 lets anybody in');
+    expect(told('allow_anonymous false')).toContain('1:1: allow_anonymous: mosquitto 2.0 accepts any client');
   });
 
   test('options before the first one open the default listener on all addresses', () => {
@@ -158,7 +158,7 @@ describe('listeners', () => {
 
   test('a mount point is carried over', () => {
     expect(of('listener 1884\nmount_point a/').listeners[0]).toMatchObject({ mountPoint: 'a/' });
-    expect(told('listener 1884\nmount_point %c/')).toContain('names of the client');
+    expect(told('listener 1884\nmount_point %c/')).toContain('are substituted here');
   });
 
   test('TLS ones are TLS, with their authorities, revocations, versions and ciphers', () => {

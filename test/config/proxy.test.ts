@@ -91,7 +91,7 @@ describe('proxy', () => {
       ['"${clientid"', 'a template such as'],
       ['"${client}"', 'did you mean clientid?'],
       ['"${env.SECRET}"', 'unknown field'],
-      ['"${clientid}\\n"', 'no control characters'],
+      ['"${clientid}\\n"', 'must not contain control characters'],
       ['[ time, time ]', 'twice'],
       ['[ password ]', 'unknown field'],
       ['[]', 'a text or a list expected'],

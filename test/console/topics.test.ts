@@ -78,5 +78,5 @@ test('an engine that has no per-topic counters is said so', async () => {
   stage = await new ConsoleStage({ broker }).start();
   const reply = await ask(stage.server.port, 'GET', '/api/v4/topics');
   expect(reply.status).toBe(503);
-  expect(reply.json.message).toContain('does not count');
+  expect(reply.json.message).toContain('has no per-topic counters');
 });

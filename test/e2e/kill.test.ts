@@ -71,7 +71,7 @@ const GOOD = { rounds: ROUNDS, lost: 0, duplicatesQos2: 0, outOfOrder: 0, wrongR
 const disk = losingDisk();
 
 describe(`kill -9, ${ROUNDS} times`, { timeout: 60_000 + ROUNDS * 15_000 }, () => {
-  it(`loses nothing acknowledged, repeats no QoS 2 message, keeps order and retained values (seed ${SEED}) [B069] [B072] [B079]`, async () => {
+  it(`loses nothing acknowledged, repeats no QoS 2 message, keeps order and retained values (seed ${SEED})`, async () => {
     const { tally, faults } = await killed({});
     expect(faults).toEqual([]);
     expect(tally).toMatchObject(GOOD);

@@ -154,11 +154,20 @@ describe('a file', () => {
   });
 });
 
-it('a comment wider than 120 columns is refused, code is left to the formatter', () => {
-  expect(one({ 'base/a.ts': `// top\n/** ${'x'.repeat(120)} */\nexport const a = 1;\n` })).toMatch(
-    /^base\/a\.ts:2 a comment of \d+ columns/,
-  );
-  expect(breaches({ 'base/a.ts': `export const a = '${'x'.repeat(150)}';\n` })).toEqual([]);
+it('a line wider than 120 columns is refused, except in the tables that translate descriptions', () => {
+  const wide = `export const a = '${'x'.repeat(101)}';\n`;
+  expect(one({ 'base/a.ts': `// top\n/** ${'x'.repeat(120)} */\n` })).toMatch(/^base\/a\.ts:2 a line of 127 columns/);
+  expect(one({ 'console/web/a.tsx': wide })).toContain('121 columns');
+  expect(breaches({ 'base/a.ts': wide.replace('xx', 'x'), 'console/web/lib/chinesekeys.ts': wide })).toEqual([]);
+});
+
+it('a cycle of types may span three files, not four', () => {
+  const ring = (size: number) =>
+    Object.fromEntries(
+      Array.from({ length: size }, (_, i) => [`base/f${i}.ts`, `import type { T } from './f${(i + 1) % size}.ts';\n`]),
+    );
+  expect(breaches(ring(3))).toEqual([]);
+  expect(one(ring(4))).toContain('cycle of types over 4 files');
 });
 
 describe('the name of an exported type', () => {

@@ -125,7 +125,7 @@ describe('Receive Maximum of a client', () => {
     expect(got).toEqual([1, 2, 3, 4, 5].map((n) => [`${n}`, first[n], true]));
   });
 
-  it('is never exceeded by a client that acknowledges nothing; the rest is queued to its bound and counted [B126] [MQTT-3.3.4-9]', async () => {
+  it('is never exceeded by a client that acknowledges nothing; the rest is queued to its bound and counted [MQTT-3.3.4-9]', async () => {
     await begin({ limits: { outbox: { queueLength: 50 } } });
     const c = await room.client('c', { properties: { receiveMaximum: 10 } });
     await c.subscribe('t', 1);
@@ -483,7 +483,7 @@ describe('while a client is being authenticated', () => {
     return client;
   }
 
-  it('of two with one client id the one that is let in last stays [B119]', async () => {
+  it('of two with one client id the one that is let in last stays', async () => {
     const door = new Door();
     await begin({ authenticator: door });
     const a = await knocking('c');
@@ -496,7 +496,7 @@ describe('while a client is being authenticated', () => {
     expect(await a.messages()).toEqual([]);
   });
 
-  it('one that is refused leaves the client with that id alone, and its will is not kept [B118] [B119]', async () => {
+  it('one that is refused leaves the client with that id alone, and its will is not kept', async () => {
     const door = new Door();
     await begin({ authenticator: door });
     const good = await knocking('c');

@@ -64,7 +64,7 @@ const keep = (version: Version) => (version === 5 ? { ...KEEP, version } : { cle
 
 describe('a session that is kept', () => {
   it.each([3, 4, 5] as const)(
-    'survives a normal DISCONNECT in version %s; only its will is gone [B066] [MQTT-3.1.2-4]',
+    'survives a normal DISCONNECT in version %s; only its will is gone [MQTT-3.1.2-4]',
     async (version) => {
       const { client } = bind(await room());
       const watcher = await client('watcher');
@@ -89,7 +89,7 @@ describe('a session that is kept', () => {
     },
   );
 
-  it('gets 100 messages of a shared subscription in order as fast as its window allows, without a timer between [B067]', async () => {
+  it('gets 100 messages of a shared subscription in order as fast as its window allows, without a timer between', async () => {
     const { client } = bind(await room());
     const member = await client('m', KEEP);
     await member.subscribe('$share/g/t', 1);
@@ -111,7 +111,7 @@ describe('a session that is kept', () => {
     expect(got.filter((t) => t.startsWith('plain '))).toEqual(numbers.map((n) => `plain ${n}`));
   });
 
-  it('keeps QoS 1 of a plain subscription that overlaps a shared one of QoS 0 [B067]', async () => {
+  it('keeps QoS 1 of a plain subscription that overlaps a shared one of QoS 0', async () => {
     const { client } = bind(await room());
     const member = await client('m', KEEP);
     await member.subscribe('$share/g/t', 0);
@@ -122,7 +122,7 @@ describe('a session that is kept', () => {
     expect((await back.messages()).map((m) => m.qos)).toEqual([1]);
   });
 
-  it('keeps QoS 0 subscriptions too [B071]', async () => {
+  it('keeps QoS 0 subscriptions too', async () => {
     const { client } = bind(await room());
     const first = await client('c', KEEP);
     await first.subscribe('a', 0);
@@ -132,7 +132,7 @@ describe('a session that is kept', () => {
     expect(await back.message()).toMatchObject({ topic: 'a', payload: 'x' });
   });
 
-  it('completes the QoS 2 delivery of a retained message and forgets it [B075]', async () => {
+  it('completes the QoS 2 delivery of a retained message and forgets it', async () => {
     const { broker, client } = bind(await room());
     const publisher = await client('p');
     await publisher.published('t', 'x', 2, { retain: true });
@@ -147,7 +147,7 @@ describe('a session that is kept', () => {
     expect(broker.client('c')).toMatchObject({ inflight: 0, queued: 0 });
   });
 
-  it('continued by another user where a client id is the owner gives only what that user may read [B076]', async () => {
+  it('continued by another user where a client id is the owner gives only what that user may read', async () => {
     const { room: r, client } = bind(await room({ limits: { sessionOwner: 'client_id' } }));
     const a = await client('x', { ...KEEP, username: 'a' });
     await a.subscribe('t/#', 1);
@@ -161,7 +161,7 @@ describe('a session that is kept', () => {
     expect((await b.messages()).map((m) => m.payload)).toEqual(['o']);
   });
 
-  it('gets nothing that its rights forbid now, neither queued nor in flight [B076]', async () => {
+  it('gets nothing that its rights forbid now, neither queued nor in flight', async () => {
     const { room: r, client } = bind(await room());
     const c = await client('c', KEEP);
     await c.subscribe('t/#', 1);
@@ -180,7 +180,7 @@ describe('a session that is kept', () => {
     expect(r.broker.client('c')).toMatchObject({ inflight: 0, queued: 0 });
   });
 
-  it('has one owner at a time when many connections race for it, and the last one gets its messages [B070]', async () => {
+  it('has one owner at a time when many connections race for it, and the last one gets its messages', async () => {
     const { room: r, broker, client } = bind(await room());
     const publisher = await client('p');
     const filters = Array.from({ length: 50 }, (_, n) => `f/${n}`);
@@ -212,7 +212,7 @@ describe('a session that is kept', () => {
 });
 
 describe('shared subscriptions', () => {
-  it('give everything to the member that is online; an offline one gets its share only when all are away [B078]', async () => {
+  it('give everything to the member that is online; an offline one gets its share only when all are away', async () => {
     const { client } = bind(await room());
     const a = await client('a', KEEP);
     const b = await client('b', KEEP);
@@ -228,7 +228,7 @@ describe('shared subscriptions', () => {
     expect(got.sort()).toEqual(Array.from({ length: 10 }, (_, n) => `${n}`));
   });
 
-  it('give what a member has not acknowledged to another one when its session ends [B078]', async () => {
+  it('give what a member has not acknowledged to another one when its session ends', async () => {
     const { client } = bind(await room());
     const a = await client('a');
     await a.subscribe('$share/g/t', 1);
@@ -256,7 +256,7 @@ describe('shared subscriptions', () => {
 });
 
 describe('over a restart', () => {
-  it('names with quotes, SQL and emoji and payloads with any byte are text like others [B068]', async () => {
+  it('names with quotes, SQL and emoji and payloads with any byte are text like others', async () => {
     const place = new Place();
     const names = [
       "x'); DROP TABLE session;--",
@@ -288,7 +288,7 @@ describe('over a restart', () => {
     expect(topics.sort()).toEqual(names.map((name) => `r/${name}`).sort());
   });
 
-  it('a will of a client that said goodbye is gone; one of a client that does not come back is sent once [B072]', async () => {
+  it('a will of a client that said goodbye is gone; one of a client that does not come back is sent once', async () => {
     const place = new Place();
     const will = (topicName: string) =>
       ({ topicName, payload: Buffer.from('x'), qos: 1, retain: false, properties: null, delayInterval: 0 }) as const;
@@ -309,7 +309,7 @@ describe('over a restart', () => {
     expect(await again.messages()).toEqual([]);
   });
 
-  it('what was in flight goes to its subscriber again with DUP and its id, and not to the publisher [B073] [MQTT-4.4.0-1]', async () => {
+  it('what was in flight goes to its subscriber again with DUP and its id, and not to the publisher [MQTT-4.4.0-1]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     const c = await before.client('c', KEEP);
@@ -323,7 +323,7 @@ describe('over a restart', () => {
     expect(await publisher.messages()).toEqual([]);
   });
 
-  it('what a member of a shared subscription does not finish still goes to another one when its session ends [MQTT-4.8.2-5] [B078]', async () => {
+  it('what a member of a shared subscription does not finish still goes to another one when its session ends [MQTT-4.8.2-5]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     const gone = await before.client('gone', { cleanStart: false, expiry: 60 });
@@ -486,7 +486,7 @@ describe('over a restart', () => {
     expect((await after.client('long', { cleanStart: false, expiry: 300 })).present).toBe(true);
   });
 
-  it('Message Expiry goes on while the broker is down: what is over is gone, the rest says what is left [MQTT-3.3.2-5] [MQTT-3.3.2-6] [B052]', async () => {
+  it('Message Expiry goes on while the broker is down: what is over is gone, the rest says what is left [MQTT-3.3.2-5] [MQTT-3.3.2-6]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     const c = await before.client('c', KEEP);
@@ -506,7 +506,7 @@ describe('over a restart', () => {
     expect((await back.messages()).map((m) => [m.topic, left(m)])).toEqual([['r/500', 400]]);
   });
 
-  it('messages from before and after it arrive in order [B074]', async () => {
+  it('messages from before and after it arrive in order', async () => {
     const place = new Place();
     const filters = ['t'];
     for (let life = 0; life < 4; life++) {
@@ -562,7 +562,7 @@ describe('over a restart', () => {
 });
 
 describe('retained messages', () => {
-  it('that expire are swept though nobody asks for them [B077]', async () => {
+  it('that expire are swept though nobody asks for them', async () => {
     const { room: r, client } = bind(await room());
     const publisher = await client('p');
     for (let n = 0; n < 2000; n++)
@@ -574,7 +574,7 @@ describe('retained messages', () => {
     expect(r.metric('retained_bytes')).toBe(0);
   });
 
-  it('all reach a slow subscriber of #, whatever its queue may hold [B040]', async () => {
+  it('all reach a slow subscriber of #, whatever its queue may hold', async () => {
     const { client } = bind(await room({ limits: { outbox: { queueLength: 100, inflight: 10 } } }));
     const publisher = await client('p');
     for (let n = 0; n < 1000; n++) publisher.publish(`t/${n}`, 'x', 0, { retain: true });
@@ -594,7 +594,7 @@ describe('retained messages', () => {
     }
   });
 
-  it('5,000 at QoS 1 all reach a subscriber of # and are acknowledged [B127]', async () => {
+  it('5,000 at QoS 1 all reach a subscriber of # and are acknowledged', async () => {
     const { broker, client } = bind(await room());
     const publisher = await client('p');
     for (let n = 0; n < 5000; n++) await publisher.published(`/${n}`, 'x', 1, { retain: true });

@@ -21,6 +21,7 @@ import {
   SUBSCRIBE,
   type SubackPacket,
 } from '../../mqtt/packet.ts';
+import { isShared } from '../../mqtt/topic.ts';
 import type { Connection } from '../../transport/transport.ts';
 import { connectPacket } from './connect.ts';
 import type { MqttBridgeOptions } from './options.ts';
@@ -160,7 +161,6 @@ async function askFilters(
   { subscription, protoVer: version }: MqttBridgeOptions,
 ): Promise<FilterAnswer[]> {
   const rules = subscription.slice(0, MAX_FILTERS).map((rule, index) => ({ index, rule, filter: rule.remoteTopic }));
-  const isShared = (filter: string): boolean => filter.startsWith('$share/');
   const asked = rules.filter(({ filter }) => filter !== '' && !isShared(filter));
   const shared = rules.filter(({ filter }) => isShared(filter));
   const skipped = shared.map(({ index, filter }): FilterAnswer => ({ index, filter, code: 'shared' }));

@@ -10,7 +10,7 @@ import { parseJson, writeJson } from '../../base/json.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import type { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
+import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import type { SendReply, SpSocket } from '../../sp/sp.ts';
 import type { RepBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, RuleCounters } from '../counters.ts';
@@ -92,7 +92,7 @@ export class NngAnswer {
   }
 
   private list(filter: string, answer: SendReply): void {
-    if (!isTopicFilter(filter) || filter.startsWith('$share/')) {
+    if (!isTopicFilter(filter) || isShared(filter)) {
       this.refuse(answer, 'topic is not a topic filter');
       return;
     }

@@ -179,9 +179,12 @@ function resultTable(result: LoadResult, size: number): string {
   const lines = [
     `sent       ${rate(result.sentPerSecond)}`,
     `received   ${rate(result.receivedPerSecond)}`,
-    `latency    p50 ${grouped(l.p50)} us   p99 ${grouped(l.p99)} us   p99.9 ${grouped(l.p999)} us   max ${grouped(l.max)} us`,
-    `messages   ${grouped(result.sent)} sent, ${grouped(result.received)} received, ${grouped(result.lost)} lost, ${grouped(result.disorder)} out of order`,
-    `time       ${result.seconds.toFixed(2)} s measured, load generator used ${(result.loadCpu * 100).toFixed(0)} % of a core`,
+    `latency    p50 ${grouped(l.p50)} us   p99 ${grouped(l.p99)} ` +
+      `us   p99.9 ${grouped(l.p999)} us   max ${grouped(l.max)} us`,
+    `messages   ${grouped(result.sent)} sent, ${grouped(result.received)} received, ` +
+      `${grouped(result.lost)} lost, ${grouped(result.disorder)} out of order`,
+    `time       ${result.seconds.toFixed(2)} s measured, ` +
+      `load generator used ${(result.loadCpu * 100).toFixed(0)} % of a core`,
   ];
   if (result.stalled) lines.push('stalled: messages stopped arriving, the run was aborted');
   return `${lines.join('\n')}\n`;
@@ -195,7 +198,8 @@ function progressLine(io: Io): { show: (progress: Progress) => void; clear: () =
       if (progress.seconds - last.seconds < 0.5) return;
       const rate = (progress.received - last.received) / (progress.seconds - last.seconds);
       io.stderr.write(
-        `\r${progress.seconds.toFixed(1).padStart(6)} s  ${grouped(progress.received)} received  ${grouped(rate)} msg/s\u001b[K`,
+        `\r${progress.seconds.toFixed(1).padStart(6)} s  ` +
+          `${grouped(progress.received)} received  ${grouped(rate)} msg/s\u001b[K`,
       );
       last = progress;
     },

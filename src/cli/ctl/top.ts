@@ -53,7 +53,10 @@ function lineOf(before: Sample | null, now: Sample): string {
   const per = (key: string): string => `${key} ${Math.round(rate(before, now, key))}/s`;
   const { clients, subscriptions } = now;
   const use = `processor ${(numberOf(now, 'cpu') * 100).toFixed(1)} %  memory ${sizeText(now.memory)}`;
-  return `clients ${clients}  subscriptions ${subscriptions}  ${per('received')}  ${per('sent')}  ${per('dropped')}  ${use}\n`;
+  return (
+    `clients ${clients}  subscriptions ${subscriptions}  ` +
+    `${per('received')}  ${per('sent')}  ${per('dropped')}  ${use}\n`
+  );
 }
 
 /** Takes the text of complete events out of a stream of server-sent events. */

@@ -68,7 +68,7 @@ bridges.nng.pair.ekuiper {
 log { level = info }
 `;
 
-const CENTRAL = `# A gateway at the edge: keeps messages while the link is down and passes them to a central broker over TLS.
+const CENTRAL = `# An edge gateway: forwards to a central broker over TLS and queues while the link is down.
 ${HEAD}
 # Local devices. For devices on the network, set "0.0.0.0:1883" and enable users below.
 listeners.tcp { bind = "127.0.0.1:1883" }

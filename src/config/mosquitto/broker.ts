@@ -129,7 +129,8 @@ function placePersistence(global: Settings, root: BlockNode, at: Position, repor
   report.change(
     line.at ?? at,
     line.key,
-    `begins with an empty database: sessions and retained messages of ${old} are not read; \`tidegate store import\` imports them`,
+    `begins with an empty database: sessions and retained messages of ${old} are not read; ` +
+      `\`tidegate store import\` imports them`,
   );
 }
 

@@ -3,7 +3,8 @@
 
 export const MOSQUITTO_CHOICES: readonly string[] = [
   'With persistence, QoS 1 and 2 messages are on disk before they are acknowledged; mosquitto saves every 30 minutes.',
-  'A stored message is delivered only while its publisher may still write its topic (check_retain_source), as mosquitto documents it; 2.0 never checks.',
+  'A stored message is delivered only while its publisher may still write its ' +
+    'topic (check_retain_source), as mosquitto documents it; 2.0 never checks.',
   'A password file with a line that cannot be used stops the start, as in 2.1; 2.0 leaves the user out.',
   'In an acl_file %c and %u stand for whole levels only, as in 2.1.',
   'A session belongs to its user: another user with the same client id is refused.',

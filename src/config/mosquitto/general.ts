@@ -105,7 +105,8 @@ export const GENERAL: readonly Option[] = [
   plugin.refused(
     'plugin',
     'text',
-    'its checks would be skipped; mosquitto_dynamic_security for all listeners is carried: its file becomes auth.dynamic_security',
+    'its checks would be skipped; ' +
+      'mosquitto_dynamic_security for all listeners is carried: its file becomes auth.dynamic_security',
     {
       aliases: ['auth_plugin', 'global_plugin'],
     },

@@ -207,7 +207,8 @@ function placeProxy(settings: Settings, block: BlockNode, tls: boolean, report: 
   report.change(
     asked.at,
     asked.key,
-    'mosquitto 2.1 takes the certificate from the PROXY header, as here; 2.0 ignores the option on a listener without TLS and accepts every client',
+    'mosquitto 2.1 takes the certificate from the PROXY header, as here; ' +
+      '2.0 ignores the option on a listener without TLS and accepts every client',
   );
 }
 
@@ -314,7 +315,8 @@ function placeIdentity(
   if (required && !hasAuthorities) {
     put(block, 'enable', false, requiredAt);
     const message =
-      'without cafile or capath no certificate is trusted and nobody can connect: the listener is written with enable = false';
+      'without cafile or capath no certificate is trusted and nobody can connect: ' +
+      'the listener is written with enable = false';
     report.change(requiredAt, 'require_certificate', message);
   } else if (required) {
     put(block, 'verify_peer', true, requiredAt);

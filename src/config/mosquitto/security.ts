@@ -50,7 +50,8 @@ function placeShared(
   put(root, 'auth.allow_anonymous', open && !unasked, line?.at ?? at);
   if (listeners.some((listener) => listener.implicit === 'default') && line === undefined && !perListener) {
     const message =
-      'no listener is named and allow_anonymous is not given: mosquitto 2.0 accepts any client from anywhere; so does Tidegate';
+      'no listener is named and allow_anonymous is not given: ' +
+      'mosquitto 2.0 accepts any client from anywhere; so does Tidegate';
     report.change(at, 'allow_anonymous', message);
   }
   return unasked;
@@ -94,7 +95,8 @@ function isFirst(draft: ConversionDraft, { draft: listener }: PlacedListener): b
 
 function tellDefault(at: Position, report: Report): void {
   const message =
-    'mosquitto 2.0 accepts any client on the default listener unless allow_anonymous is set; so does Tidegate, 2.1 does not start';
+    'mosquitto 2.0 accepts any client on the default listener unless allow_anonymous is set; ' +
+    'so does Tidegate, 2.1 does not start';
   report.change(at, 'allow_anonymous', message);
 }
 
@@ -133,7 +135,9 @@ function guards(security: SecurityDraft, root: BlockNode | null, report: Report,
     if (outcome === 'taken') continue;
     unasked = true;
     if (outcome === 'reported') continue;
-    const message = `${plugin.path} would not be asked who may log in and what they may do; with --accept-weaker, its listeners refuse anonymous clients`;
+    const message =
+      `${plugin.path} would not be asked who may log in and what they may do; ` +
+      'with --accept-weaker, its listeners refuse anonymous clients';
     report.refuse(plugin.at, plugin.key, message);
   }
   return unasked;

@@ -3,7 +3,8 @@
 // scripts/moving.ts.
 
 export const NANOMQ_CHOICES: readonly string[] = [
-  'Unless configured, these are limited to loopback: listeners, http_server and anonymous clients; --nanomq-defaults takes the defaults of NanoMQ.',
+  'Unless configured, these are limited to loopback: listeners, http_server and anonymous clients; ' +
+    '--nanomq-defaults takes the defaults of NanoMQ.',
   'allow_anonymous = true accepts clients without a username; wrong credentials are refused all the same.',
   'allow_anonymous = false without a source of users refuses every client.',
   'max_packet_size also applies to TCP; NanoMQ ignores it there.',

@@ -7,9 +7,21 @@ import { append, child, listOf, type NodeValue, put } from '../text/grow.ts';
 import { type BlockNode, blockNode, FORBIDDEN_KEY, type Node, textNode } from '../text/node.ts';
 
 const SETTING = /^[ \t]*([a-z][A-Za-z0-9_.-]*)[ \t]*=[ \t]*(.*?)[ \t\r]*$/;
+const TUNING_KEYS =
+  /daemon|num_taskq_thread|max_taskq_thread|parallel|property_size|client_max_packet_size|qos_duration/;
+
+/** Matches a whole key against any of `patterns`. */
+function anyKey(...patterns: RegExp[]): RegExp {
+  return new RegExp(`^(?:${patterns.map(({ source }) => source).join('|')})$`);
+}
+
 /** Keys that only this form has at the root. */
-const OWN =
-  /^(?:url|daemon|num_taskq_thread|max_taskq_thread|parallel|property_size|msq_len|qos_duration|keepalive_backoff|allow_anonymous|client_max_packet_size|acl_[a-z_]+|acl\.rule\.\d+|enable_acl_cache|tls\.[a-z_]+|websocket\.[a-z_]+|web\.hook\..+|bridge\.mqtt\..+|aws\.bridge\..+|auth\.\d+\..+|auth\.http\..+|rule_option.*)$/;
+const OWN = anyKey(
+  TUNING_KEYS,
+  /url|msq_len|keepalive_backoff|allow_anonymous|acl_[a-z_]+|acl\.rule\.\d+|enable_acl_cache/,
+  /tls\.[a-z_]+|websocket\.[a-z_]+|web\.hook\..+|bridge\.mqtt\..+|aws\.bridge\..+/,
+  /auth\.\d+\..+|auth\.http\..+|rule_option.*/,
+);
 
 const LOOK_LINES = 600;
 
@@ -92,10 +104,7 @@ const multiplier = (value: string): NodeValue => (Number(value) > 100 ? Number(v
 
 const PLACES: readonly (readonly [RegExp, Place])[] = [
   [/^url$/, placeUrl],
-  [
-    /^(?:daemon|num_taskq_thread|max_taskq_thread|parallel|property_size|client_max_packet_size|qos_duration|enable_ipc_internal)$/,
-    needless,
-  ],
+  [anyKey(TUNING_KEYS, /enable_ipc_internal/), needless],
   [/^(?:enable_acl_cache|acl_cache_.*|hook_ipc_url|cmd_ipc_url)$/, needless],
   [/^max_packet_size$/, to('mqtt.max_packet_size', kilobytes)],
   [/^msq_len$/, to('mqtt.max_mqueue_len')],

@@ -36,7 +36,9 @@ export const ACL_RULE = block(
     action: word(['publish', 'subscribe', 'pubsub'], { default: 'pubsub', text: 'Actions the rule covers.' }),
     topics: list(text({ text: 'A topic filter.' }), {
       single: true,
-      text: `Topic filters; \${clientid} and \${username} are replaced by those of the client; after a leading @ the filter is literal. Empty = every topic.`,
+      text:
+        `Topic filters; \${clientid} and \${username} are replaced by those of the client; ` +
+        'after a leading @ the filter is literal. Empty = every topic.',
       example: [`dev/\${clientid}/#`],
     }),
     ...ACL_WHO,
@@ -57,7 +59,9 @@ const HTTP_REQUEST = {
     example: { 'content-type': 'application/x-www-form-urlencoded' },
   }),
   params: pairs({
-    text: 'Parameters to send: %u username, %c client id, %a address, %P password, %p port, %C and %d subject of the certificate, %t topic, %m mountpoint, %A action, %r protocol.',
+    text:
+      'Parameters to send: %u username, %c client id, %a address, %P password, %p port, ' +
+      '%C and %d subject of the certificate, %t topic, %m mountpoint, %A action, %r protocol.',
     example: { clientid: '%c', username: '%u', password: '%P' },
   }),
   ssl: ignored('TLS settings of this request have no effect', 'block'),
@@ -135,7 +139,9 @@ export const JWT = {
   secret: text({
     default: null,
     secret: true,
-    text: 'Shared secret of at least 32 bytes, for HS256, HS384 and HS512. Set exactly one of secret, keyfile, jwks_url and issuer_discovery.',
+    text:
+      'Shared secret of at least 32 bytes, for HS256, HS384 and HS512. ' +
+      'Set exactly one of secret, keyfile, jwks_url and issuer_discovery.',
     example: 'change-me-to-a-long-random-text-',
   }),
   keyfile: text({
@@ -159,19 +165,25 @@ export const JWT = {
   clientid_claim: text({ default: 'clientid', text: 'If the token has this claim, the client id must equal it.' }),
   acl_claim: text({
     default: 'acl',
-    text: 'If the token has this claim, the client has only the permissions it lists: { "pub": [filters], "sub": [filters], "all": [filters] }.',
+    text:
+      'If the token has this claim, the client has only the permissions it lists: ' +
+      '{ "pub": [filters], "sub": [filters], "all": [filters] }.',
   }),
 };
 const AUTH_LIMITS = block(
   {
     per_user_and_address: int({
       default: 20,
-      text: 'Failed logins of one user from one address before further logins are refused without a check. 0 = no limit.',
+      text:
+        'Failed logins of one user from one address before further logins are refused without a check. ' +
+        '0 = no limit.',
     }),
     per_address: int({ default: 0, text: 'Failed logins from one address, all users together. 0 = no limit.' }),
     per_user: int({
       default: 0,
-      text: 'Failed logins of one user from all addresses, except those the user has logged in from before. 0 = no limit.',
+      text:
+        'Failed logins of one user from all addresses, except those the user has logged in from before. ' +
+        '0 = no limit.',
     }),
     window: duration({ default: '1m', min: 1, text: 'Failures older than this do not count.' }),
     lock: duration({ default: '10s', min: 1, text: 'How long logins are refused. Doubles each time, up to max_lock.' }),
@@ -188,7 +200,9 @@ export const AUTH = block(
   {
     allow_anonymous: flag({
       default: null,
-      text: 'Accept clients that send no username. Absent = only while all listeners are on loopback or a Unix socket and no password source is configured.',
+      text:
+        'Accept clients that send no username. ' +
+        'Absent = only while all listeners are on loopback or a Unix socket and no password source is configured.',
       example: false,
     }),
     password_file: text({
@@ -203,7 +217,9 @@ export const AUTH = block(
     }),
     acl_subscribe: word(['mosquitto', 'truthful'], {
       default: 'mosquitto',
-      text: 'How acl_file applies to SUBSCRIBE. mosquitto: always granted, messages are checked on delivery. truthful: refused if no message could ever be delivered.',
+      text:
+        'How acl_file applies to SUBSCRIBE. mosquitto: always granted, messages are checked on delivery. ' +
+        'truthful: refused if no message could ever be delivered.',
     }),
     check_retain_source: flag({
       default: true,
@@ -211,7 +227,9 @@ export const AUTH = block(
     }),
     session_owner: word(['user', 'client_id'], {
       default: 'user',
-      text: 'Who may take over a session. user: only the user that created it. client_id: any accepted client with the same client id, as in mosquitto.',
+      text:
+        'Who may take over a session. user: only the user that created it. ' +
+        'client_id: any accepted client with the same client id, as in mosquitto.',
     }),
     password: pairs({ secret: true, text: 'Users and their plain-text passwords.', example: { alice: 'change-me' } }),
     acl: optional(
@@ -236,7 +254,9 @@ export const AUTH = block(
         enable: flag({ default: true, text: 'Whether these users are enabled.' }),
         file: text({
           default: null,
-          text: 'File that stores them, in the dynamic-security.json format of mosquitto. Default: dynamic-security.json beside the database, or in tidegate.d when persistence is off.',
+          text:
+            'File that stores them, in the dynamic-security.json format of mosquitto. ' +
+            'Default: dynamic-security.json beside the database, or in tidegate.d when persistence is off.',
           example: '/var/lib/tidegate/dynamic-security.json',
         }),
         control_topic: flag({

@@ -18,7 +18,9 @@ export const DELIMITER = text({
 });
 export const FRAME = word(['topic', 'payload'], {
   default: 'topic',
-  text: 'Content of a frame. topic: topic, delimiter and payload. payload: only the payload, as eKuiper and Neuron use it.',
+  text:
+    'Content of a frame. topic: topic, delimiter and payload. ' +
+    'payload: only the payload, as eKuiper and Neuron use it.',
 });
 export const TRACE = (where: string) =>
   word(['strip', 'keep', 'add'], {

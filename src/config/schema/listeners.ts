@@ -68,7 +68,10 @@ const TLS_STRENGTH = {
   min_version: word(['tlsv1.2', 'tlsv1.3'], { default: 'tlsv1.2', text: 'Lowest TLS version accepted.' }),
   ciphers: text({
     default: null,
-    text: 'Cipher suites in OpenSSL notation, including those of TLS 1.3. Absent = for servers, suites with forward secrecy and authenticated encryption (no RSA key exchange, no CBC); for clients, the defaults of Node.js.',
+    text:
+      'Cipher suites in OpenSSL notation, including those of TLS 1.3. ' +
+      'Absent = for servers, suites with forward secrecy and authenticated encryption (no RSA key exchange, no CBC); ' +
+      'for clients, the defaults of Node.js.',
     example: 'TLS_AES_256_GCM_SHA384:ECDHE-ECDSA-AES256-GCM-SHA384',
   }),
 };
@@ -83,7 +86,9 @@ export const TLS_SERVER = {
   }),
   cacertfile: text({
     default: null,
-    text: 'Certificate authorities trusted for client certificates, PEM: a file, or a folder prepared with `openssl rehash`.',
+    text:
+      'Certificate authorities trusted for client certificates, ' +
+      'PEM: a file, or a folder prepared with `openssl rehash`.',
     example: '/etc/tidegate/certs/ca.pem',
   }),
   ocsp_file: text({
@@ -117,7 +122,9 @@ export const TLS_SESSIONS = {
   session_tickets: flag({ default: true, text: 'Whether clients may resume a TLS session.' }),
   ticket_keys: text({
     default: null,
-    text: 'File of 48 random bytes that encrypt session tickets: sessions outlive a restart, and can be resumed at other gateways with the same file. Absent = new keys at each start and reload.',
+    text:
+      'File of 48 random bytes that encrypt session tickets: sessions outlive a restart, ' +
+      'and can be resumed at other gateways with the same file. Absent = new keys at each start and reload.',
     example: '/etc/tidegate/certs/ticket.key',
   }),
 };
@@ -150,7 +157,9 @@ export const CERTIFICATES = {
 export const TLS_CLIENT = {
   ca: pem({
     default: null,
-    text: 'Trusted certificate authorities, PEM: a file, a folder prepared with `openssl rehash`, or the PEM text itself. Absent = those of the system.',
+    text:
+      'Trusted certificate authorities, PEM: a file, a folder prepared with `openssl rehash`, ' +
+      'or the PEM text itself. Absent = those of the system.',
     example: '/etc/tidegate/certs/ca.pem',
   }),
   cert: pem({
@@ -172,7 +181,9 @@ export const TLS_CLIENT = {
   }),
   verify_name: flag({
     default: true,
-    text: 'With verify: whether the certificate must match that name. false = any certificate from a trusted authority is accepted.',
+    text:
+      'With verify: whether the certificate must match that name. ' +
+      'false = any certificate from a trusted authority is accepted.',
   }),
   ...TLS_STRENGTH,
 };
@@ -227,7 +238,9 @@ export const LISTENER = {
   }),
   mount_point: text({
     default: '',
-    text: 'Placed before every topic and filter of clients on this listener and removed from what they receive, so they see only topics below it; rights are checked against the full topic. %c = client id, %u = username.',
+    text:
+      'Placed before every topic and filter of clients on this listener and removed from what they receive, ' +
+      'so they see only topics below it; rights are checked against the full topic. %c = client id, %u = username.',
     example: 'tenants/%u/',
     check: checkMountPoint,
   }),
@@ -239,7 +252,9 @@ export const LISTENER = {
 export const PROXY_FROM = {
   proxy_protocol_from: list(text({ text: 'Address or network.', check: checkNetwork }), {
     single: true,
-    text: 'Addresses and networks that may connect with that header; other connections are closed before anything is read. Empty = any.',
+    text:
+      'Addresses and networks that may connect with that header; ' +
+      'other connections are closed before anything is read. Empty = any.',
     example: ['10.0.0.0/8'],
   }),
 };
@@ -247,7 +262,10 @@ export const PROXY_FROM = {
 const PROXY_CERTIFICATE = {
   proxy_protocol_certificate: word(['off', 'required', 'username'], {
     default: 'off',
-    text: 'Client certificate in the PROXY header (version 2): required = connections whose header does not report a verified one are closed; username = required, its common name is the username, and passwords are not checked.',
+    text:
+      'Client certificate in the PROXY header (version 2): ' +
+      'required = connections whose header does not report a verified one are closed; ' +
+      'username = required, its common name is the username, and passwords are not checked.',
   }),
 };
 const IDENTITY = {
@@ -263,7 +281,9 @@ const IDENTITY = {
 const PSK = {
   psk_file: text({
     default: null,
-    text: 'Pre-shared keys instead of certificates: lines of identity:key, the key in hexadecimal. With use_identity_as_username the identity is the username.',
+    text:
+      'Pre-shared keys instead of certificates: lines of identity:key, the key in hexadecimal. ' +
+      'With use_identity_as_username the identity is the username.',
     example: '/etc/tidegate/psk',
   }),
   psk_hint: text({ default: null, text: 'With psk_file: hint sent to clients in TLS 1.2.', example: 'plant' }),
@@ -271,14 +291,18 @@ const PSK = {
 export const ORIGINS = {
   origins: list(text({ text: 'Origin.', check: checkOrigin }), {
     single: true,
-    text: 'Origins of web pages that may connect. Empty = the same host, any port; "*" = any origin; a bare host = http and https on any port. Non-browser clients send no Origin header and are not checked.',
+    text:
+      'Origins of web pages that may connect. Empty = the same host, any port; "*" = any origin; ' +
+      'a bare host = http and https on any port. Non-browser clients send no Origin header and are not checked.',
     example: ['https://panel.example'],
   }),
 };
 export const WS_PATH = {
   path: text({
     default: null,
-    text: 'Path of the WebSocket request; replaces the path in bind. any = every path. With neither, /mqtt and / are accepted.',
+    text:
+      'Path of the WebSocket request; replaces the path in bind. ' +
+      'any = every path. With neither, /mqtt and / are accepted.',
     example: 'any',
     check: (value) =>
       value === 'any' || /^\/\S{0,1000}$/.test(value) ? null : 'any, or a path such as /mqtt expected',

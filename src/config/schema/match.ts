@@ -72,7 +72,11 @@ export const MATCH: Key<Match> = {
   doc: {
     type: 'block or text',
     default: undefined,
-    text: 'Condition to match: { field = "text", field = "~pattern", field = "~*pattern in any case" }, or "field op value" with == != =~ !~ =~* !~*. A network such as 10.0.0.0/8 matches every remote_addr in it. Fields: clientid, username, version, sni, listener, remote_addr, cert_cn, tls_version and the ssl_ names of templates.',
+    text:
+      'Condition to match: { field = "text", field = "~pattern", field = "~*pattern in any case" }, ' +
+      'or "field op value" with == != =~ !~ =~* !~*. ' +
+      'A network such as 10.0.0.0/8 matches every remote_addr in it. Fields: clientid, username, ' +
+      'version, sni, listener, remote_addr, cert_cn, tls_version and the ssl_ names of templates.',
     example: { clientid: '~^sensor-' },
   },
   inside: null,

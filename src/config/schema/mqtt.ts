@@ -18,13 +18,17 @@ export const MQTT = block(
     max_payload_size: size({
       default: '0B',
       max: 268_435_455,
-      text: 'Largest payload of a publish. Larger ones are acknowledged (MQTT 5: 0x83) but not delivered. 0 = no limit.',
+      text:
+        'Largest payload of a publish. ' +
+        'Larger ones are acknowledged (MQTT 5: 0x83) but not delivered. 0 = no limit.',
     }),
     max_topic_alias: int({ default: 64, max: 65535, text: 'Topic aliases a client may use (MQTT 5). 0 = none.' }),
     max_topic_alias_out: int({
       default: 0,
       max: 65535,
-      text: 'Topic aliases used when sending to clients that accept them (MQTT 5). 0 = none; some client libraries do not resolve aliases and deliver an empty topic.',
+      text:
+        'Topic aliases used when sending to clients that accept them (MQTT 5). ' +
+        '0 = none; some client libraries do not resolve aliases and deliver an empty topic.',
     }),
     keepalive_multiplier: real({
       default: 1.5,
@@ -40,7 +44,9 @@ export const MQTT = block(
     max_inflight_window: int({
       default: 2048,
       max: 65535,
-      text: 'Unacknowledged QoS 1 and 2 messages to one client; a lower Receive Maximum of an MQTT 5 client applies instead. 0 = no limit.',
+      text:
+        'Unacknowledged QoS 1 and 2 messages to one client; ' +
+        'a lower Receive Maximum of an MQTT 5 client applies instead. 0 = no limit.',
     }),
     max_mqueue_len: int({ default: 1024, text: 'Messages waiting for one session. 0 = no limit.' }),
     max_mqueue_bytes: size({ default: '16MB', text: 'Bytes waiting for one session. 0 = no limit.' }),
@@ -48,7 +54,9 @@ export const MQTT = block(
     max_awaiting_rel: int({
       default: 2048,
       max: 65535,
-      text: 'QoS 1 and 2 messages from one client in progress at the same time; sent to MQTT 5 clients as Receive Maximum. 0 = no limit.',
+      text:
+        'QoS 1 and 2 messages from one client in progress at the same time; ' +
+        'sent to MQTT 5 clients as Receive Maximum. 0 = no limit.',
     }),
     max_session_expiry: duration({
       default: '7d',
@@ -70,11 +78,15 @@ export const MQTT = block(
     }),
     max_sessions: int({
       default: 100_000,
-      text: 'Maximum number of sessions, online and offline. A client that needs another one is refused (0x97, before MQTT 5 code 3). 0 = no limit.',
+      text:
+        'Maximum number of sessions, online and offline. ' +
+        'A client that needs another one is refused (0x97, before MQTT 5 code 3). 0 = no limit.',
     }),
     max_subscriptions: int({
       default: 10_000,
-      text: 'Maximum number of subscriptions of one session; further ones are refused (0x97, before MQTT 5 0x80). 0 = no limit.',
+      text:
+        'Maximum number of subscriptions of one session; ' +
+        'further ones are refused (0x97, before MQTT 5 0x80). 0 = no limit.',
     }),
     max_total_subscriptions: int({
       default: 1_000_000,
@@ -82,13 +94,17 @@ export const MQTT = block(
     }),
     max_retained_messages: int({
       default: 1_000_000,
-      text: 'Maximum number of retained messages. A publish that would add another is refused (0x97); at QoS 0 it is not stored. 0 = no limit.',
+      text:
+        'Maximum number of retained messages. ' +
+        'A publish that would add another is refused (0x97); at QoS 0 it is not stored. 0 = no limit.',
     }),
     max_retained_bytes: size({ default: '256MB', text: 'Memory of all retained messages together. 0 = no limit.' }),
     max_client_write_buffer: size({
       default: '4MB',
       min: 1024,
-      text: 'Maximum amount of unsent data for a slow client. Beyond it, QoS 0 is dropped, and QoS 1 and 2 wait in the queue.',
+      text:
+        'Maximum amount of unsent data for a slow client. ' +
+        'Beyond it, QoS 0 is dropped, and QoS 1 and 2 wait in the queue.',
     }),
     send_timeout: duration({
       default: '30s',
@@ -104,17 +120,26 @@ export const MQTT = block(
     }),
     max_matching_filters: int({
       default: 1000,
-      text: 'Maximum number of topic filters of one client that match the same topic. If more match, the newest are removed and the client is disconnected (0x97). 0 = no limit.',
+      text:
+        'Maximum number of topic filters of one client that match the same topic. ' +
+        'If more match, the newest are removed and the client is disconnected (0x97). 0 = no limit.',
     }),
     memory_budget: size({
       default: '0B',
       check: (value) => (value === 0 || value >= 1024 * 1024 ? null : 'at least 1MB is required'),
-      text: 'Queued and unsent bytes for all clients together. Above it, publishers are slowed down; above 1.5 times the budget, queues accept nothing more. 0 = a quarter of the memory of the machine, at least 64MB and at most 1GB, and at most a quarter of the heap limit of Node.js.',
+      text:
+        'Queued and unsent bytes for all clients together. Above it, publishers are slowed down; ' +
+        'above 1.5 times the budget, queues accept nothing more. 0 = a quarter of the memory of the machine, ' +
+        'at least 64MB and at most 1GB, and at most a quarter of the heap limit of Node.js.',
     }),
     kept_budget: size({
       default: '0B',
       check: (value) => (value === 0 || value >= 1024 * 1024 ? null : 'at least 1MB is required'),
-      text: 'Memory for state that outlives connections: sessions with names and wills, subscriptions, retained messages and their indexes. What does not fit is refused (0x97, before MQTT 5 code 3 or 0x80). Subscriptions may use half of it, retained messages half, both together three quarters. 0 = the size of memory_budget.',
+      text:
+        'Memory for state that outlives connections: sessions with names and wills, ' +
+        'subscriptions, retained messages and their indexes. ' +
+        'What does not fit is refused (0x97, before MQTT 5 code 3 or 0x80). Subscriptions may use half of it, ' +
+        'retained messages half, both together three quarters. 0 = the size of memory_budget.',
     }),
     sys_interval: duration({
       default: '10s',

@@ -29,11 +29,14 @@ export const FORWARD = block(
     remote_topic: text({ default: '', text: 'Topic at the start of the frame; empty = the topic of the message.' }),
     nng_delimiter: DELIMITER,
     qos: QOS(
-      'Highest QoS used by the rule. Above 0, the publisher is acknowledged only once the frame is queued for every peer.',
+      'Highest QoS used by the rule. ' +
+        'Above 0, the publisher is acknowledged only once the frame is queued for every peer.',
     ),
     retain: word(['any', 'live', 'retained'], {
       default: 'any',
-      text: 'any: also publishes with RETAIN. live: only publishes without RETAIN. retained: as any, and the stored messages when the bridge starts.',
+      text:
+        'any: also publishes with RETAIN. live: only publishes without RETAIN. ' +
+        'retained: as any, and the stored messages when the bridge starts.',
     }),
     from: word(['any', 'mqtt'], {
       default: 'any',
@@ -41,7 +44,9 @@ export const FORWARD = block(
     }),
     payload: word(['raw', 'base64', 'json'], {
       default: 'raw',
-      text: 'Encoding of the payload. raw: unchanged. base64: as Base64 text. json: an object with topic, qos, retain and payload.',
+      text:
+        'Encoding of the payload. raw: unchanged. base64: as Base64 text. ' +
+        'json: an object with topic, qos, retain and payload.',
     }),
     frame: FRAME,
     trace: TRACE('insert one with the ids of the User Property traceparent, or with new ids'),
@@ -61,14 +66,18 @@ export const SUBSCRIPTION = block(
     nng_delimiter: DELIMITER,
     local_topic: text({
       default: '',
-      text: 'MQTT topic to publish to; may contain {topic}, {suffix} and {json:field}. Empty = the topic found in the frame.',
+      text:
+        'MQTT topic to publish to; may contain {topic}, {suffix} and {json:field}. ' +
+        'Empty = the topic found in the frame.',
       check: checkTemplate,
     }),
     qos: QOS('QoS of the publish.'),
     retain: flag({ default: false, text: 'Whether the publish is retained.' }),
     match: word(['prefix', 'level', 'exact'], {
       default: 'prefix',
-      text: 'What may follow remote_topic before the delimiter. prefix: anything. level: further topic levels only. exact: nothing.',
+      text:
+        'What may follow remote_topic before the delimiter. ' +
+        'prefix: anything. level: further topic levels only. exact: nothing.',
     }),
     payload: word(['raw', 'base64', 'json'], {
       default: 'raw',
@@ -124,7 +133,9 @@ const NNG_COMMON = {
     { ...TLS_CLIENT, ...TLS_SERVER },
     {
       unknown: 'error',
-      text: 'TLS for tls+tcp and wss URLs. With mode listen: keyfile, certfile, cacertfile, verify_peer. With mode dial: ca, cert, key, verify, servername.',
+      text:
+        'TLS for tls+tcp and wss URLs. With mode listen: keyfile, certfile, cacertfile, verify_peer. ' +
+        'With mode dial: ca, cert, key, verify, servername.',
     },
   ),
 };
@@ -146,7 +157,9 @@ function sending(overflow: 'drop_oldest' | 'block') {
     }),
     spool: size({
       default: '0',
-      text: 'Bytes of frames kept while no peer is connected (rules with qos 1 or 2); with persistence also across restarts. 0 = none.',
+      text:
+        'Bytes of frames kept while no peer is connected (rules with qos 1 or 2); ' +
+        'with persistence also across restarts. 0 = none.',
     }),
     forwards: list(FORWARD, { text: 'Rules MQTT to NNG. Every rule that matches sends.' }),
   };
@@ -214,7 +227,9 @@ export const REQUEST = block(
     }),
     response_topic: text({
       default: '',
-      text: 'Topic for replies to requests without Response Topic; {1} is the level matched by the first wildcard. Empty = such requests are dropped.',
+      text:
+        'Topic for replies to requests without Response Topic; ' +
+        '{1} is the level matched by the first wildcard. Empty = such requests are dropped.',
       check: (topic) => (topic === '' ? null : checkTopicName(topic.replace(/\{(?:topic|[1-9][0-9]{0,2})\}/g, 'x'))),
       example: 'rpc/{1}/response',
     }),

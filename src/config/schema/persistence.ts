@@ -19,13 +19,17 @@ export const PERSISTENCE = block(
     sync: word(['ack', 'interval', 'off'], {
       default: 'ack',
       restart: true,
-      text: 'When data is synced to disk. ack: before a message is acknowledged. interval: at least once per interval. off: when the operating system decides.',
+      text:
+        'When data is synced to disk. ack: before a message is acknowledged. ' +
+        'interval: at least once per interval. off: when the operating system decides.',
     }),
     interval: duration({ default: '100ms', unit: 'ms', min: 1, restart: true, text: 'Interval for sync = interval.' }),
     max_size: size({
       default: '1GB',
       restart: true,
-      text: 'Maximum size of the database; beyond it, QoS 1 and 2 publishes to persistent sessions are refused. 0 = no limit.',
+      text:
+        'Maximum size of the database; ' +
+        'beyond it, QoS 1 and 2 publishes to persistent sessions are refused. 0 = no limit.',
     }),
     on_corrupt: word(['start', 'stop'], {
       default: 'start',

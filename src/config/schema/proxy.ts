@@ -83,7 +83,10 @@ const MAP = optional(
     ignore_case: flag({ default: false, text: 'Ignore case when comparing texts, as NGINX does.' }),
     hostnames: flag({ default: false, text: 'Treat "*.suffix", ".suffix" and "prefix.*" as masks.' }),
     values: pairs({
-      text: 'Text, mask, "~pattern" or "~*pattern", each with the name of an upstream. If source is the variable remote_addr, networks such as 10.0.0.0/8 as well. Order: an equal text, the smallest network, the longest *. mask, the longest .* mask, the first pattern that matches.',
+      text:
+        'Text, mask, "~pattern" or "~*pattern", each with the name of an upstream. ' +
+        'If source is the variable remote_addr, networks such as 10.0.0.0/8 as well. Order: an equal text, ' +
+        'the smallest network, the longest *. mask, the longest .* mask, the first pattern that matches.',
       example: { 'sensor-1': 'sensors', '~^gw-': 'gateways' },
     }),
     default: text({
@@ -110,7 +113,9 @@ const FILTER = block(
   {
     prefix: text({
       default: '',
-      text: `Template added in front of every topic to the server and removed on the way back, which isolates clients with different prefixes from each other.`,
+      text:
+        'Template added in front of every topic to the server and removed on the way back, ' +
+        'which isolates clients with different prefixes from each other.',
       example: `\${username}/`,
       check: checkTemplate,
     }),
@@ -172,7 +177,9 @@ const TOPIC_ROUTING = block(
   {
     lost: word(['close', 'refuse', 'wait'], {
       default: 'close',
-      text: 'What to do when a connected client loses a server. close: disconnect the client. refuse: its topics are refused until it is back. wait: they wait for it, within max_held_bytes.',
+      text:
+        'What to do when a connected client loses a server. close: disconnect the client. ' +
+        'refuse: its topics are refused until it is back. wait: they wait for it, within max_held_bytes.',
     }),
     max_sessions: int({ default: 8, min: 1, max: 64, text: 'Maximum number of server sessions per client.' }),
     max_packet_bytes: size({
@@ -203,7 +210,9 @@ export const PROXY = named(
       }),
       protocol: word(['tcp', 'udp', 'ws', 'wss'], {
         default: 'tcp',
-        text: 'Protocol of the clients. ws and wss: MQTT over WebSocket. udp: forwards datagrams, one session per client address and port; requires preread = false.',
+        text:
+          'Protocol of the clients. ws and wss: MQTT over WebSocket. ' +
+          'udp: forwards datagrams, one session per client address and port; requires preread = false.',
       }),
       websocket: block(
         {
@@ -234,7 +243,9 @@ export const PROXY = named(
       }),
       non_mqtt: word(['close', 'pass'], {
         default: 'close',
-        text: 'Handling of connections that do not start with a CONNECT. pass = route without client id and forward unchanged.',
+        text:
+          'Handling of connections that do not start with a CONNECT. ' +
+          'pass = route without client id and forward unchanged.',
       }),
       preread_max_bytes: size({ default: '64KB', min: 16, max: 268_435_460, text: 'Largest CONNECT.' }),
       preread_timeout: duration({ default: '10s', min: 10, text: 'Time allowed for TLS and CONNECT.' }),
@@ -272,7 +283,9 @@ export const PROXY = named(
         },
         {
           unknown: 'error',
-          text: `Rewrites CONNECT fields: a template with \${clientid}, \${username}, \${env.NAME} ...; null removes the field.`,
+          text:
+            `Rewrites CONNECT fields: a template with \${clientid}, ` +
+            `\${username}, \${env.NAME} ...; null removes the field.`,
         },
       ),
       routes: list(ROUTE, { text: 'Routes. The first that matches decides.' }),
@@ -289,7 +302,9 @@ export const PROXY = named(
         example: 'main',
       }),
       topics: list(TOPIC_RULE, {
-        text: 'Routing by topic: one client has sessions with the servers of several upstreams. The first matching filter decides; other topics follow the route.',
+        text:
+          'Routing by topic: one client has sessions with the servers of several upstreams. ' +
+          'The first matching filter decides; other topics follow the route.',
       }),
       topic_routing: TOPIC_ROUTING,
       max_connections: int({ default: 0, text: 'Maximum number of connections. 0 = no limit.' }),
@@ -313,7 +328,9 @@ export const PROXY = named(
           }),
           ban: duration({
             default: '0s',
-            text: 'How long an address or client id is refused after exceeding its rate. 0 = until its rate allows it again.',
+            text:
+              'How long an address or client id is refused after exceeding its rate. ' +
+              '0 = until its rate allows it again.',
           }),
         },
         { unknown: 'error', text: 'Rate limits.' },

@@ -9,7 +9,9 @@ const QUOTA = block(
   {
     enable: flag({ default: true, text: 'Whether the quota is active.' }),
     per: word(['client', 'user', 'listener', 'address'], {
-      text: 'Scope of the limits: one client id, all clients of one username (anonymous ones count as one), of one listener, of one IP address (IPv6: its /64 network).',
+      text:
+        'Scope of the limits: one client id, all clients of one username (anonymous ones count as one), ' +
+        'of one listener, of one IP address (IPv6: its /64 network).',
       example: 'client',
     }),
     listener: text({
@@ -31,7 +33,10 @@ const QUOTA = block(
     inflight: none('QoS 1 and 2 messages from them that the gateway has not yet acknowledged.'),
     action: word(['delay', 'drop', 'disconnect'], {
       default: 'delay',
-      text: 'When publishes, bytes or inflight are exceeded: delay = reading from the client pauses until it is within its quota; drop = QoS 0 is dropped, QoS 1 and 2 are delayed; disconnect = 0x96 (inflight: 0x97). connects: delay = CONNACK waits up to 5 seconds; otherwise and beyond, refused with 0x9F.',
+      text:
+        'When publishes, bytes or inflight are exceeded: delay = reading from the client pauses until it is ' +
+        'within its quota; drop = QoS 0 is dropped, QoS 1 and 2 are delayed; disconnect = 0x96 (inflight: 0x97). ' +
+        'connects: delay = CONNACK waits up to 5 seconds; otherwise and beyond, refused with 0x9F.',
     }),
   },
   { unknown: 'error', text: 'One quota.' },

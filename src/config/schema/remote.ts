@@ -99,11 +99,15 @@ export const MQTT_BRIDGE = block(
     retry_qos_0: flag({ default: false, text: 'Keep QoS 0 messages while the remote broker is unreachable.' }),
     no_local_v4: flag({
       default: true,
-      text: 'Identify as a bridge to the remote broker (bit 0x80 of the protocol version), so that it sends nothing back.',
+      text:
+        'Identify as a bridge to the remote broker (bit 0x80 of ' +
+        'the protocol version), so that it sends nothing back.',
     }),
     loop_guard: flag({
       default: true,
-      text: 'With MQTT 5: mark forwarded messages (User Property tidegate-via), and do not forward messages that carry this mark.',
+      text:
+        'With MQTT 5: mark forwarded messages (User Property tidegate-via), ' +
+        'and do not forward messages that carry this mark.',
     }),
     conn_properties: block(
       {
@@ -207,7 +211,9 @@ export const MQTT_BRIDGE = block(
       },
       {
         unknown: 'warn',
-        text: 'Publishes the state of the bridge (1 or 0) as a retained message, locally and at the remote broker, there also as will. Off without this block.',
+        text:
+          'Publishes the state of the bridge (1 or 0) as a retained message, ' +
+          'locally and at the remote broker, there also as will. Off without this block.',
       },
     ),
     forwards: list(MQTT_FORWARD, { text: 'Rules for messages sent to the remote broker.' }),
@@ -222,7 +228,9 @@ export const MQTT_BRIDGE = block(
     max_inflight: int({
       default: 0,
       max: 65_000,
-      text: 'Maximum number of unacknowledged QoS 1 and 2 messages. 0 = the Receive Maximum of the remote broker with MQTT 5, else 19; fewer if the remote broker closes the connection because of them.',
+      text:
+        'Maximum number of unacknowledged QoS 1 and 2 messages. 0 = the Receive Maximum of the remote ' +
+        'broker with MQTT 5, else 19; fewer if the remote broker closes the connection because of them.',
     }),
     max_send_queue_len: int({
       default: 1024,

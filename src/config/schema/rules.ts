@@ -32,20 +32,28 @@ export const RULE = block(
     }),
     where: text({
       default: '',
-      text: 'CEL condition over topic, payload, qos, retain, clientId, username, properties and now. Only messages for which it is true are processed. Empty = all.',
+      text:
+        'CEL condition over topic, payload, qos, retain, clientId, username, properties and now. ' +
+        'Only messages for which it is true are processed. Empty = all.',
       example: 'payload.temp > 20',
     }),
     set: pairs({
-      text: 'The new JSON payload: each key with a CEL expression; "*" copies all fields of an object. Empty = the payload is unchanged.',
+      text:
+        'The new JSON payload: each key with a CEL expression; ' +
+        '"*" copies all fields of an object. Empty = the payload is unchanged.',
       example: { device: 'topic', temp: 'payload.temp' },
     }),
     payload: word(['auto', 'json', 'text', 'bytes'], {
       default: 'auto',
-      text: 'Type of payload in expressions. auto: JSON if valid, else text, else bytes. json: other messages are dropped and counted.',
+      text:
+        'Type of payload in expressions. auto: JSON if valid, else text, else bytes. ' +
+        'json: other messages are dropped and counted.',
     }),
     to: text({
       default: '',
-      text: 'Topic of the result; {1} is the level matched by the first wildcard, {topic} the topic, {json:a.b} a field of the payload.',
+      text:
+        'Topic of the result; {1} is the level matched by the first wildcard, ' +
+        '{topic} the topic, {json:a.b} a field of the payload.',
       check: checkTo,
       example: 'out/{1}',
     }),
@@ -56,7 +64,9 @@ export const RULE = block(
     }),
     to_nng: text({
       default: '',
-      text: 'Name of a sending NNG bridge. The result is sent there, in the frame format of its first rule, and not published.',
+      text:
+        'Name of a sending NNG bridge. ' +
+        'The result is sent there, in the frame format of its first rule, and not published.',
       example: 'analytics',
     }),
     to_webhook: flag({ default: false, text: 'Also send the result to the webhook, as on_message_publish.' }),
@@ -64,7 +74,9 @@ export const RULE = block(
     retain: flag({ default: false, text: 'RETAIN flag of the result.' }),
     changed: text({
       default: '',
-      text: 'CEL expression. Only messages for which its value differs from that of the previous message on the same topic are processed. Empty = all.',
+      text:
+        'CEL expression. Only messages for which its value differs from that ' +
+        'of the previous message on the same topic are processed. Empty = all.',
       example: 'payload.temp',
     }),
     by: decimal({
@@ -117,7 +129,9 @@ export const RULES: Key<CheckedRules> = {
   doc: {
     type: 'named blocks',
     default: null,
-    text: 'Rules that filter, change and route messages. repub { rules = [...] } is read as in NanoMQ; databases are not supported.',
+    text:
+      'Rules that filter, change and route messages. ' +
+      'repub { rules = [...] } is read as in NanoMQ; databases are not supported.',
   },
   inside: { kind: 'named', item: RULE, example: 'name', group: false },
   read(node, path, sink) {

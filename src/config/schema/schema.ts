@@ -28,7 +28,9 @@ import { WEBHOOK } from './webhook.ts';
 const PLUGINS = list(text({ text: 'Path of a module (.mjs), relative to the folder of the configuration file.' }), {
   single: true,
   restart: true,
-  text: 'Modules whose hooks decide on clients and messages: docs/embedding.md. Loaded only if they and their folders belong to root or the user of the gateway and others cannot change them.',
+  text:
+    'Modules whose hooks decide on clients and messages: docs/embedding.md. ' +
+    'Loaded only if they and their folders belong to root or the user of the gateway and others cannot change them.',
   example: ['./my-plugin.mjs'],
 });
 

@@ -27,7 +27,10 @@ const COMMON_NAMES = ['cert_cn', 'ssl_client_cn'];
 export function checkTemplate(template: string): string | null {
   for (const [, name] of template.matchAll(VARIABLE)) {
     if (CLIENT_VARIABLES.includes(name) || OTHER_VARIABLE.test(name)) continue;
-    return `unknown variable \${${name.slice(0, 40)}}; valid names: ${CLIENT_VARIABLES.join(', ')}, match.NAME and env.NAME`;
+    return (
+      `unknown variable \${${name.slice(0, 40)}}; ` +
+      `valid names: ${CLIENT_VARIABLES.join(', ')}, match.NAME and env.NAME`
+    );
   }
   return null;
 }

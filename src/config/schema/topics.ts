@@ -35,7 +35,9 @@ const REWRITE = block(
     }),
     from: text({ text: 'Filter for the topics to rewrite.', example: 'old/+/#', check: checkFrom }),
     to: text({
-      text: 'New topic: {1} {2} ... = the levels matched by the wildcards of from, {topic} = the whole topic, %c = client id, %u = username.',
+      text:
+        'New topic: {1} {2} ... ' +
+        '= the levels matched by the wildcards of from, {topic} = the whole topic, %c = client id, %u = username.',
       example: 'new/{1}/{2}',
       check: checkTo,
     }),
@@ -48,7 +50,9 @@ const REWRITE = block(
 const AUTO_SUBSCRIPTION = block(
   {
     topic: text({
-      text: 'Topic filter; %c = client id, %u = username. Skipped for a client whose name is empty or contains / + or #.',
+      text:
+        'Topic filter; %c = client id, %u = username. ' +
+        'Skipped for a client whose name is empty or contains / + or #.',
       example: 'commands/%c/#',
       check: checkOwn,
     }),
@@ -67,7 +71,9 @@ const AUTO_SUBSCRIPTION = block(
 export const TOPICS = block(
   {
     rewrite: list(REWRITE, {
-      text: 'Rules that rewrite topics, in order: the first whose filter matches applies. Rights are checked against the new topic.',
+      text:
+        'Rules that rewrite topics, in order: the first whose filter matches applies. ' +
+        'Rights are checked against the new topic.',
     }),
     auto_subscribe: list(AUTO_SUBSCRIPTION, {
       text: 'Subscriptions that clients get when they connect, as far as their rights allow.',
@@ -132,7 +138,9 @@ const RULE = block(
     }),
     action: word(['refuse', 'drop', 'tag'], {
       default: 'refuse',
-      text: 'What happens to a message that fails. refuse = no effect, MQTT 5 publishers get 0x99; drop = no effect, acknowledged; tag = delivered with a User Property.',
+      text:
+        'What happens to a message that fails. refuse = no effect, MQTT 5 publishers get 0x99; ' +
+        'drop = no effect, acknowledged; tag = delivered with a User Property.',
     }),
     tag: text({
       default: 'invalid',

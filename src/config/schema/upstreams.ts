@@ -19,7 +19,9 @@ const SERVER = block(
     down: flag({ default: false, text: 'Never used.' }),
     max_fails: int({
       default: 1,
-      text: 'Failures within fail_timeout after which the server is not used for fail_timeout. 0 = failures do not count.',
+      text:
+        'Failures within fail_timeout after which the server is not used for fail_timeout. ' +
+        '0 = failures do not count.',
     }),
     fail_timeout: duration({
       default: '10s',
@@ -64,14 +66,18 @@ export const UPSTREAMS = named(
         },
         {
           unknown: 'error',
-          text: 'A client returns to the server last used for its key, while that can be used; balance selects one for new keys.',
+          text:
+            'A client returns to the server last used for its key, while that can be used; ' +
+            'balance selects one for new keys.',
         },
       ),
       servers: list(SERVER, { text: 'The servers. Required without discover.' }),
       discover: optional(
         {
           type: word(['dns', 'srv', 'file', 'http', 'consul'], {
-            text: 'Source of the servers. dns: A and AAAA records. srv: SRV records. file: a JSON or TOML file. http: a document in the format of Prometheus http_sd. consul: the healthy instances of a service.',
+            text:
+              'Source of the servers. dns: A and AAAA records. srv: SRV records. file: a JSON or TOML file. ' +
+              'http: a document in the format of Prometheus http_sd. consul: the healthy instances of a service.',
             example: 'srv',
           }),
           name: text({

@@ -58,7 +58,9 @@ export const WEBHOOK = optional(
           default: 1,
           min: 1,
           max: 1000,
-          text: 'Maximum number of events in one request. 1 = one event per request, as NanoMQ sends them; more = always a JSON array of events.',
+          text:
+            'Maximum number of events in one request. ' +
+            '1 = one event per request, as NanoMQ sends them; more = always a JSON array of events.',
         }),
         interval: duration({
           default: '100ms',

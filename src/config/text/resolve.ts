@@ -134,7 +134,9 @@ class Resolver {
     if (text !== undefined) return textNode(text, raw.at);
     if (!raw.optional && !this.reported.has(raw)) {
       this.reported.add(raw);
-      const message = `\${${raw.name}} is neither in the file nor in the environment, or refers to itself; \${?${raw.name}} may be absent`;
+      const message =
+        `\${${raw.name}} is neither in the file nor in the environment, or refers to itself; ` +
+        `\${?${raw.name}} may be absent`;
       this.problems.push({ at: raw.at, key: raw.key, message });
     }
     return null;

@@ -41,8 +41,14 @@ const OPERATORS: Readonly<Record<string, string>> = {
 const NOT_SUPPORTED: ReadonlySet<string> = new Set(
   'group order limit having join union distinct case insert update delete between like in is foreach do'.split(' '),
 );
-const TOKEN =
-  /\s*(?:("[^"]*"|'[^']*')|(-?[0-9]+(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?)|([A-Za-z_][\w-]*(?:\.[\w-]+)*)|(<>|[<>!=]=|[<>=*,()]))/y;
+/** Quoted string, number, name, operator: one capture group each. */
+const TOKEN_KINDS = [
+  /"[^"]*"|'[^']*'/,
+  /-?[0-9]+(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/,
+  /[A-Za-z_][\w-]*(?:\.[\w-]+)*/,
+  /<>|[<>!=]=|[<>=*,()]/,
+];
+const TOKEN = new RegExp(`\\s*(?:${TOKEN_KINDS.map(({ source }) => `(${source})`).join('|')})`, 'y');
 
 interface Token {
   readonly kind: 'quoted' | 'number' | 'word' | 'sign';

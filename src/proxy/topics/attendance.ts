@@ -10,7 +10,7 @@ import {
   UNSPECIFIED_ERROR,
 } from '../../mqtt/reason.ts';
 import type { Status } from '../accesslog.ts';
-import type { Entrance } from '../entrance.ts';
+import type { ProxyHome } from '../home.ts';
 import type { Ends } from './ends.ts';
 import type { Leg } from './leg.ts';
 import type { ExchangeOpening } from './opening.ts';
@@ -19,7 +19,7 @@ import type { JointRequests } from './requests.ts';
 
 export interface AttendanceParts {
   readonly ends: Ends;
-  readonly home: Entrance;
+  readonly home: ProxyHome;
   readonly opening: ExchangeOpening;
   readonly publishes: Publishes;
   readonly requests: JointRequests;

@@ -20,6 +20,7 @@ import {
   UNSUBSCRIBE,
 } from '../../mqtt/packet.ts';
 import { DISCONNECT_WITH_WILL, PROTOCOL_ERROR } from '../../mqtt/reason.ts';
+import { copyOf } from './cutter.ts';
 import { Dispatcher } from './dispatcher.ts';
 
 export class ClientPackets extends Dispatcher {
@@ -80,8 +81,4 @@ export class ClientPackets extends Dispatcher {
     const withWill = reasonCode === DISCONNECT_WITH_WILL;
     this.ends.over(withWill ? 'closed by client with will' : 'closed by client', copyOf(bytes, frame));
   }
-}
-
-export function copyOf(bytes: Buffer, frame: Frame): Buffer {
-  return Buffer.from(bytes.subarray(frame.packetStart, frame.end));
 }

@@ -90,3 +90,7 @@ export class Cutter {
     else if (!this.held.take(bytes)) throw new ProtocolError(QUOTA_EXCEEDED, 'too much memory');
   }
 }
+
+export function copyOf(bytes: Buffer, frame: Frame): Buffer {
+  return Buffer.from(bytes.subarray(frame.packetStart, frame.end));
+}

@@ -5,7 +5,7 @@ import { type Frame, newFrame } from '../../codec/codec.ts';
 import { readFrame } from '../../codec/frame.ts';
 import { PUBLISH } from '../../mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
-import { copyOf } from './clientpackets.ts';
+import { copyOf } from './cutter.ts';
 import type { ClientMemory } from './held.ts';
 import type { Leg } from './leg.ts';
 import type { LegOwner } from './legclient.ts';

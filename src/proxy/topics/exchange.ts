@@ -28,16 +28,17 @@ import {
 } from '../../mqtt/reason.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { Status } from '../accesslog.ts';
-import type { Entrance } from '../entrance.ts';
 import type { Facts } from '../facts.ts';
 import type { FilterGuard } from '../guard.ts';
+import type { ProxyHome } from '../home.ts';
 import type { Out } from '../packetstream.ts';
 import type { ProxyRules } from '../rules.ts';
 import type { Counts } from '../tally.ts';
 import { Arrivals } from './arrivals.ts';
 import { Attendance } from './attendance.ts';
-import { ClientPackets, copyOf } from './clientpackets.ts';
+import { ClientPackets } from './clientpackets.ts';
 import { ClientSide } from './clientside.ts';
+import { copyOf } from './cutter.ts';
 import { Deliveries } from './deliveries.ts';
 import type { Ends, TopicCells } from './ends.ts';
 import { outlives } from './greeting.ts';
@@ -54,7 +55,7 @@ import { ServerPackets } from './serverpackets.ts';
 import type { TopicRules, UpstreamTable } from './table.ts';
 
 export interface ExchangeParts {
-  readonly home: Entrance;
+  readonly home: ProxyHome;
   readonly rules: ProxyRules;
   readonly topics: TopicRules;
   readonly client: Connection;

@@ -1,13 +1,13 @@
 // The sessions of one client with servers, one for each upstream of its table, made when they are first needed. Made by
 // exchange.ts. Knows which upstream publishes the client's will. Source: MQTT 5.0 section 3.1.
-import type { Entrance } from '../entrance.ts';
+import type { ProxyHome } from '../home.ts';
 import { connectFor } from './greeting.ts';
 import { Leg } from './leg.ts';
 import type { LegClient } from './legclient.ts';
 import type { TopicRules, UpstreamTable } from './table.ts';
 
 export interface LegsParts extends LegClient {
-  readonly home: Entrance;
+  readonly home: ProxyHome;
   readonly topics: TopicRules;
   readonly table: UpstreamTable;
   /** There is no such pool (any more). */

@@ -17,7 +17,7 @@ import {
   UNSUBACK,
 } from '../../mqtt/packet.ts';
 import { PROTOCOL_ERROR, SERVER_BUSY, SERVER_SHUTTING_DOWN } from '../../mqtt/reason.ts';
-import { copyOf } from './clientpackets.ts';
+import { copyOf } from './cutter.ts';
 import { Dispatcher } from './dispatcher.ts';
 import type { Leg } from './leg.ts';
 

@@ -1,5 +1,5 @@
-// Payloads that are CBOR or MessagePack, as JSON text. Loaded by the payload view when somebody asks for it. What is not
-// of the format, or goes on behind its value, gives null.
+// Payloads that are CBOR or MessagePack, as JSON text. Loaded by the payload view when somebody asks for it. What is
+// not of the format, or goes on behind its value, gives null.
 import { decode as decodeMessagePack } from '@msgpack/msgpack';
 import { decode as decodeCbor } from 'cborg';
 

@@ -1,5 +1,5 @@
-// Recording: what is recorded, messages of the past by topic filter and time, a field of them as a chart, all of them as
-// a file. Publishing them again: replays.tsx.
+// Recording: what is recorded, messages of the past by topic filter and time, a field of them as a chart, all of them
+// as a file. Publishing them again: replays.tsx.
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, call, can, fetchData, query } from '../lib/api.ts';
 import { type CursorPage, usePages } from '../lib/delayed.ts';
@@ -161,9 +161,8 @@ function Nothing() {
     <Panel title={t('Nothing is recorded')}>
       <p>{t('Set record.topics in the configuration, and persistence.path or record.path:')}</p>
       <pre>
-        {
-          'persistence { path = "/var/lib/tidegate/tidegate.db" }\nrecord { topics = ["plant/#"], keep = 7d, max_size = 1GB }'
-        }
+        {'persistence { path = "/var/lib/tidegate/tidegate.db" ' +
+          '}\nrecord { topics = ["plant/#"], keep = 7d, max_size = 1GB }'}
       </pre>
     </Panel>
   );

@@ -1,0 +1,29 @@
+// What the sessions of a proxy need from it: pools, counters and shared state. Implemented by entrance.ts.
+
+import type { Cell } from '../base/metrics.ts';
+import type { InspectCells } from './inspect.ts';
+import type { Pool } from './pool.ts';
+import type { ProxyParts } from './proxy.ts';
+import type { TopicCells } from './topics/ends.ts';
+import type { ProxyExchanges } from './topics/exchanges.ts';
+
+export interface ProxyCells {
+  readonly accepted: Cell;
+  readonly active: Cell;
+  readonly rewritten: Cell;
+  readonly bytesIn: Cell;
+  readonly bytesOut: Cell;
+  readonly filtered: InspectCells;
+  readonly topics: TopicCells;
+}
+
+export interface ProxyHome {
+  readonly parts: ProxyParts;
+  readonly cells: ProxyCells;
+  readonly exchanges: ProxyExchanges;
+  pool(name: string): Pool | undefined;
+  /** Counts a server's response to CONNECT. */
+  connackSeen(reasonCode: number): void;
+  /** Reports a client that was refused for lack of file descriptors. */
+  outOfDescriptors(): void;
+}
