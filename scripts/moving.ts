@@ -42,11 +42,11 @@ function table(title: string, fits: (option: Option) => boolean): string {
 
 const INTRO = `# From mosquitto
 
-\`tidegate convert /etc/mosquitto/mosquitto.conf -o tidegate.conf\` converts a mosquitto.conf, including the folders it includes. Password files
+\`tidegate convert /etc/mosquitto/mosquitto.conf -o tidegate.conf\` converts a mosquitto.conf and the folders it includes. Password files
 and ACL files are used as they are. The command keeps the meaning of every line, or prints the line with its file and number and says what is
-different; the written file begins with the same list. What would make security weaker is refused: the exit code is 3 and nothing is
+different; the written file begins with the same list. Anything that would weaken security is refused: the exit code is 3 and nothing is
 written. \`--accept-weaker\` leaves such lines out instead. For a file that mosquitto itself rejects, it reports the line and exits with code 78.
-What is written has passed every check of \`tidegate check\`.
+The output has passed every check of \`tidegate check\`.
 
 Where mosquitto 2.0 and 2.1 differ, the import does what 2.0.11 does and says so, except where 2.1 is the safer one. Options before the
 first \`listener\` open port 1883 on every address, as there. The order of \`include_dir\` is that of 2.0.11, without regard to case.
@@ -119,12 +119,12 @@ export function fromMosquitto(): string {
 const NANOMQ_INTRO = `# From NanoMQ
 
 A nanomq.conf starts unchanged: \`tidegate start -c nanomq.conf\`. Keys have NanoMQ's names, units and meaning. Keys of features that are not
-here warn with their line; keys that nobody misses make one line together. Empty texts such as \`response_topic = ""\` mean "not given",
+supported cause a warning with their line number; keys that are not needed share one warning. Empty strings such as \`response_topic = ""\` mean "not given",
 \`retain = 2\` keeps the flag. The first HOCON form (0.14: \`mqtt.session\`, \`bridges.mqtt.nodes\`, \`authorization\`) is read as well. The
-older \`key=value\` form is recognised: \`tidegate convert nanomq.conf -o tidegate.conf\` takes it over, line by line.
+older \`key=value\` form is recognised: \`tidegate convert nanomq.conf -o tidegate.conf\` converts it line by line.
 
-Where NanoMQ is open without being asked, this listens on loopback: MQTT without \`listeners\`, \`http_server\` without \`ip_addr\`,
-anonymous clients without \`allow_anonymous\`. One warning at start and in \`check\` names what is narrower. \`--nanomq-defaults\` (start,
+Where NanoMQ is open by default, Tidegate listens on loopback: MQTT without \`listeners\`, \`http_server\` without \`ip_addr\`,
+anonymous clients without \`allow_anonymous\`. One warning at start and in \`check\` lists these restrictions. \`--nanomq-defaults\` (start,
 check, convert) takes NanoMQ's defaults instead.
 
 An \`include\` may name files below the folder of the main file only. A block with a name close to one of ours, or one that sounds like
@@ -142,7 +142,7 @@ interface Found {
 function lookUp(path: string): Found {
   const alias = ALIASES[path];
   if (alias !== undefined)
-    return { verdict: alias, text: 'what waits for a remote broker is bounded by max_send_queue_len' };
+    return { verdict: alias, text: 'the queue for a remote broker is limited by max_send_queue_len' };
   let key: Key<unknown> = ROOT;
   for (const name of path.split('.')) {
     const inside: Inside | null =
@@ -165,7 +165,7 @@ export function fromNanomq(): string {
     return [`### ${title}`, '', '| key | | |', '|---|---|---|', ...lines].join('\n');
   });
   const legend =
-    '**carried** means the same here. **left out** has no effect, and warns with its line. **not needed** has no effect that anybody misses.';
+    '**carried** means the same here. **left out** has no effect, and warns with its line. **not needed** is ignored without consequence.';
   return [NANOMQ_INTRO, '## Differences by choice', choices, '## Every key', legend, ...tables]
     .join('\n\n')
     .concat('\n');

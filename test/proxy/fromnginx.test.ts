@@ -53,7 +53,7 @@ const DIRECTIVES = {
 describe('examples for those who come from NGINX and HAProxy', () => {
   it('stand under every heading that has a form here', () => {
     expect([...new Set(texts.map(([heading]) => heading))]).toEqual(
-      examples.map(([heading]) => heading).filter((heading) => heading !== 'What is not there'),
+      examples.map(([heading]) => heading).filter((heading) => heading !== 'What is not supported'),
     );
   });
 

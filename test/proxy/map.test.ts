@@ -43,7 +43,7 @@ describe('a map', () => {
     expect(['example.org', 'a.example.org', 'xexample.org'].map(find)).toEqual(['own', 'own', 'default']);
   });
 
-  it('heeds case unless told otherwise, and masks only when told', () => {
+  it('case-sensitive unless told otherwise, and masks only when told', () => {
     expect(table({ Dev: 'x' }).find('dev')).toBe('default');
     expect(table({ Dev: 'x' }, { ignoreCase: true }).find('dEV')).toBe('x');
     expect(table({ '*.b': 'x' }, { hostnames: false }).find('a.b')).toBe('default');
