@@ -39,8 +39,11 @@ export class Supervisor implements Service {
   async start(): Promise<void> {
     if (this.state !== 'idle') return;
     this.state = 'running';
+    const entries = [...this.entries.values()];
+    // All subscribe before any opens: what one brings in, another may have to forward.
+    const prepared = Promise.all(entries.map((entry) => this.prepare(entry)));
     // Begun in order and not one after the other: a bridge that cannot bind delays nobody.
-    await Promise.all([...this.entries.values()].map((entry) => this.run(entry)));
+    await Promise.all(entries.map((entry) => this.open(entry, prepared)));
   }
 
   async stop(deadlineMs: number): Promise<void> {
@@ -84,7 +87,7 @@ export class Supervisor implements Service {
     if (this.entries.has(key)) return 'exists';
     const entry: Entry = { options, worker: null, busy: Promise.resolve() };
     this.entries.set(key, entry);
-    if (this.state === 'running') await this.run(entry);
+    if (this.state === 'running') await this.open(entry, this.prepare(entry));
     return 'ok';
   }
 
@@ -149,17 +152,19 @@ export class Supervisor implements Service {
     await next?.start();
   }
 
-  private run(entry: Entry): Promise<void> {
-    return this.inLine(entry, () => this.begin(entry));
+  private prepare(entry: Entry): Promise<void> {
+    return this.inLine(entry, async () => {
+      if (!entry.options.enable || this.state !== 'running') return;
+      entry.worker = await this.make(entry.options);
+      entry.worker.take();
+    });
   }
 
-  private async begin(entry: Entry): Promise<void> {
-    const { options } = entry;
-    if (!options.enable || this.state !== 'running') return;
-    const worker = await this.make(options);
-    entry.worker = worker;
-    worker.take();
-    await worker.start();
+  private open(entry: Entry, prepared: Promise<unknown>): Promise<void> {
+    return this.inLine(entry, async () => {
+      await prepared;
+      await entry.worker?.start();
+    });
   }
 
   private async make(options: BridgeOptions): Promise<BridgeWorker> {

@@ -52,6 +52,8 @@ const CHECK_MS = 500;
 const SWEEP_MS = 1000;
 
 export interface EngineOptions {
+  /** Nothing restored comes due before releaseDue(), so that bridges and rules can subscribe first. */
+  readonly holdDue?: boolean;
   readonly clock: Clock;
   /** Called with what clock.steady() is to say from now on: it goes on from the process before. */
   readonly resumeTime?: (steadyMs: number) => void;

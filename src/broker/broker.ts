@@ -108,6 +108,8 @@ export interface LocalOptions {
   readonly bridge: string | null;
   /** Bypass the authorizer (publishes of a bridge are checked as its clientid and username unless this is set). */
   readonly trusted: boolean;
+  /** A refused message will come again, so at QoS 2 it must reach all receivers or none. */
+  readonly resends?: boolean;
 }
 
 export type PublishOutcome = 'accepted' | 'no-subscribers' | 'denied' | 'invalid-topic' | 'refused';
@@ -310,4 +312,6 @@ export interface Engine extends Broker {
    * `deadlineMs`, then all connections are closed. Comes before stop(), while bridges still take messages.
    */
   stopClients(deadlineMs: number): Promise<void>;
+  /** With EngineOptions.holdDue: restored wills, delayed messages and session expiries may come due from now on. */
+  releaseDue?(): void;
 }

@@ -8,7 +8,7 @@ import { wordsOf } from '../base/words.ts';
 import { type Hold, type Origin, Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
-import { SUCCESS } from '../mqtt/reason.ts';
+import { QUOTA_EXCEEDED, SUCCESS } from '../mqtt/reason.ts';
 import { exceedsLevels, isTopicName } from '../mqtt/topic.ts';
 import type { Policies, TopicPlan } from '../policy/policy.ts';
 import type { Route } from '../router/router.ts';
@@ -137,6 +137,13 @@ export class NativeLocalClient implements LocalClient, Flushable {
   private route(known: LocalTopic, publication: Publication): PublishOutcome {
     const { core } = this;
     if (known.route.version !== core.router.version) known.route = core.router.route(known.route.topic);
+    if (publication.qos === 2 && this.options.resends === true && core.router.refuses(publication, known.route)) {
+      // As with any refusal by a receiver, the hold carries it.
+      core.delivery.refusedStore++;
+      publication.hold().add();
+      publication.hold().done(QUOTA_EXCEEDED);
+      return 'accepted';
+    }
     const receivers = core.router.publish(publication, known.route);
     if (publication.stored) core.journal.barrier(publication.hold());
     return receivers > 0 ? 'accepted' : 'no-subscribers';

@@ -62,7 +62,7 @@ export async function startEngine(config: Config, parts: EngineParts): Promise<E
     const journal = await journalOf(config, parts);
     const quotas = await buildQuotas(config, metrics);
     const alterFor = hooks?.alterFor ?? null;
-    const own = { journal, resumeTime, policies, quotas, alterFor };
+    const own = { journal, resumeTime, policies, quotas, alterFor, holdDue: true };
     broker = new NativeBroker({ ...common, ...own, ...parts.traced });
   }
   await broker.start();

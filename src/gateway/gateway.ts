@@ -230,6 +230,7 @@ export class Gateway implements Service {
     // Its place in the order of the stop is the same for one that a reload brings.
     this.started.push({ name: 'webhook', stop: async (ms) => onDemand.webhook?.stop(ms) });
     await onDemand.applyWebhook(config);
+    broker.releaseDue?.();
     const web = await this.startWeb(config, this.running);
     // Stopped in the order of the data: nobody new, then clients, then bridges, then the store.
     this.started.push({ name: 'clients', stop: (deadlineMs) => broker.stopClients(deadlineMs * CLIENTS_SHARE) });

@@ -104,8 +104,10 @@ export class Delayed {
 
   /** Takes over what the journal has kept; what came due meanwhile is published soon. */
   restore(sessions: readonly RestoredSession[]): void {
-    for (const { session, will } of sessions) {
-      const id = Number(session.clientId.slice(DELAYED_SESSION.length));
+    // Overdue timers fire in the order they were set.
+    const byDueTime = [...sessions].sort((a, b) => (a.will?.dueAt ?? 0) - (b.will?.dueAt ?? 0));
+    for (const { session, will } of byDueTime) {
+      const id = idOf(session.clientId);
       if (will === null || !Number.isSafeInteger(id)) {
         this.parts.journal.sessionDelete(session.clientId);
         continue;
@@ -113,7 +115,14 @@ export class Delayed {
       const { topic, payload, qos, retain, properties, expiresAt, origin } = will.message;
       const whose = { ...origin, arrival: session.arrival };
       this.keep(id, new Message(topic, payload, qos, retain, properties, expiresAt, whose), will.dueAt);
-      if (id >= this.nextId) this.nextId = id + 1;
+    }
+  }
+
+  /** Keeps new messages from taking the ids of stored ones. Must come before put() and restore(). */
+  reserveIds(sessions: readonly RestoredSession[]): void {
+    for (const { session } of sessions) {
+      const id = idOf(session.clientId);
+      if (Number.isSafeInteger(id) && id >= this.nextId) this.nextId = id + 1;
     }
   }
 
@@ -242,6 +251,10 @@ export class Delayed {
 /** Not the client id, of which a client can take any number. */
 function holderOf({ username, arrival }: Origin): string {
   return username === null ? ownerOf(arrival?.remoteAddress ?? '') : `${arrival?.realm ?? ''}\0${username}`;
+}
+
+function idOf(key: string): number {
+  return Number(key.slice(DELAYED_SESSION.length));
 }
 
 function weightOf({ topic, properties }: Message | Publication, payloadBytes: number): number {

@@ -168,7 +168,7 @@ export class Registry {
       if (isShared(topicFilter)) this.core.router.unsubscribe(session.outbox, topicFilter);
   }
 
-  /** Takes over what the journal has kept; sessions and wills that came due meanwhile are ended and published. */
+  /** Takes over what the journal has kept; nothing comes due before resume(). */
   restore(restored: readonly RestoredSession[]): void {
     const { absentees } = this.core;
     // First all of them, then what came due: wills and messages of shared subscriptions find everybody they are for.
@@ -189,6 +189,10 @@ export class Registry {
       this.sessions.set(stored.clientId, session);
       this.weigh(session);
     }
+  }
+
+  /** Second half of restore(), before clients connect: ends expired sessions and starts the timers of the others. */
+  resume(restored: readonly RestoredSession[]): void {
     const now = this.core.clock.steady();
     for (const { session: stored, will } of restored) {
       const session = this.sessions.get(stored.clientId);

@@ -1,7 +1,9 @@
 // All NNG bridges of a gateway: src/bridge/supervisor.ts.
 import { createServer, type Server } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
+import { Supervisor } from '../../src/bridge/supervisor.ts';
 import { BridgeBench, forward, pubBridge, subBridge, taking } from '../harness/bridges.ts';
+import { MqttBench, mqttOptions } from '../harness/mqttremote.ts';
 import { sendText } from '../harness/spsockets.ts';
 
 let bench: BridgeBench;
@@ -14,6 +16,20 @@ test('supervisor starts what is enabled and shows the rest as disabled', async (
     ['pub', 'on', 'listening'],
     ['sub', 'off', 'disabled'],
   ]);
+});
+test('at start no bridge lets messages in while another one is still being loaded', async () => {
+  bench = new BridgeBench();
+  let endpoints: unknown;
+  const make = async () => {
+    await new Promise(setImmediate);
+    endpoints = supervisor.get('sub', 'in')?.endpoints.flatMap(({ bound }) => bound ?? []);
+    return new MqttBench().bridge;
+  };
+  const parts = { ...bench.parts, mqtt: { make, forget: () => {} } };
+  const supervisor: Supervisor = new Supervisor(parts, [subBridge('in', []), mqttOptions()]);
+  await supervisor.start();
+  expect([endpoints, supervisor.get('sub', 'in')?.state]).toEqual([[], 'listening']);
+  await supervisor.stop(0);
 });
 test('a bridge with a peer is connected, without it listens again', async () => {
   bench = new BridgeBench(pubBridge('p', []));

@@ -7,9 +7,10 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import tls from 'node:tls';
 import mqtt, { type MqttClient } from 'mqtt';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
+import { KillRemote } from '../harness/killremote.ts';
 
 let gateway: TestGateway | null = null;
 let clients: MqttClient[] = [];
@@ -288,3 +289,51 @@ test('a webhook that could not start is tried again by every reload', async () =
     tls { ca = "${file}" } }`;
   for (let i = 0; i < 2; i++) expect(await reload(conf)).toMatchObject({ report: { failed: ['webhook'] } });
 });
+
+test('wills and delayed messages that came due during a restart reach the bridges, in the order they were due', async () => {
+  const remote = new KillRemote();
+  const folder = mkdtempSync(path.join(tmpdir(), 'due-'));
+  onTestFinished(() => {
+    remote.stop();
+    rmSync(folder, { recursive: true });
+  });
+  const conf = `listeners.tcp.bind = "127.0.0.1:0", persistence.path = "${folder}/t.db", topics.delayed.enable = true
+    bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${await remote.start()}", proto_ver = 4
+      forwards = [{ local_topic = "t", remote_topic = "t" }] }`;
+  gateway = await testGateway(conf);
+  const device = await mqtt.connectAsync(`mqtt://127.0.0.1:${gateway.port}`, {
+    protocolVersion: 5,
+    reconnectPeriod: 0,
+    properties: { sessionExpiryInterval: 1 },
+    will: { topic: 't', payload: Buffer.from('gone'), qos: 1 },
+  });
+  clients.push(device);
+  await Promise.all([3, 2].map((seconds) => device.publishAsync(`$delayed/${seconds}/t`, `${seconds}`, { qos: 1 })));
+  await gateway.stop();
+  await new Promise((resolve) => setTimeout(resolve, 3100));
+  gateway = await testGateway(conf);
+  await expect.poll(() => remote.received, { timeout: 5000 }).toEqual(['gone', '2', '3']);
+}, 30_000);
+
+test('a QoS 2 message of a remote broker is delivered once, however often it was refused before', async () => {
+  const remote = await testGateway();
+  onTestFinished(() => remote.stop());
+  const conf = `${TCP}bridges.mqtt.up {
+    server = "mqtt-tcp://127.0.0.1:${remote.port}", proto_ver = 4, clientid = gw, clean_start = false, backoff_max = 100ms
+    subscription = [{ remote_topic = "t", local_topic = "t", qos = 2 }] }`;
+  gateway = await testGateway(`${conf}\nmqtt.max_retained_messages = 1\nmqtt.sys_interval = 0`);
+  const [here, there] = [await client(), await mqtt.connectAsync(`mqtt://127.0.0.1:${remote.port}`)];
+  clients.push(there);
+  const seen: string[] = [];
+  here.on('message', (_topic, payload) => seen.push(String(payload)));
+  await here.subscribeAsync('t', { qos: 2 });
+  await here.publishAsync('full', 'x', { qos: 1, retain: true });
+  const patience = { timeout: 10_000 };
+  await expect.poll(() => [...remote.gateway.broker.subscriptions()], patience).toHaveLength(1);
+  await there.publishAsync('t', 'once', { qos: 2, retain: true });
+  await expect.poll(() => gateway?.gateway.bridges.list()[0].remote?.connects, patience).toBeGreaterThan(2);
+  await here.publishAsync('full', '', { qos: 1, retain: true });
+  await there.publishAsync('t', 'end', { qos: 2 });
+  await expect.poll(() => seen, patience).toContain('end');
+  expect(seen).toEqual(['once', 'end']);
+}, 30_000);

@@ -98,6 +98,7 @@ export class BridgeBench {
   readonly metrics = new Metrics();
   readonly spools = new Spools(null, systemClock, () => {}, new Map(), []);
   readonly lines: { level: string; id: string; fields: Record<string, unknown> }[] = [];
+  readonly parts: ConstructorParameters<typeof Supervisor>[0];
   readonly supervisor: Supervisor;
   private readonly driver = testDriver();
   private readonly sockets: SpSocket[] = [];
@@ -108,7 +109,7 @@ export class BridgeBench {
       this.lines.push({ level, id, fields: { ...fields } });
       this.look();
     };
-    const parts = {
+    this.parts = {
       broker: this.broker,
       driver: () => this.driver,
       clock: systemClock,
@@ -117,7 +118,7 @@ export class BridgeBench {
       metrics: this.metrics,
       spools: this.spools,
     };
-    this.supervisor = new Supervisor(parts, bridges);
+    this.supervisor = new Supervisor(this.parts, bridges);
   }
 
   /** An SP peer that is attached to the bridge when this resolves. */

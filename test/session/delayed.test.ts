@@ -198,6 +198,14 @@ describe('on a store', () => {
     expect([...room.broker.delayedMessages()]).toEqual([]);
   });
 
+  test('a message that comes due while bridges are stopping waits for the next start', async () => {
+    const room = await place({ journal: opened(storePath()), clock });
+    await (await room.client('a')).published('$delayed/1/t', 'x', 1);
+    await room.broker.stopClients(0);
+    await room.advance(2000);
+    expect([...room.broker.delayedMessages()]).toHaveLength(1);
+  });
+
   test('rights at delivery are those of the listener and user it came by, also after a restart', async () => {
     const path = storePath();
     const judged: unknown[] = [];

@@ -59,8 +59,9 @@ export class RemoteAcks {
       this.pending.settle(pending);
       if (this.pending.length * 2 <= this.options.most) this.pause(false);
     });
-    const { most } = this.options;
-    if (most > 0 && this.pending.length >= most) this.pause(true);
+    const { most, version } = this.options;
+    // A 5.0 remote stops at the Receive Maximum by itself; its messages may be waiting for its own acknowledgements.
+    if (most > 0 && this.pending.length >= (version === 5 ? most + 1 : most)) this.pause(true);
   }
 
   /** The four-byte form, at once: PUBREL has no turn to wait for. */

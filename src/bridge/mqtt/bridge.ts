@@ -105,6 +105,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
       kind: 'bridge',
       bridge: `mqtt:${this.options.name}`,
       trusted: false,
+      resends: !this.options.cleanStart,
     });
     this.takeRules();
     this.fetcher.start(this.client);
@@ -330,7 +331,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     const wasOpen = this.condition.state === 'connected';
     this.remote = null;
     if (wasOpen) this.note(false);
-    this.fetcher.detach();
+    this.fetcher.detach(wasOpen);
     this.outbox.detach(this.options.retryQos0, kind === 'cut');
     // One that lets in and throws out again is no better than one that does not answer.
     const served = wasOpen && this.parts.clock.mono() - this.openedMs >= this.options.backoffMaxMs;

@@ -35,8 +35,8 @@ export class Crowd {
 
   /** There is no connection: it may be back in a moment. */
   expect(): void {
-    this.absence?.cancel();
-    this.absence = this.clock.after(ABSENCE_MS, () => {
+    // Failed attempts to connect do not restart the time.
+    this.absence ??= this.clock.after(ABSENCE_MS, () => {
       this.dispersed = true;
       this.release(0);
     });
@@ -45,6 +45,7 @@ export class Crowd {
   /** The connection is there again. */
   back(): void {
     this.absence?.cancel();
+    this.absence = null;
     this.dispersed = false;
   }
 }

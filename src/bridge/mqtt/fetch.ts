@@ -81,8 +81,9 @@ export class Fetcher {
     this.transparent?.attach(this.filterSink(remote));
   }
 
-  detach(): void {
-    if (this.unanswered > 0) this.subscribed = false;
+  /** Without a CONNACK (`wasOpen` false) the remote may have begun an empty session; in 3.1 it never says so. */
+  detach(wasOpen: boolean): void {
+    if (this.unanswered > 0 || !wasOpen || this.options.protoVer === 3) this.subscribed = false;
     this.unanswered = 0;
     this.transparent?.detach();
   }

@@ -9,10 +9,20 @@ export interface PulseOptions {
   readonly progressMs: number;
   /** Time to say anything after that. */
   readonly answerMs: number;
+  readonly patience: Patience;
 }
 
 /** Of the keep alive: the packet has to get there before it has passed. */
 const PART = 0.75;
+const MAX_FACTOR = 32;
+
+/**
+ * Multiplies `answerMs`, across connections. On a slow link PINGREQ waits behind a large message, which a fixed timeout
+ * would interrupt on every attempt.
+ */
+export interface Patience {
+  factor: number;
+}
 
 export class Pulse {
   keepAliveMs: number;
@@ -37,6 +47,8 @@ export class Pulse {
 
   /** @param waits whether something that was sent is not acknowledged */
   look(nowMs: number, waits: boolean): 'alive' | 'ask' | 'dead' {
+    const { answerMs, patience } = this.options;
+    if (!waits) patience.factor = 1;
     if (this.spoke) this.spokeMs = nowMs;
     if (this.heard) this.heardMs = nowMs;
     if (this.progress || !waits) this.progressMs = nowMs;
@@ -46,7 +58,11 @@ export class Pulse {
     this.progress = false;
     if (this.askedMs >= 0) {
       if (heard) this.askedMs = -1;
-      else return nowMs - this.askedMs >= this.options.answerMs ? 'dead' : 'alive';
+      else if (nowMs - this.askedMs < answerMs * patience.factor) return 'alive';
+      else {
+        if (waits) patience.factor = Math.min(MAX_FACTOR, patience.factor * 2);
+        return 'dead';
+      }
     }
     // Either side's silence counts [MQTT-3.1.2-20].
     const silentMs = nowMs - Math.min(this.spokeMs, this.heardMs);

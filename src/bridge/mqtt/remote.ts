@@ -130,7 +130,7 @@ export class Remote implements OutLink {
     this.cutter = new PacketCutter(Remote.maxPacketBytes(options, parts));
     this.startedMs = parts.clock.mono();
     const { keepaliveMs: keepAliveMs, resendIntervalMs: progressMs, cancelTimeoutMs: answerMs } = options;
-    this.pulse = new Pulse({ keepAliveMs, progressMs, answerMs }, this.startedMs);
+    this.pulse = new Pulse({ keepAliveMs, progressMs, answerMs, patience: session.patience }, this.startedMs);
     this.out = newParts(options.protoVer);
   }
 

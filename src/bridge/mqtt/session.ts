@@ -5,6 +5,7 @@
 // is not. Messages to the remote are outbox.ts's. Sources: MQTT 5.0 and 3.1.1 sections 4.1 and 4.3.3.
 import { Hold } from '../../mqtt/message.ts';
 import type { Journal, RestoredSession } from '../../store/store.ts';
+import type { Patience } from './pulse.ts';
 
 export type SessionJournal = Pick<
   Journal,
@@ -21,6 +22,7 @@ const ENDLESS = {
 } as const;
 
 export class RemoteSession {
+  readonly patience: Patience = { factor: 1 };
   private readonly key: string;
   private readonly journal: SessionJournal;
   private readonly inbound: Set<number>;

@@ -37,6 +37,8 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   spools: Restored['spools'] = new Map();
   readonly bridgeSessions: RestoredSession[] = [];
   protected readonly sessions: Registry;
+  /** What releaseDue() has left to do. */
+  private onRelease: (() => void)[] | null = null;
   private stopped = false;
   /** Clients whose filters are being taken back because too many of them match one topic. */
   private readonly crowding = new Set<string>();
@@ -71,8 +73,16 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     }
     this.sessions.restore(clients);
     this.countRetained();
-    this.core.delayed.restore(delayed);
+    this.core.delayed.reserveIds(delayed);
+    this.onRelease = [() => this.sessions.resume(clients), () => this.core.delayed.restore(delayed)];
+    if (this.options.holdDue !== true) this.releaseDue();
     this.startTimers();
+  }
+
+  releaseDue(): void {
+    const steps = this.onRelease ?? [];
+    this.onRelease = null;
+    for (const step of steps) step();
   }
 
   async stop(_deadlineMs: number): Promise<void> {
@@ -98,6 +108,10 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     this.core.turn.enter();
     for (const client of [...this.connections]) client.disconnect(SERVER_SHUTTING_DOWN, 'the server is shutting down');
     this.core.turn.leave();
+    // Bridges stop next and would miss what comes due from here on: it stays in the store.
+    this.onRelease = null;
+    this.core.delayed.stop();
+    this.sessions.stop();
   }
 
   override setLimits(limits: SessionLimits): void {
@@ -162,6 +176,8 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
 
   /** Makes sessions for clients that have not been here yet. */
   preset(sessions: readonly Preset[]): void {
+    // A restored session may yet turn out to have expired.
+    this.onRelease?.push(() => this.preset(sessions));
     for (const { clientId, subscriptions } of sessions) {
       const stored = subscriptions.map((s) => ({ ...s, subscriptionIdentifier: 0 }));
       this.sessions.preset(clientId, stored, this.options.localAccess);

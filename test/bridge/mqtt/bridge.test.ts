@@ -172,6 +172,23 @@ describe('connecting', () => {
     await call.packet(PINGREQ);
   });
 
+  test('a message that takes longer to transmit than the ping timeout gets through on a later attempt', async () => {
+    const b = bench({ ...FORWARD, resendIntervalMs: 1000, cancelTimeoutMs: 2000 });
+    b.publish('up/x', 'large', 1);
+    for (let attempt = 0; attempt < 2; attempt++) {
+      const call = await b.connected();
+      const { packetId } = await call.publish();
+      await b.clock.advanceAsync(4000);
+      expect(call.closed).toBe(attempt === 0);
+      if (!call.closed) call.ack(PUBACK, packetId);
+    }
+    await b.clock.advanceAsync(500);
+    expect(b.outbox.length).toBe(0);
+    b.publish('up/x', 'with the usual timeout', 1);
+    await b.clock.advanceAsync(4000);
+    expect(b.bridge.status().state).toBe('retrying');
+  });
+
   test('Server Keep Alive of the remote counts [MQTT-3.2.2-21]', async () => {
     const b = bench({ protoVer: 5, keepaliveMs: 600_000 });
     const call = await b.connected({ serverKeepAlive: 4 });
@@ -606,6 +623,19 @@ describe('store and forward', () => {
     expect([b.outbox.length, b.dropped('queue-full')]).toEqual([3, 1]);
   });
 
+  test('a remote that keeps refusing CONNECT counts as away: publishers do not wait for it', async () => {
+    const b = bench({ ...FORWARD, maxSendQueueLen: 1, backoffMaxMs: 1000 });
+    b.publish('up/a', '0', 1);
+    const hold = b.publish('up/a', '1', 1);
+    expect(hold?.open).toBe(true);
+    for (let i = 0; i < 6; i++) {
+      (await b.call()).accept(null, false, 5);
+      await b.clock.advanceAsync(1);
+      await b.clock.advanceAsync(1100);
+    }
+    expect(hold?.open).toBe(false);
+  });
+
   test('a store that takes nothing refuses the publisher', async () => {
     const b = bench(FORWARD, [], true);
     b.spool.accepting = false;
@@ -748,6 +778,18 @@ describe('remote to local', () => {
     expect(call.unread).toBe(0);
     b.broker.holds[0].done();
     expect((await call.packet(PUBACK)).packetId).toBe(7);
+  });
+
+  test('acknowledgements of a remote that has used up the Receive Maximum are still read', async () => {
+    const b = bench({ ...FETCH, ...FORWARD, protoVer: 5, maxRecvQueueLen: 2 });
+    b.broker.holds = [];
+    const call = await b.connected();
+    b.publish('up/a', 'out', 1);
+    for (const packetId of [1, 2]) call.message('down/a', 'in', 1, packetId);
+    await b.broker.until(() => b.broker.holds?.length === 2);
+    call.ack(PUBACK, (await call.publish()).packetId);
+    await b.clock.advanceAsync(10);
+    expect(b.outbox.length).toBe(0);
   });
 
   test('acknowledgements keep the order of the messages [MQTT-4.6.0-2]', async () => {
@@ -1128,6 +1170,33 @@ describe('a session that the remote has kept', () => {
     const [{ packetId }] = removals(third);
     third.send(encodePacket(5, { type: UNSUBACK, packetId, reasonCodes: [0], properties: null }));
     expect(removals(await resume(b, third))).toEqual([]);
+  });
+
+  test.each([
+    [5, []],
+    [3, [SUBSCRIBE, SUBSCRIBE]],
+  ] as const)('is subscribed again only if CONNACK cannot confirm it (version %i)', async (protoVer, expected) => {
+    const b = bench({ ...KEPT, protoVer });
+    const first = await b.connected();
+    for (const _ of KEPT.subscription) await first.grant();
+    const second = await resume(b, first);
+    expect(second.drain().packets.map(({ type }) => type)).toEqual(expected);
+  });
+
+  test('may be an empty one from an attempt whose CONNACK was lost, and is subscribed again', async () => {
+    const b = bench(KEPT);
+    const first = await b.connected();
+    for (const _ of KEPT.subscription) await first.grant();
+    await b.clock.advanceAsync(10);
+    first.drop();
+    await b.state('retrying');
+    await b.clock.advanceAsync(5000);
+    (await b.call()).drop();
+    await b.clock.advanceAsync(10);
+    await b.clock.advanceAsync(5000);
+    const third = await b.connected(null, true);
+    await b.clock.advanceAsync(10);
+    expect(third.drain().packets.map(({ type }) => type)).toEqual([SUBSCRIBE, SUBSCRIBE]);
   });
 
   test('gets the subscriptions again that it had not confirmed', async () => {
