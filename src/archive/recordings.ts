@@ -10,6 +10,8 @@ import type { RecordBatch, Sizes } from './protocol.ts';
 
 /** Topic names kept with their ids. */
 const KNOWN_TOPICS = 50_000;
+/** Longer names are looked up in the file each time. */
+const KNOWN_CHARACTERS = 256;
 /** With more topics than this, messages are read in the order of time and those of other topics are left out. */
 const FEW_TOPICS = 500;
 /** Rows written by one statement. */
@@ -18,7 +20,7 @@ const INSERT_ROWS = 50;
 const READ_ROWS = 2000;
 /** Rows that one question looks at; what is left is told. */
 const LOOKED_AT_ROWS = 200_000;
-/** Bytes of payloads in one answer. */
+/** Bytes of payloads, topics and properties in one answer. */
 const ANSWER_BYTES = 8 << 20;
 const SERIES_TOPICS = 10;
 
@@ -80,9 +82,10 @@ export class Recordings {
         }
         if (rows.length >= limit) return { rows, next: writePosition(position) };
         const { payload, extra } = this.contentOf(id);
-        if (bytes > 0 && bytes + payload.length > ANSWER_BYTES) return { rows, next: writePosition(position) };
+        const size = payload.length + topic.length + extra.length;
+        if (bytes > 0 && bytes + size > ANSWER_BYTES) return { rows, next: writePosition(position) };
         position = { time, id };
-        bytes += payload.length;
+        bytes += size;
         rows.push({ time, topic, qos: flags & 3, retain: (flags & 4) !== 0, payload, extra });
       }
       if (page.length < most) return { rows, next: null };
@@ -131,6 +134,7 @@ export class Recordings {
     const known = this.ids.get(name);
     if (known !== undefined) return known;
     const id = Number((this.findTopic.get([name]) ?? this.addTopic.get([name]))?.[0]);
+    if (name.length > KNOWN_CHARACTERS) return id;
     if (this.ids.size >= KNOWN_TOPICS) this.ids.clear();
     this.ids.set(name, id);
     return id;

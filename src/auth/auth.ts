@@ -148,6 +148,11 @@ export interface Access {
   readonly realm: string;
   /** Whether what let this client in would let it in now: asked for what a client left behind, its will above all. */
   vouches(identity: Identity): boolean;
+  /**
+   * Call when a login begins. The result tells whether its user has been revoked since: a client that still waits for a
+   * quota, a hook or a server has no session that a revocation could close. Absent = users never change.
+   */
+  watchLogin?(username: string | null): (identity: Identity) => boolean;
   readonly authenticator: Authenticator;
   readonly authorizer: Authorizer;
   readonly enhanced: readonly EnhancedMethod[];

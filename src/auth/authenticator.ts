@@ -121,7 +121,9 @@ async function withClaims(
   enrich: NonNullable<Realm['enrich']>,
 ): Promise<AuthResult> {
   if (!result.accepted || result.identity.claims !== null) return result;
-  return { accepted: true, identity: { ...result.identity, claims: await enrich(credentials) } };
+  // Where a certificate names the user, the name in CONNECT is unverified.
+  const claims = await enrich({ ...credentials, username: result.identity.username });
+  return { accepted: true, identity: { ...result.identity, claims } };
 }
 
 /** Asks one source after the other until one knows the user. */

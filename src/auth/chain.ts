@@ -70,6 +70,18 @@ class ListenerAccess implements Access {
     return vouches(this.now(), identity);
   }
 
+  watchLogin(name: string | null): (identity: Identity) => boolean {
+    const before = this.now();
+    // Accounts change within a realm, so the password's mark is taken now.
+    const markIn = ({ users }: Realm): string | null => (name === null ? null : (users?.mark(name) ?? null));
+    const mark = markIn(before);
+    return ({ username, clientId, via }) => {
+      const now = this.now();
+      if (markIn(now) !== mark || (now.accounts?.bar(username, clientId) ?? null) !== null) return true;
+      return (now !== before || via === 'ldap') && revoked(before, now, username, via);
+    };
+  }
+
   get enhanced(): readonly EnhancedMethod[] {
     return this.now().enhanced;
   }

@@ -162,7 +162,8 @@ export class HttpAuth implements UserSource, Rights {
   }
 
   private key(identity: Identity, topic: string, access: string): string {
-    return JSON.stringify([access, identity.clientId, identity.username, identity.remoteAddress, topic]);
+    const { clientId, username, remoteAddress, listener } = identity;
+    return JSON.stringify([access, clientId, username, remoteAddress, listener, topic]);
   }
 
   private may(identity: Identity, topic: string, access: string): Verdict {

@@ -35,6 +35,7 @@
 //   systemerror.ts    What the operating system said, in words
 //   systemtls.ts      The TLS client settings that apply when none are configured
 //   thread.ts         Starts a worker thread from its bundle, or from its TypeScript source in development and tests
+//   tlsfiles.ts       Reads and checks certificates, keys and CA folders, and builds the TLS context of a client
 //   tlsvariables.ts   Names of what a client's TLS and certificate say, as configurations write them: in templates
 //   turn.ts           One write per peer per turn
 //   words.ts          Copies of short pieces between buffers that are used again and again, eight bytes at a time

@@ -1,26 +1,12 @@
 // One POST request after the other to an HTTP service, over connections that stay open. Used by webhook/webhook.ts and
 // tracing/exporter.ts. Bounded in time and in what is read of an answer; nothing is repeated here and nothing is thrown
 // but for TLS files. Knows no event and no span.
+
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
-import { type AgentOptions, Agent as HttpsAgent, request as httpsRequest } from 'node:https';
-import { type ConnectionOptions, createSecureContext, type SecureVersion } from 'node:tls';
+import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import type { Clock } from './clock.ts';
 import { errorText, GatewayError } from './errors.ts';
-import { isPemText } from './pem.ts';
-import { readRegularFile } from './regularfile.ts';
-
-/** Files, or PEM texts, of a client that speaks TLS. */
-export interface PostTls {
-  readonly ca: string | null;
-  readonly cert: string | null;
-  readonly key: string | null;
-  readonly keyPassword: string | null;
-  readonly verify: boolean;
-  readonly serverName: string | null;
-  readonly verifyName?: boolean;
-  readonly minVersion?: SecureVersion | null;
-  readonly ciphers?: string | null;
-}
+import { type ClientTls, httpsOptions } from './tlsfiles.ts';
 
 export interface PostOptions {
   readonly url: string;
@@ -29,7 +15,7 @@ export interface PostOptions {
   readonly connections: number;
   readonly timeoutMs: number;
   /** For https. */
-  readonly tls: PostTls | null;
+  readonly tls: ClientTls | null;
   /** The key of the tls block, for errors. */
   readonly name: string;
 }
@@ -70,7 +56,11 @@ export class Poster {
   async prepare(): Promise<void> {
     if (this.url.protocol !== 'https:') return;
     const { tls, name, connections } = this.options;
-    this.agent = new HttpsAgent({ keepAlive: true, maxSockets: connections, ...(await readTls(tls, name)) });
+    try {
+      this.agent = new HttpsAgent({ keepAlive: true, maxSockets: connections, ...httpsOptions(tls) });
+    } catch (error) {
+      throw new GatewayError('TRANSPORT-TLS', `${name}: ${errorText(error)}`, error);
+    }
   }
 
   /** Calls `done` once, whatever happens. `path` is put behind that of the URL. */
@@ -121,31 +111,6 @@ function below(url: URL, path: string): URL {
   const whole = new URL(url);
   whole.pathname = whole.pathname.replace(/\/$/, '') + path;
   return whole;
-}
-
-/** How an HTTPS client verifies its server, according to a tls block. */
-export function serverCheck({ verify, verifyName, serverName }: PostTls): ConnectionOptions {
-  const check = { rejectUnauthorized: verify, servername: serverName ?? undefined };
-  return verifyName === false ? { ...check, checkServerIdentity: () => undefined } : check;
-}
-
-/** The files of a tls block. */
-async function readTls(tls: PostTls | null, name: string): Promise<AgentOptions> {
-  if (tls === null) return {};
-  const read = async (file: string | null): Promise<Buffer | undefined> => {
-    if (file === null) return undefined;
-    return isPemText(file) ? Buffer.from(file) : readRegularFile(file);
-  };
-  try {
-    const [ca, cert, key] = [await read(tls.ca), await read(tls.cert), await read(tls.key)];
-    const strength = { minVersion: tls.minVersion ?? 'TLSv1.2', ...(tls.ciphers ? { ciphers: tls.ciphers } : {}) };
-    const files = { ca, cert, key, passphrase: tls.keyPassword ?? undefined, ...strength };
-    // Wrong ones are told now, not with the first request.
-    createSecureContext(files);
-    return { ...files, ...serverCheck(tls) };
-  } catch (error) {
-    throw new GatewayError('TRANSPORT-TLS', `${name}: ${errorText(error)}`, error);
-  }
 }
 
 /** Reads the body to its end, so that the connection can be used again. */

@@ -1,5 +1,6 @@
 // REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading. Called by routes.ts.
 // No secret leaves: passwords read "***", keys are named by their file, whoever asks.
+import { holdsPrivateKey } from '../base/pem.ts';
 import { snakeKeys } from '../base/snakekeys.ts';
 import type { ListenerConfig } from '../config/config.ts';
 import { type Answer, CODES, changed, data, fail, isObject, json } from './answer.ts';
@@ -59,15 +60,20 @@ function basic(config: ShownConfig, tree: JsonObject): JsonObject {
   };
 }
 
+/** A path or PEM text, unless it holds a private key. */
+function shownFile(file: string | null = null): string | null {
+  return file !== null && holdsPrivateKey(file) ? MASK : file;
+}
+
 function tlsSection(listener: Listener | undefined): JsonObject {
   const tls: NonNullable<ListenerConfig['tls']> | null = listener?.tls ?? null;
   return {
     enable: tls !== null,
     url: urlOf(listener),
     key_password: masked(tls?.keyPassword ?? null),
-    key: tls?.keyfile ?? null,
-    cert: tls?.certfile ?? null,
-    cacert: tls?.cacertfile ?? null,
+    key: shownFile(tls?.keyfile),
+    cert: shownFile(tls?.certfile),
+    cacert: shownFile(tls?.cacertfile),
     verify_peer: tls?.verifyPeer ?? false,
     fail_if_no_peer_cert: tls?.failIfNoPeerCert ?? false,
   };

@@ -1,6 +1,7 @@
 // Quotas: what the clients of one scope (a client id, a user, a listener, an address) may use together. Built by
 // gateway/ where some are configured; session/ asks it at CONNECT, SUBSCRIBE and PUBLISH of the clients they concern.
 // Scopes are made when somebody comes and forgotten when nothing of them is left; their number is bounded.
+import { boundedKey, brief } from '../base/brief.ts';
 import type { Cell, Metrics } from '../base/metrics.ts';
 import { ownerOf } from '../base/networks.ts';
 import type { Given, QuotaConfig } from '../config/config.ts';
@@ -13,6 +14,8 @@ export type QuotaOptions = Given<QuotaConfig, 'enable'>;
 const MOST_SCOPES = 20_000;
 /** Rows of a view. */
 const SHOWN = 100;
+/** Characters of a client id or user name that a scope keeps for display. */
+const SHOWN_CHARACTERS = 128;
 
 const COUNTER = {
   name: 'tidegate_quota_total',
@@ -137,14 +140,15 @@ class Quota {
   }
 
   scope(whose: Whose, nowMs: number): Scope {
-    const key = keyOf(this.options.per, whose);
+    const owner = keyOf(this.options.per, whose);
+    const key = boundedKey(owner);
     const known = this.scopes.get(key);
     if (known !== undefined) return known;
     // There are too many at once to tell them apart. The sweep of each second makes room.
     const name = this.scopes.size >= MOST_SCOPES ? OTHERS : key;
     let made = this.scopes.get(name);
     if (made === undefined) {
-      made = new Scope(this, name, nowMs);
+      made = new Scope(this, name === OTHERS ? name : brief(owner, SHOWN_CHARACTERS), nowMs);
       this.scopes.set(name, made);
     }
     return made;

@@ -33,6 +33,8 @@ export class Admission {
   /** For CONNACK. */
   authenticationData: Uint8Array | null = null;
   connack: Buffer = NOTHING;
+  /** Whether the user has been revoked since authentication began. */
+  isRevoked: (() => boolean) | null = null;
   private known: Identity | null = null;
   private opening: Opened | null = null;
   /** The step that comes next. */

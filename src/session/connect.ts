@@ -29,6 +29,7 @@ export const CONNECT_STEPS: readonly Step[] = [
   authenticate,
   nameByUsername,
   takeTurnByName,
+  refuseRevoked,
   fitMountPoint,
   ownClientId,
   findRoom,
@@ -75,6 +76,10 @@ function takeTurnByName({ core, identity }: Admission): ReturnType<Step> {
 function authenticate(admission: Admission): ReturnType<Step> {
   const { packet, listener, client } = admission;
   const credentials = credentialsOf(packet, client.connection, listener.name, () => client.isClosed());
+  const isRevoked = listener.access().watchLogin?.(packet.username);
+  // An account is bound to the client id in CONNECT, which nameByUsername may replace.
+  const { clientId } = packet;
+  if (isRevoked !== undefined) admission.isRevoked = () => isRevoked({ ...admission.identity, clientId });
   const method = packet.properties?.authenticationMethod;
   if (method !== undefined) {
     admission.exchangeAuth(method, credentials);
@@ -82,6 +87,11 @@ function authenticate(admission: Admission): ReturnType<Step> {
   }
   const result = listener.access().authenticator.authenticate(credentials);
   return result instanceof Promise ? result.then((known) => judge(admission, known)) : judge(admission, result);
+}
+
+/** No step between this one and `open` may wait. */
+function refuseRevoked({ isRevoked }: Admission): Outcome {
+  return isRevoked?.() ? { reasonCode: NOT_AUTHORIZED, why: 'changed' } : null;
 }
 
 function judge(admission: Admission, result: AuthResult): Outcome {

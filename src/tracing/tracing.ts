@@ -12,8 +12,8 @@
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
-import type { PostTls } from '../base/post.ts';
 import type { Service } from '../base/service.ts';
+import type { ClientTls } from '../base/tlsfiles.ts';
 import type { Given, TracingConfig } from '../config/config.ts';
 import type { Sent } from '../delivery/delivery.ts';
 import type { RouteTracer } from '../router/router.ts';
@@ -21,7 +21,7 @@ import { Exporter } from './exporter.ts';
 import { Sampler } from './sampler.ts';
 
 /** The keys of config/schema/tracing.ts. */
-export type TracingSettings = Given<Omit<TracingConfig, 'tls'>> & { readonly tls: PostTls | null };
+export type TracingSettings = Given<Omit<TracingConfig, 'tls'>> & { readonly tls: ClientTls | null };
 
 export interface TracingParts {
   readonly clock: Clock;

@@ -3,86 +3,19 @@
 // certificate says. Called by tls.ts for both sides. Nothing fails open: a file that holds no certificate, no key or no
 // list is an error, because an empty text would quietly mean "none" or "the system's authorities" to TLS.
 // Source: RFC 2253 (subject), RFC 7468 (PEM), Node's tls.createSecureContext.
-import { constants, createHash, createPrivateKey, randomBytes, X509Certificate } from 'node:crypto';
-import { readdirSync, statSync } from 'node:fs';
-import { join } from 'node:path';
-import type { SecureContext, SecureContextOptions, TLSSocket } from 'node:tls';
+
+import { constants, createHash, randomBytes, type X509Certificate } from 'node:crypto';
+import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { createSecureContext } from 'node:tls';
 import { PSK_CIPHERS, SERVER_CIPHERS } from '../base/ciphers.ts';
-import { errorText, GatewayError } from '../base/errors.ts';
-import { isPemText } from '../base/pem.ts';
+import { errorText } from '../base/errors.ts';
 import { readRegularFile } from '../base/regularfile.ts';
+import { failure, nameOf, readAuthorities, readCertificates, readKey, readText } from '../base/tlsfiles.ts';
 import { PSK_OPTIONS } from './psk.ts';
 import { Revocations } from './revocations.ts';
-import type { PeerCertificate, TlsClientOptions, TlsInfo, TlsServerOptions } from './transport.ts';
+import type { PeerCertificate, TlsInfo, TlsServerOptions } from './transport.ts';
 
-const CERTIFICATE = '-----BEGIN CERTIFICATE-----';
-const CERTIFICATE_END = '-----END CERTIFICATE-----';
 const LIST = '-----BEGIN X509 CRL-----';
-
-/** A PEM text, which may hold a private key, is never part of an error. */
-function failure(file: string, what: string, cause?: unknown): GatewayError {
-  return new GatewayError('TRANSPORT-TLS', `${nameOf(file)}: ${what}`, cause);
-}
-
-function nameOf(file: string): string {
-  return isPemText(file) ? 'PEM text' : file;
-}
-
-function readText(file: string, wanted: string, what: string): string {
-  let text: string;
-  try {
-    text = isPemText(file) ? file : readRegularFile(file).toString('latin1');
-  } catch (error) {
-    throw failure(file, errorText(error), error);
-  }
-  if (!text.includes(wanted)) throw failure(file, `holds no ${what}`);
-  return text;
-}
-
-/** The certificates of a PEM file, each of them readable. */
-export function readCertificates(file: string): string {
-  const text = readText(file, CERTIFICATE, 'certificate');
-  for (let at = text.indexOf(CERTIFICATE); at >= 0; at = text.indexOf(CERTIFICATE, at + 1)) {
-    const end = text.indexOf(CERTIFICATE_END, at);
-    if (end < 0) throw failure(file, 'a certificate is cut off');
-    try {
-      new X509Certificate(text.slice(at, end + CERTIFICATE_END.length));
-    } catch (error) {
-      throw failure(file, `a certificate cannot be read: ${errorText(error)}`, error);
-    }
-  }
-  return text;
-}
-
-/** As OpenSSL looks authorities up in a folder: by the hash of their name. */
-const HASHED = /^[0-9a-f]{8}\.\d{1,4}$/;
-
-/** The authorities of a PEM file, or of a folder of hashed names. */
-function readAuthorities(path: string): string {
-  if (isPemText(path)) return readCertificates(path);
-  let names: string[];
-  try {
-    if (!statSync(path).isDirectory()) return readCertificates(path);
-    names = readdirSync(path);
-  } catch (error) {
-    if (error instanceof GatewayError) throw error;
-    throw failure(path, errorText(error), error);
-  }
-  const hashed = names.filter((name) => HASHED.test(name)).sort();
-  if (hashed.length === 0) throw failure(path, 'holds no certificate under a hashed name; `openssl rehash` makes them');
-  return hashed.map((name) => readCertificates(join(path, name))).join('\n');
-}
-
-function readKey(file: string, passphrase: string | null): string {
-  const text = readText(file, 'PRIVATE KEY-----', 'private key');
-  try {
-    createPrivateKey(passphrase === null ? { key: text } : { key: text, passphrase });
-  } catch (error) {
-    throw failure(file, `the private key cannot be read: ${errorText(error)}`, error);
-  }
-  return text;
-}
 
 /** What a server's context is made of, read and found usable together. Throws TRANSPORT-TLS with the file at fault. */
 export function serverMaterial(options: TlsServerOptions): SecureContextOptions {
@@ -166,27 +99,6 @@ export function revocationsOf(options: TlsServerOptions): Revocations | null {
 /** A certificate that must be there must also be good. */
 export function verifiesPeers(options: TlsServerOptions): boolean {
   return options.verifyPeer || options.failIfNoPeerCert;
-}
-
-/** A client's context; without a CA file the authorities are those of the system's Node. Throws TRANSPORT-TLS. */
-export function clientContext(options: TlsClientOptions): SecureContext {
-  const ca = options.ca === null ? undefined : readAuthorities(options.ca);
-  if ((options.cert === null) !== (options.key === null))
-    throw failure(options.cert ?? options.key ?? '', 'a client certificate needs both cert and key');
-  const cert = options.cert === null ? undefined : readCertificates(options.cert);
-  const key = options.key === null ? undefined : readKey(options.key, options.keyPassword);
-  try {
-    return createSecureContext({
-      cert,
-      key,
-      ca,
-      passphrase: options.keyPassword ?? undefined,
-      minVersion: options.minVersion ?? 'TLSv1.2',
-      ciphers: options.ciphers ?? (options.psk ? PSK_CIPHERS : undefined),
-    });
-  } catch (error) {
-    throw failure(options.cert ?? options.ca ?? '', errorText(error), error);
-  }
 }
 
 /** What a finished handshake has shown. `verified` says whether the peer's certificate counts. */

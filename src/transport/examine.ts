@@ -5,7 +5,7 @@ import type { X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect } from 'node:tls';
 import { errorText, GatewayError } from '../base/errors.ts';
-import { clientContext } from './certificate.ts';
+import { clientContext } from '../base/tlsfiles.ts';
 import type { CertificateFacts, TlsClientOptions } from './transport.ts';
 
 export interface TlsLook {

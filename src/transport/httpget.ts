@@ -3,11 +3,9 @@
 // the reason.
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
-import type { ConnectionOptions } from 'node:tls';
 import { errorText, GatewayError } from '../base/errors.ts';
-import { serverCheck } from '../base/post.ts';
-import { clientContext } from './certificate.ts';
-import type { HttpQuery, TlsClientOptions } from './transport.ts';
+import { httpsOptions } from '../base/tlsfiles.ts';
+import type { HttpQuery } from './transport.ts';
 
 export interface GetAnswer {
   readonly status: number;
@@ -20,16 +18,12 @@ export async function httpGet(url: string, options: HttpQuery): Promise<GetAnswe
   const limit = AbortSignal.timeout(timeoutMs);
   const signal = AbortSignal.any([options.signal, limit]);
   try {
-    const secure = url.startsWith('https:') ? tlsOptions(tls) : {};
+    const secure = url.startsWith('https:') ? httpsOptions(tls) : {};
     return await get(url, { headers: { ...options.headers }, agent: false, ...secure }, options.maxBytes, signal);
   } catch (error) {
     const reason = limit.aborted ? `no answer within ${timeoutMs} ms` : errorText(error);
     throw new GatewayError('TRANSPORT-DIAL', reason, error);
   }
-}
-
-function tlsOptions(tls: TlsClientOptions | null): ConnectionOptions {
-  return tls === null ? {} : { secureContext: clientContext(tls), ...serverCheck(tls) };
 }
 
 function get(url: string, options: RequestOptions, maxBytes: number, signal: AbortSignal): Promise<GetAnswer> {

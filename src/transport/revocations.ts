@@ -65,6 +65,15 @@ export class Revocations {
 
   /** Why a client is refused, or null. `resumed`: the certificates above its own were seen in an earlier handshake. */
   refusal(peer: X509Certificate, resumed: boolean, nowMs: number): string | null {
+    try {
+      return this.judge(peer, resumed, nowMs);
+    } catch {
+      // OpenSSL does not verify extra certificates in a client's chain: they may be BER, or have unreadable keys.
+      return 'tls-bad-certificate';
+    }
+  }
+
+  private judge(peer: X509Certificate, resumed: boolean, nowMs: number): string | null {
     const leaf = certificateOf(peer);
     const sent: Certificate[] = [];
     for (let above = peer.issuerCertificate; above !== undefined; above = above.issuerCertificate) {

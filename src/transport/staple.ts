@@ -4,7 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import { errorText, GatewayError } from '../base/errors.ts';
 import { readRegularFile } from '../base/regularfile.ts';
-import { readCertificates } from './certificate.ts';
+import { readCertificates } from '../base/tlsfiles.ts';
 import { children, type Der, readDer, readTime } from './der.ts';
 import type { TlsServerOptions } from './transport.ts';
 

@@ -7,15 +7,9 @@ import { isIP } from 'node:net';
 import type { ConnectionOptions, SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
 import { checkServerIdentity, connect, createSecureContext, createServer } from 'node:tls';
 import { errorText, GatewayError } from '../base/errors.ts';
+import { clientContext } from '../base/tlsfiles.ts';
 import { Acceptor } from './acceptor.ts';
-import {
-  clientContext,
-  revocationsOf,
-  serverMaterial,
-  sessionContextOf,
-  tlsInfo,
-  verifiesPeers,
-} from './certificate.ts';
+import { revocationsOf, serverMaterial, sessionContextOf, tlsInfo, verifiesPeers } from './certificate.ts';
 import type { Handshake } from './handshake.ts';
 import { pskBytes, readPskFile } from './psk.ts';
 import type { Revocations } from './revocations.ts';

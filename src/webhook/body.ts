@@ -69,14 +69,19 @@ function encodePayload(payload: Uint8Array, encoding: Encoding): string | null {
 }
 
 const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz012345678';
+const NINE = 0x39;
 
-function digit(bits: number): string {
-  return bits < DIGITS.length ? DIGITS[bits] : `9${DIGITS[bits - DIGITS.length]}`;
+function writeDigit(text: Buffer, at: number, bits: number): number {
+  if (bits >= DIGITS.length) text[at++] = NINE;
+  text[at] = DIGITS.charCodeAt(bits % DIGITS.length);
+  return at + 1;
 }
 
 /** The last character holds the 2 or 4 bits that are left, not shifted. */
 export function base62(payload: Uint8Array): string {
-  let text = '';
+  // Appending to a string would take 32 bytes of heap per character.
+  const text = Buffer.allocUnsafe(2 * Math.ceil((payload.length * 8) / 6));
+  let at = 0;
   let bits = 0;
   let count = 0;
   for (const byte of payload) {
@@ -84,9 +89,9 @@ export function base62(payload: Uint8Array): string {
     count += 8;
     while (count >= 6) {
       count -= 6;
-      text += digit((bits >> count) & 63);
+      at = writeDigit(text, at, (bits >> count) & 63);
     }
     bits &= (1 << count) - 1;
   }
-  return count > 0 ? text + digit(bits) : text;
+  return text.toString('latin1', 0, count > 0 ? writeDigit(text, at, bits) : at);
 }

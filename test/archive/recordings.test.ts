@@ -280,3 +280,16 @@ test('a damaged file is set aside and a new one created; a foreign or newer one 
   next.close();
   expect(() => openArchive(newer, false)).toThrow(/newer version/);
 });
+
+test('long topics count towards the size of an answer', () => {
+  const topic = 't'.repeat(60_000);
+  recordings.write(batchOf(Array.from({ length: 200 }, (_, time) => ({ time, topic, payload: '' }))));
+  const page = recordings.messages({ filter: '#', from: 0, to: 200, limit: 200, newestFirst: false, after: null });
+  expect(page.rows.length * topic.length).toBeLessThanOrEqual(8 << 20);
+  expect(found('#', 0, 200, false, 200)).toHaveLength(200);
+});
+
+test('long topics are not held in memory once they are written', () => {
+  recordings.write(batchOf([{ time: 1, topic: 't'.repeat(60_000), payload: '' }]));
+  expect([...Reflect.get(recordings, 'ids').keys()].join().length).toBeLessThan(1000);
+});

@@ -323,3 +323,18 @@ describe('reload', () => {
     expect(await pending).toBe('changed');
   });
 });
+
+it.each([
+  ['deleteClient', true],
+  ['disableClient', true],
+  ['setClientPassword', true],
+  ['enableClient', false],
+])('a login in progress is revoked by %s: %s', async (command, revoked) => {
+  const control = await build({ accountsFile: folder.put('ds.json', '{}') });
+  const run = (command: string) =>
+    control.accounts?.run([{ command, username: 'ann', password: command }], { user: '', remote: '', via: 'http' });
+  await run('createClient');
+  const isRevoked = control.access('tcp').watchLogin?.('ann');
+  await run(command);
+  expect(isRevoked?.(identity('ann', { via: 'users' }))).toBe(revoked);
+});

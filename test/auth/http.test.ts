@@ -476,3 +476,20 @@ async function unhandledDuring(work: () => unknown): Promise<unknown[]> {
   await new Promise(setImmediate);
   return seen;
 }
+
+it('an answer about rights holds only for the listener that it was given for', async () => {
+  const of = await control(http({ cacheTtlMs: 60_000, aclReq: request('/acl', { params: [['port', '%p']] }) }));
+  const may = (listener: string) => of.access(listener).authorizer.publish(identity('u', { listener }), 't', 0, false);
+  expect(await may('ssl')).toBe(true);
+  web.status = 403;
+  expect(await may('tcp')).toBe(false);
+});
+
+it('the superuser request names the user of the certificate, not the one that the client claims', async () => {
+  const options = http({ aclReq: request('/acl'), superReq: request('/super', { params: [['username', '%u']] }) });
+  const of = await control(options, { listeners: new Map([['ssl', { identity: 'cn' }]]) });
+  const peer = { commonName: 'device', subject: 'CN=device', fingerprint: '', pem: '' };
+  const tls = { version: 'TLSv1.3', cipher: '', serverName: null, peer };
+  await of.access('ssl').authenticator.authenticate(credentials('admin', null, { listener: 'ssl', tls }));
+  expect(web.seen.map((seen) => seen.body)).toEqual(['username=device']);
+});

@@ -1,5 +1,8 @@
 // REST: the configuration without secrets, limits at run time, reloading.
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import { readFileSync } from 'node:fs';
+import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { Authority, hasOpenssl } from '../harness/certificates.ts';
+import { testGateway } from '../harness/gateway.ts';
 import { ask } from './request.ts';
 import { ConsoleStage } from './standins.ts';
 
@@ -125,4 +128,22 @@ describe('/reload', () => {
     const reply = await ask(stage.server.port, 'POST', '/api/v4/reload');
     expect([reply.status, reply.json.code, reply.json.problems]).toEqual([400, 108, problems]);
   });
+});
+
+test.skipIf(!hasOpenssl())('a private key given as PEM text is never shown (needs openssl)', async () => {
+  const authority = new Authority();
+  onTestFinished(() => authority.remove());
+  const { key, cert } = authority.issue({ name: 'localhost' });
+  const pem = JSON.stringify(`${readFileSync(cert)}${readFileSync(key)}`);
+  const running = await testGateway(`persistence.enable = false
+listeners.tcp.bind = "127.0.0.1:0"
+listeners.ssl { bind = "127.0.0.1:0", keyfile = ${pem}, certfile = ${pem} }
+http_server { ip_addr = "127.0.0.1", port = 0 }`);
+  onTestFinished(() => running.stop());
+  const address = running.messages.find(({ id }) => id === 'WEB-UP')?.fields?.address;
+  const port = Number(String(address).split(':')[1]);
+  for (const where of ['config', 'configuration', 'certificates']) {
+    const { status, text } = await ask(port, 'GET', `/api/v4/${where}`);
+    expect.soft([where, status, text.includes('PRIVATE KEY')]).toEqual([where, 200, false]);
+  }
 });

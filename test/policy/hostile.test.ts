@@ -65,6 +65,13 @@ test('an empty retained message passes a check only where it clears something', 
 describe('a quota', () => {
   const quotasOf = (keys: string) => new QuotaSet(configOf(`quotas.q { ${keys} }`).quotas, new Metrics());
 
+  test('tells long names apart without keeping them', () => {
+    const quotas = quotasOf('per = client, connects = 1');
+    for (const last of 'aba') quotas.of(identity(null, { clientId: 'c'.repeat(60_000) + last }), 0);
+    expect(quotas.view()[0].scopes).toBe(2);
+    expect(JSON.stringify(quotas.view()).length).toBeLessThan(2000);
+  });
+
   test('with a full table does not search it for each newcomer', () => {
     const quotas = quotasOf('per = client, sessions = 1');
     const enter = (i: number) => quotas.of(identity(null, { clientId: `c${i}` }), 0)[0];

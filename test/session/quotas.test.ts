@@ -1,8 +1,10 @@
 // Quotas by packets, on a clock that stands still: what each limit does to who exceeds it, and that nobody else notices.
+
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Hold, Publication } from '../../src/mqtt/message.ts';
 import { CONNACK, DISCONNECT, PUBACK } from '../../src/mqtt/packet.ts';
 import { type QuotaOptions, QuotaSet } from '../../src/policy/quota.ts';
+import { build, OFF } from '../auth/support.ts';
 import { openRoom, type Room, type RoomClient, type RoomOptions, settled } from '../broker/room.ts';
 
 const NONE: QuotaOptions = {
@@ -176,6 +178,21 @@ describe('connects a second', () => {
     for (const [i, client] of many.entries()) client.connect(`m${i}`);
     expect(await many[7].packet(CONNACK)).toMatchObject({ reasonCode: 0x9f });
     expect(asked).toBe(3);
+  });
+
+  test.each([
+    [true, 0],
+    [false, 0x87],
+  ])('that wait are subject to a reload: allow_anonymous = %s', async (allowAnonymous, reasonCode) => {
+    const control = await build({ allowAnonymous: true });
+    await place([{ per: 'user', connects: 1 }], { control });
+    await room.client('a');
+    const late = room.open();
+    late.connect('b');
+    await settled();
+    await control.reload({ ...OFF, allowAnonymous });
+    await room.advance(1000);
+    expect(await late.packet(CONNACK)).toMatchObject({ reasonCode });
   });
 
   test('of a client id are refused where they do not wait', async () => {

@@ -1,9 +1,12 @@
 // Revocation lists over chains: who is refused, who is not locked out, lists that cannot be used. With OpenSSL's authorities and lists.
+
 import { execFileSync } from 'node:child_process';
+import { X509Certificate } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect, type TLSSocket } from 'node:tls';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { children, readDer } from '../../src/transport/der.ts';
 import { listenTls, type TlsListener } from '../../src/transport/tls.ts';
 import { Door } from '../harness/carrier.ts';
 import { Authority, hasOpenssl, type KeyPair, serverTls } from '../harness/certificates.ts';
@@ -64,6 +67,17 @@ describe.skipIf(!hasOpenssl())('revocation lists over a chain (needs openssl)', 
   it('holds where the client brings the authority along', async () => {
     expect(await verdict(root.ca, plantList, plant.chain(device))).toBe('in');
     expect(await verdict(root.ca, plantList, plant.chain(lost))).toBe('tls-revoked');
+  });
+
+  it('refuses a client that brings along a certificate that is not DER', async () => {
+    const { raw } = new X509Certificate(readFileSync(other.ca));
+    const [signed, algorithm, signature] = children(readDer(raw, 0));
+    // OpenSSL accepts BER's indefinite length and preserves it in the signed part.
+    const indefinite = (...parts: Buffer[]) => Buffer.concat([Buffer.of(0x30, 0x80), ...parts, Buffer.of(0, 0)]);
+    const odd = new X509Certificate(indefinite(indefinite(signed.body), algorithm.whole, signature.whole));
+    const cert = `${lost.cert}.ber`;
+    writeFileSync(cert, `${readFileSync(lost.cert)}${odd}`);
+    expect(await verdict(both, plantList, { key: lost.key, cert })).toBe('tls-bad-certificate');
   });
 
   it('of all authorities refuses what any of them lists', async () => {

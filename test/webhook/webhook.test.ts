@@ -1,9 +1,11 @@
 // Webhooks against a server of the test: bodies, order, bounds, a server that is slow or gone.
+
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { copyFileSync, readFileSync } from 'node:fs';
 import { createServer, type IncomingHttpHeaders, type Server, type ServerResponse } from 'node:http';
 import { createServer as createHttpsServer, type Server as HttpsServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
+import { dirname, join } from 'node:path';
 import type { TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
@@ -308,12 +310,15 @@ describe.skipIf(!hasOpenssl())('a service with TLS (openssl is needed)', () => {
     return { url: `https://localhost:${port}/`, bodies, server };
   }
 
-  test('it is trusted by the authority of the tls block, and shown our certificate', async () => {
+  test.each(['file', 'folder'])('it is trusted by the CA %s, and shown our certificate', async (kind) => {
     const authority = new Authority();
     const { url, bodies, server } = await served(authority);
     const own = authority.issue({ name: 'gateway' });
     const client = { keyPassword: null, verify: true, serverName: 'localhost' };
-    const b = await bench({ url, tls: { ca: authority.ca, cert: own.cert, key: own.key, ...client } });
+    const folder = dirname(authority.ca);
+    copyFileSync(authority.ca, join(folder, '0123abcd.0'));
+    const ca = kind === 'file' ? authority.ca : folder;
+    const b = await bench({ url, tls: { ca, cert: own.cert, key: own.key, ...client } });
     b.broker.publish('a/1', 'x', 0);
     await b.hook.stop(5000);
     expect(bodies).toEqual(['gateway']);
@@ -344,4 +349,11 @@ test('splitting a batch does not use up the retries of its events', async () => 
   for (let i = 0; i < 16; i++) b.broker.publish('a/1', `e${i}`, 0);
   await b.service.until(() => b.service.posts.length >= 6);
   expect(b.service.posts.slice(4, 6).map((post) => post.batch)).toEqual([['e0'], ['e0']]);
+});
+
+test('base62 takes heap in proportion to its text', () => {
+  const payload = Buffer.alloc(6 << 20);
+  const before = process.memoryUsage().heapUsed;
+  const text = base62(payload);
+  expect(process.memoryUsage().heapUsed - before).toBeLessThan(8 * text.length);
 });

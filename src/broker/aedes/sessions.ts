@@ -5,7 +5,7 @@ import type { Access, Credentials, Identity } from '../../auth/auth.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
-import { CLIENT_IDENTIFIER_NOT_VALID } from '../../mqtt/reason.ts';
+import { CLIENT_IDENTIFIER_NOT_VALID, NOT_AUTHORIZED } from '../../mqtt/reason.ts';
 import { foreignOwner } from '../../session/checks.ts';
 import { credentialsOf } from '../../session/connect.ts';
 import type { Core } from '../../session/session.ts';
@@ -78,12 +78,17 @@ export class AedesSessions {
     // A client without an id has been given one by aedes.
     const packet = { ...connect, clientId: client.id };
     const credentials = credentialsOf(packet, connection, listener.name, () => front.destroyed);
+    const isRevoked = listener.access().watchLogin?.(packet.username);
     const decide = (result: Awaited<ReturnType<Access['authenticator']['authenticate']>>): void => {
       if (front.destroyed || this.parts.stopping()) return;
       if (!result.accepted) {
         const code = result.reasonCode === 0x86 || result.reasonCode === 0x87 ? REFUSED : SERVER_UNAVAILABLE;
         this.refused(front, credentials, result.why, result.reasonCode);
         done(refusal(code, ''), false);
+        return;
+      }
+      if (isRevoked?.(result.identity)) {
+        decide({ accepted: false, reasonCode: NOT_AUTHORIZED, why: 'changed' });
         return;
       }
       const known = this.byId.get(client.id);

@@ -2,6 +2,7 @@
 // A Key reads a node into a checked value, knows its default and shows a value, secrets masked. Used by schema*.ts.
 // Problems are collected, never thrown, and never repeat a value that may be a secret.
 
+import { holdsPrivateKey } from '../../base/pem.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { formatDuration, formatSize, parseDuration, parseSize } from '../values.ts';
@@ -47,7 +48,10 @@ function scalar<T, D>(
       return wrong === null ? value : sink.problem(node.at, path, wrong);
     },
     missing: (at, path, sink) => (fallback === undefined ? required(at, path, sink) : fallback),
-    show: (value, mask) => (mask && secret && value !== null && value !== '' ? '***' : (value as TreeValue)),
+    show: (value, mask) => {
+      const hidden = secret ? value !== null && value !== '' : typeof value === 'string' && holdsPrivateKey(value);
+      return mask && hidden ? '***' : (value as TreeValue);
+    },
   };
 }
 

@@ -4,10 +4,10 @@
 // Names, units and meanings are NanoMQ's where NanoMQ has the key; what it has and this gateway does not need is
 // `ignored`.
 
-import { holdsPrivateKey, isPemText } from '../../base/pem.ts';
+import { isPemText } from '../../base/pem.ts';
 import { checkNetwork, checkTopicName, parseAddress } from '../values.ts';
 import { block, group, ignored, list } from './blocks.ts';
-import { digit, duration, flag, int, masked, text, word } from './keys.ts';
+import { digit, duration, flag, int, text, word } from './keys.ts';
 
 /** An address without a path. */
 export function checkBind(value: string): string | null {
@@ -60,7 +60,7 @@ function pem(options: { readonly default: null; readonly text: string; readonly 
     if (!isPemText(value)) return /[\r\n]/.test(value) ? 'a path, or a PEM text expected' : null;
     return value.length <= MAX_PEM ? null : `a PEM text of at most ${MAX_PEM} characters expected`;
   };
-  return masked((value) => (holdsPrivateKey(value) ? '***' : value), text({ ...options, check }));
+  return text({ ...options, check });
 }
 
 /** Either side of TLS: what is spoken at least. */
