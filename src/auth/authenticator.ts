@@ -272,8 +272,7 @@ export class ChainAuthenticator implements Authenticator {
       // Users were reloaded while a hash was computed or a server asked: what holds now decides.
       const now = this.realm();
       if (now !== realm && revoked(realm, now, name, answer.via)) return refuse('changed');
-      // A hook that lets nameless clients in must not clear what their address has tried.
-      if (username !== null || answer.via !== 'hook') this.limits.passed(remoteAddress, username);
+      this.limits.passed(remoteAddress, username);
       return acceptAs(credentials, realm, answer);
     }
     const result = answer.kind === 'unknown' ? unknown(true) : refuse(answer.why, answer.reasonCode);

@@ -84,8 +84,8 @@ export class FailureLimits {
       this.count(this.users, boundedKey(username), perUser, { username: shown(username) });
   }
 
+  /** The address keeps its count: otherwise the holder of one account could guess at all others without limit. */
   passed(address: string, username: string | null): void {
-    this.addresses.delete(address);
     if (username === null) return;
     this.pairs.delete(pairKey(address, username));
     if (this.options === null || this.options.perUser === 0) return;

@@ -35,6 +35,11 @@ function get(url: string, options: RequestOptions, maxBytes: number, signal: Abo
       }, reject);
     });
     request.once('error', reject);
+    // Without a listener, Node ends such a request with neither a response nor an error.
+    request.once('upgrade', (_, socket) => {
+      socket.destroy();
+      reject(new Error('the server switches protocols'));
+    });
     request.end();
   });
 }

@@ -56,12 +56,12 @@ describe('failure limits', () => {
     expect(set.locked('10.0.0.1', null)).toBe(false);
   });
 
-  it('forget failures of an address after a success', () => {
+  it('keep the failures of an address after a success, so that one account buys no guesses at others', () => {
     const { limits: set } = limits();
     fail(set, 2, '10.0.0.1');
     set.passed('10.0.0.1', 'u');
     fail(set, 2, '10.0.0.1', 'v');
-    expect(set.locked('10.0.0.1', null)).toBe(false);
+    expect(set.locked('10.0.0.1', null)).toBe(true);
   });
 
   it('never lock an exempt address', () => {

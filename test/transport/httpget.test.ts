@@ -43,6 +43,11 @@ it('gives status, headers in lower case and body', async () => {
   expect([answer.status, answer.headers.etag, answer.body.toString()]).toEqual([203, '"x"', '/p?q=1 b']);
 });
 
+it('fails when the server switches protocols unasked', async () => {
+  const url = await serve((_, response) => response.writeHead(101, { connection: 'upgrade', upgrade: 'x' }).end());
+  await expect(httpGet(url, options())).rejects.toThrow('switches protocols');
+}, 5000);
+
 it('does not follow a redirect', async () => {
   const url = await serve((_, response) => response.writeHead(302, { location: 'http://192.0.2.1/' }).end());
   expect((await httpGet(url, options())).status).toBe(302);

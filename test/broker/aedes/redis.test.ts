@@ -114,6 +114,8 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
 
   test('a client that connects elsewhere is closed where it was', async () => {
     const first = await a.client('s', KEEP);
+    // If the notices of two connections cross, aedes closes both (docs/broker-engines.md).
+    await until(() => [...b.broker.clients()].some(({ connected }) => connected));
     const second = await b.client('s', KEEP);
     expect(await first.untilClosed()).toEqual([]);
     expect(await second.messages()).toEqual([]);
