@@ -4,15 +4,40 @@
 import { randomUUID } from 'node:crypto';
 
 /** Integers of this many digits may be past 2^53. */
-const LONG = /[0-9]{16}/;
-const LONG_INTEGER = /^-?[0-9]{16,}$/;
+const LONG = /(?<![0-9])[0-9]{16}/;
+const LONG_INTEGER = /^-?[0-9]{16,20}$/;
 /** Strings and numbers of a text that is known to be JSON: tokens end where they should, so this is linear. */
-const TOKEN = /"(?:[^"\\]|\\.)*"|-?[0-9]+(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/g;
+const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?[0-9]+(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/g;
 const MOST = 2n ** 64n;
 const LEAST = -(2n ** 63n);
 
 /** Digits of an integer that may be past 2^53. */
 const LONG_DIGITS = 16;
+
+/** Values of a stranger's JSON that are read unless configured otherwise: the costliest take a microsecond each. */
+export const MOST_VALUES = 20_000;
+
+/**
+ * Whether a JSON array or object in UTF-8 holds more than `most` values, at any depth. Names count as values, and so
+ * does the inside of an empty one. False for any other text. O(n), and builds nothing.
+ */
+export function hasMoreValues(bytes: Uint8Array, most = MOST_VALUES): boolean {
+  if (bytes.length <= most) return false;
+  let count = 0;
+  for (let i = 0; i < bytes.length && count <= most; i++) {
+    const byte = bytes[i];
+    if (byte === 0x5b || byte === 0x7b) count++;
+    else if (count === 0 && byte > 0x20) return false;
+    else if (byte === 0x2c || byte === 0x3a) count++;
+    else if (byte === 0x22) for (i++; i < bytes.length && bytes[i] !== 0x22; i++) if (bytes[i] === 0x5c) i++;
+  }
+  return count > most;
+}
+
+/** Like join(','), which would copy a long text once for each level that it is nested in. */
+export function withCommas(parts: readonly string[]): string {
+  return parts.length === 0 ? '' : parts.reduce((all, part) => `${all},${part}`);
+}
 
 /** Whether so many digits stand in a row in a JSON text's UTF-8 bytes: for short texts quicker than a pattern. */
 export function mayHoldLongInteger(bytes: Uint8Array): boolean {
@@ -90,7 +115,7 @@ function quote(text: string): string {
 }
 
 function writeObject(value: object): string {
-  if (Array.isArray(value)) return `[${value.map(writeJson).join(',')}]`;
+  if (Array.isArray(value)) return `[${withCommas(value.map(writeJson))}]`;
   if (value instanceof Uint8Array) return JSON.stringify(Buffer.from(value).toString('base64'));
   if (value instanceof Date) return JSON.stringify(value.toISOString());
   if (value instanceof Map)
@@ -100,9 +125,7 @@ function writeObject(value: object): string {
     const plain: unknown = value.valueOf();
     return typeof plain === 'bigint' ? String(plain) : JSON.stringify(String(value));
   }
-  return `{${Object.entries(value)
-    .map(([key, item]) => `${JSON.stringify(key)}:${writeJson(item)}`)
-    .join(',')}}`;
+  return `{${withCommas(Object.entries(value).map(([key, item]) => `${quote(key)}:${writeJson(item)}`))}}`;
 }
 
 /** The value below `path`, which names own fields and array positions; undefined where there is none. */

@@ -20,6 +20,7 @@ export const KINDS = [
   'http',
   'recording',
   'sparkplug',
+  'rules',
 ] as const;
 export type Kind = (typeof KINDS)[number];
 

@@ -4,7 +4,7 @@
 //
 //   | 0A CE | trace id, 16 bytes | span id, 8 bytes |       00-<trace id, 32 hex>-<span id, 16 hex>-01
 import { randomBytes } from 'node:crypto';
-import { parseJson } from '../base/json.ts';
+import { hasMoreValues, parseJson } from '../base/json.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { traceOf, traceparentOf, withTraceparent } from '../mqtt/traceparent.ts';
 import type { TraceForm } from './bridge.ts';
@@ -67,5 +67,6 @@ export class Traced {
 /** The JSON of a payload, a trace header in front of it left out; undefined where it is none. */
 export function jsonOf(bytes: Uint8Array, start: number, end: number): unknown {
   const from = hasTrace(bytes, start, end) ? start + TRACE_BYTES : start;
-  return parseJson(Buffer.from(bytes.buffer, bytes.byteOffset + from, end - from).toString());
+  const payload = Buffer.from(bytes.buffer, bytes.byteOffset + from, end - from);
+  return hasMoreValues(payload) ? undefined : parseJson(payload.toString());
 }

@@ -6,6 +6,7 @@ import type { IncomingHttpHeaders, IncomingMessage, RequestListener, ServerRespo
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { errorText } from '../base/errors.ts';
+import { hasMoreValues, MOST_VALUES } from '../base/json.ts';
 import { ownerOf } from '../base/networks.ts';
 import { type Answer, fail } from './answer.ts';
 import { type BodyFault, bodyLimit, discardBody, parseJson, readBody } from './body.ts';
@@ -242,6 +243,8 @@ export class App {
       if (bytes === 'slow') return fail('slow');
       if (bytes === 'gone') return fail('json', 'the connection ended before the body did');
       if (bytes.length > 0 || route.body === 'json') {
+        if (caller.role === 'viewer' && hasMoreValues(bytes))
+          return fail('tooLarge', `more than ${MOST_VALUES} JSON values`);
         const parsed = parseJson(bytes);
         if ('problem' in parsed) return fail('json', parsed.problem);
         body = parsed.value;

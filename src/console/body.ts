@@ -10,6 +10,8 @@ import type { HttpSettings, Json } from './console.ts';
  */
 const DISCARD_MS = 2000;
 const DISCARD_BYTES = 64 * 1024 * 1024;
+/** Each piece of a body costs time and memory, however small: this many, and one more for each 256 bytes. */
+const MOST_PIECES = 4096;
 /** Nesting of JSON that is looked into: no document of the API comes near. */
 const MAX_DEPTH = 64;
 
@@ -65,7 +67,7 @@ export function readBody(
     };
     const onData = (chunk: Buffer): void => {
       bytes += chunk.length;
-      if (bytes > limit) settle('too-large');
+      if (bytes > limit || isSplintered(chunks.length, bytes)) settle('too-large');
       else if (!room(chunk.length)) settle('no-memory');
       else chunks.push(chunk);
     };
@@ -75,14 +77,19 @@ export function readBody(
   });
 }
 
+function isSplintered(pieces: number, bytes: number): boolean {
+  return pieces > MOST_PIECES + bytes / 256;
+}
+
 /** Throws away what is left of a body; a peer that sends on and on loses its connection. */
 export function discardBody(incoming: IncomingMessage, clock: Clock): void {
   if (incoming.complete || incoming.destroyed) return;
   let bytes = 0;
+  let pieces = 0;
   const timer = clock.after(DISCARD_MS, () => incoming.socket.destroy());
   incoming.on('data', (chunk: Buffer) => {
     bytes += chunk.length;
-    if (bytes > DISCARD_BYTES) incoming.socket.destroy();
+    if (bytes > DISCARD_BYTES || isSplintered(++pieces, bytes)) incoming.socket.destroy();
   });
   incoming.on('end', () => timer.cancel());
   incoming.on('close', () => timer.cancel());

@@ -42,6 +42,7 @@
 //   passwords.ts       Compares the passwords people send with those that are configured, plain or hashed
 //   pastapi.ts         REST: figures over time, and what happened
 //   pastcontrol.ts     What is kept of the past as REST and console ask for it: figures, events
+//   pipelining.ts      Pipelined HTTP requests (RFC 9112 section 9.3.2)
 //   probeapi.ts        REST: tests whether a bridge reaches its other side, before or after it is added
 //   process.ts         Metrics of the process itself: memory, processor time, event-loop lag, file descriptors, uptime
 //   proxyapi.ts        REST: the proxy's upstream pools, and taking a server out of its pool for maintenance

@@ -17,7 +17,8 @@ import type { ConsoleOptions, HttpSettings } from './console.ts';
 import { ControlSocket } from './controlsocket.ts';
 import { EventFeed } from './events.ts';
 import { LoginFile } from './keptlogins.ts';
-import { addressText, Listening, oneAtATime, SERVER_OPTIONS } from './listening.ts';
+import { addressText, Listening, SERVER_OPTIONS } from './listening.ts';
+import { oneAtATime } from './pipelining.ts';
 import type { ProcessMetrics } from './process.ts';
 import type { ApiRoute } from './route.ts';
 import { allRoutes } from './routes.ts';
@@ -114,7 +115,9 @@ export class HttpServer implements Service {
   }
 
   private async tlsServer(tls: TlsServerOptions, listener: RequestListener): Promise<TlsServer> {
-    const server = createTlsServer({ ...SERVER_OPTIONS, ...(await this.readTls(tls)).options }, listener);
+    const context = await this.readTls(tls);
+    const server = createTlsServer({ ...SERVER_OPTIONS, ...context.options }, listener);
+    context.paceHandshakes(server);
     server.on('secureConnection', (socket) => this.https?.admits(socket) || socket.destroy());
     return server.on('OCSPRequest', (certificate, issuer, done) =>
       this.https?.staple(certificate, issuer, done as Parameters<HttpsContext['staple']>[2]),

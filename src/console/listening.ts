@@ -1,10 +1,11 @@
 // A node:http or node:https server that is bound: limits of every HTTP server of the gateway, binding, and an end that
 // does not wait for peers who say nothing. Used by http.ts and metricsserver.ts.
-import type { RequestListener, Server } from 'node:http';
+import type { Server } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { GatewayError } from '../base/errors.ts';
 import { listenErrorText } from '../base/systemerror.ts';
+import { CountedResponse, oneAtATime } from './pipelining.ts';
 
 /**
  * In Node's terms: bytes of request line and headers (more is 431), time for the head, for the whole request, between
@@ -17,6 +18,7 @@ export const SERVER_OPTIONS = {
   keepAliveTimeout: 10_000,
   connectionsCheckingInterval: 5000,
   insecureHTTPParser: false,
+  ServerResponse: CountedResponse,
 } as const;
 
 /** "127.0.0.1:8081", "[::1]:8081". */
@@ -27,31 +29,6 @@ export function addressText(host: string, port: number): string {
 /** The name of a connection's other end: the same for a TLS socket and the one below it. */
 function peerKey({ remoteAddress, remotePort }: Socket): string {
   return addressText(remoteAddress ?? '', remotePort ?? 0);
-}
-
-/** Pipelined requests that may wait on one connection. Node.js itself sets no limit while they are unanswered. */
-const MAX_PIPELINED = 64;
-
-/**
- * Passes a pipelined request on only once the responses before it are sent. A response that is still queued when its
- * connection ends never emits 'close', so anything acquired for it would leak.
- */
-export function oneAtATime(listener: RequestListener): RequestListener {
-  const queues = new WeakMap<Socket, { length: number }>();
-  return (incoming, outgoing) => {
-    const { socket } = incoming;
-    if (outgoing.socket !== null) {
-      listener(incoming, outgoing);
-      return;
-    }
-    const queue = queues.get(socket) ?? { length: 0 };
-    queues.set(socket, queue);
-    if (++queue.length > MAX_PIPELINED) socket.destroy();
-    outgoing.once('socket', () => {
-      queue.length--;
-      if (!socket.destroyed) listener(incoming, outgoing);
-    });
-  };
 }
 
 export class Listening {

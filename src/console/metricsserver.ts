@@ -9,9 +9,11 @@ import type { Service } from '../base/service.ts';
 import { WebAccess } from './access.ts';
 import { type Answer, fail } from './answer.ts';
 import { send } from './app.ts';
+import { discardBody } from './body.ts';
 import type { HttpSettings, MatchesHash, MetricsSettings } from './console.ts';
 import { addressText, Listening, SERVER_OPTIONS } from './listening.ts';
 import { PROMETHEUS_TYPE, renderMetrics } from './metrics.ts';
+import { oneAtATime } from './pipelining.ts';
 
 /** Scrapers keep one connection each. */
 const MAX_CONNECTIONS = 64;
@@ -52,10 +54,13 @@ export class MetricsServer implements Service {
 
   async start(): Promise<void> {
     const { host, port } = this.options.settings();
-    const server = createServer(SERVER_OPTIONS, (incoming, outgoing) => {
-      outgoing.on('error', () => {});
-      void this.answer(incoming).then((answer) => this.finish(answer, incoming, outgoing));
-    });
+    const server = createServer(
+      SERVER_OPTIONS,
+      oneAtATime((incoming, outgoing) => {
+        outgoing.on('error', () => {});
+        void this.answer(incoming).then((answer) => this.finish(answer, incoming, outgoing));
+      }),
+    );
     this.listening = await Listening.open(server, host, port, 'metrics', MAX_CONNECTIONS);
     this.options.log('info', 'WEB-UP', { address: this.address, metrics: true });
   }
@@ -84,6 +89,7 @@ export class MetricsServer implements Service {
   private finish(answer: Answer, incoming: IncomingMessage, outgoing: ServerResponse): void {
     // Nobody has a reason to send a body here.
     if (!incoming.complete) outgoing.shouldKeepAlive = false;
+    discardBody(incoming, this.options.clock);
     send(outgoing, answer, null);
   }
 }

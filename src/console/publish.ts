@@ -2,6 +2,7 @@
 // broker as an internal client; at QoS 1 and 2 the answer waits until the message is accepted for good. Source: NanoMQ
 // 0.25 REST API, "Publish message"; MQTT 5.0 sections 3.3.2.1 (Topic Name) and 3.3.2.3 (properties).
 
+import { setImmediate as nextRound } from 'node:timers/promises';
 import { strictBase64 } from '../base/base64.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Broker, PublishOutcome } from '../broker/broker.ts';
@@ -18,6 +19,8 @@ const CLIENT_ID = 'tidegate-http';
 /** Topics of one call, and calls of one batch. */
 const MAX_TOPICS = 1000;
 const MAX_BATCH = 1000;
+/** A batch lets others use the event loop after this long. */
+const SLICE_MS = 4;
 /** Bytes of a Topic Name [MQTT-4.7.3-3]. */
 const MAX_TOPIC_BYTES = 65535;
 /** How long an answer waits for a slow bridge or disk before it says that it does not know. */
@@ -235,7 +238,12 @@ async function publishBatch({ broker, clock }: ConsoleOptions, call: Call): Prom
   const entries: readonly Json[] = call.body;
   if (entries.length > MAX_BATCH) return fail('value', `more than ${MAX_BATCH} messages`);
   const results: Json[] = [];
+  let beganMs = clock.mono();
   for (const [index, entry] of entries.entries()) {
+    if (clock.mono() - beganMs > SLICE_MS) {
+      await nextRound();
+      beganMs = clock.mono();
+    }
     const request = readRequest(entry);
     const failure =
       'problem' in request ? request.problem : await publish(broker, clock, request.value, call.caller.username);

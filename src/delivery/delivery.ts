@@ -235,7 +235,7 @@ export interface SessionOutbox extends Receiver {
   restore(messages: readonly StoredMessage[]): void;
   /** Sends what waits while there is room. */
   pump(): void;
-  deliverBacklog(backlog: Backlog): void;
+  deliverBacklog(backlog: Backlog, now?: boolean): void;
   /** The filter is subscribed no more: stored messages still owed for it are not sent. */
   dropBacklog(filter: string): void;
 }

@@ -158,14 +158,14 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   /** Sends what a new subscription is owed of stored messages, as fast as the client takes them. */
-  deliverBacklog(backlog: Backlog): void {
+  deliverBacklog(backlog: Backlog, now = true): void {
     this.backlogs ??= new Backlogs(
       (go) => this.owner.later(go),
       () => this.pump(),
       (bytes) => this.tally.weigh(bytes),
     );
     this.backlogs.add(backlog);
-    this.pump();
+    if (now) this.pump();
   }
 
   dropBacklog(filter: string): void {

@@ -333,6 +333,7 @@ export class Gateway implements Service {
   private async startRules(config: Config, broker: Engine): Promise<RulesControl> {
     const { log, metrics, turn, taps } = this;
     const rules = new RulesControl({
+      ledger: this.ledger,
       broker,
       bridges: () => this.supervisor,
       taps,

@@ -1,7 +1,9 @@
 // Rules as the gateway has them: the engine, loaded when the first rule is configured, between the broker, NNG bridges
 // and the webhook. Made by gateway.ts; running.ts has it check a configuration before it is taken, REST and console ask
 // it for what runs and for trials.
+
 import type { Clock } from '../base/clock.ts';
+import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Turn } from '../base/turn.ts';
@@ -32,6 +34,7 @@ export interface RuleWiringParts {
   readonly turn: Turn;
   readonly log: Log;
   readonly metrics: Metrics;
+  readonly ledger: Ledger;
   readonly keeper: ChangeWriter;
 }
 
@@ -166,7 +169,7 @@ export class RulesControl implements RuleControl {
   private async load(): Promise<Rules> {
     if (this.engine !== null) return this.engine;
     const { Rules: Engine } = await import('../rules/engine.ts');
-    const { broker, clock, turn, log, metrics, bridges, taps, webhook, decoder } = this.parts;
+    const { broker, clock, turn, log, metrics, ledger, bridges, taps, webhook, decoder } = this.parts;
     const targets: ConstructorParameters<typeof Engine>[0]['targets'] = {
       nng: (name, output) => bridges()?.inject(name, output, output.qos) ?? false,
       webhook: (output) => {
@@ -176,7 +179,7 @@ export class RulesControl implements RuleControl {
       },
       tap: (name, taker) => taps.add(name, taker),
     };
-    this.engine ??= new Engine({ broker, clock, turn, log, metrics, targets, decoder });
+    this.engine ??= new Engine({ broker, clock, turn, log, metrics, ledger, targets, decoder });
     return this.engine;
   }
 }

@@ -7,6 +7,8 @@ import { Ajv, type Options } from 'ajv';
 import { Ajv2019 } from 'ajv/dist/2019.js';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { errorText } from '../base/errors.ts';
+import { MOST_VALUES, withCommas } from '../base/json.ts';
+import { StepBudget } from '../base/linearpattern.ts';
 import { compilePattern } from '../config/pattern.ts';
 import type { SchemaCheck } from './payload.ts';
 
@@ -55,15 +57,14 @@ const OPTIONS: Options = {
   ownProperties: true,
   logger: false,
   formats: FORMATS,
-  code: { regExp: Object.assign((pattern: string) => linear(pattern), { code: 'linear' }) },
 };
 
 /** One text for all forms of the same value: keys in one order. */
 function canonical(value: unknown): string {
-  if (Array.isArray(value)) return `[${value.map(canonical).join(',')}]`;
+  if (Array.isArray(value)) return `[${withCommas(value.map(canonical))}]`;
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
   const members = Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1));
-  return `{${members.map(([key, inner]) => `${JSON.stringify(key)}:${canonical(inner)}`).join(',')}}`;
+  return `{${withCommas(members.map(([key, inner]) => `${JSON.stringify(key)}:${canonical(inner)}`))}}`;
 }
 
 function allDifferent(items: readonly unknown[]): boolean {
@@ -76,10 +77,12 @@ function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-function engineFor(schema: Readonly<Record<string, unknown>>): Ajv {
+function engineFor(schema: Readonly<Record<string, unknown>>, steps: StepBudget): Ajv {
+  const regExp = Object.assign((pattern: string) => steps.share(linear(pattern)), { code: 'linear' });
+  const options = { ...OPTIONS, code: { regExp } };
   const { $schema: dialect } = schema;
-  if (typeof dialect === 'string' && dialect.includes('draft-07')) return new Ajv(OPTIONS);
-  return typeof dialect === 'string' && dialect.includes('2019-09') ? new Ajv2019(OPTIONS) : new Ajv2020(OPTIONS);
+  if (typeof dialect === 'string' && dialect.includes('draft-07')) return new Ajv(options);
+  return typeof dialect === 'string' && dialect.includes('2019-09') ? new Ajv2019(options) : new Ajv2020(options);
 }
 
 /** The check of a schema, or what is wrong with it. */
@@ -95,7 +98,8 @@ export function compileSchema(text: string): SchemaCheck | string {
   if (!isObject(schema)) return 'a schema must be a JSON object';
   if ('$async' in schema) return 'asynchronous schemas are not supported';
   try {
-    const engine = engineFor(schema);
+    const steps = new StepBudget();
+    const engine = engineFor(schema, steps);
     engine.removeKeyword('uniqueItems');
     engine.addKeyword({
       keyword: 'uniqueItems',
@@ -104,7 +108,8 @@ export function compileSchema(text: string): SchemaCheck | string {
       validate: (unique: boolean, items: readonly unknown[]) => !unique || allDifferent(items),
     });
     const validate = engine.compile(schema);
-    return (value) => {
+    return (value, maxValues = MOST_VALUES) => {
+      steps.renew(maxValues);
       try {
         return validate(value) === true;
       } catch {

@@ -2,13 +2,14 @@
 // each said what. Built by gateway/; topics.ts finds the checks of a topic. A payload is bounded in bytes before it is
 // looked at. Schemas are compiled by jsonschema.ts, which is loaded only where there are some.
 import { isUtf8 } from 'node:buffer';
+import { hasMoreValues } from '../base/json.ts';
 import type { Cell, Metrics } from '../base/metrics.ts';
 import type { ValidationConfig } from '../config/config.ts';
 import { matches } from '../mqtt/topic.ts';
 import type { PayloadChecks, PayloadVerdict } from './policy.ts';
 
 /** True when a value is as a schema wants it; never throws. */
-export type SchemaCheck = (value: unknown) => boolean;
+export type SchemaCheck = (value: unknown, maxValues?: number) => boolean;
 
 export type PayloadRuleOptions = Omit<ValidationConfig, 'enable' | 'schema' | 'source'> & {
   /** Only with content json. */
@@ -46,15 +47,16 @@ class Rule {
   }
 
   private fits(payload: Uint8Array): boolean {
-    const { content, schema, maxSize } = this.options;
+    const { content, schema, maxSize, maxValues } = this.options;
     if (maxSize > 0 && payload.length > maxSize) return false;
     if (content === 'any') return true;
     if (!isUtf8(payload)) return false;
     if (content === 'utf8') return true;
+    if (hasMoreValues(payload, maxValues)) return false;
     try {
       const text = Buffer.from(payload.buffer, payload.byteOffset, payload.length).toString();
       const value: unknown = JSON.parse(text);
-      return schema === null || schema(value);
+      return schema === null || schema(value, maxValues);
     } catch {
       return false;
     }

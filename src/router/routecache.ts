@@ -69,11 +69,9 @@ export class RouteCache {
 
   /** Empties and forgets what does not hold any more. O(routes) after a change, else O(routes not kept). */
   sweep(version: number): void {
-    this.loose = this.loose.filter((reference) => {
-      const route = reference.deref();
-      if (route !== undefined && route.version !== version) empty(route);
-      return route?.version === version;
-    });
+    const { loose } = this;
+    this.loose = [];
+    this.sweepLoose(loose, version);
     if (this.sweptVersion === version) return;
     this.sweptVersion = version;
     for (const [topic, route] of this.routes) {
@@ -82,6 +80,16 @@ export class RouteCache {
       this.routes.delete(topic);
       empty(route);
     }
+  }
+
+  /** A stream of new topics leaves these by the million, so each round of the event loop takes a part. */
+  private sweepLoose(loose: WeakRef<FoundRoute>[], version: number): void {
+    for (const reference of loose.splice(-ROUTES)) {
+      const route = reference.deref();
+      if (route?.version === version) this.loose.push(reference);
+      else if (route !== undefined) empty(route);
+    }
+    if (loose.length > 0) setImmediate(() => this.sweepLoose(loose, version));
   }
 
   private clear(): void {

@@ -17,7 +17,7 @@ import { COMMANDS, TopicCounts } from './topics.ts';
 import { NODE_BYTES, SubscriptionTrie } from './trie.ts';
 
 /** One subscription beside its filter: as the session has it, as the router has it, an entry in a map of each. */
-const SUBSCRIPTION_BYTES = 5 * OBJECT_BYTES + 2 * ENTRY_BYTES;
+const SUBSCRIPTION_BYTES = 2 * OBJECT_BYTES + 2 * ENTRY_BYTES;
 /** What a shared one costs more: its part of the group. */
 const SHARED_BYTES = 2 * (MAP_BYTES + OBJECT_BYTES);
 
@@ -79,14 +79,14 @@ export class Routes implements Router {
       const { shareName, filter } = request;
       const group = this.trie.group(shareName, filter, () => new SharedGroup(shareName, filter));
       const before = group.members.get(request.receiver);
-      group.add({ ...request, order: before?.order ?? this.nextOrder++ });
+      group.add(ranked(request, before?.order ?? this.nextOrder++));
       if (before === undefined) {
         this.sharedCount++;
         this.subscribedBytes += subscriptionBytes(request.topicFilter);
       }
       return before !== undefined;
     }
-    const subscription = { ...request, order: this.nextOrder++ };
+    const subscription = ranked(request, this.nextOrder++);
     const before = this.trie.add(subscription);
     if (before === undefined) {
       this.subscriptionCount++;
@@ -378,4 +378,22 @@ function forPublisher(target: Target, publication: Publication): Target | null {
 
 function needsStore(target: Target | null, publication: Publication): boolean {
   return target !== null && target.qos > 0 && publication.qos > 0 && target.receiver.stores;
+}
+
+/** Written out: a spread with one more field may give each subscription an object shape of its own. */
+function ranked(request: Omit<Subscription, 'order'>, order: number): Subscription {
+  const { topicFilter, filter, shareName, receiver, qos, noLocal, retainAsPublished, retainHandling } = request;
+  const { subscriptionIdentifier } = request;
+  return {
+    topicFilter,
+    filter,
+    shareName,
+    receiver,
+    qos,
+    noLocal,
+    retainAsPublished,
+    retainHandling,
+    subscriptionIdentifier,
+    order,
+  };
 }

@@ -1,7 +1,9 @@
 // Rules on the broker: each one subscribes to its filters, so topics without rules never meet it; what comes out goes
 // to its target. Loaded and made by gateway/ when the first rule is configured. One message through one rule is
 // transform.ts; loops are ended by chain.ts.
+
 import type { Clock } from '../base/clock.ts';
+import type { Ledger } from '../base/ledger.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Turn } from '../base/turn.ts';
@@ -20,6 +22,7 @@ export interface RulesParts {
   readonly turn: Turn;
   readonly log: Log;
   readonly metrics: Metrics;
+  readonly ledger?: Ledger;
   readonly targets: RuleTargets;
   readonly decoder?: PayloadDecoder | null;
 }
@@ -55,6 +58,7 @@ export class Rules {
   constructor(parts: RulesParts) {
     this.parts = parts;
     this.compiler = new Compiler(parts.decoder);
+    parts.ledger?.watch('rules', () => [...this.running.values()].reduce((sum, rule) => sum + rule.bytes, 0));
     this.chains = new Chains(parts.broker);
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
   }

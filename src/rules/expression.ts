@@ -4,9 +4,11 @@
 // round(), millis() and json() are there. Bounds: length and size of an expression; comprehensions by the largest list
 // of the message; regular expressions run in linear time. Source: the language definition of cel-spec; docs/rules.md.
 import { Environment, type ParseResult } from '@marcbachmann/cel-js';
-import { writeJson } from '../base/json.ts';
+import { MOST_VALUES, writeJson } from '../base/json.ts';
+import { StepBudget } from '../base/linearpattern.ts';
 import { compilePattern } from '../config/pattern.ts';
 import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode } from './loopcost.ts';
+import { LoopErrors } from './looperrors.ts';
 
 const LONGEST_SOURCE = 4096;
 const LIMITS = { maxAstNodes: 1000, maxDepth: 48, maxListElements: 200, maxMapEntries: 200, maxCallArguments: 16 };
@@ -34,7 +36,7 @@ export interface Expression {
   /** How deep comprehensions stand in each other; 0 = none. */
   readonly loops: number;
   /** The value; throws Error with one line that says what is wrong with this message. */
-  evaluate(scope: Scope): unknown;
+  evaluate(scope: Scope, maxValues?: number): unknown;
 }
 
 /** What is known of a tree once it has been looked through. */
@@ -53,6 +55,8 @@ const LINEAR = 'matchesInLinearTime';
 export class Expressions {
   private readonly environment: Environment;
   private readonly patterns = new Map<string, RegExp>();
+  private readonly errors = new LoopErrors();
+  private readonly steps = new StepBudget();
 
   constructor() {
     this.environment = new Environment({
@@ -88,7 +92,7 @@ export class Expressions {
       if (typeof found === 'string') return found;
       const checked = parsed.check();
       if (!checked.valid) return firstLine(checked.error);
-      return expressionOf(source, parsed, found);
+      return expressionOf(source, parsed, found, this.errors, this.steps);
     } catch (error) {
       return firstLine(error);
     }
@@ -115,6 +119,7 @@ export class Expressions {
       if (op === 'id') names.add(String(args));
       if (op === 'id' && args === PAYLOAD) whole = true;
       if (op === 'map' && hasPrototypeKey(args)) problem = '__proto__ is not allowed as a key of an object literal';
+      if (depth > 0 && (op === '||' || op === '&&')) this.errors.guard((args as SyntaxNode[])[0], false);
       if (op !== 'rcall') {
         visit(args, depth);
         return;
@@ -123,6 +128,7 @@ export class Expressions {
       if (name === 'bind') problem = 'cel.bind is not supported';
       if (name === 'split') splits = true;
       if (name === 'matches') problem = this.linear(node, given) ?? problem;
+      if ((name === 'all' || name === 'exists') && isNode(given[1])) this.errors.guard(given[1], name === 'exists');
       const inner = MACROS.has(name) ? depth + 1 : depth;
       loops = Math.max(loops, inner);
       visit(receiver, depth);
@@ -140,7 +146,7 @@ export class Expressions {
       return 'matches() takes one literal pattern';
     const compiled = compilePattern(pattern.args, false);
     if (typeof compiled === 'string') return compiled;
-    this.patterns.set(pattern.args, compiled);
+    this.patterns.set(pattern.args, this.steps.share(compiled));
     (node.args as unknown[])[0] = LINEAR;
     return null;
   }
@@ -161,14 +167,22 @@ function fieldOf({ op, args }: SyntaxNode): string | null {
   return isNode(right) && right.op === 'value' && typeof right.args === 'string' ? right.args : null;
 }
 
-function expressionOf(source: string, parsed: ParseResult, found: Found): Expression {
+function expressionOf(
+  source: string,
+  parsed: ParseResult,
+  found: Found,
+  errors: LoopErrors,
+  steps: StepBudget,
+): Expression {
   const { names, fields, loops, splits } = found;
   const reads = loopReads(parsed.ast);
-  const evaluate = (scope: Scope): unknown => {
+  const evaluate = (scope: Scope, maxValues = MOST_VALUES): unknown => {
     if (loops > 1 || splits) bound(scope, loops, splits);
     if (reads.length > 0) boundReads(scope, reads, splits);
     try {
-      return parsed(scope as unknown as Record<string, unknown>);
+      const variables = scope as unknown as Record<string, unknown>;
+      steps.renew(maxValues);
+      return loops === 0 ? parsed(variables) : errors.within(maxValues, () => parsed(variables));
     } catch (error) {
       throw new Error(firstLine(error));
     }

@@ -8,6 +8,8 @@ import type { Clock, Timer } from '../base/clock.ts';
 const MOST_TOPICS = 100_000;
 /** Bytes of the messages that one throttle holds; beyond that, the oldest are sent early. */
 const MOST_BYTES = 32 << 20;
+/** Memory of a remembered topic with texts of ordinary length. */
+const TOPIC_BYTES = 200;
 /** Longer topics and values are remembered by their hash. */
 const LONG_CHARACTERS = 128;
 
@@ -29,6 +31,10 @@ export class Changes {
 
   constructor(by: number) {
     this.by = by;
+  }
+
+  get bytes(): number {
+    return this.last.size * TOPIC_BYTES;
   }
 
   /** Whether the value of a topic differs enough from the last one that did. */
@@ -71,6 +77,10 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
     this.ms = ms;
     this.clock = clock;
     this.send = send;
+  }
+
+  get bytes(): number {
+    return this.waits.size * TOPIC_BYTES + this.keptBytes;
   }
 
   /** Whether a message of the topic may go now; when not, keep() has it sent later. */

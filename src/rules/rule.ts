@@ -141,6 +141,11 @@ export class RunningRule implements Flushable {
     this.client = null;
   }
 
+  /** Memory of what `changed` and `throttle` keep. */
+  get bytes(): number {
+    return (this.changes?.bytes ?? 0) + (this.throttle?.bytes ?? 0);
+  }
+
   status(): RuleStatus {
     const { name, enable, from, to } = this.options;
     const dropped = Object.fromEntries([...this.reasons].map(([reason, cell]) => [reason, cell.value]));

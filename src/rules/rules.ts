@@ -13,6 +13,7 @@
 //   expression.ts  Expressions of rules in CEL (Common Expression Language): compiled once, evaluated for each message
 //   fields.ts      Reads the fields of a JSON object that a rule asks for, and checks the rest
 //   loopcost.ts    What the loops of an expression cost for one message, estimated before they run
+//   looperrors.ts  A bound on the errors within the loops of one expression
 //   metrics.ts     Metrics of rules: one table
 //   pace.ts        How often a rule may speak about a topic: only when a value has changed
 //   rule.ts        One rule that runs: a receiver of the broker for each of its filters, its counters

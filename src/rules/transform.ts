@@ -2,7 +2,7 @@
 // clock it is given. Called by rule.ts for each message and by trial.ts for samples. What a message lacks is an outcome
 // with its reason, never an exception.
 import { isUtf8 } from 'node:buffer';
-import { mayHoldLongInteger, parseJson, writeJson } from '../base/json.ts';
+import { hasMoreValues, mayHoldLongInteger, parseJson, writeJson } from '../base/json.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { capturesOf, fillFromJson, fillTemplate } from '../mqtt/template.ts';
@@ -95,7 +95,7 @@ export class Transform {
     scope.username = username ?? '';
     if (needs.payload) {
       const decoded = this.decode(input);
-      if (decoded === null) return 'error';
+      if (decoded === null || (decoded === undefined && this.isTooLarge(input))) return 'error';
       scope.payload = decoded ?? this.readFields(input) ?? readPayload(rule.options.payload, input);
       if (scope.payload === undefined) return 'not-json';
     }
@@ -119,6 +119,15 @@ export class Transform {
     }
   }
 
+  /** Whether the payload is JSON that would take too long to read; see `error`. */
+  private isTooLarge({ buffer, payloadStart, payloadEnd }: RuleInput): boolean {
+    const { payload, maxValues } = this.rule.options;
+    if (payloadEnd - payloadStart <= maxValues || payload === 'text' || payload === 'bytes') return false;
+    if (!hasMoreValues(buffer.subarray(payloadStart, payloadEnd), maxValues)) return false;
+    this.error = `payload: more than ${maxValues} JSON values (max_values)`;
+    return true;
+  }
+
   /** Null where the payload is read as a whole. */
   private readFields({ buffer, payloadStart, payloadEnd }: RuleInput): unknown {
     return this.fields === null ? null : this.fields.read(buffer, payloadStart, payloadEnd);
@@ -132,7 +141,7 @@ export class Transform {
     const { changed } = this.rule;
     if (changed === null) return null;
     try {
-      const value = changed.evaluate(this.scope);
+      const value = changed.evaluate(this.scope, this.rule.options.maxValues);
       const number = typeof value === 'number' || typeof value === 'bigint' ? Number(value) : Number.NaN;
       return { text: writeJson(value), number };
     } catch (error) {
@@ -143,7 +152,7 @@ export class Transform {
 
   private filter(where: Expression): TransformOutcome {
     try {
-      const value = where.evaluate(this.scope);
+      const value = where.evaluate(this.scope, this.rule.options.maxValues);
       if (value === true) return 'passed';
       if (value === false) return 'filtered';
       this.error = `where: the value must be a bool, not ${kindOf(value)}`;
@@ -165,7 +174,7 @@ export class Transform {
     for (let i = 0; i < rule.set.length; i++) {
       const [name, expression] = rule.set[i];
       try {
-        const value = expression.evaluate(this.scope);
+        const value = expression.evaluate(this.scope, rule.options.maxValues);
         if (spread === null) json += (json.length > 1 ? ',' : '') + keys[i] + writeJson(value);
         else if (name === '*') spreadInto(spread, value);
         else spread.set(name, writeJson(value));

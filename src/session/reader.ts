@@ -14,7 +14,6 @@ import { PUBLISH } from '../mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import type { Connection, Intake } from '../transport/transport.ts';
 import { LARGE_BYTES } from './intake.ts';
-import { SLICE_MS } from './pace.ts';
 import { WAIT } from './publish.ts';
 import type { Core } from './session.ts';
 import type { PublishTaker } from './throttle.ts';
@@ -45,6 +44,8 @@ const STEPS = 32;
 const COSTLY = 1000;
 /** Each 2^8 bytes of messages are a step too: checks, rules and decoders take time by the size of a payload. */
 const STEP_SHIFT = 8;
+/** In other packets, each 2^4 bytes: they may be a topic filter. */
+const FILTER_SHIFT = 4;
 /** Above it each packet is followed by a look. */
 const SLOW_MS = 1;
 /** Most chunks are done within this time and need no slice, whose beginning costs a system call. */
@@ -67,8 +68,6 @@ export class Reader implements Intake {
   private readonly source: number;
   private unread: Buffer[] = [];
   private unreadBytes = 0;
-  /** Time taken by reads in a row that have filled their buffer. */
-  private streakMs = 0;
   /** The chunk of `unread` that is being read again: a copy already. */
   private again: Buffer | null = null;
   /** The peer sends nothing more; what it has sent is still handled. */
@@ -136,8 +135,6 @@ export class Reader implements Intake {
       } else if (buffer === this.assembler.region) this.filled(bytes);
       else this.read(buffer, bytes);
       if (this.state === 'reading') this.slowDown();
-      if (this.state === 'reading' && this.assembler.direct && bytes === buffer.length) this.fullRead();
-      else this.streakMs = 0;
     } catch (error) {
       this.handler.fail(error);
     } finally {
@@ -174,14 +171,6 @@ export class Reader implements Intake {
     const room = this.handler.room();
     if (room !== null) this.suspend(room, () => {});
     else if (budget.exceeded) budget.hold(this.connection);
-  }
-
-  /** After a full read, libuv reads the same socket again, up to 32 times: together they get one slice. */
-  private fullRead(): void {
-    this.streakMs += this.core.clock.mono() - this.heardMs;
-    if (this.streakMs < SLICE_MS) return;
-    this.streakMs = 0;
-    this.putOff();
   }
 
   private filled(bytes: number): void {
@@ -280,6 +269,7 @@ export class Reader implements Intake {
       } else {
         const packetEnd = frame.end;
         const isAck = isShortAck(frame);
+        steps -= (packetEnd - at) >> FILTER_SHIFT;
         handler.packet(buffer, frame);
         maxBytes = handler.maxBytes();
         at = isAck && this.state === 'reading' ? handler.moreAcks(buffer, packetEnd, end) : packetEnd;
@@ -314,8 +304,7 @@ export class Reader implements Intake {
       this.heardMs = beganMs;
       then();
       for (const chunk of this.takeUnread()) this.readAgain(chunk);
-      if (this.state === 'reading' && this.ended) this.connection.end();
-      else if (this.state === 'reading') this.connection.resume();
+      if (this.state === 'reading' && !this.ended) this.connection.resume();
       if (this.state === 'reading' && !this.ended) this.slowDown();
     } catch (error) {
       this.handler.fail(error);
@@ -323,6 +312,8 @@ export class Reader implements Intake {
       turn.leave();
       this.look(beganMs);
     }
+    // After the turn, whose end writes the last answers.
+    if (this.state === 'reading' && this.ended) this.connection.end();
   }
 
   /** What came meanwhile may bring the next thing to wait for, or the end. */

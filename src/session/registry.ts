@@ -10,7 +10,7 @@ import { sameArrival } from './origin.ts';
 import { enterScopes, leaveScopes } from './quotas.ts';
 import type { Core } from './session.ts';
 import { NEVER, Session } from './state.ts';
-import { put, withdraw } from './subscriptions.ts';
+import { put, retire, withdrawAll } from './subscriptions.ts';
 import { bytesOf, EXCHANGE_BYTES } from './weight.ts';
 import { Wills } from './wills.ts';
 
@@ -145,9 +145,7 @@ export class Registry {
     this.leaveGroups(session);
     this.wills.sendNow(session);
     leaveScopes(session);
-    const filters = [...session.subscriptions.keys()];
-    session.subscriptions.clear();
-    for (const topicFilter of filters) withdraw(this.core, session, topicFilter);
+    withdrawAll(this.core, session);
     this.core.ledger.add('sessions', -session.bytes - EXCHANGE_BYTES * session.inbound.size);
     session.bytes = 0;
     session.inbound.clear();
@@ -164,6 +162,7 @@ export class Registry {
 
   /** A session that is about to end must not be the member of a shared subscription that gets its own will. */
   private leaveGroups(session: Session): void {
+    if (retire(this.core, session)) return;
     for (const topicFilter of session.subscriptions.keys())
       if (isShared(topicFilter)) this.core.router.unsubscribe(session.outbox, topicFilter);
   }

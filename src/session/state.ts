@@ -42,6 +42,8 @@ export class Session implements OutboxOwner {
   unclaimed = false;
   will: Will | null = null;
   /** Runs while no client is connected: session end or will, whichever comes next. */
+  /** It has ended and receives nothing, although the router still has some of its subscriptions. */
+  retired = false;
   expiryTimer: Timer | null = null;
   willTimer: Timer | null = null;
   /** Wall-clock milliseconds of the last connect or disconnect. */
@@ -144,7 +146,7 @@ export class Session implements OutboxOwner {
 
   mayReceive(topic: string): boolean {
     const { access, mount } = this;
-    if (access === null || !isBelow(topic, mount)) return false;
+    if (this.retired || access === null || !isBelow(topic, mount)) return false;
     const authorizer = access().authorizer;
     if (authorizer.version !== this.readVersion) {
       this.readVerdicts.clear();

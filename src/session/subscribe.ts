@@ -31,6 +31,9 @@ import { inSlices } from './slices.ts';
 import type { Session } from './state.ts';
 import { judgedBy, put, remove, same } from './subscriptions.ts';
 
+/** Filters of one SUBSCRIBE that get a slice of their own for retained messages; the others share theirs. */
+const SEARCHED_AT_ONCE = 16;
+
 /** A request that passed the checks, with the filter the router takes. */
 interface Checked {
   readonly request: SubscriptionRequest;
@@ -206,7 +209,9 @@ class Grant implements Subscribed {
   readonly afterAnswer = (): void => {
     const { subscriptions, outbox } = this.session;
     // An UNSUBSCRIBE may have come while the SUBACK waited for the store [MQTT-3.10.4-2].
-    for (const backlog of this.backlogs.values()) if (subscriptions.has(backlog.filter)) outbox.deliverBacklog(backlog);
+    const owed = [...this.backlogs.values()].filter(({ filter }) => subscriptions.has(filter));
+    for (const [i, backlog] of owed.entries())
+      outbox.deliverBacklog(backlog, i < SEARCHED_AT_ONCE || i === owed.length - 1);
   };
 
   readonly takeBack = (): void => {

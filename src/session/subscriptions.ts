@@ -5,7 +5,11 @@ import { EXCLUSIVE_PREFIX, parseShare } from '../mqtt/topic.ts';
 import type { StoredSubscription } from '../store/store.ts';
 import { countSubscriptions } from './quotas.ts';
 import type { Core } from './session.ts';
+import { inSlices } from './slices.ts';
 import type { Session } from './state.ts';
+
+/** Subscriptions of an ending session that are withdrawn in one go. Thousands of deep ones would hold the loop. */
+const WITHDRAWN_AT_ONCE = 64;
 
 /** Whether both ask for the same. */
 export function same(a: StoredSubscription, b: StoredSubscription): boolean {
@@ -58,6 +62,28 @@ export function withdraw(core: Core, session: Session, topicFilter: string): voi
   if (twin === undefined) return;
   if (exclusive !== null || core.exclusives.heldBy(session.clientId, twin.topicFilter) !== null)
     route(core, session, twin);
+}
+
+/** Stops all deliveries to an ending session that has many subscriptions. False if it has few: nothing is done. */
+export function retire(core: Core, session: Session): boolean {
+  if (session.subscriptions.size <= WITHDRAWN_AT_ONCE) return false;
+  session.retired = true;
+  core.router.invalidate();
+  return true;
+}
+
+/** Withdraws the subscriptions of a session that ends; those of a retired one in slices, except exclusive ones. */
+export function withdrawAll(core: Core, session: Session): void {
+  const filters = [...session.subscriptions.keys()];
+  const rest: string[] = [];
+  session.subscriptions.clear();
+  for (const topicFilter of filters) {
+    if (session.retired && !topicFilter.startsWith(EXCLUSIVE_PREFIX)) rest.push(topicFilter);
+    else withdraw(core, session, topicFilter);
+  }
+  if (rest.length === 0) return;
+  const step = (i: number): undefined => void core.router.unsubscribe(session.outbox, rest[i]);
+  core.pace.later(() => void inSlices(core.pace, rest.length, step, () => true));
 }
 
 /** The filter that rights on a subscription are judged by. */

@@ -2,6 +2,7 @@
 // chains, OCSP stapling. Loaded by gateway/console.ts when http_server has a tls block.
 import type { TLSSocket } from 'node:tls';
 import { revocationsOf, serverMaterial, sessionContextOf } from './certificate.ts';
+import { paceHandshakes } from './handshaketurns.ts';
 import { staplerOf } from './staple.ts';
 import type { HttpsContext, TlsServerOptions } from './transport.ts';
 
@@ -17,5 +18,10 @@ export function httpsContext(given: TlsServerOptions): HttpsContext {
   };
   const peers = { requestCert: tls.verifyPeer, rejectUnauthorized: tls.failIfNoPeerCert };
   const options = { ...serverMaterial(tls), sessionIdContext: sessionContextOf(tls), ...peers };
-  return { options, admits, staple: staplerOf(tls) ?? ((_certificate, _issuer, done) => done(null, null)) };
+  return {
+    options,
+    admits,
+    paceHandshakes,
+    staple: staplerOf(tls) ?? ((_certificate, _issuer, done) => done(null, null)),
+  };
 }

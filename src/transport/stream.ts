@@ -7,6 +7,7 @@ import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
 import { formatHostPort, plainAddress } from './address.ts';
 import { ReadBuffer, readInto } from './readbuffers.ts';
+import { FULL_READ_BYTES, ReadShare } from './readshare.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
 
 /** Who is at the other end, as it will be shown. */
@@ -61,6 +62,7 @@ export class StreamConnection implements Connection {
   /** Gets chunks that are lent, while nobody reads by onData. */
   private lentReader: LentReader | null = null;
   private readBuffer: ReadBuffer | null = null;
+  private share: ReadShare | null = null;
   private onEnded: (() => void) | null = null;
   private onClosed: ((reason: CloseReason) => void) | null = null;
   private timer: Timer | null = null;
@@ -81,6 +83,8 @@ export class StreamConnection implements Connection {
     this.local = peer.local;
     this.tls = tls;
     this.offers = kind !== 'tls';
+    // A paused TLS socket reads on until it holds this much, if need be in records of one byte.
+    if (kind === 'tls') Reflect.get(socket, '_readableState').highWaterMark = FULL_READ_BYTES;
     socket.on('error', (error) => this.failed(error));
     socket.on('end', () => this.peerEnded());
     socket.on('close', () => this.closed());
@@ -126,7 +130,10 @@ export class StreamConnection implements Connection {
       this.socket,
       intake.place(),
       (bytes, into) => {
-        if (this.state === 'open' || this.state === 'shut') intake.take(into, bytes);
+        if (this.state !== 'open' && this.state !== 'shut') return;
+        const beganMs = bytes === into.length ? performance.now() : 0;
+        intake.take(into, bytes);
+        if (beganMs > 0) this.charge(beganMs);
       },
       () => intake.place(),
     );
@@ -173,7 +180,7 @@ export class StreamConnection implements Connection {
 
   resume(): void {
     this.paused = false;
-    if (this.reader !== null && !this.socket.destroyed) this.socket.resume();
+    if (this.reader !== null && !this.socket.destroyed && !this.share?.waiting) this.socket.resume();
   }
 
   shutdown(): void {
@@ -209,18 +216,37 @@ export class StreamConnection implements Connection {
 
   private read(handler: (chunk: Buffer) => void): void {
     if (this.reader !== null) this.socket.removeListener('data', this.reader);
-    this.reader = handler;
+    this.reader = (chunk) => {
+      // Under TLS a chunk is one record of a read.
+      const beganMs = chunk.length >= FULL_READ_BYTES || this.kind === 'tls' ? performance.now() : 0;
+      handler(chunk);
+      if (beganMs > 0) this.charge(beganMs);
+    };
     if (this.state !== 'open' && this.state !== 'shut') return;
-    this.socket.on('data', handler);
+    this.socket.on('data', this.reader);
     if (!this.paused) this.socket.resume();
   }
 
   private readLent(chunk: Buffer): boolean {
     if (this.state !== 'open' && this.state !== 'shut') return false;
-    if (this.lentReader !== null) return this.lentReader(chunk);
+    if (this.lentReader !== null) {
+      const beganMs = chunk.length >= FULL_READ_BYTES ? performance.now() : 0;
+      const kept = this.lentReader(chunk);
+      if (beganMs > 0) this.charge(beganMs);
+      return kept;
+    }
     // The reader of today may keep what it gets.
     this.reader?.(Buffer.from(chunk));
     return false;
+  }
+
+  private charge(beganMs: number): void {
+    if (this.state !== 'open' && this.state !== 'shut') return;
+    this.share ??= new ReadShare(
+      () => this.socket.pause(),
+      () => this.paused || this.resume(),
+    );
+    this.share.charge(beganMs);
   }
 
   private linger(graceMs: number): void {

@@ -11,6 +11,7 @@ import { clientContext } from '../base/tlsfiles.ts';
 import { Acceptor } from './acceptor.ts';
 import { revocationsOf, serverMaterial, sessionContextOf, tlsInfo, verifiesPeers } from './certificate.ts';
 import type { Handshake } from './handshake.ts';
+import { paceHandshakes } from './handshaketurns.ts';
 import { pskBytes, readPskFile } from './psk.ts';
 import type { Revocations } from './revocations.ts';
 import { staplerOf } from './staple.ts';
@@ -100,6 +101,7 @@ export class TlsDoor {
       ALPNProtocols: tls.alpn.length > 0 ? [...tls.alpn] : undefined,
       SNICallback: (name, done) => done(null, contextFor(name, contexts)),
     });
+    paceHandshakes(server);
     const staple = staplerOf(tls);
     if (staple !== null) server.on('OCSPRequest', staple);
     server.on('secureConnection', (socket) => this.secured(socket, tls, revocations, identities));

@@ -11,39 +11,41 @@
 //  - pause() stops onData soon (a chunk already read may still come); resume() goes on.
 //
 // Map (made by `make docs`):
-//   abstract.ts     Abstract Unix socket names, to the byte
-//   acceptor.ts     The doors of a listener: binds its addresses, counts and limits what comes in, hands sockets on
-//   address.ts      Addresses as text: "host:port" taken apart and put together
-//   backoff.ts      How long to wait before the next attempt: doubling up to a limit
-//   certificate.ts  TLS contexts and peer certificates
-//   der.ts          As much of ASN.1 DER as revocation lists need: elements with one-byte tags and definite lengths
-//   descriptors.ts  How near this process is to the end of its file descriptors
-//   dial.ts         Outgoing connections of every kind
-//   dnsquery.ts     One question to the DNS, with the Times To Live that Node's own resolver keeps to itself: UDP first
-//   duplex.ts       A Connection over any Duplex of Node.js that an embedding program hands over: a tunnel
-//   examine.ts      A look at a TLS server: which certificate it shows, for which names
-//   handshake.ts    A socket between its accept and the moment it becomes a Connection: PROXY protocol header, TLS
-//   httpget.ts      One HTTP GET with a time limit and a bound on bytes
-//   https.ts        TLS for the HTTPS server of the console, by the same rules as for listeners: files checked
-//   layer.ts        The base of a connection that runs on top of another
-//   memory.ts       Connections inside the process
-//   proxyline.ts    The PROXY protocol header, versions 1 and 2: read from incoming connections
-//   psk.ts          Pre-shared keys of TLS
-//   pushback.ts     A connection from which something has been read already
-//   readbuffers.ts  Buffers that a connection reads into again and again
-//   revocations.ts  Whether a client's certificate has been revoked
-//   staple.ts       OCSP stapling from a file
-//   stream.ts       A Connection over a socket of Node: tcp, tls and unix are the same but for their kind
-//   tcp.ts          The TCP listener
-//   tls.ts          TLS: the listener, its reload, and the client's half for dial.ts
-//   tlsreason.ts    Why a TLS handshake failed, as a stable word for metrics and log
-//   udp.ts          Datagram sockets for the proxy's `protocol = udp`: one bound where clients send to
-//   unix.ts         Unix socket listeners: files and, on Linux, abstract names
-//   websocket.ts    A Connection over a WebSocket that is open, of either side
-//   ws.ts           The WebSocket listener, with and without TLS
-//   wsdial.ts       The client's half of a WebSocket handshake, on a socket that dial.ts has connected and secured
-//   wsframes.ts     WebSocket frames, read as a stream: payload is unmasked where it lies and handed on as it comes
-import type { TLSSocket, TlsOptions } from 'node:tls';
+//   abstract.ts        Abstract Unix socket names, to the byte
+//   acceptor.ts        The doors of a listener: binds its addresses, counts and limits what comes in, hands sockets on
+//   address.ts         Addresses as text: "host:port" taken apart and put together
+//   backoff.ts         How long to wait before the next attempt: doubling up to a limit
+//   certificate.ts     TLS contexts and peer certificates
+//   der.ts             As much of ASN.1 DER as revocation lists need: elements with one-byte tags and definite lengths
+//   descriptors.ts     How near this process is to the end of its file descriptors
+//   dial.ts            Outgoing connections of every kind
+//   dnsquery.ts        One question to the DNS, with the Times To Live that Node's own resolver keeps to itself
+//   duplex.ts          A Connection over any Duplex of Node.js that an embedding program hands over: a tunnel
+//   examine.ts         A look at a TLS server: which certificate it shows, for which names
+//   handshake.ts       A socket between its accept and the moment it becomes a Connection: PROXY protocol header, TLS
+//   handshaketurns.ts  TLS handshakes take turns
+//   httpget.ts         One HTTP GET with a time limit and a bound on bytes
+//   https.ts           TLS for the HTTPS server of the console, by the same rules as for listeners: files checked
+//   layer.ts           The base of a connection that runs on top of another
+//   memory.ts          Connections inside the process
+//   proxyline.ts       The PROXY protocol header, versions 1 and 2: read from incoming connections
+//   psk.ts             Pre-shared keys of TLS
+//   pushback.ts        A connection from which something has been read already
+//   readbuffers.ts     Buffers that a connection reads into again and again
+//   readshare.ts       One socket's share of the event loop
+//   revocations.ts     Whether a client's certificate has been revoked
+//   staple.ts          OCSP stapling from a file
+//   stream.ts          A Connection over a socket of Node: tcp, tls and unix are the same but for their kind
+//   tcp.ts             The TCP listener
+//   tls.ts             TLS: the listener, its reload, and the client's half for dial.ts
+//   tlsreason.ts       Why a TLS handshake failed, as a stable word for metrics and log
+//   udp.ts             Datagram sockets for the proxy's `protocol = udp`: one bound where clients send to
+//   unix.ts            Unix socket listeners: files and, on Linux, abstract names
+//   websocket.ts       A Connection over a WebSocket that is open, of either side
+//   ws.ts              The WebSocket listener, with and without TLS
+//   wsdial.ts          The client's half of a WebSocket handshake, on a socket that dial.ts has connected and secured
+//   wsframes.ts        WebSocket frames, read as a stream: payload is unmasked where it lies and handed on as it comes
+import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { ByteSink } from '../base/writer.ts';
 import type { Stapler } from './staple.ts';
 
@@ -318,6 +320,8 @@ export interface HttpsContext {
   /** Whether a peer may stay after its handshake. */
   admits(socket: TLSSocket): boolean;
   readonly staple: Stapler;
+  /** To be called once for a server: its handshakes take turns. */
+  paceHandshakes(server: Server): void;
 }
 
 export interface HttpQuery {

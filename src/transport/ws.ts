@@ -79,7 +79,9 @@ class WsListener implements TlsListener {
         this.request(handshake, socket, info),
       );
     }
-    this.http = http.createServer({ maxHeaderSize: HEAD_BYTES });
+    this.http = http.createServer({ maxHeaderSize: HEAD_BYTES, requireHostHeader: false });
+    // Node.js must answer nothing by itself: it would do so for any number of pipelined requests.
+    this.http.on('checkExpectation', (request) => this.plainRequest(request));
     this.http.on('request', (request) => this.plainRequest(request));
     this.http.on('upgrade', (request, socket, head) => this.upgrade(request, socket as Socket, head));
     this.http.on('clientError', (_error, socket) => this.answer(socket as Socket, 400, 'ws-http'));
@@ -107,7 +109,8 @@ class WsListener implements TlsListener {
   }
 
   private plainRequest(request: IncomingMessage): void {
-    if (this.isPath(request)) this.answer(request.socket, 426, 'ws-upgrade');
+    if (!request.socket.writable) request.destroy();
+    else if (this.isPath(request)) this.answer(request.socket, 426, 'ws-upgrade');
     else this.answer(request.socket, 404, 'ws-path');
   }
 

@@ -1,6 +1,6 @@
 // Patterns on texts of strangers: bounded in steps of the engine, so in time, whatever the pattern and the text.
 import { describe, expect, test } from 'vitest';
-import { LinearPattern, statesOf, TextTooLong } from '../../src/base/linearpattern.ts';
+import { LinearPattern, StepBudget, statesOf, TextTooLong } from '../../src/base/linearpattern.ts';
 import { compilePattern } from '../../src/config/pattern.ts';
 
 function compiled(source: string): LinearPattern {
@@ -50,11 +50,23 @@ describe('a pattern', () => {
   test('says that it did not read a text that is too long, in exec() and in test()', () => {
     const pattern = new LinearPattern('a', 1000);
     expect(() => pattern.test('a'.repeat(501))).toThrow(TextTooLong);
-    expect(() => pattern.exec('a'.repeat(501))).toThrow('a text of 501 characters, its pattern reads 500');
+    expect(() => pattern.exec('a'.repeat(501))).toThrow('a text of 501 characters exceeds the limit of its pattern, 500');
     expect(pattern.test('a'.repeat(500))).toBe(true);
   });
 
-  test('without ^ counts all its characters, with it only its choices; classes and escapes are one', () => {
-    expect(['abc', '^abc', '^a?b*c', '[abc]\\d', '^a|b'].map(statesOf)).toEqual([5, 1, 3, 4, 5]);
+  test('counts each range of characters; with ^ only from its first choice on', () => {
+    const sources = ['abc', '^abc', '^xya?b*c', '[a-z0-9_]\\d', '^a|b', '^.*aaab', '^\\S', '^x(?:ab)+'];
+    expect(sources.map(statesOf)).toEqual([3, 1, 5, 4, 3, 9, 11, 3]);
+  });
+
+  test('shares its bound among the texts of one message, and has all of it for the next', () => {
+    const budget = new StepBudget();
+    const pattern = budget.share(new LinearPattern('a', 1000));
+    const read = (count: number, maxValues = 1): boolean => {
+      budget.renew(maxValues);
+      return new Array(count).fill('a'.repeat(98)).every((text) => pattern.test(text));
+    };
+    expect(() => read(6)).toThrow(TextTooLong);
+    expect([read(5), read(6, 40_000)]).toEqual([true, true]);
   });
 });

@@ -38,6 +38,7 @@ const usual: Sample = {
   timers: 40,
   delayMs: 1,
   delayP99Ms: 5,
+  hours: 0,
   processorMs: 0,
 };
 

@@ -12,6 +12,7 @@ import { encodeSubscribe } from '../../src/codec/subscribe.ts';
 import { CONNECT, type Qos, SUBSCRIBE, type Version, type Will } from '../../src/mqtt/packet.ts';
 import { KillGateway, type Program } from '../harness/killgateway.ts';
 import type { Random } from '../harness/random.ts';
+import { fastClock } from '../harness/rewrittenclock.ts';
 import { Neighbours } from './neighbours.ts';
 import { PROBE, type Sample, takeSample } from './sample.ts';
 import { reachable } from './snapshot.ts';
@@ -28,6 +29,8 @@ export interface ChurnOptions {
   readonly sampleMs: number;
   /** How long everything rests before the end is judged. */
   readonly restMs: number;
+  /** Of the gateway's clocks; absent = real time. */
+  readonly speed?: number;
   readonly onSample?: (samples: readonly Sample[], connections: number) => void;
 }
 
@@ -65,17 +68,20 @@ const TURN_MS = 1400;
 
 export class Churn {
   private readonly options: ChurnOptions;
-  private readonly neighbours = new Neighbours();
+  private readonly neighbours: Neighbours;
   private readonly live: Socket[] = [];
   private connections = 0;
 
   constructor(options: ChurnOptions) {
     this.options = options;
+    this.neighbours = new Neighbours(options.speed === undefined ? 1 : 10);
   }
 
   async run(): Promise<ChurnReport> {
     const nodeArgs = ['--heapsnapshot-signal=SIGUSR2', '--expose-gc', '--require', PROBE];
-    const gateway = new KillGateway(this.options.program, await this.neighbours.start(), { nodeArgs });
+    const { speed } = this.options;
+    const env = speed === undefined ? {} : fastClock(speed);
+    const gateway = new KillGateway(this.options.program, await this.neighbours.start(), { nodeArgs, env });
     try {
       await gateway.start();
       await this.warmUp(gateway.port);

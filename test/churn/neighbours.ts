@@ -40,6 +40,12 @@ export class Neighbours {
     request.resume().on('end', () => response.end());
   });
   private turns = 0;
+  private readonly tries: number;
+
+  /** @param tries for each call: on an accelerated clock, the server's time limits are milliseconds */
+  constructor(tries: number) {
+    this.tries = tries;
+  }
 
   /** Returns the configuration of the gateway. */
   async start(): Promise<string> {
@@ -125,7 +131,12 @@ export class Neighbours {
     }
   }
 
-  private async call(at: string, method = 'GET'): Promise<string> {
+  private call(at: string, method = 'GET', tries = this.tries): Promise<string> {
+    const answer = this.callOnce(at, method);
+    return tries > 1 ? answer.catch(() => this.call(at, method, tries - 1)) : answer;
+  }
+
+  private async callOnce(at: string, method: string): Promise<string> {
     const headers = { ...AUTHORIZATION, connection: 'close' };
     const response = await fetch(`http://127.0.0.1:${this.ports.console}/${at}`, { method, headers });
     const text = await response.text();

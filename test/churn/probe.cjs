@@ -7,12 +7,15 @@ const { monitorEventLoopDelay } = require('node:perf_hooks');
 const { getHeapStatistics } = require('node:v8');
 const { isMainThread } = require('node:worker_threads');
 
-const RESOLUTION_MS = 20;
+/** Of the process's clock. Delays are reported in real time. */
+const SPEED = Number(process.env.FAKETIME?.split('x')[1] ?? 1);
+const RESOLUTION_MS = Math.round(20 * SPEED);
 /** Async ids of the timers that run. */
 const timers = new Set();
+let hours = 0;
 
 function measure(delay) {
-  const late = (percent) => Math.max(0, delay.percentile(percent) / 1e6 - RESOLUTION_MS);
+  const late = (percent) => Math.max(0, delay.percentile(percent) / 1e6 - RESOLUTION_MS) / SPEED;
   const residentBytes = process.memoryUsage.rss();
   // Twice: the memory of buffers is freed in the background, until the next collection begins.
   gc();
@@ -28,6 +31,7 @@ function measure(delay) {
     timers: timers.size,
     delayMs: late(50),
     delayP99Ms: late(99),
+    hours,
     processorMs: (user + system) / 1000,
   };
 }
@@ -37,6 +41,7 @@ if (isMainThread) {
     init: (id, type) => type === 'Timeout' && timers.add(id),
     destroy: (id) => timers.delete(id),
   }).enable();
+  setInterval(() => hours++, 3_600_000).unref();
   process.report.excludeNetwork = true;
   const delay = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   delay.enable();

@@ -1,4 +1,5 @@
 // The soak test: tsx test/churn/run.ts [--minutes N] [--rate CONNECTIONS_A_SECOND] [--topics N] [--seed N].
+// With --hours N, that many hours pass meanwhile on the gateway's clocks (libfaketime).
 // Ends with exit code 1 when something keeps growing or a connection that is gone can still be reached.
 import { parseArgs } from 'node:util';
 import { gatewayProgram } from '../harness/killgateway.ts';
@@ -10,14 +11,16 @@ import { faults, heapSpread, trends } from './verdict.ts';
 const { values } = parseArgs({
   options: {
     minutes: { type: 'string', default: '10' },
+    hours: { type: 'string' },
     rate: { type: 'string', default: '150' },
     topics: { type: 'string', default: '10000' },
     seed: { type: 'string', default: String(Date.now() >>> 0) },
   },
 });
 const [minutes, rate, topicCount, seed] = [values.minutes, values.rate, values.topics, values.seed].map(Number);
-if (!(minutes > 0) || !(rate > 0) || !(topicCount > 0) || !Number.isInteger(seed)) {
-  console.error('usage: run.ts [--minutes N] [--rate N] [--topics N] [--seed N]');
+const speed = values.hours === undefined ? undefined : (Number(values.hours) * 60) / minutes;
+if (!((speed ?? 1) >= 1) || !(minutes > 0) || !(rate > 0) || !(topicCount > 0) || !Number.isInteger(seed)) {
+  console.error('usage: run.ts [--minutes N] [--hours N] [--rate N] [--topics N] [--seed N]');
   process.exit(64);
 }
 
@@ -51,6 +54,7 @@ function summarize(report: ChurnReport): void {
   console.log(`second half: lowest heaps within ${(heapSpread(report.samples) * 100).toFixed(1)} %; by regression`);
   for (const key of ['median', 'rise', 'most'] as const) print([key, ...half.map((t) => shown(t.field, t[key]))]);
   for (const [name, count] of Object.entries(report.work)) console.log(`${name}: ${count}`);
+  console.log(`hours on the gateway's clock: ${report.rested.hours}`);
   console.log(`processor time of the gateway: ${Math.round(report.rested.processorMs / 1000)} s`);
 }
 
@@ -63,6 +67,7 @@ try {
     program,
     random: new Random(seed),
     rate,
+    speed,
     topicCount,
     sampleCount,
     sampleMs: (minutes * 60_000) / sampleCount,
@@ -73,6 +78,7 @@ try {
   }).run();
   summarize(report);
   const found = faults(report);
+  if (report.rested.hours < Math.floor(Number(values.hours ?? 0))) found.push('the clock was not accelerated');
   for (const fault of found) console.error(`churn: ${fault}`);
   process.exitCode = found.length > 0 ? 1 : 0;
 } finally {

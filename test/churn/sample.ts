@@ -19,6 +19,8 @@ export interface Sample {
   /** Delay of the event loop since the last sample: median and 99th percentile. */
   readonly delayMs: number;
   readonly delayP99Ms: number;
+  /** Times that an hourly timer has fired. */
+  readonly hours: number;
   /** Since the start of the process. */
   readonly processorMs: number;
 }

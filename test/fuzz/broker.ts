@@ -16,7 +16,6 @@ const CONNECTS: Readonly<Record<Version, Buffer>> = {
 const WATCH = bytes('10 0d 00 04 4d 51 54 54 04 02 00 00 00 01 77 82 06 00 01 00 01 23 02');
 const PINGREQ = bytes('c0 00');
 const PINGRESP = bytes('d0 00');
-const PATIENCE_MS = 5000;
 
 export const target: FuzzTarget = {
   async once(random: Random): Promise<void> {
@@ -26,13 +25,11 @@ export const target: FuzzTarget = {
     for (let turn = 0; turn < 2; turn++) await attack(place, random);
     watcher.send(PINGREQ);
     let heard = Buffer.alloc(0);
-    const timer = setTimeout(() => void watcher.drop(), PATIENCE_MS);
     while (!heard.subarray(-2).equals(PINGRESP)) {
       const more = await watcher.next();
       if (more === null) throw new Error(`the watcher was closed or not served: ${place.errors.join(' ')}`);
       heard = Buffer.concat([heard, more]);
     }
-    clearTimeout(timer);
     await place.advance(20_000);
     await place.stop();
     if (place.errors.length > 0) throw new Error(place.errors.join('\n'));

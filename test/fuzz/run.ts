@@ -6,14 +6,16 @@ import os from 'node:os';
 import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
+import { processCpuMs } from '../../src/base/clock.ts';
 import { feed, LONGEST_INPUT } from './engine/input.ts';
 import { bundle } from './engine/instrument.ts';
 import type { Outcome, Setup } from './engine/worker.ts';
 import { TARGETS } from './targets.ts';
 
 const USAGE = `usage: run.ts [options] [target ...]
-  --seconds N    for each target (30)
+  --seconds N    of processor time for each target (30)
   --seed N       of the mutations
+  --part I/N     every Nth target from the Ith on, to use several processors
   --keep         write the corpora to test/fuzz/corpus
   --coverage     list the branches reached in each file
   --replay FILE  run one input on the sources
@@ -26,6 +28,7 @@ const { values, positionals } = parseArgs({
   options: {
     seconds: { type: 'string', default: '30' },
     seed: { type: 'string', default: String(Date.now() >>> 0) },
+    part: { type: 'string', default: '1/1' },
     keep: { type: 'boolean', default: false },
     coverage: { type: 'boolean', default: false },
     replay: { type: 'string' },
@@ -33,19 +36,29 @@ const { values, positionals } = parseArgs({
   allowPositionals: true,
 });
 const [seconds, seed] = [values.seconds, values.seed].map(Number);
-const names = positionals.length > 0 ? positionals : Object.keys(TARGETS);
-if (names.some((name) => !Object.hasOwn(TARGETS, name)) || !(seconds >= 0) || !Number.isInteger(seed)) {
+const [part, parts] = values.part.split('/').map(Number);
+const names = (positionals.length > 0 ? positionals : Object.keys(TARGETS)).filter((_, i) => i % parts === part - 1);
+if (
+  names.length === 0 ||
+  names.some((name) => !Object.hasOwn(TARGETS, name)) ||
+  !(seconds >= 0) ||
+  !Number.isInteger(seed)
+) {
   console.error(USAGE);
   process.exit(64);
 }
 
-/** Rejects with the error that ends the thread, or when no input ends for HANG_MS. */
+/** Rejects with the error that ends the thread, or when an input computes or idles for HANG_MS. */
 async function ask(worker: Worker, name: string, { progress }: Setup): Promise<Outcome> {
   let last = -1;
+  let sinceMs = 0;
   const watchdog = setInterval(() => {
-    if (progress[0] === last) worker.emit('error', new Error('the input hangs'));
+    // Time spent waiting for a processor is in neither.
+    const spentMs = processCpuMs() + worker.performance.eventLoopUtilization().idle;
+    if (progress[0] !== last) sinceMs = spentMs;
+    else if (spentMs - sinceMs > HANG_MS) worker.emit('error', new Error('the input hangs'));
     last = progress[0];
-  }, HANG_MS);
+  }, 1000);
   worker.postMessage(name);
   const [outcome] = await once(worker, 'message').finally(() => clearInterval(watchdog));
   return outcome as Outcome;

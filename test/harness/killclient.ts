@@ -99,8 +99,8 @@ export class KillClient {
   }
 
   /** Connects; the rest happens by itself until cut() or the end of the connection. */
-  connect(port: number): void {
-    const socket = net.connect({ port, host: '127.0.0.1', noDelay: true });
+  connect(port: number, host = '127.0.0.1'): void {
+    const socket = net.connect({ port, host, noDelay: true });
     this.socket = socket;
     this.rest = Buffer.alloc(0);
     socket.on('error', () => {});

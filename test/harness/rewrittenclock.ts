@@ -36,3 +36,10 @@ export function rewrittenClock(): Rewritten | null {
     remove: () => rmSync(folder, { recursive: true, force: true }),
   };
 }
+
+/** The environment of a process whose clocks and timers all run `speed` times as fast. Throws without libfaketime. */
+export function fastClock(speed: number): NodeJS.ProcessEnv {
+  const library = PLACES.find((place) => existsSync(place));
+  if (library === undefined) throw new Error('libfaketime is missing: apt-get install faketime');
+  return { LD_PRELOAD: library, FAKETIME: `+0 x${speed}`, FAKETIME_DONT_FAKE_MONOTONIC: '0' };
+}

@@ -91,8 +91,6 @@ const DEEP = (i: number): string => `${i}/${'a/'.repeat(126)}b`;
 const LONG = (i: number): string => `${i}/${i}${'x'.repeat(60_000)}`;
 const WIDE_LEVELS = (i: number): string =>
   Array.from({ length: 60 }, (_, k) => `${i}-${k}-${'y'.repeat(30)}`).join('/');
-/** Of what grew; Maps of many short filters are smaller from Node.js 22 on, so there more is counted than is used. */
-const MOST = Number(process.versions.node.split('.')[0]) < 22 ? 1.25 : 1.45;
 const FILTERS: readonly (readonly [string, number, (i: number) => string])[] = [
   ['short filters', 10_000, (i) => `dev/${i}/t`],
   ['filters of 128 levels', 300, DEEP],
@@ -110,12 +108,12 @@ test.each(FILTERS)('subscriptions: %s are counted, and counted back', (_, count,
       const topicFilter = own(filterOf(i));
       const row = { topicFilter, qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
       routes.subscribe({ ...row, subscriptionIdentifier: 0, receiver, filter: topicFilter, shareName: null });
-      stored.set(topicFilter, { ...row, subscriptionIdentifier: i });
+      stored.set(topicFilter, { subscriptionIdentifier: i, ...row });
     }
     return stored;
   });
   expect(found).toBeGreaterThan(0.75);
-  expect(found).toBeLessThan(MOST);
+  expect(found).toBeLessThan(1.25);
   for (const topicFilter of stored.keys()) routes.unsubscribe(receiver, topicFilter);
   expect(ledger.of('subscriptions')).toBe(0);
 });

@@ -3,56 +3,57 @@
 // within a quarter. FULL=1 keeps all of it, so that every kind is at its bound at once. HEAP_MB is the heap, 256 unless given.
 import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { bytesOf, type Report, total, WatchedGateway, Wire } from './watch.ts';
+import { freePort } from '../harness/port.ts';
+import { PING_MS } from './attack.ts';
+import { bytesOf, overlapping, type Report, total, WatchedGateway, Wire } from './watch.ts';
 
 const PERSON = { username: 'u', password: 'p' };
 const CONF = `
 listeners.tcp { bind = "127.0.0.1:0" }
 persistence { enable = false }
 auth { allow_anonymous = true, password { u = "p" }, limits { per_user = 5 } }
+rules.throttled { from = "throttled/#", to = out, throttle = 1h }
+rules.changed { from = "changed/#", to = out, changed = payload }
+webhook { url = "http://127.0.0.1:1/", body.encoding = base62, events = [{ event = on_message_publish, topic = hook }] }
 bridges.nng.sub.in { enable = true, sub_url = "tcp://127.0.0.1:0", mode = listen, subscription = [{ remote_topic = "", local_topic = "nng" }] }
 `;
-/** What others may notice of it. */
-const PING_MS = 200;
 const MB = 1024 * 1024;
+const ONE = Buffer.of(1);
 const FULL = process.env.FULL === '1';
 /** Below it the noise of a running process is larger than the question. */
 const WORTH_BYTES = 8 * MB;
 
+let httpPort: number;
 let gateway: WatchedGateway;
-let other: Wire;
-let slowest = 0;
-let pinging = true;
-
-/** A client that does no harm: it asks again and again. */
-async function pingOn(): Promise<void> {
-  while (pinging) {
-    slowest = Math.max(slowest, await other.ping(gateway));
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}
 
 beforeAll(async () => {
-  gateway = await WatchedGateway.start(CONF, 0, Number(process.env.HEAP_MB ?? 256));
-  other = await Wire.client(gateway.port, 'other', PERSON);
+  httpPort = await freePort();
+  const conf = `${CONF}http_server { port = ${httpPort}, last_values = 0 }`;
+  gateway = await WatchedGateway.start(conf, Number(process.env.HEAP_MB ?? 256));
 }, 90_000);
 
-afterAll(async () => {
-  pinging = false;
-  await gateway.stop();
-});
+afterAll(() => gateway.stop());
+
+/** Until the gateway has read what was sent, or let go of what was closed: its counter stands still. */
+async function settled(): Promise<void> {
+  for (let same = 0, last = -1; same < 10; ) {
+    const counted = total(await gateway.report(false));
+    same = counted === last ? same + 1 : 0;
+    last = counted;
+  }
+}
 
 /** Fills; gives what was counted and measured meanwhile. What `fill` returns is kept until then. */
 async function filled(
   fill: () => Promise<{ drop(): void }[]>,
 ): Promise<{ grown: number; counted: number; after: Report }> {
+  await settled();
   const before = await gateway.report();
-  pinging = true;
-  slowest = 0;
-  const pings = pingOn();
-  const kept = await fill();
-  pinging = false;
-  await pings;
+  let kept: { drop(): void }[] = [];
+  const { pingMs: slowest } = await gateway.during(async () => {
+    kept = await fill();
+    await settled();
+  });
   const after = await gateway.report();
   expect(gateway.ended, gateway.errors).toBeNull();
   if (FULL) return { grown: after.usedBytes - before.usedBytes, counted: total(after) - total(before), after };
@@ -65,7 +66,7 @@ async function filled(
   const grown = after.usedBytes - before.usedBytes;
   const counted = total(after) - total(before);
   if (process.env.FIGURES !== undefined)
-    console.log({ grown, counted, ratio: counted / grown, slowest, kinds: after.counted });
+    console.log(JSON.stringify({ grown, counted, ratio: counted / grown, slowest }));
   if (grown > WORTH_BYTES || counted > WORTH_BYTES) {
     expect(counted / grown).toBeGreaterThan(0.75);
     expect(counted / grown).toBeLessThan(1.25);
@@ -105,12 +106,20 @@ async function subscribeUntilRefused(name: string, filterOf: (n: number) => stri
   return wires;
 }
 
+/** Sends packets 1 to `count` and waits until they are handled. */
+async function publishAll(count: number, publishOf: (n: number) => Buffer): Promise<Wire> {
+  const wire = await Wire.client(gateway.port, 'publisher', PERSON);
+  for (let n = 1; n <= count; n++) await wire.sent(publishOf(n));
+  await wire.ping();
+  return wire;
+}
+
 /** Forgets what was retained below a topic. */
 async function forget(topicOf: (id: number) => string, count: number): Promise<void> {
   if (FULL) return;
   const wire = await Wire.client(gateway.port, 'sweeper', PERSON);
   for (let id = 1; id <= count; id++) await wire.sent(bytesOf.publish(topicOf(id), Buffer.alloc(0), { retain: true }));
-  await wire.ping(gateway);
+  await wire.ping();
   wire.drop();
 }
 
@@ -146,6 +155,52 @@ test('retained messages with properties', async () => {
     ),
   ]);
   await forget(topicOf, 1000);
+}, 120_000);
+
+test('retained messages with 4 MB of properties', async () => {
+  const text = Buffer.concat([Buffer.of(0x08, 0), Buffer.alloc(2046, 'a'), Buffer.from('ā')]);
+  const properties = Buffer.concat(new Array(1000).fill(Buffer.concat([Buffer.of(0x26), text, text])));
+  const topicOf = (id: number): string => `p/${id}`;
+  await filled(async () => {
+    const wire = await publishAll(20, (n) => bytesOf.publish(topicOf(n), ONE, { qos: 1, retain: true, properties }));
+    expect(wire.codes.has(0x97)).toBe(true);
+    return [wire];
+  });
+  await forget(topicOf, 20);
+}, 120_000);
+
+test('8,192 overlapping filters for each client', async () => {
+  const filters = overlapping(8192);
+  await filled(() => subscribeUntilRefused('overlap', (n) => `${n >> 13}/${filters[n % 8192]}`, 8192));
+}, 120_000);
+
+test('messages that rules keep for later, and values that they compare', async () => {
+  const long = 'x'.repeat(60_000);
+  const publishOf = (n: number): Buffer =>
+    bytesOf.publish(`${n % 3 === 0 ? 'changed' : 'throttled'}/${Math.floor(n / 3)}${long}`, Buffer.from(long));
+  const { after } = await filled(async () => [await publishAll(3000, publishOf)]);
+  expect(after.counted.rules).toBeGreaterThan(16 * MB);
+}, 120_000);
+
+test('HTTP bodies that never end', async () => {
+  await (await fetch(`http://127.0.0.1:${httpPort}/healthz`)).text();
+  const head = `POST /api/v4/mqtt/publish HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n`;
+  const { after } = await filled(async () => {
+    const wires = await Promise.all(Array.from({ length: 100 }, () => Wire.open(httpPort)));
+    for (const wire of wires) await wire.sent(Buffer.from(`${head}Content-Length: ${MB}\r\n\r\n${' '.repeat(MB - 1)}`));
+    return wires;
+  });
+  if (!FULL) expect(after.counted.http).toBeGreaterThan(16 * MB);
+}, 120_000);
+
+test('events with names of 60 KB, for replay and for readers that take nothing', async () => {
+  const { grown } = await filled(async () => {
+    const wires = await Promise.all(Array.from({ length: 40 }, () => Wire.open(httpPort)));
+    for (const { socket } of wires) socket.pause().write('GET /api/v4/events HTTP/1.1\r\nHost: localhost\r\n\r\n');
+    for (let n = 0; n < 600; n++) (await Wire.client(gateway.port, `${n}${'"'.repeat(60_000)}`, PERSON)).drop();
+    return wires;
+  });
+  expect(grown).toBeLessThan(16 * MB);
 }, 120_000);
 
 test('filters of 128 levels', async () => {
@@ -219,7 +274,6 @@ test('packets that come in part, from clients and from nobody', async () => {
       await wire.sent(bytes.subarray(0, bytes.length - 1));
       wires.push(wire);
     }
-    await other.ping(gateway);
     return [...wires, { drop: () => sockets.map((socket) => socket.destroy()) }];
   });
   expect(after.counted.input).toBeLessThan(64 * MB);
@@ -236,7 +290,6 @@ test('topic aliases of 64 KB', async () => {
         await wire.sent(bytesOf.publish(`${n}/${alias}/${'t'.repeat(60_000)}`, Buffer.of(1), { properties }));
       }
     }
-    await other.ping(gateway);
     return wires;
   });
 }, 120_000);
@@ -258,8 +311,12 @@ test('SP frames that never end', async () => {
       socket.write(Buffer.concat([head, Buffer.alloc(MB - 1)]));
       sockets.push(socket);
     }
-    await other.ping(gateway);
     return [{ drop: () => sockets.map((socket) => socket.destroy()) }];
   });
   expect(after.counted.sp).toBeLessThan(64 * MB);
+}, 120_000);
+
+test('a payload of 9 MB that is encoded for a webhook', async () => {
+  (await publishAll(1, () => bytesOf.publish('hook', Buffer.alloc(9 * MB, 0xff)))).drop();
+  expect((await gateway.report()).numbers['tidegate_webhook_dropped_total/queue-full']).toBe(1);
 }, 120_000);

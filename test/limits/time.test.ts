@@ -1,74 +1,28 @@
-// The model of time: whatever bytes a client sends, it does not hold the event loop for more than 50 ms of processor time in one go, and the
-// others are answered in between. A watchdog (watched.ts) looks from outside; what it finds comes with the stack. Time for garbage counts
-// for nobody. FULL=1 runs each attack for longer.
+// The time model (attack.ts) for MQTT packets: matching, large subscriptions, retained messages.
 import { randomBytes } from 'node:crypto';
 import { deflateSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { decodePayload } from '../../src/sparkplug/payload.ts';
-import { bytesOf, WatchedGateway, Wire } from './watch.ts';
+import { type Attack, withstands } from './attack.ts';
+import { bytesOf, overlapping, repeated, WatchedGateway, Wire } from './watch.ts';
 
 const CONF = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
-/** The watchdog's look; the rest is for its own delay of two milliseconds on a busy machine. */
-const HELD_MS = 50;
-/** Processor time between the PINGREQ of a client that does no harm and its answer. */
-const PING_MS = 200;
-const TIMES = process.env.FULL === '1' ? 10 : 1;
 
 let gateway: WatchedGateway;
-let seen = 0;
 
 beforeAll(async () => {
-  gateway = await WatchedGateway.start(CONF, HELD_MS);
+  gateway = await WatchedGateway.start(CONF);
 }, 90_000);
 
 afterAll(() => gateway.stop());
 
-/** How often an attack may be tried until it holds nothing: what really holds the loop does so each time. */
-const TRIES = 3;
-
-/** Runs an attack while another client pings; nothing may have held the loop. */
-async function attack(run: () => Promise<Wire[]>): Promise<void> {
-  for (let tries = 1; ; tries++) {
-    const { found, slowest } = await attackOnce(run);
-    expect(gateway.ended, gateway.errors).toBeNull();
-    if (tries < TRIES && (found.length > 0 || slowest >= PING_MS)) continue;
-    expect(found).toEqual([]);
-    expect(slowest).toBeLessThan(PING_MS);
-    return;
-  }
-}
-
-async function attackOnce(run: () => Promise<Wire[]>): Promise<{ found: object[]; slowest: number }> {
-  seen = (await gateway.report()).held.length;
-  const other = await Wire.client(gateway.port, 'other');
-  let slowest = 0;
-  let pings = 0;
-  let on = true;
-  const pinging = (async () => {
-    for (; on; pings++) slowest = Math.max(slowest, await other.ping(gateway));
-  })();
-  for (let i = 0; i < TIMES; i++) for (const wire of await run()) wire.drop();
-  on = false;
-  await pinging;
-  other.drop();
-  const { held } = await gateway.report();
-  const found = held.slice(seen).filter(({ cpuMs, garbageMs }) => cpuMs - garbageMs > HELD_MS);
-  if (process.env.FIGURES !== undefined) console.log({ slowest, pings, held: held.slice(seen) });
-  return { found, slowest };
-}
+const attack = (run: Attack): Promise<void> => withstands(gateway, run);
 
 /** Waits until everything the client has sent is handled. */
 async function handled(wire: Wire): Promise<void> {
   const before = wire.came[13];
   await wire.sent(bytesOf.ping);
   await wire.until(() => wire.came[13] > before);
-}
-
-function overlapping(count: number): string[] {
-  const names = 'abcdefghijklm'.split('');
-  return Array.from({ length: count }, (_, n) =>
-    [...names.map((name, bit) => (n & (1 << bit) ? '+' : name)), '#'].join('/'),
-  );
 }
 
 test('thousands of overlapping filters, and publishes to fresh topics that all of them match', async () => {
@@ -133,6 +87,36 @@ test('deep filters by the hundred, from many clients', async () => {
   });
 }, 60_000);
 
+test.each(['', '$share/g/'])(
+  'the end of a session with 10,000 deep filters that begin with "%s"',
+  async (share) => {
+    const subscribed = async (): Promise<number> => (await gateway.report(false)).counted.subscriptions;
+    await attack(async () => {
+      const wire = await Wire.client(gateway.port, 'ending');
+      const topicOf = (n: number): string => `${'a/'.repeat(120)}${n}`;
+      for (let n = 0; n < 10_000; n++) wire.send(bytesOf.subscribe([share + topicOf(n)]));
+      await wire.ping();
+      // Its successor's message finds no subscriber (0x10), although the subscriptions are still being removed.
+      const next = await Wire.open(gateway.port);
+      next.send(Buffer.concat([bytesOf.connect('ending'), bytesOf.publish(topicOf(9999), Buffer.of(1), { qos: 1 })]));
+      await next.until(() => next.came[4] > 0);
+      expect([wire.codes.get(1), next.codes.get(0x10)]).toEqual([10_000, 1]);
+      await expect.poll(subscribed).toBe(0);
+      return [wire, next];
+    });
+  },
+  120_000,
+);
+
+test('one SUBSCRIBE of 9 MB', async () => {
+  await attack(async () => {
+    const wire = await Wire.client(gateway.port, 'large');
+    wire.send(bytesOf.subscribe(new Array(16_000).fill(`${'level/'.repeat(95)}#`)));
+    await wire.ping();
+    return [wire];
+  });
+}, 120_000);
+
 test('retained messages in deep trees, asked for with wildcards on every level', async () => {
   await attack(async () => {
     const wire = await Wire.client(gateway.port, 'keeper');
@@ -175,35 +159,24 @@ test('a storm of retained messages to many new subscribers', async () => {
   });
 }, 60_000);
 
-test('floods of every packet a client may send', async () => {
-  const ack = (type: number): Buffer => Buffer.of(type, 2, 0, 7);
-  const pairs = Buffer.concat(Array.from({ length: 1000 }, () => Buffer.from([0x26, 0, 1, 97, 0, 1, 98])));
-  const floods: readonly Buffer[] = [
-    Buffer.concat(new Array(50_000).fill(bytesOf.ping)),
-    Buffer.concat(new Array(50_000).fill(ack(0x40))),
-    Buffer.concat(new Array(50_000).fill(ack(0x62))),
-    Buffer.concat(new Array(20_000).fill(bytesOf.subscribe(['flood/#']))),
-    Buffer.concat(new Array(20_000).fill(bytesOf.unsubscribe(['flood/#']))),
-    Buffer.concat(Array.from({ length: 300 }, () => bytesOf.publish('p', Buffer.of(1), { properties: pairs }))),
-    Buffer.concat(
-      Array.from({ length: 20_000 }, (_, n) => bytesOf.publish(`q/${n}`, Buffer.of(1), { qos: 1, packetId: 1 + n })),
-    ),
-  ];
+test('a stream of topics that never repeat, over several sweeps of their routes', async () => {
+  const packet = bytesOf.publish('00000000', Buffer.of(1));
+  let count = 0;
   await attack(async () => {
-    const wires: Wire[] = [];
-    for (const [n, flood] of floods.entries()) {
-      const wire = await Wire.client(gateway.port, `flood${n}`);
-      await wire.sent(flood);
-      await handled(wire);
-      wires.push(wire);
+    const wire = await Wire.client(gateway.port, 'endless');
+    for (let round = 0; round < 60; round++) {
+      const bytes = repeated(packet, 10_000 * packet.length);
+      for (let at = 4; at < bytes.length; at += packet.length) bytes.write(`${count++}x`, at, 8);
+      await wire.sent(bytes);
     }
-    return wires;
+    await wire.ping();
+    return [wire];
   });
-}, 60_000);
+}, 120_000);
 
 test('compressed Sparkplug payloads, hundreds in one read', async () => {
   await gateway.stop();
-  gateway = await WatchedGateway.start(`${CONF}sparkplug { enable = true }\n`, HELD_MS);
+  gateway = await WatchedGateway.start(`${CONF}sparkplug { enable = true }\n`);
   // 1,500 metrics with a name and a value; the noise keeps it from shrinking by more than is accepted.
   const metrics = Array.from({ length: 1500 }, () => Buffer.from('\x12\x10\x0a\x0atemperatur\x20\x03\x50\x01'));
   const body = deflateSync(Buffer.concat([...metrics, Buffer.of(0x2a, 0x84, 7), randomBytes(900)]));

@@ -1,11 +1,11 @@
-// A watched gateway (watched.ts) as a test uses it: started with a small heap, asked for its memory and for what held its loop, and a plain
-// MQTT connection to it that sends bytes as they are. What the others notice is measured as processor time of the gateway between a
-// PINGREQ and its PINGRESP, so that a busy machine does not count.
+// A watched gateway (watched.ts) as a test uses it: started with a small heap, asked for its memory and for what held
+// its loop; and a plain MQTT connection to it that sends bytes as they are.
 import { type ChildProcess, fork } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { connect, type Socket } from 'node:net';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
+import type { Duplex } from 'node:stream';
 import { fileURLToPath } from 'node:url';
 
 export interface Started {
@@ -13,11 +13,12 @@ export interface Started {
   readonly port: number;
   readonly nng: readonly string[];
 }
-export interface Hold {
-  /** Processor time of the loop's thread in one go. */
-  readonly cpuMs: number;
-  /** Garbage collection about then. */
-  readonly garbageMs: number;
+/** In processor time of the loop's thread. */
+export interface Delays {
+  /** The longest round of the event loop. */
+  readonly heldMs: number;
+  /** The longest wait of a harmless client. */
+  readonly pingMs: number;
   readonly stack: readonly string[];
 }
 export interface Report {
@@ -26,9 +27,11 @@ export interface Report {
   readonly usedBytes: number;
   readonly counted: Readonly<Record<string, number>>;
   readonly numbers: Readonly<Record<string, number>>;
-  readonly held: readonly Hold[];
 }
-export type Request = { readonly kind: 'report'; readonly collect: boolean } | { readonly kind: 'stop' };
+export type Request =
+  | { readonly kind: 'report'; readonly collect: boolean }
+  | { readonly kind: 'watch'; readonly stackAfterMs: number }
+  | { readonly kind: 'delays' | 'stop' };
 
 const START_MS = 60_000;
 
@@ -54,12 +57,11 @@ export class WatchedGateway {
     });
   }
 
-  /** @param limitMs processor time in one go that counts as a held loop; 0 = nobody looks */
-  static async start(conf: string, limitMs = 0, heapMb = 256): Promise<WatchedGateway> {
+  static async start(conf: string, heapMb = 256): Promise<WatchedGateway> {
     const folder = mkdtempSync(path.join(os.tmpdir(), 'watched-'));
     const file = path.join(folder, 'test.conf');
     writeFileSync(file, conf.replaceAll('FOLDER', folder));
-    const child = fork(fileURLToPath(new URL('watched.ts', import.meta.url)), [JSON.stringify({ file, limitMs })], {
+    const child = fork(fileURLToPath(new URL('watched.ts', import.meta.url)), [file], {
       execArgv: ['--import', 'tsx', '--expose-gc', `--max-old-space-size=${heapMb}`],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
@@ -79,22 +81,35 @@ export class WatchedGateway {
   }
 
   report(collect = true): Promise<Report> {
-    return new Promise((resolve, reject) => {
-      const onExit = (): void => reject(new Error(`the gateway has ended: ${this.errors}`));
-      this.child.once('exit', onExit);
-      this.child.once('message', (message: Report) => {
-        this.child.off('exit', onExit);
-        resolve(message);
-      });
-      const request: Request = { kind: 'report', collect };
-      this.child.send(request);
-    });
+    return this.ask({ kind: 'report', collect });
   }
 
-  /** Processor milliseconds of the event loop's thread so far. */
-  cpuMs(): number {
-    const { pid } = this.child;
-    return Number(readFileSync(`/proc/${pid}/task/${pid}/schedstat`, 'latin1').split(' ')[0]) / 1e6;
+  /** @param stackAfterMs above 0: takes the stack of a round that lasts longer */
+  async during(work: () => Promise<void>, stackAfterMs = 0): Promise<Delays> {
+    await this.ask({ kind: 'watch', stackAfterMs });
+    const [outcome] = await Promise.allSettled([work()]);
+    const delays = await this.ask<Delays>({ kind: 'delays' });
+    if (outcome.status === 'rejected') throw outcome.reason;
+    return delays;
+  }
+
+  /** The gateway finds all that `work` has sent at the same moment. */
+  async atOnce(work: () => Promise<unknown>): Promise<void> {
+    this.child.kill('SIGSTOP');
+    await work().finally(() => this.child.kill('SIGCONT'));
+  }
+
+  private ask<T>(request: Request): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const onExit = (): void => reject(new Error(`the gateway has ended: ${this.errors}`));
+      if (this.ended !== null) return onExit();
+      this.child.once('exit', onExit);
+      this.child.once('message', (message) => {
+        this.child.off('exit', onExit);
+        resolve(message as T);
+      });
+      this.child.send(request);
+    });
   }
 
   async stop(): Promise<void> {
@@ -169,7 +184,7 @@ export const bytesOf = {
   publish(
     topic: string,
     payload: Uint8Array,
-    how: { qos?: 0 | 1; retain?: boolean; packetId?: number; properties?: Uint8Array } = {},
+    how: { qos?: 0 | 1 | 2; retain?: boolean; packetId?: number; properties?: Uint8Array } = {},
   ): Buffer {
     const { qos = 0, retain = false, packetId = 1, properties = Buffer.alloc(0) } = how;
     const id = qos > 0 ? [uint(packetId, 2)] : [];
@@ -195,7 +210,7 @@ export const bytesOf = {
 
 /** A connection to the gateway that sends bytes as they are and counts the packets that come back by their type. */
 export class Wire {
-  readonly socket: Socket;
+  readonly socket: Duplex;
   /** Packets received, by type. */
   readonly came: number[] = new Array(16).fill(0);
   /** Reason codes of PUBACK and SUBACK, counted. */
@@ -204,10 +219,11 @@ export class Wire {
   private rest: Buffer = Buffer.alloc(0);
   private waiting: (() => void)[] = [];
 
-  private constructor(socket: Socket) {
+  constructor(socket: Duplex) {
     this.socket = socket;
     socket.on('data', (chunk) => this.read(chunk));
     socket.on('error', () => {});
+    socket.on('end', () => socket.destroy());
     socket.on('close', () => {
       this.closed = true;
       this.wake();
@@ -223,10 +239,13 @@ export class Wire {
 
   /** A connection that has been let in. */
   static async client(port: number, clientId: string, how: Coming = {}): Promise<Wire> {
-    const wire = await Wire.open(port);
-    wire.send(bytesOf.connect(clientId, how));
-    await wire.until(() => wire.came[2] > 0);
-    return wire;
+    return (await Wire.open(port)).login(clientId, how);
+  }
+
+  async login(clientId: string, how: Coming = {}): Promise<this> {
+    this.send(bytesOf.connect(clientId, how));
+    await this.until(() => this.came[2] > 0);
+    return this;
   }
 
   send(bytes: Uint8Array): void {
@@ -250,14 +269,12 @@ export class Wire {
     }
   }
 
-  /** Processor milliseconds that the gateway spends between this PINGREQ and its answer. */
-  async ping(gateway: WatchedGateway): Promise<number> {
+  /** Resolves when everything sent so far is handled; throws if the connection is closed instead. */
+  async ping(): Promise<void> {
     const before = this.came[13];
-    const from = gateway.cpuMs();
     this.send(bytesOf.ping);
     await this.until(() => this.came[13] > before);
-    if (this.closed) throw new Error('the connection of a client that does no harm was closed');
-    return gateway.cpuMs() - from;
+    if (this.closed) throw new Error('the connection was closed');
   }
 
   drop(): void {
@@ -300,4 +317,24 @@ export class Wire {
   private code(code: number): void {
     this.codes.set(code, (this.codes.get(code) ?? 0) + 1);
   }
+}
+
+/** As many whole copies of `unit` as fit in `bytes`. */
+export function repeated(unit: Buffer, bytes: number): Buffer {
+  return Buffer.alloc(bytes - (bytes % unit.length), unit);
+}
+
+/** A socket that has sent the greeting of an SP protocol (pub unless given), and ignores what it receives. */
+export function spPeer(url: string, protocol = 0x20): Duplex {
+  const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => {});
+  socket.write(Buffer.of(0, 0x53, 0x50, 0, 0, protocol, 0, 0));
+  return socket.resume();
+}
+
+/** Up to 8,192 filters that all match a/b/c/d/e/f/g/h/i/j/k/l/m. */
+export function overlapping(count: number): string[] {
+  const names = 'abcdefghijklm'.split('');
+  return Array.from({ length: count }, (_, n) =>
+    [...names.map((name, bit) => (n & (1 << bit) ? '+' : name)), '#'].join('/'),
+  );
 }

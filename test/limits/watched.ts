@@ -1,75 +1,29 @@
-// A gateway in a process of its own, watched: how long its event loop was held by one piece of work, with the stack, and what its memory is.
-// Forked by the tests of test/limits with a small heap; talks by messages. A worker thread looks at a heartbeat of the loop and at the
-// processor time of the loop's thread, so a busy machine is not taken for a held loop; time for garbage is told apart.
-
-import { Session } from 'node:inspector';
-import { PerformanceObserver } from 'node:perf_hooks';
-import { Worker } from 'node:worker_threads';
+// A gateway in a process of its own with a small heap, forked by watch.ts. Answers requests for its memory, and for the
+// delays that watchdog.ts measures.
+import { once } from 'node:events';
 import { systemClock } from '../../src/base/clock.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
-import type { Hold, Report, Request, Started } from './watch.ts';
+import type { Report, Request, Started } from './watch.ts';
+import { Watchdog } from './watchdog.ts';
 
-const BEAT_MS = 1;
-const held: Hold[] = [];
-const garbage: { readonly from: number; readonly ms: number }[] = [];
-
-new PerformanceObserver((list) => {
-  for (const { startTime, duration } of list.getEntries()) garbage.push({ from: startTime, ms: duration });
-}).observe({ entryTypes: ['gc'] });
-
-/** Looks from outside at the heartbeat; on a hold it stops the loop for a moment to see where it is. */
-const WATCHER = `
-const { parentPort, workerData } = require('node:worker_threads');
-const { Session } = require('node:inspector');
-const { readFileSync } = require('node:fs');
-const beat = new Int32Array(workerData.beat);
-const session = new Session();
-session.connectToMainThread();
-let stack = [];
-session.on('Debugger.paused', ({ params }) => {
-  stack = params.callFrames.slice(0, 12).map((f) => (f.functionName || '(anonymous)') + ' ' + f.url.split('/').slice(-2).join('/') + ':' + (f.location.lineNumber + 1));
-  session.post('Debugger.resume');
-});
-session.post('Debugger.enable');
-const cpuMs = () => Number(readFileSync('/proc/self/task/' + process.pid + '/schedstat', 'latin1').split(' ')[0]) / 1e6;
-let seen = -1, atCpu = 0, longest = 0, paused = false;
-setInterval(() => {
-  const now = Atomics.load(beat, 0), cpu = cpuMs();
-  if (now !== seen) {
-    if (longest > workerData.limitMs) { parentPort.postMessage({ cpuMs: longest, stack }); }
-    seen = now; atCpu = cpu; longest = 0; paused = false; stack = [];
-    return;
-  }
-  longest = cpu - atCpu;
-  if (longest > workerData.limitMs && !paused) { paused = true; session.post('Debugger.pause'); }
-}, 2);
-`;
-
-function watch(limitMs: number): void {
-  const beat = new SharedArrayBuffer(4);
-  const counter = new Int32Array(beat);
-  setInterval(() => Atomics.add(counter, 0, 1), BEAT_MS);
-  const worker = new Worker(WATCHER, { eval: true, workerData: { beat, limitMs } });
-  worker.on('message', (hold: Omit<Hold, 'garbageMs'>) => {
-    // What of it was garbage collection is known by now: its entries come with the loop.
-    setImmediate(() => {
-      const since = performance.now() - hold.cpuMs * 3 - 500;
-      const garbageMs = garbage.filter(({ from }) => from > since).reduce((sum, { ms }) => sum + ms, 0);
-      held.push({ ...hold, garbageMs });
-    });
+async function watch(watchdog: Watchdog, stackAfterMs: number): Promise<void> {
+  const delays = await watchdog.watch(stackAfterMs, async () => {
+    process.send?.({});
+    while ((await once(process, 'message'))[0].kind !== 'delays');
   });
+  process.send?.(delays);
 }
 
 async function main(): Promise<void> {
-  const { file, limitMs } = JSON.parse(process.argv[2]) as { file: string; limitMs: number };
+  // As in the built command: with source maps, each error costs many times as much.
+  process.setSourceMapsEnabled(false);
+  const file = process.argv[2];
   const load = (set?: readonly string[], kept?: string): ReturnType<typeof loadConfig> =>
     loadConfig({ file, set, env: {}, cwd: '.', kept });
   const gateway = createGateway(load(), { log: () => {}, clock: systemClock, load, relog: () => {} });
   await gateway.start();
-  // The inspector agent is made once, before anything is measured.
-  new Session().connect();
-  if (limitMs > 0) watch(limitMs);
+  const watchdog = await Watchdog.connect(gateway.bound[0].port);
   const bound = (): (string | null)[] =>
     gateway.bridges.list().flatMap((bridge) => bridge.endpoints.map((endpoint) => endpoint.bound));
   // Bridges bind after the start.
@@ -77,11 +31,11 @@ async function main(): Promise<void> {
   const nng = bound().flatMap((url) => url ?? []);
   const started: Started = { kind: 'started', port: gateway.bound[0].port, nng };
   process.send?.(started);
+  process.on('disconnect', () => process.exit(1));
   process.on('message', (request: Request) => {
-    if (request.kind === 'stop') {
-      void gateway.stop(500).then(() => process.exit(0));
-      return;
-    }
+    if (request.kind === 'stop') void gateway.stop(500).then(() => process.exit(0));
+    if (request.kind === 'watch') void watch(watchdog, request.stackAfterMs);
+    if (request.kind !== 'report') return;
     if (request.collect) {
       globalThis.gc?.();
       globalThis.gc?.();
@@ -100,7 +54,7 @@ async function main(): Promise<void> {
       }
     }
     const { heapUsed, arrayBuffers } = process.memoryUsage();
-    const report: Report = { kind: 'report', usedBytes: heapUsed + arrayBuffers, counted, numbers, held };
+    const report: Report = { kind: 'report', usedBytes: heapUsed + arrayBuffers, counted, numbers };
     process.send?.(report);
   });
 }

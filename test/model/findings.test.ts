@@ -8,6 +8,15 @@ const qos0: Action = { do: 'publish', qos: 0 };
 const sideDenies = { access: { rules: ['side - deny #'] } };
 
 const SCRIPTS: Record<string, Script> = {
+  'two copies that were sent just before a kill keep their order each time they are sent again': {
+    clients: { a: { slow: true } },
+    steps: [
+      a({ do: 'subscribe', filters: [{}, { filter: '$share/h/b', qos: 2 }] }),
+      { do: 'send and kill', client: 'b', action: { do: 'publish', topic: 'b', qos: 2 } },
+      a(),
+      { do: 'connect' },
+    ],
+  },
   'a will goes to a member of a shared subscription whose session stays': {
     settings: { limits: { queue_qos0: true } },
     clients: { a: { will: { qos: 0 }, slow: true }, c: { version: 3 } },

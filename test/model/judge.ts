@@ -34,11 +34,12 @@ function read(settings: Settings, trace: readonly Entry[], affirmed: readonly st
     guesses.push({ guess, payload });
     return affirmed.includes(guess);
   };
-  const model = new Model(settings, perhaps, ({ name }) => {
+  const ahead: Model['ahead'] = ({ name }) => {
     let end = at;
     while (end < trace.length && trace[end].is !== 'quiet') end++;
     return trace.slice(at + 1, end).filter((entry) => 'link' in entry && entry.link === name);
-  });
+  };
+  const model = new Model(settings, perhaps, ahead, () => trace.slice(at + 1));
   try {
     for (let crash: Crash | null = null; at < trace.length; at++, number = 0) {
       // The kill may have come before the end of this connection was stored.

@@ -21,6 +21,10 @@ test.each([1, 21, 41, 61, 81])(
   300_000,
 );
 
+test('the model tells equal copies apart by the identifiers with which they are sent again', async () => {
+  expect((await tryGateway(scriptOf(996))).finding).toBeNull();
+}, 120_000);
+
 test('a seed gives the same trace again, kills included', async () => {
   const lines = async (): Promise<string[]> => (await tryGateway(scriptOf(16))).trace.map(describe);
   const first = await lines();

@@ -7,7 +7,16 @@ import { TopicPolicies } from '../../src/policy/topics.ts';
 import { openRoom, type Room, settled } from '../broker/room.ts';
 
 const NONE = { rewrite: [], autoSubscribe: [], exclusive: false, delayed: null, mounts: new Map() } as const;
-const RULE = { name: 'r', topics: ['t/#'], content: 'json', schema: null, maxSize: 100, action: 'refuse', tag: 'bad' };
+const RULE = {
+  name: 'r',
+  topics: ['t/#'],
+  content: 'json',
+  schema: null,
+  maxSize: 100,
+  maxValues: 10_000_000,
+  action: 'refuse',
+  tag: 'bad',
+};
 
 function rules(options: readonly Partial<PayloadRuleOptions>[], metrics = new Metrics()): PayloadRules {
   return new PayloadRules(

@@ -17,5 +17,6 @@ export const RULE: RuleOptions = {
   changed: '',
   by: 0,
   throttleMs: 0,
+  maxValues: 20_000,
   lenient: false,
 };

@@ -139,3 +139,19 @@ describe('a loop over a large message', () => {
     expect(errorOf(expression)).toBe('');
   });
 });
+
+describe('errors within loops', () => {
+  const run = (where: string, wrong: number, maxValues = 20_000): string => {
+    const rule = compiled({ rule: { where, maxValues } });
+    const buffer = Buffer.from(`[${'"text",'.repeat(wrong)}5]`);
+    const input = { topic: 't', buffer, payloadStart: 0, payloadEnd: buffer.length, retain: false, properties: null };
+    return new Transform(rule, () => NOW_MS).run(rule.sources[0], input, 0, '', null);
+  };
+
+  test.each(['payload.exists(x, x > 3)', '!payload.all(x, x < 3)', 'payload.filter(x, x > 3 || true).size() > 0'])(
+    'are passed over by %s up to a bound, which max_values raises',
+    (where) => {
+      expect([run(where, 1000), run(where, 1001), run(where, 1001, 40_000)]).toEqual(['passed', 'error', 'passed']);
+    },
+  );
+});

@@ -6,7 +6,7 @@
 //   {"topic":"a/+"}                                {"messages":[{"topic","payload"|"payload_base64","qos"}]}
 //   {"topic":"a/b","payload":...,"qos","retain"}   {"ok":true}            an error: {"error":"..."}
 import { isUtf8 } from 'node:buffer';
-import { parseJson, writeJson } from '../../base/json.ts';
+import { hasMoreValues, MOST_VALUES, parseJson, writeJson } from '../../base/json.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import type { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -61,6 +61,10 @@ export class NngAnswer {
     this.counters.matched.value++;
     if (!isUtf8(body)) {
       this.refuse(answer, 'the request is not UTF-8 text');
+      return;
+    }
+    if (hasMoreValues(body)) {
+      this.refuse(answer, `the request has more than ${MOST_VALUES} JSON values`);
       return;
     }
     const text = Buffer.from(body).toString();

@@ -4,6 +4,7 @@
 //
 //   json | {"topic":"a/b","qos":1,"retain":false,"payload":"text"}; "encoding":"base64" where the payload is no text
 import { isUtf8 } from 'node:buffer';
+import { hasMoreValues } from '../../base/json.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { PayloadForm } from '../bridge.ts';
 
@@ -32,7 +33,9 @@ export function decodePayload(
   start: number,
   end: number,
 ): Buffer | null {
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start).toString();
+  const encoded = Buffer.from(bytes.buffer, bytes.byteOffset + start, end - start);
+  if (hasMoreValues(encoded)) return null;
+  const text = encoded.toString();
   if (form === 'base64') return fromBase64(text);
   let value: unknown;
   try {

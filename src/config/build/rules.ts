@@ -2,6 +2,7 @@
 // and by config/documents.ts for rules that come at run time. Pure: problems go to the sink. Expressions are read by
 // the engine, which is loaded only where there are rules; it says what is wrong with them at `places`.
 import { parseBrokerUrl } from '../../base/brokerurl.ts';
+import { MOST_VALUES } from '../../base/json.ts';
 import type { RuleConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
@@ -82,6 +83,7 @@ const DEFAULTS = {
   changed: '',
   by: 0,
   throttleMs: 0,
+  maxValues: MOST_VALUES,
   lenient: true,
 } as const;
 

@@ -2,6 +2,7 @@
 // schema.ts; to add a key, add a row here, its name in code to rules/rules.ts, and run `make docs`. Expressions are
 // CEL: rules/expression.ts reads them when the rules are brought into force. Source of the repub keys: NanoMQ's
 // documentation.
+import { MOST_VALUES } from '../../base/json.ts';
 import { isNull, joinPath } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';
@@ -48,6 +49,11 @@ export const RULE = block(
       text:
         'Type of payload in expressions. auto: JSON if valid, else text, else bytes. ' +
         'json: other messages are dropped and counted.',
+    }),
+    max_values: int({
+      default: MOST_VALUES,
+      min: 1,
+      text: 'Most values in a JSON payload that the rule reads; more are an error. Limits the time for one message.',
     }),
     to: text({
       default: '',

@@ -1,6 +1,7 @@
 // The keys of topics and validation.<name>: each once, with type, default and text. Data for schema.ts; to add a key,
 // add a row here, its name in code to policy/topics.ts or policy/payload.ts, and run `make docs`. Schemas are compiled
 // by gateway/policies.ts.
+import { MOST_VALUES } from '../../base/json.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { block, list, named } from './blocks.ts';
 import { digit, flag, int, seconds, size, text, word } from './keys.ts';
@@ -131,6 +132,11 @@ const RULE = block(
       default: null,
       text: 'File with the JSON Schema; read again at a reload.',
       example: '/etc/tidegate/sensor.schema.json',
+    }),
+    max_values: int({
+      default: MOST_VALUES,
+      min: 1,
+      text: 'Most values in a payload that passes, with content = json. Limits the time for one message.',
     }),
     max_size: size({
       default: '1MB',

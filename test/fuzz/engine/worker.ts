@@ -1,6 +1,7 @@
 // The thread in which targets run, bundled by instrument.ts and started by run.ts. The input that runs is in shared
 // memory, so run.ts has it even if the thread hangs, runs out of memory or dies of an error in a callback.
 import { parentPort, workerData } from 'node:worker_threads';
+import { processCpuMs } from '../../../src/base/clock.ts';
 import { Random } from '../../harness/random.ts';
 import { TARGETS } from '../targets.ts';
 import { Fuzzer } from './fuzzer.ts';
@@ -14,7 +15,7 @@ export interface Setup {
   readonly progress: Uint32Array;
   readonly present: Uint8Array;
   readonly seed: number;
-  /** For each target, after its seeds and corpus. */
+  /** Processor time for each target, after its seeds and corpus. */
   readonly budgetMs: number;
   readonly keep: boolean;
 }
@@ -39,7 +40,7 @@ async function fuzz(name: string): Promise<Outcome> {
   const fuzzer = new Fuzzer(run, hits, files);
   for (const input of [...readCorpus(name), ...seedsOf(target, random)]) await fuzzer.offer(input);
   const before = fuzzer.reached().length;
-  for (const endMs = performance.now() + budgetMs; performance.now() < endMs; ) await fuzzer.step(random);
+  for (const endMs = processCpuMs() + budgetMs; processCpuMs() < endMs; ) await fuzzer.step(random);
   if (keep) writeCorpus(name, fuzzer.corpus());
   return { inputCount: fuzzer.inputCount, before, reached: fuzzer.reached() };
 }

@@ -62,6 +62,19 @@ function precedes(earlier: Copy, later: Copy): boolean {
   return earlier.message.from.clientId === later.message.from.clientId;
 }
 
+/** Before 5.0, copies that differ in their identifiers look alike. A later 5.0 connection may show which it was. */
+function preferAsSentAgain(model: Model, session: Session, first: IPublishPacket, candidates: Copy[]): void {
+  for (const entry of model.future()) {
+    if (entry.is !== 'received' || entry.packet.cmd !== 'publish') continue;
+    const { dup, messageId, payload, properties } = entry.packet;
+    if (!dup || messageId !== first.messageId || String(payload) !== String(first.payload)) continue;
+    if (!entry.link.startsWith(session.owner.clientId) || properties?.subscriptionIdentifier === undefined) continue;
+    const shown = asSet([properties.subscriptionIdentifier].flat());
+    candidates.sort((a, b) => Number(asSet(b.identifiers) === shown) - Number(asSet(a.identifiers) === shown));
+    return;
+  }
+}
+
 export function receivePublish(model: Model, link: Link, session: Session, raw: IPublishPacket): void {
   const packet = { ...raw, topic: topicOf(link, raw) };
   const { qos, messageId: packetId = 0 } = packet;
@@ -84,12 +97,15 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   for (const other of model.sessions.values()) passOn(model, other, String(packet.payload));
   const doubt = (copy: Copy): number => (copy.optional ? 2 : 0) + (copy.offer ? 1 : 0);
   const candidates = [...identify(model, link, packet, session.waiting)].sort((a, b) => doubt(a) - doubt(b));
+  if (link.version < 5 && qos > 0 && candidates.length > 1) preferAsSentAgain(model, session, packet, candidates);
   const copy = model.anyOf(candidates, candidates[0].message.payload);
   demand(next?.copy.qos !== qos, '4.6.0-5', 'a new message before those that are sent again');
   take(model, session, copy);
   if (qos === 0) return;
   const sent = { ...copy, optional: false, maybeSent: true };
-  session.flights.push({ copy: sent, packetId, awaits: qos === 1 ? 'puback' : 'pubrec', due: false });
+  // Sent before a kill already, it keeps its place ahead of those that have yet to be sent again.
+  const place = packet.dup && next ? session.flights.indexOf(next) : session.flights.length;
+  session.flights.splice(place, 0, { copy: sent, packetId, awaits: qos === 1 ? 'puback' : 'pubrec', due: false });
 }
 
 /** What a member cannot take may go to another one, unless it has been sent at QoS 2 (3.1.2-25, 4.8.2-5). */

@@ -138,6 +138,7 @@ export function restart(model: Model): void {
   model.links.clear();
   for (const [clientId, session] of model.sessions) {
     const { link, will } = session;
+    session.searches = [];
     for (const copy of session.waiting) if (copy.qos === 0 || copy.foundBy || session.expiryMs === 0) excuse(copy);
     if (session.expiryMs === 0) model.sessions.delete(clientId);
     else if (link !== null) leave(model, session);

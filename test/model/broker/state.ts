@@ -154,7 +154,11 @@ export class Model {
   /** What happens next on a connection, until the broker is quiet. Saves a guess where the choice shows at once. */
   readonly ahead: (link: Link) => Entry[];
 
-  constructor(settings: Settings, perhaps: Model['perhaps'], ahead: Model['ahead']) {
+  /** The rest of the trace. Only for the order in which guesses are tried. */
+  readonly future: () => Entry[];
+
+  constructor(settings: Settings, perhaps: Model['perhaps'], ahead: Model['ahead'], future: Model['future']) {
+    this.future = future;
     this.ahead = ahead;
     this.access = settings.access ?? {};
     this.limits = settings.limits ?? {};

@@ -190,6 +190,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
     'CEL 表达式。仅处理其值与同一主题上一条消息不同的消息。空 = 全部。',
   'Smallest difference that counts for changed, for numbers. 0 = any difference.':
     '数值被视为变化的最小差值。0 = 任何差值。',
+  'Most values in a JSON payload that the rule reads; more are an error. Limits the time for one message.':
+    '规则读取的 JSON 消息内容最多可含的值的个数，超出则计为错误。用于限制单条消息的处理时间。',
   'At most one message per topic in this time; the last one is kept and sent at its end. 0 = off.':
     '此时间内每个主题最多一条消息；保留最后一条并在结束时发送。0 = 关闭。',
   'Modules whose hooks decide on clients and messages: docs/embedding.md. Loaded only if they and their folders belong to root or the user of the gateway and others cannot change them.':

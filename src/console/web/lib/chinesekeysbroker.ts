@@ -226,6 +226,8 @@ export const BROKER_KEYS: Readonly<Record<string, string>> = {
   'What a payload must be. json = one JSON value in UTF-8.': '消息内容必须是什么。json = 一个 UTF-8 编码的 JSON 值。',
   'JSON Schema that the value must satisfy, with content = json.': 'content = json 时，该值必须满足的 JSON Schema。',
   'File with the JSON Schema; read again at a reload.': 'JSON Schema 文件；重新加载时再次读取。',
+  'Most values in a payload that passes, with content = json. Limits the time for one message.':
+    'content = json 时，可通过的消息内容最多可含的值的个数。用于限制单条消息的处理时间。',
   'Largest payload that passes. 0 = no limit, only with content = any or utf8.':
     '可通过的最大消息内容。0 = 不限，仅用于 content = any 或 utf8。',
   'What happens to a message that fails. refuse = no effect, MQTT 5 publishers get 0x99; drop = no effect, acknowledged; tag = delivered with a User Property.':

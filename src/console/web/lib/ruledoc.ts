@@ -27,6 +27,8 @@ export interface RuleDraft {
   readonly changed: string;
   readonly by: string;
   readonly throttle: string;
+  /** Has no field in the form, and stays as it is. */
+  readonly max_values?: unknown;
 }
 
 export function emptyDraft(): RuleDraft {
@@ -64,6 +66,7 @@ export function draftOf(rule: RuleRow): RuleDraft {
     changed: word(rule.changed),
     by: number(rule.by),
     throttle: number(rule.throttle),
+    max_values: rule.max_values,
   };
 }
 
@@ -91,6 +94,7 @@ export function draftDocument(draft: RuleDraft): Record<string, unknown> {
     ...(draft.retain ? { retain: true } : {}),
     ...(draft.by === '' ? {} : { by: numeric(draft.by) }),
     ...(draft.throttle === '' ? {} : { throttle: draft.throttle }),
+    ...(draft.max_values === undefined ? {} : { max_values: draft.max_values }),
   };
 }
 
