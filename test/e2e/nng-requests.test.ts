@@ -1,7 +1,7 @@
 // Bridges of the types req and rep: MQTT 5 clients ask a local process, local processes ask for retained values and publish. The peers are
 // sockets of the library; test/sp/requests.test.ts shows that these are libnng's requests to the byte.
 import mqtt, { type IClientPublishOptions, type MqttClient } from 'mqtt';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { OnRequest, SpSocket } from '../../src/sp/sp.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { HEAD } from '../harness/nnggateway.ts';
@@ -147,6 +147,16 @@ describe('type rep', () => {
     expect(await request(reader, '{"topic":"state/+"}')).toEqual({
       messages: [{ topic: 'state/a', payload: '21.5', qos: 1 }],
     });
+  });
+  test('a jump of the wall clock does not expire a retained message', async () => {
+    gateway = await testGateway(CONF);
+    const { client } = await requester();
+    await client.publishAsync('state/a', '21.5', { qos: 1, retain: true, properties: { messageExpiryInterval: 600 } });
+    const socket = await peer('rep', 'r');
+    const tomorrow = Date.now() + 86_400_000;
+    const now = vi.spyOn(Date, 'now').mockReturnValue(tomorrow);
+    onTestFinished(() => now.mockRestore());
+    expect(await request(socket, 'state/a')).toBe('21.5');
   });
   test('a request publishes where that is allowed and hears what became of it', async () => {
     gateway = await testGateway(CONF);

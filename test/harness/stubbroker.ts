@@ -16,6 +16,8 @@ export interface Published {
 export const CLIENT: Origin = { kind: 'client', clientId: 'c1', username: null, bridge: null };
 
 export class StubBroker implements Pick<Broker, 'attach'> {
+  /** Publishes count as accepted earlier, like a will. */
+  promised = false;
   readonly attached: LocalOptions[] = [];
   readonly published: Published[] = [];
   readonly denied = new Set<string>();
@@ -122,6 +124,7 @@ export class StubBroker implements Pick<Broker, 'attach'> {
   ): Publication {
     const publication = new Publication(origin);
     publication.properties = properties;
+    publication.promised = this.promised;
     publication.topic = topic;
     publication.qos = qos;
     publication.retain = retain;

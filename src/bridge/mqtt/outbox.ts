@@ -109,7 +109,7 @@ export class MqttOutbox {
       return 'queue-full';
     }
     const spooled = qos > 0 && records.durable;
-    if (spooled && !records.accepting) {
+    if (spooled && !records.accepting && from?.promised !== true) {
       this.tally.drop(rule, 'store-full');
       return 'store-full';
     }

@@ -149,7 +149,7 @@ export class NngAnswer {
 
   /** Retained messages that match, have not expired and may be asked for. */
   private *kept(filter: string): Generator<Message> {
-    const now = this.parts.clock.now();
+    const now = this.parts.clock.steady();
     for (const message of this.parts.retained?.(filter) ?? [])
       if ((message.expiresAt === 0 || message.expiresAt > now) && this.allows(message.topic)) yield message;
   }

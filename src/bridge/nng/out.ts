@@ -225,7 +225,7 @@ export class NngOut implements Forwarding {
       this.dropped(rule, 'overflow', qos);
       return true;
     }
-    if (!spool.accepting) {
+    if (!spool.accepting && !from.promised) {
       if (overflow === 'block') return false;
       this.dropped(rule, 'store-full', qos);
       refuse(from, qos);

@@ -636,6 +636,14 @@ describe('store and forward', () => {
     expect(hold?.open).toBe(false);
   });
 
+  test('a due will or delayed message is queued although the store is full', () => {
+    const b = bench(FORWARD, [], true);
+    b.spool.accepting = false;
+    b.broker.promised = true;
+    b.publish('up/a', 'x', 1);
+    expect([b.spool.entries.length, b.dropped('store-full')]).toEqual([1, 0]);
+  });
+
   test('a store that takes nothing refuses the publisher', async () => {
     const b = bench(FORWARD, [], true);
     b.spool.accepting = false;
