@@ -4,8 +4,8 @@
 // sent back.
 import { type Answer, data, done, fail, isObject } from './answer.ts';
 import type { AccountsCaller, AccountsControl, AccountsOutcome, ConsoleOptions, Json, JsonObject } from './console.ts';
-import { collect, PAGE_QUERY, readPage } from './page.ts';
-import { type ApiRoute, type Call, get, param, type QueryParameter, write } from './route.ts';
+import { collect, NAME_LIST_QUERY, readPage } from './page.ts';
+import { type ApiRoute, type Call, get, param, write } from './route.ts';
 
 type Act = (accounts: AccountsControl, call: Call) => Answer | Promise<Answer>;
 
@@ -53,11 +53,6 @@ const KINDS: readonly Kind[] = [
     names: (accounts) => accounts.roles(),
     one: (accounts, name) => accounts.role(name),
   },
-];
-
-const LIST_QUERY: readonly QueryParameter[] = [
-  { name: 'search', text: 'part of the name, case-insensitive', type: 'string' },
-  ...PAGE_QUERY,
 ];
 
 function callerOf({ caller, asking }: Call): AccountsCaller {
@@ -171,7 +166,7 @@ export function accountRoutes(options: ConsoleOptions): ApiRoute[] {
       const accounts = options.accounts?.() ?? null;
       return accounts === null ? fail('accounts') : act(accounts, call);
     };
-  const read = (path: string, text: string, act: Act, query?: typeof LIST_QUERY): ApiRoute =>
+  const read = (path: string, text: string, act: Act, query?: typeof NAME_LIST_QUERY): ApiRoute =>
     get(path, text, served(act), 'admin', query);
   const change = (method: 'PUT' | 'POST' | 'DELETE', path: string, text: string, act: Act): ApiRoute =>
     write(method, path, text, method === 'DELETE' ? 'none' : 'json', 'admin', served(act));
@@ -183,7 +178,7 @@ export function accountRoutes(options: ConsoleOptions): ApiRoute[] {
       return found === undefined ? fail('account') : data(found);
     };
     return [
-      read(all, kind.text, (accounts, call) => list(kind, accounts, call), LIST_QUERY),
+      read(all, kind.text, (accounts, call) => list(kind, accounts, call), NAME_LIST_QUERY),
       read(one, 'one entry by name', find),
       change('PUT', one, 'creates it, or updates the given keys', (accounts, call) => put(kind, accounts, call)),
       change('DELETE', one, 'removes it', (accounts, call) => remove(kind, accounts, call)),

@@ -23,10 +23,15 @@ function first(config: ShownConfig, kind: Listener['kind']): Listener | undefine
 }
 
 /** NanoMQ's name for each kind of listener. */
-const SCHEMES = { tcp: 'nmq-tcp', ssl: 'tls+nmq-tcp', ws: 'nmq-ws', wss: 'nmq-wss', unix: 'unix' } as const;
+const SCHEMES: Partial<Record<ListenerConfig['kind'], string>> = {
+  tcp: 'nmq-tcp',
+  ssl: 'tls+nmq-tcp',
+  ws: 'nmq-ws',
+  wss: 'nmq-wss',
+};
 
 function urlOf(listener: Listener | undefined): string | null {
-  return listener === undefined ? null : `${SCHEMES[listener.kind]}://${listener.bind}`;
+  return listener === undefined ? null : `${SCHEMES[listener.kind] ?? listener.kind}://${listener.bind}`;
 }
 
 /** A number of the effective tree, by its path; null when it has none there. */

@@ -94,3 +94,9 @@ export async function collectSorted<T, Row>(
   const rows = kept.slice(first, first + limit).map(row);
   return { rows, meta: { page, limit, count: kept.length, hasnext: kept.length > first + rows.length } };
 }
+
+/** The query parameters of a paged list that can be searched by name. */
+export const NAME_LIST_QUERY: readonly QueryParameter[] = [
+  { name: 'search', text: 'part of the name, case-insensitive', type: 'string' },
+  ...PAGE_QUERY,
+];

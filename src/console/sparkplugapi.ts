@@ -3,17 +3,13 @@
 import type { Listed, NodeAddress, SparkplugControl } from '../sparkplug/sparkplug.ts';
 import { type Answer, data, done, fail } from './answer.ts';
 import type { ConsoleOptions, Json, JsonObject } from './console.ts';
-import { collect, PAGE_QUERY, readPage } from './page.ts';
+import { collect, NAME_LIST_QUERY, readPage } from './page.ts';
 import { type ApiRoute, type Call, get, param, type QueryParameter, write } from './route.ts';
 import type { RouteShape } from './routeshapes.ts';
 import { ANY, FLAG, INT, list, nullable, object, TEXT, words } from './shape.ts';
 
 const ROOT = '/api/v4/sparkplug';
 const NODE = `${ROOT}/nodes/{group}/{node}`;
-const LISTING: readonly QueryParameter[] = [
-  { name: 'search', text: 'part of the name, case-insensitive', type: 'string' },
-  ...PAGE_QUERY,
-];
 const DEVICE: QueryParameter = {
   name: 'device',
   text: 'a device of the edge node, instead of the node itself',
@@ -108,8 +104,11 @@ export function sparkplugRoutes(options: ConsoleOptions): ApiRoute[] {
   const decoding = (call: Call): Promise<Answer> => decode(options, call);
   return [
     get(ROOT, 'whether Sparkplug B is tracked, and the host applications', status),
-    get(`${ROOT}/nodes`, 'Sparkplug edge nodes, each followed by its devices', nodes, 'viewer', LISTING),
-    get(`${NODE}/metrics`, 'latest values of a node or device', enabled(metrics), 'operator', [DEVICE, ...LISTING]),
+    get(`${ROOT}/nodes`, 'Sparkplug edge nodes, each followed by its devices', nodes, 'viewer', NAME_LIST_QUERY),
+    get(`${NODE}/metrics`, 'latest values of a node or device', enabled(metrics), 'operator', [
+      DEVICE,
+      ...NAME_LIST_QUERY,
+    ]),
     write('POST', `${NODE}/rebirth`, 'asks an edge node for its births', 'none', 'operator', enabled(rebirth)),
     { ...write('POST', `${ROOT}/decode`, 'decodes a Sparkplug B payload', 'json', 'viewer', decoding), quiet: true },
   ];

@@ -179,8 +179,8 @@ function resultTable(result: LoadResult, size: number): string {
   const lines = [
     `sent       ${rate(result.sentPerSecond)}`,
     `received   ${rate(result.receivedPerSecond)}`,
-    `latency    p50 ${grouped(l.p50)} us   p99 ${grouped(l.p99)} ` +
-      `us   p99.9 ${grouped(l.p999)} us   max ${grouped(l.max)} us`,
+    `latency    p50 ${grouped(l.p50)} us   p99 ${grouped(l.p99)} us   ` +
+      `p99.9 ${grouped(l.p999)} us   max ${grouped(l.max)} us`,
     `messages   ${grouped(result.sent)} sent, ${grouped(result.received)} received, ` +
       `${grouped(result.lost)} lost, ${grouped(result.disorder)} out of order`,
     `time       ${result.seconds.toFixed(2)} s measured, ` +

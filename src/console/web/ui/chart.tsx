@@ -131,6 +131,25 @@ function timeRange(plot: uPlot, min: number, max: number): uPlot.Range.MinMax {
 
 type Format = (value: number) => string;
 
+type LegendProps = Required<Pick<ChartProps, 'times' | 'lines' | 'format' | 'marks'>> & { readonly at: number | null };
+
+/** @param at the index of the point to show; null for the newest */
+function Legend({ times, lines, format, marks, at }: LegendProps) {
+  const shownOf = (line: ChartLine): string => wordOf(at === null ? line.values.at(-1) : line.values[at], format);
+  const near = at === null ? [] : nearTo(times, at, marks);
+  return (
+    <span class="legend">
+      {lines.map((line) => (
+        <span key={line.label} class={`legend-${line.colour}`}>
+          {line.label} <b>{shownOf(line)}</b>
+        </span>
+      ))}
+      {at !== null && <time class="chart-time">{momentText(times, at)}</time>}
+      {near.length > 0 && <span class="chart-marks">{near.map(({ text }) => text).join(' · ')}</span>}
+    </span>
+  );
+}
+
 interface ChartProps {
   readonly label: string;
   readonly times: number[];
@@ -184,22 +203,12 @@ export function Chart({
   useEffect(() => plot.current?.setData(latest.current), [length, last, marks.length]);
   // The newest values, or those under the pointer.
   const at = point !== null && point < length ? point : null;
-  const shownOf = (line: ChartLine): string => wordOf(at === null ? line.values.at(-1) : line.values[at], format);
-  const near = at === null ? [] : nearTo(times, at, marks);
   const words = lines.map((line) => `${line.label}: ${wordOf(line.values.at(-1), format)}`).join(', ');
   return (
     <figure class="chart">
       <figcaption>
         <span class="chart-title">{label}</span>
-        <span class="legend">
-          {lines.map((line) => (
-            <span key={line.label} class={`legend-${line.colour}`}>
-              {line.label} <b>{shownOf(line)}</b>
-            </span>
-          ))}
-          {at !== null && <time class="chart-time">{momentText(times, at)}</time>}
-          {near.length > 0 && <span class="chart-marks">{near.map(({ text }) => text).join(' · ')}</span>}
-        </span>
+        <Legend {...{ times, lines, format, marks }} at={at} />
       </figcaption>
       <div ref={box} class="chart-box" role="img" aria-label={`${label}. ${words}`} />
       <span ref={probe} hidden />
