@@ -50,7 +50,9 @@ describe('a pattern', () => {
   test('says that it did not read a text that is too long, in exec() and in test()', () => {
     const pattern = new LinearPattern('a', 1000);
     expect(() => pattern.test('a'.repeat(501))).toThrow(TextTooLong);
-    expect(() => pattern.exec('a'.repeat(501))).toThrow('a text of 501 characters exceeds the limit of its pattern, 500');
+    expect(() => pattern.exec('a'.repeat(501))).toThrow(
+      'a text of 501 characters exceeds the limit of its pattern, 500',
+    );
     expect(pattern.test('a'.repeat(500))).toBe(true);
   });
 
