@@ -61,6 +61,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
 
 /** Columns of a line. */
 const WIDTH = 120;
+const UNIDIOMATIC = /(?<= )(?:(?:is|are) told|whoever|anew|so many|has to be given)\b/i;
 /** Translation tables, whose keys are whole English paragraphs and cannot be wrapped. */
 const UNWRAPPED = /^console\/web\/lib\/chinesekeys/;
 /** Files that may depend on each other through types. */
@@ -178,7 +179,7 @@ class Check {
 
   run(): void {
     for (const module of this.modules) {
-      this.width(module);
+      this.lines(module);
       if (isPage(module.file)) continue;
       this.layers(module);
       this.barrels(module);
@@ -221,12 +222,14 @@ class Check {
     }
   }
 
-  /** The formatter wraps neither comments nor strings, so the width is checked here. */
-  private width(module: Module): void {
+  /** The formatter wraps neither comments nor strings, so width and wording are checked here. */
+  private lines(module: Module): void {
     if (UNWRAPPED.test(module.file)) return;
     let at = 0;
     for (const line of module.source.split('\n')) {
       if (line.length > WIDTH) this.add(module, at, `a line of ${line.length} columns; the limit is ${WIDTH}`);
+      const phrase = UNIDIOMATIC.exec(line)?.[0];
+      if (phrase !== undefined) this.add(module, at, `"${phrase}" is not plain technical English`);
       at += line.length + 1;
     }
   }

@@ -1,6 +1,6 @@
-// The library for programs that were written for aedes: the same names over a gateway of this process. `import { Aedes
-// } from 'tidegate/aedes'` in the place of 'aedes'. What this broker does otherwise, or not at all, refuses with a
-// text that says so; docs/embedding.md has the table. Sources: the documentation of aedes 1.x (Aedes.md, Client.md).
+// An aedes-compatible API on top of an in-process gateway. Import `Aedes` from 'tidegate/aedes' instead of 'aedes'.
+// Features that differ or are unsupported fail with an explanatory error; docs/embedding.md lists them. Sources: the
+// documentation of aedes 1.x (Aedes.md, Client.md).
 import { randomUUID } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
@@ -34,12 +34,12 @@ export type { AedesPacket, AedesSubscription, AuthenticateError, ConnectRequest 
 export { AedesClient };
 
 export interface AedesOptions extends BrokerOptions {
-  /** A configuration of this gateway under the broker; its listeners are opened beside what `handle` serves. */
+  /** Configuration of the underlying gateway; its listeners are opened in addition to `handle`. */
   readonly gateway?: GatewaySource;
 }
 
 const EVENTS_NOT_HERE = new Set(['ping', 'ack']);
-/** Return codes of 3.1.1 (section 3.2.2.3) as those of MQTT 5. */
+/** Maps 3.1.1 return codes (section 3.2.2.3) to MQTT 5 reason codes. */
 const RETURN_CODES: ReadonlyMap<number | undefined, RefusalCode> = new Map<number | undefined, RefusalCode>([
   [2, 0x85],
   [3, 0x88],
@@ -47,7 +47,7 @@ const RETURN_CODES: ReadonlyMap<number | undefined, RefusalCode> = new Map<numbe
   [5, 0x87],
 ]);
 
-/** Calls a function with a callback as its last argument once, whatever it does. */
+/** Wraps a callback-style call in a promise; the first result or exception wins. */
 function answered<T>(call: (done: (value: T) => void) => void): Promise<T> {
   return new Promise((resolve, reject) => {
     try {
@@ -92,7 +92,7 @@ export class Aedes extends EventEmitter {
         },
         authorizePublish: (client, packet) => this.mayPublish(client, packet),
         authorizeSubscribe: (client, { topic, qos }) => this.maySubscribe(client, { topic, qos: qos as Qos }),
-        // Always: a program may assign authorizeForward at any time.
+        // Always installed: a program may assign authorizeForward at any time.
         deliver: (message, client) => this.authorizeForward === undefined || this.forward(message, client),
         published: (message, publisher) => this.tellPublished(message, publisher),
         connected: (view, connection) => this.came(view, connection),
@@ -104,7 +104,7 @@ export class Aedes extends EventEmitter {
     });
   }
 
-  /** Rejects with GatewayError for an option that would be without effect unseen. */
+  /** Rejects with GatewayError if an option would be silently ignored. */
   static async createBroker(options: AedesOptions = {}): Promise<Aedes> {
     checkOptions(options);
     const broker = new Aedes(options);
@@ -125,7 +125,7 @@ export class Aedes extends EventEmitter {
     return super.on(event, listener as (...args: unknown[]) => void);
   }
 
-  /** Serves an MQTT client on a stream: to be given to net.createServer() and the like. */
+  /** Serves an MQTT client on a stream. Pass it to net.createServer() or similar. */
   readonly handle = (stream: Duplex): void => {
     const remote = `stream-${++this.streamCount}`;
     const address: unknown = Reflect.get(stream, 'remoteAddress');
@@ -135,7 +135,7 @@ export class Aedes extends EventEmitter {
     this.gateway.accept(stream, { remote, remoteAddress, listener: 'aedes' });
   };
 
-  /** @param packet what is to be published; `client` stands for the publisher in aedes and is not used here */
+  /** @param packet the message to publish; aedes's `client` argument (the publisher) is ignored */
   publish(
     packet: { topic: string; payload?: string | Uint8Array; qos?: Qos; retain?: boolean; properties?: Properties },
     ...rest: unknown[]
@@ -182,7 +182,7 @@ export class Aedes extends EventEmitter {
     );
   }
 
-  /** Of AedesClient. */
+  /** Disconnects a client on behalf of AedesClient. */
   end(client: AedesClient): void {
     if (client.connecting) client.closed = true;
     if (this.byId.get(client.id) === client) this.gateway.disconnect(client.id);
@@ -190,13 +190,13 @@ export class Aedes extends EventEmitter {
 
   // ---- hooks
 
-  /** The client that is connected under this id, else a stand-in. */
+  /** The client connected with this id, or a placeholder. */
   private named(clientId: string): AedesClient {
     const unknown = { clientId, username: null, remoteAddress: '', listener: '', connection: null };
     return this.byId.get(clientId) ?? this.clientOf(unknown);
   }
 
-  /** By its connection, never by its id: another one with the same id may have other rights. */
+  /** Looks up by connection, never by id: another client with the same id may have different permissions. */
   private clientOf(hook: HookClient): AedesClient {
     const { connection } = hook;
     if (connection === null) return new AedesClient(this, hook);
@@ -257,7 +257,7 @@ export class Aedes extends EventEmitter {
     }
   }
 
-  /** aedes closes the connection of a client whose PUBLISH is refused; an absent client's will is only not sent. */
+  /** aedes disconnects a client whose PUBLISH is refused; the will of an offline client is simply not sent. */
   private expel(client: AedesClient, error: unknown): void {
     client.fault = error instanceof Error ? error : new Error(errorText(error));
     queueMicrotask(() => this.end(client));
@@ -326,7 +326,7 @@ export class Aedes extends EventEmitter {
   }
 }
 
-/** What authorizePublish gets: whatever reads the payload or changes anything fails, and what fails refuses. */
+/** The packet for authorizePublish: reading the payload or setting a field throws, which refuses the message. */
 function readOnly(packet: Omit<AedesPacket, 'payload'>): AedesPacket {
   return new Proxy(packet as AedesPacket, {
     get(target, name) {
@@ -340,10 +340,10 @@ function readOnly(packet: Omit<AedesPacket, 'payload'>): AedesPacket {
   });
 }
 
-/** Reasons that are no error of the client. */
+/** Disconnect reasons that are not client errors. */
 const ORDERLY = new Set(['disconnected', 'closed by the peer']);
 
-/** The answer at once where the function gives it at once: then nobody waits. */
+/** Returns the result directly if the callback is called synchronously, otherwise a promise. */
 function now<T>(call: (done: (value: T) => void) => void): T | Promise<T> {
   let answer: { readonly value: T } | null = null;
   let later: ((value: T) => void) | null = null;
@@ -363,12 +363,12 @@ function packetOf({ topic, payload, qos, retain, properties }: PublishedMessage)
   return { cmd: 'publish', topic, payload: bytes, qos, retain, ...(properties === null ? {} : { properties }) };
 }
 
-/** A gateway without listeners, bounded as the options say. */
+/** A gateway without listeners, with the limits from the options. */
 function sourceOf({ maxTopicLevels }: AedesOptions): GatewaySource {
   return {
     tree: {
       listeners: { tcp: { enable: false } },
-      // aedes judges a retained message once, when it is published.
+      // aedes authorizes a retained message only once, when it is published.
       auth: { allow_anonymous: true, check_retain_source: false },
       mqtt: { ...(maxTopicLevels === undefined ? {} : { max_topic_levels: maxTopicLevels }) },
     },

@@ -1,6 +1,6 @@
-// The library: a gateway inside another program, with its MQTT broker, its bridges and SP sockets that share inproc://
-// with them. What is exported here is the whole public interface; docs/embedding.md shows it, and its examples run as
-// tests.
+// The library entry point: a gateway embedded in another program. Includes the MQTT broker, bridges, and SP sockets
+// that share inproc:// with them. These exports are the entire public API, documented in docs/embedding.md, whose
+// examples run as tests.
 import { isIP } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { systemClock } from './base/clock.ts';
@@ -45,15 +45,13 @@ export type GatewaySource =
   | { readonly tree: Readonly<Record<string, unknown>> };
 
 export interface GatewayOptions {
-  /** Functions that judge clients and are told what happens; docs/embedding.md has their contract. */
+  /** Authentication, authorization and event hooks; see docs/embedding.md. */
   readonly hooks?: GatewayHooks;
-  /** SP transports of your own: `program://name` in an NNG bridge is carried by the streams they give. */
+  /** Custom SP transports: they supply the streams for `program://name` URLs in NNG bridges. */
   readonly transports?: ProgramTransports;
   /** Gets every log line; without it nothing is logged. */
   readonly log?: Log;
-  /**
-   * Environment for ${VAR} and TIDEGATE__a__b=value; none by default: an embedded gateway does what its program says.
-   */
+  /** Environment for ${VAR} and TIDEGATE__a__b=value. Empty by default, so only your program configures it. */
   readonly env?: Readonly<Record<string, string | undefined>>;
 }
 
@@ -64,11 +62,11 @@ export interface PublishOptions {
   readonly properties?: Properties | null;
 }
 
-/** A message as a subscriber gets it; the bytes are its own. */
+/** A message delivered to a subscriber; the payload is a private copy. */
 export interface ReceivedMessage {
   readonly topic: string;
   readonly payload: Uint8Array;
-  /** Lowered to that of the subscription. */
+  /** Capped at the subscription's QoS. */
   readonly qos: Qos;
   readonly retain: boolean;
   readonly properties: Properties | null;
@@ -76,26 +74,26 @@ export interface ReceivedMessage {
 
 export interface SubscribeOptions {
   readonly qos?: Qos;
-  /** Stored retained messages are given first; default true. */
+  /** Deliver existing retained messages first; default true. */
   readonly retained?: boolean;
 }
 
 export type Handler = (message: ReceivedMessage) => unknown;
 
 export interface AcceptOptions {
-  /** The listener whose users, rights, quotas and topics hold for the client, e.g. "tcp"; default: those of `auth`. */
+  /** The listener whose users, permissions, quotas and topics apply, e.g. "tcp"; default: those of `auth`. */
   readonly listener?: string;
   /** IP address of the client, for limits and ACL rules. */
   readonly remoteAddress?: string;
-  /** How it is shown; default: the address. */
+  /** Display name; default: the address. */
   readonly remote?: string;
 }
 
 export interface SpSocketOptions {
-  /** Bytes that may wait for one peer; default 4 MB. */
+  /** Maximum bytes queued per peer; default 4 MB. */
   readonly sendBuffer?: number;
   readonly overflow?: Overflow;
-  /** Bytes of the largest message taken; default 16 MB. */
+  /** Maximum size of a received message in bytes; default 16 MB. */
   readonly recvMaxSize?: number;
 }
 
@@ -110,7 +108,7 @@ export class EmbeddedGateway {
   private readonly log: Log;
   private readonly sockets = new Set<SpSocket>();
   private client: LocalClient | null = null;
-  /** Settles when memory is free, or its turn has come; null while there is enough. */
+  /** Set while the memory budget pauses publishing; resolves on resume. */
   private held: Promise<void> | null = null;
 
   /** Use createGateway(). */
@@ -136,7 +134,7 @@ export class EmbeddedGateway {
     });
   }
 
-  /** Closes everything; queued messages get up to `deadlineMs` to leave. */
+  /** Closes everything, allowing up to `deadlineMs` to send queued messages. */
   async stop(deadlineMs = STOP_MS): Promise<void> {
     this.client?.close();
     this.client = null;
@@ -145,7 +143,7 @@ export class EmbeddedGateway {
     await this.gateway.stop(deadlineMs);
   }
 
-  /** MQTT addresses that are bound, with real ports. */
+  /** The bound MQTT addresses, with their actual ports. */
   get addresses(): readonly Bound[] {
     return this.gateway.bound;
   }
@@ -172,7 +170,7 @@ export class EmbeddedGateway {
     return this.gateway.broker.clients();
   }
 
-  /** Ends the connection of a client; false: it has none. `dropSession`: its session ends too. */
+  /** Disconnects a client; `dropSession` also ends its session. Returns false if the client id is unknown. */
   disconnect(clientId: string, dropSession = false): boolean {
     return this.gateway.broker.kick(clientId, dropSession);
   }
@@ -187,10 +185,9 @@ export class EmbeddedGateway {
   }
 
   /**
-   * Publishes to every subscriber and every rule that matches. Resolves when the message is accepted: at QoS 1 and 2
-   * with persistence, when it is stored. While the gateway is over its memory budget it waits before it publishes: who
-   * awaits each call is slowed down as clients are. Rejects with GatewayError for a topic that is no Topic Name, or
-   * when it cannot be kept.
+   * Publishes to all matching subscribers and rules. Resolves once the message is accepted (at QoS 1 and 2 with
+   * persistence: stored). Waits first if the gateway is over its memory budget, so awaiting each call gives you
+   * back-pressure. Rejects with GatewayError if the topic is invalid or the message cannot be stored.
    */
   async publish(topic: string, payload: Uint8Array | string, options: PublishOptions = {}): Promise<void> {
     if (!isTopicName(topic)) throw new GatewayError('CLI-USAGE', `not a topic name: ${JSON.stringify(topic)}`);
@@ -215,8 +212,8 @@ export class EmbeddedGateway {
   }
 
   /**
-   * Calls `handler` for each message that matches, in order; gives the function that ends it. Where the handler gives a
-   * promise, the publisher of a QoS 1 or 2 message is acknowledged when it has settled, and refused when it rejects.
+   * Calls `handler` for each matching message, in order, and returns an unsubscribe function. If the handler returns a
+   * promise, a QoS 1 or 2 message is acknowledged when it resolves and refused if it rejects.
    */
   subscribe(topicFilter: string, handler: Handler, options: SubscribeOptions = {}): () => void {
     if (!isTopicFilter(topicFilter))
@@ -232,7 +229,7 @@ export class EmbeddedGateway {
     return () => client.unsubscribe(subscription);
   }
 
-  /** A Scalability Protocols socket whose inproc:// names are those of the bridges of this gateway. Stopped with it. */
+  /** Opens a Scalability Protocols socket that shares inproc:// names with the bridges. Stops with the gateway. */
   socket(protocol: Protocol, options: SpSocketOptions = {}): SpSocket {
     const socket = this.gateway.native.open(protocol, {
       sendBuffer: options.sendBuffer ?? SEND_BUFFER,
@@ -249,7 +246,7 @@ export class EmbeddedGateway {
     return socket;
   }
 
-  /** A handler must not hurt its publisher by more than a refusal. */
+  /** Calls a handler; at worst, its failure refuses the message. */
   private hand(handler: Handler, publication: Publication, qos: Qos): void {
     try {
       const answer = handler(received(publication, qos));
@@ -275,7 +272,7 @@ export class EmbeddedGateway {
     this.log('error', 'HOOK-FAILED', { hook: 'subscribe', why: 'error', error: errorText(error) });
   }
 
-  /** Takes part in what slows clients down. */
+  /** Applies the same back-pressure as for network clients. */
   private slowDown(client: LocalClient): void {
     let resume = (): void => {};
     client.relieve({
@@ -312,8 +309,8 @@ function settled(hold: Hold): Promise<void> {
 }
 
 /**
- * Makes a gateway; nothing is opened before start(). Throws GatewayError CFG-INVALID with every problem of the
- * configuration, or for hooks that are none.
+ * Creates a gateway; nothing is opened before start(). Throws GatewayError CFG-INVALID, listing every configuration
+ * problem, or if the hooks are invalid.
  */
 export function createGateway(source: GatewaySource, options: GatewayOptions = {}): EmbeddedGateway {
   const { env = {} } = options;

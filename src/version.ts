@@ -1,5 +1,5 @@
-// The version of this build, from package.json (the bundler puts it in).
-// Used by the command line and whatever says which gateway this is.
+// The version of this build, inlined from package.json by the bundler.
+// Used by the command line and wherever the gateway identifies itself.
 import manifest from '../package.json' with { type: 'json' };
 
 export const version: string = manifest.version;

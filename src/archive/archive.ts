@@ -1,33 +1,32 @@
-// SEAM of archive/: what the gateway keeps of the past in a file of its own: recorded messages, figures over time,
-// what happened. Implemented by thread.ts, asked by console/. Nothing here is owed to anybody: what cannot be written
-// is counted and told, and never holds up a message.
+// SEAM of archive/: the gateway's history in its own file: messages, metrics and events. Implemented by thread.ts;
+// serves console/. Best effort: what cannot be written is counted and logged, and never delays a message.
 //
 // Map (made by `make docs`):
 //   blocks.ts      Finds recorded messages by topic
-//   file.ts        The archive's file: opens it, sets a damaged one aside, keeps it within its bounds
-//   happenings.ts  What happened, as a person wants to read it later: starts, reloads, changes and by whom, bridges
-//   number.ts      The number that a payload holds: the payload itself, or one field of its JSON
-//   past.ts        Figures over time and events in the archive's file
-//   protocol.ts    What the gateway and the archive's thread say to each other
-//   recorder.ts    Records what is published on the topics of `record`
-//   recordings.ts  Recorded messages in the archive's file: written in batches, found by topic filter and time
-//   replay.ts      Publishes recorded messages again, below a prefix, in their own time or faster
-//   sampler.ts     Figures of the gateway over time: looks at them every ten seconds
-//   thread.ts      The archive as the gateway has it: starts its thread, hands it what is to be written
-//   unwritten.ts   Rows on their way to the archive's file
-//   worker.ts      The thread of the archive: owns its file, writes what it is given and answers questions
+//   file.ts        The archive file: opens it, moves a damaged one aside, enforces its limits
+//   happenings.ts  Event history: starts, reloads, changes and their authors, bridges, alarms, client totals
+//   number.ts      Extracts a number from a payload: the whole payload, or one JSON field
+//   past.ts        Metric history and events in the archive file
+//   protocol.ts    Messages between the gateway and the archive thread
+//   recorder.ts    Records messages published on the topics of `record`
+//   recordings.ts  Recorded messages in the archive file: batch writes, queries and downsampled series
+//   replay.ts      Republishes recorded messages under a prefix, at their original pace or faster
+//   sampler.ts     Metric history: samples the gateway every ten seconds
+//   thread.ts      The gateway's side of the archive: runs its thread and relays writes and queries
+//   unwritten.ts   Rows pending for the archive file: written one batch at a time, retried on failure
+//   worker.ts      The archive thread: owns the file and handles writes and queries in order
 import type { NewEvent, Questions, Written } from './protocol.ts';
 
 export type { EventQuery } from './protocol.ts';
 
-/** Which recorded messages are wanted. Times are wall-clock milliseconds, both included. */
+/** Selects recorded messages. Times are wall-clock milliseconds, inclusive. */
 export interface MessageQuery {
   readonly filter: string;
   readonly from: number;
   readonly to: number;
   readonly limit: number;
   readonly newestFirst: boolean;
-  /** `next` of the page before; null = the first page. */
+  /** `next` of the previous page; null = the first page. */
   readonly after: string | null;
 }
 
@@ -53,11 +52,11 @@ export interface SeriesQuery {
   readonly field: string;
   readonly from: number;
   readonly to: number;
-  /** Steps that the time is cut into. */
+  /** Number of steps the time range is divided into. */
   readonly points: number;
 }
 
-/** The numbers of one step. */
+/** Aggregates of one step. */
 export interface Point {
   readonly time: number;
   readonly count: number;
@@ -75,7 +74,7 @@ export interface ReplayRequest {
   readonly filter: string;
   readonly from: number;
   readonly to: number;
-  /** Stands before each topic, as it is. */
+  /** Prepended verbatim to each topic. */
   readonly prefix: string;
   /** 1 = as recorded, 10 = ten times as fast; 0 = without waiting. */
   readonly speed: number;
@@ -94,8 +93,8 @@ export interface ReplayView extends ReplayRequest {
 }
 
 export interface Archive {
-  /** Resolves when it is in the file; rejects when it is not. */
+  /** Resolves once written to the file; rejects on failure. */
   write(written: Written, transfer?: ArrayBuffer[]): Promise<void>;
-  /** Rejects with a text for people where the file does not answer. */
+  /** Rejects with a human-readable message if the archive is unavailable. */
   ask<N extends keyof Questions>(name: N, asked: Questions[N]['asked']): Promise<Questions[N]['answer']>;
 }

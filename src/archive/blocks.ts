@@ -1,7 +1,7 @@
-// Finds recorded messages by topic. Called by recordings.ts, on the thread of the archive.
-// The index by topic is divided into blocks of consecutive messages. One index over the whole file would rewrite a page
-// of 4 KB for each message as soon as there are many topics; here a batch touches only the newest block. The table
-// `block` has the span of time of each; spans overlap where the clock was set back.
+// Finds recorded messages by topic. Called by recordings.ts, on the archive thread.
+// The topic index is partitioned into blocks of consecutive messages. With many topics, a single index would rewrite a
+// 4 KB page per message; here a batch touches only the newest block. The table `block` holds each block's time range;
+// ranges overlap if the clock was set back.
 import type { Database } from '../store/driver.ts';
 
 /** The block of a row of `message`: 16,384 messages. SQLite uses the index only for exactly this expression. */
@@ -15,25 +15,25 @@ export function countBlocks(lastId: number): string {
     newest = max(newest, excluded.newest), messages = messages + excluded.messages;`;
 }
 
-/** A place in the order of all messages. */
+/** A position in the order of all messages. */
 export interface ArchivePosition {
   readonly time: number;
   readonly id: number;
 }
 
 export interface PageQuery {
-  /** Wall-clock milliseconds, both included. */
+  /** Wall-clock milliseconds, inclusive. */
   readonly from: number;
   readonly to: number;
   readonly newestFirst: boolean;
-  /** Only what follows it. */
+  /** The page starts after this position. */
   readonly position: ArchivePosition | null;
   readonly limit: number;
 }
 
 export type FoundMessage = [time: number, id: number, topic: string, flags: number];
 
-/** One page of the messages of these topic ids, null = of all topics. O(blocks x topics) for topics with few. */
+/** One page of messages for these topic ids, null = all topics. O(blocks x topics) for sparse topics. */
 export function findPage(db: Database, topics: readonly number[] | null, query: PageQuery): FoundMessage[] {
   const { newestFirst, position, limit } = query;
   const [order, behind, sign] = newestFirst ? ['DESC', '<', -1] : ['ASC', '>', 1];
@@ -55,7 +55,7 @@ export function findPage(db: Database, topics: readonly number[] | null, query: 
   return page;
 }
 
-/** SQL for the newest time of the row of `topic` in the last block that has it, NULL when it has no message. */
+/** SQL for the newest time of a `topic` row in the last block that contains it; NULL if it has no messages. */
 export const NEWEST = `(SELECT
   (SELECT max(time) FROM ${BY_BLOCK} WHERE ${BLOCK} = +number AND topic = topic.id) AS found
   FROM block WHERE found IS NOT NULL ORDER BY number DESC LIMIT 1)`;

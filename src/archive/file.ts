@@ -1,13 +1,12 @@
-// The archive's file: opens it, sets a damaged one aside, keeps it within its bounds. Called by worker.ts, on the
-// thread of the archive. Knows the tables, not what the rows mean. Sources: https://www.sqlite.org/pragma.html,
-// /wal.html.
+// The archive file: opens it, moves a damaged one aside, enforces its limits. Called by worker.ts, on the archive
+// thread. Knows the tables, not the meaning of the rows. Sources: https://www.sqlite.org/pragma.html, /wal.html.
 import { closeSync, existsSync, mkdirSync, openSync, renameSync, rmSync, statfsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { type Database, openDatabase, SQLITE_CORRUPT, SQLITE_NOTADB, SqliteError } from '../store/driver.ts';
 import { BLOCK, countBlocks, NEWEST } from './blocks.ts';
 import type { ArchiveLimits } from './protocol.ts';
 
-/** 'TGar' as SQLite's application_id: no other database is taken for an archive. */
+/** 'TGar' as SQLite's application_id, so no other database is mistaken for an archive. */
 const APPLICATION_ID = 0x54476172;
 const FORMAT = 2;
 
@@ -24,7 +23,7 @@ CREATE TABLE event (
 CREATE INDEX event_time ON event (time);
 PRAGMA application_id = ${APPLICATION_ID};`;
 
-/** What format 2 adds (blocks.ts). */
+/** Added in format 2 (blocks.ts). */
 const BLOCKS = `
 DROP INDEX IF EXISTS message_topic;
 CREATE INDEX message_block ON message (${BLOCK}, topic, time);
@@ -37,27 +36,27 @@ END;
 ${countBlocks(0)}
 PRAGMA user_version = ${FORMAT};`;
 
-/** Messages deleted at once: some milliseconds. */
+/** Messages deleted per batch; takes a few milliseconds. */
 const PRUNE_ROWS = 2000;
-/** Of a message beside its payload and publisher, indexes included. */
+/** Overhead per message beyond payload and publisher, indexes included. */
 const ROW_BYTES = 40;
-/** Free pages given back at once. */
+/** Free pages released per pass. */
 const VACUUM_PAGES = 500;
 const CHECKPOINT_PAGES = 1000;
-/** With the longest fields these are about 6 MB. */
+/** About 6 MB at the maximum field length. */
 const KEPT_EVENTS = 8000;
-/** Free space that recording leaves, a quarter of a small disk: more than the store needs to accept messages. */
+/** Disk space left free (a quarter of a small disk): more than the store needs to accept messages. */
 const RESERVE_BYTES = 64 << 20;
 
-/** A file that is not opened, with a text for people. */
+/** The file cannot be opened; the message is human-readable. */
 export class ArchiveRefused extends Error {}
 
-/** Opens or creates it; a damaged one is renamed and a new one begun: `note` then says so. Throws ArchiveRefused. */
+/** Opens or creates the file. A damaged one is renamed and replaced, as `note` reports. Throws ArchiveRefused. */
 export function openArchive(file: string, small: boolean): { db: Database; note: string } {
   const path = resolve(file);
   try {
     mkdirSync(dirname(path), { recursive: true });
-    // Messages of others are in it: nobody else reads them.
+    // Owner only: the file contains clients' messages.
     closeSync(openSync(path, 'a', 0o600));
     return { db: preparedTwice(path, small), note: '' };
   } catch (error) {
@@ -74,7 +73,7 @@ export function openArchive(file: string, small: boolean): { db: Database; note:
   }
 }
 
-/** SQLite reports a read that fails (EIO) as damage: only what a second reading finds too counts. */
+/** SQLite reports a failed read (EIO) as corruption, so it counts only if a second attempt confirms it. */
 function preparedTwice(path: string, small: boolean): Database {
   try {
     return prepared(path, small);
@@ -103,7 +102,7 @@ function prepared(path: string, small: boolean): Database {
       throw new ArchiveRefused(`${path}: is not a Tidegate archive`);
     if (tables === 0) db.exec('PRAGMA auto_vacuum = INCREMENTAL');
     db.exec('PRAGMA journal_mode = WAL');
-    // A commit survives the process; the last ones before a power cut may be missing.
+    // Commits survive a process crash; the last ones before a power cut may be lost.
     db.exec('PRAGMA synchronous = NORMAL');
     db.exec(`PRAGMA wal_autocheckpoint = ${CHECKPOINT_PAGES}`);
     db.exec(`PRAGMA journal_size_limit = ${8 << 20}`);
@@ -123,7 +122,7 @@ function numberOf(db: Database, sql: string): number {
   return Number(db.prepare(sql, true).get([])?.[0] ?? 0);
 }
 
-/** Free bytes on the disk of `file` beyond the reserve; negative when it is short of it. */
+/** Free bytes on the disk of `file`, minus the reserve; may be negative. */
 export function diskRoom(file: string): number {
   try {
     const { bavail, blocks, bsize } = statfsSync(dirname(file));
@@ -134,11 +133,11 @@ export function diskRoom(file: string): number {
   }
 }
 
-/** Keeps the file within its bounds, a little at a time. */
+/** Enforces the file's limits incrementally. */
 export class Bounds {
   limits: ArchiveLimits;
   private readonly db: Database;
-  /** Bytes in use when the disk ran short; null while it has room. */
+  /** Bytes in use when disk space ran low; null while there is enough. */
   private ceiling: number | null = null;
 
   constructor(db: Database, limits: ArchiveLimits) {
@@ -146,7 +145,7 @@ export class Bounds {
     this.limits = limits;
   }
 
-  /** Bytes that are in use in the file. */
+  /** Bytes in use in the file. */
   bytes(): number {
     const { db } = this;
     const pages = numberOf(db, 'PRAGMA page_count') - numberOf(db, 'PRAGMA freelist_count');
@@ -165,7 +164,7 @@ export class Bounds {
       if (!this.deleteOldest(this.bytes() - this.ceiling, lastId)) throw new Error('the disk is nearly full');
   }
 
-  /** Deletes about `bytes` of the messages up to `lastId`, at most one portion. False when there are none. */
+  /** Deletes about `bytes` of the messages up to `lastId`, at most one batch. False if there are none. */
   private deleteOldest(bytes: number, lastId: number): boolean {
     const { db } = this;
     const sizes = `SELECT id, time, length(payload) + length(extra) + ${ROW_BYTES} AS size FROM message
@@ -175,7 +174,7 @@ export class Bounds {
     return numberOf(db, 'SELECT changes()') > 0;
   }
 
-  /** Deletes what is too old or too much, at most one portion. True: there is more to delete. */
+  /** Deletes at most one batch of data over the age or size limit. Returns true if more remains. */
   prune(nowMs: number): boolean {
     const { db } = this;
     const { keepMs, maxBytes } = this.limits;
@@ -196,7 +195,7 @@ export class Bounds {
     return more;
   }
 
-  /** Names of topics without a message. */
+  /** Deletes topic names that have no messages. */
   sweepTopics(): void {
     this.db.exec(`DELETE FROM topic WHERE ${NEWEST} IS NULL`);
   }

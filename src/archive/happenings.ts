@@ -1,6 +1,6 @@
-// What happened, as a person wants to read it later: starts, reloads, changes and by whom, bridges, alarms, and
-// clients in sums by the minute. Takes them from the log lines of the gateway, whatever level is written. Built by
-// gateway/archive.ts. Bounded in memory and in rows of a time, so that a flapping peer leaves room for the rest.
+// Event history: starts, reloads, changes and their authors, bridges, alarms, client totals. Clients are totalled per
+// minute; the other events come from the gateway's log calls, regardless of log level. Built by gateway/archive.ts.
+// Bounded in memory and in rows per minute, so a flapping peer cannot crowd out the rest.
 import { brief } from '../base/brief.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Fields, Log } from '../base/log.ts';
@@ -13,7 +13,7 @@ import { Unwritten } from './unwritten.ts';
 export const EVENT_KINDS = ['gateway', 'configuration', 'bridge', 'alarm', 'login', 'clients'] as const;
 export type EventKind = (typeof EVENT_KINDS)[number];
 
-/** Lines that are kept, with their kind. Lines of strangers are not: they come as sums. */
+/** Log lines to keep, with their kind. Lines caused by unknown clients appear only as totals. */
 const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['GW-READY', 'gateway'],
   ['GW-STOP', 'gateway'],
@@ -79,9 +79,9 @@ const KINDS: ReadonlyMap<MsgId, EventKind> = new Map<MsgId, EventKind>([
   ['GW-INTERNAL', 'alarm'],
 ]);
 
-/** Rows in memory: those of a gateway without a file, and those that wait to be written. */
+/** Limit on rows in memory: the history of a gateway without a file, and pending writes. */
 const MOST_ROWS = 1000;
-/** Rows of one kind of line in one minute; more are counted. */
+/** Rows per log message id per minute; the rest are only counted. */
 const MOST_A_MINUTE = 20;
 const FLUSH_MS = 2000;
 const MINUTE_MS = 60_000;
@@ -101,7 +101,7 @@ interface Sums {
 
 export class Happenings {
   private readonly clock: Pick<Clock, 'now' | 'every'>;
-  /** Oldest first: all of them while there is no archive. */
+  /** Oldest first. Without an archive, this is the entire history. */
   private readonly rows: EventRow[] = [];
   private readonly waiting = new Unwritten<NewEvent>(MOST_ROWS);
   private archive: Archive | null = null;
@@ -114,7 +114,7 @@ export class Happenings {
     this.clock = clock;
   }
 
-  /** The log to hand out instead of `log`. */
+  /** Returns the log to use in place of `log`. */
   wrap(log: Log): Log {
     return (level, msgid, fields) => {
       log(level, msgid, fields);
@@ -130,7 +130,7 @@ export class Happenings {
     this.timers.push(this.clock.every(MINUTE_MS, () => this.nextMinute()));
   }
 
-  /** Sums of what clients do; returns what ends it. */
+  /** Counts client events; returns a function that unsubscribes. */
   follow(broker: Pick<Broker, 'onEvent'>): () => void {
     return broker.onEvent((event) => {
       const { sums } = this;
@@ -151,7 +151,7 @@ export class Happenings {
     await this.flush();
   }
 
-  /** Newest first. Rejects where the archive does not answer. */
+  /** Newest first. Rejects if the archive is unavailable. */
   async find(query: EventQuery): Promise<{ rows: EventRow[]; next: number | null }> {
     if (this.archive !== null) {
       await this.flush();

@@ -1,15 +1,15 @@
-// Figures over time and events in the archive's file. Called by worker.ts, on the thread of the archive.
+// Metric history and events in the archive file. Called by worker.ts, on the archive thread.
 import type { Database, Statement } from '../store/driver.ts';
 import type { EventRow } from './archive.ts';
 import type { EventQuery, FigureRow, Figures, NewEvent } from './protocol.ts';
 
-/** Rows kept of each step, by its seconds: an hour, a day, 30 days. */
+/** Rows kept per step size in seconds: an hour, a day, 30 days. */
 const KEPT_FIGURES: ReadonlyMap<number, number> = new Map([
   [10, 360],
   [60, 1440],
   [600, 4320],
 ]);
-/** Events looked at for one answer. */
+/** Events scanned per query. */
 const LOOKED_AT_EVENTS = 20_000;
 
 export class Past {
@@ -37,7 +37,7 @@ export class Past {
     for (const { time, kind, level, text, fields } of rows) this.putEvent.run([time, kind, level, text, fields]);
   }
 
-  /** Rows of the finest step that is not finer than asked for. */
+  /** Returns rows at the smallest step size of at least `stepMs`. */
   figures(names: readonly string[], from: number, to: number, stepMs: number): Figures {
     const level = [...KEPT_FIGURES.keys()].find((seconds) => seconds * 1000 >= stepMs) ?? 600;
     const rows = this.db

@@ -1,14 +1,14 @@
-// What the gateway and the archive's thread say to each other. Read by archive.ts and worker.ts.
+// Messages between the gateway and the archive thread. Read by archive.ts and worker.ts.
 import type { EventRow, MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from './archive.ts';
 
-/** Recorded messages, one entry of each array for each. */
+/** Recorded messages as parallel arrays. */
 export interface RecordBatch {
   /** Wall-clock milliseconds. */
   readonly times: Float64Array;
   readonly topics: readonly string[];
   /** Bits 0 and 1: QoS, bit 2: RETAIN. */
   readonly flags: Uint8Array;
-  /** Where each payload ends in `payloads`; it begins where the one before ends. */
+  /** End offset of each payload in `payloads`; each starts where the previous one ends. */
   readonly ends: Uint32Array;
   readonly payloads: Uint8Array;
   /** The rest of the message as JSON: publisher and MQTT 5 properties. */
@@ -16,9 +16,9 @@ export interface RecordBatch {
 }
 
 export interface ArchiveLimits {
-  /** Recorded messages older than this are deleted, 0 = none. */
+  /** Recorded messages older than this are deleted, 0 = no limit. */
   readonly keepMs: number;
-  /** Bytes of the file, 0 = no limit; recorded messages are deleted, oldest first. */
+  /** File size limit, 0 = none; recorded messages are deleted, oldest first. */
   readonly maxBytes: number;
 }
 
@@ -27,7 +27,7 @@ export interface ThreadOptions extends ArchiveLimits {
   readonly small: boolean;
 }
 
-/** Questions by name: what is asked, and what is answered. */
+/** Request and response types by query name. */
 export interface Questions {
   messages: { asked: MessageQuery; answer: { rows: MessageRow[]; next: string | null } };
   topics: { asked: { filter: string; search: string; limit: number }; answer: { rows: TopicRow[]; more: boolean } };
@@ -43,11 +43,11 @@ export interface EventQuery {
   readonly kinds: readonly string[];
   readonly search: string;
   readonly limit: number;
-  /** Only events before the one with this number; 0 = from the newest on. */
+  /** Only events before this id; 0 = start at the newest. */
   readonly before: number;
 }
 
-/** Means of each step; null = nothing is known of it. */
+/** Mean per step; null = no data. */
 export interface Figures {
   readonly times: number[];
   readonly values: Record<string, (number | null)[]>;
@@ -57,12 +57,12 @@ export interface Sizes {
   readonly bytes: number;
   readonly messages: number;
   readonly topics: number;
-  /** Wall-clock milliseconds; null where there is none. */
+  /** Wall-clock milliseconds; null if there are no messages. */
   readonly oldest: number | null;
   readonly newest: number | null;
 }
 
-/** One look at all figures. `level`: seconds of its step. */
+/** One sample of all metrics. `level`: its step size in seconds. */
 export interface FigureRow {
   readonly level: number;
   readonly time: number;
@@ -91,6 +91,6 @@ export type ToThread =
 export type FromThread =
   | { readonly kind: 'opened'; readonly note: string }
   | { readonly kind: 'refused'; readonly text: string }
-  /** Of a write or a question. */
+  /** Result of a write or a query. */
   | { readonly kind: 'done'; readonly id: number; readonly answer: unknown }
   | { readonly kind: 'failed'; readonly id: number; readonly text: string };

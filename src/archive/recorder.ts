@@ -1,6 +1,6 @@
-// Records what is published on the topics of `record`: a receiver of the broker that gathers messages and hands them
-// to the archive a few times a second. Built by gateway/archive.ts. Holds up nobody: what the archive does not take in
-// time waits here up to a bound in bytes; beyond it messages are counted as missed, by metric and log.
+// Records messages published on the topics of `record`. A broker receiver that passes batches to the archive a few
+// times a second. Built by gateway/archive.ts. Never applies back-pressure: if the archive falls behind, messages are
+// buffered up to a byte limit; beyond it they are counted as missed and logged.
 import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -12,15 +12,15 @@ import type { Archive } from './archive.ts';
 import type { RecordBatch } from './protocol.ts';
 
 const FLUSH_MS = 250;
-/** A batch this large goes at once. */
+/** A batch this large is flushed immediately. */
 const BATCH_BYTES = 1 << 20;
 const BATCH_MESSAGES = 5000;
-/** What may wait while the archive does not take it. */
+/** Buffer limit while the archive is behind. */
 const WAITING_BYTES = 16 << 20;
-/** Counted for each message beside its payload. */
+/** Overhead charged per message on top of its payload. */
 const MESSAGE_BYTES = 200;
 const WARN_MS = 60_000;
-/** Longer texts of publishers and properties are cut. */
+/** Length limits for recorded properties and publisher names. */
 const EXTRA_BYTES = 16_384;
 const NAME_CHARACTERS = 256;
 
@@ -46,7 +46,7 @@ export interface RecorderParts {
   readonly metrics: Metrics;
 }
 
-/** Messages that are gathered. */
+/** A batch being collected. */
 class Gathering {
   readonly times: number[] = [];
   readonly topics: string[] = [];
@@ -100,7 +100,7 @@ export class Recorder {
   private subscriptions: LocalSubscription[] = [];
   private timer: Timer | null = null;
   private gathering = new Gathering();
-  /** Batches that are on their way or failed, oldest first. */
+  /** Batches not yet written, including failed ones, oldest first. */
   private readonly queue: Gathering[] = [];
   private waitingBytes = 0;
   private writing: Promise<void> | null = null;
@@ -133,7 +133,7 @@ export class Recorder {
     this.timer ??= this.parts.clock.every(FLUSH_MS, () => this.flush());
   }
 
-  /** Writes what is there, as far as the time reaches. */
+  /** Flushes pending messages until the deadline. */
   async stop(deadlineMs: number): Promise<void> {
     this.timer?.cancel();
     this.client.close();
@@ -150,7 +150,7 @@ export class Recorder {
     const extra = this.extraOf(publication);
     const size = publication.payloadEnd - publication.payloadStart;
     const cost = size + extra.length + publication.topic.length + MESSAGE_BYTES;
-    // A message that is larger than the bound by itself is taken while nothing else waits.
+    // A single message larger than the limit is accepted if the buffer is empty.
     if (this.waitingBytes > 0 && this.waitingBytes + cost > WAITING_BYTES) {
       this.miss(1);
       return;
@@ -178,13 +178,13 @@ export class Recorder {
       });
   }
 
-  /** One batch after the other; what is not taken stays first in the queue. */
+  /** Writes batches in order; a failed one stays at the head of the queue. */
   private async drain(): Promise<void> {
     for (let next = this.queue[0]; next !== undefined; next = this.queue[0]) {
       try {
         await this.parts.archive.write({ what: 'messages', batch: next.batch() });
       } catch {
-        // The archive has logged it and is asked again by the next flush.
+        // The archive has logged the error; the next flush retries.
         return;
       }
       this.queue.shift();
@@ -194,7 +194,7 @@ export class Recorder {
     }
   }
 
-  /** JSON of publisher and properties; most messages of a publisher have the same. */
+  /** Publisher and properties as JSON. Cached, since it rarely changes between a publisher's messages. */
   private extraOf({ origin, properties }: Publication): string {
     const { clientId, username } = origin;
     if (properties === null && clientId === this.lastClientId && username === this.lastUsername) return this.lastExtra;

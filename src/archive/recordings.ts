@@ -1,6 +1,5 @@
-// Recorded messages in the archive's file: written in batches, found by topic filter and time, thinned out to series
-// of numbers. Called by worker.ts, on the thread of the archive. Every answer is bounded in rows, bytes and rows
-// looked at.
+// Recorded messages in the archive file: batch writes, queries and downsampled series. Queries select by topic filter
+// and time. Called by worker.ts, on the archive thread. Every result is bounded in rows, bytes and rows scanned.
 import { matches } from '../mqtt/topic.ts';
 import type { Database, Statement, Value } from '../store/driver.ts';
 import type { MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from './archive.ts';
@@ -8,17 +7,17 @@ import { type ArchivePosition, countBlocks, findPage, NEWEST } from './blocks.ts
 import { numberIn } from './number.ts';
 import type { RecordBatch, Sizes } from './protocol.ts';
 
-/** Topic names kept with their ids. */
+/** Size of the topic id cache. */
 const KNOWN_TOPICS = 50_000;
 /** Longer names are looked up in the file each time. */
 const KNOWN_CHARACTERS = 256;
-/** With more topics than this, messages are read in the order of time and those of other topics are left out. */
+/** Above this topic count, all messages are scanned in time order and then filtered. */
 const FEW_TOPICS = 500;
 /** Rows written by one statement. */
 const INSERT_ROWS = 50;
 /** Rows read at once. */
 const READ_ROWS = 2000;
-/** Rows that one question looks at; what is left is told. */
+/** Rows scanned per query; the result says whether more remain. */
 const LOOKED_AT_ROWS = 200_000;
 /** Bytes of payloads, topics and properties in one answer. */
 const ANSWER_BYTES = 8 << 20;
@@ -36,7 +35,7 @@ export class Recordings {
 
   constructor(db: Database) {
     this.db = db;
-    // OR FAIL needs no journal for the statement: the caller takes the whole transaction back.
+    // OR FAIL needs no statement journal: the caller rolls back the whole transaction.
     const insert = 'INSERT OR FAIL INTO message (topic, time, flags, payload, extra) VALUES (?, ?, ?, ?, ?)';
     this.insert = db.prepare(insert, false);
     this.insertMany = db.prepare(insert + ', (?, ?, ?, ?, ?)'.repeat(INSERT_ROWS - 1), false);
@@ -46,7 +45,7 @@ export class Recordings {
     this.content = db.prepare('SELECT payload, extra FROM message WHERE id = ?', true);
   }
 
-  /** Within a transaction of the caller. */
+  /** Runs in the caller's transaction. */
   write({ times, topics, flags, ends, payloads, extras }: RecordBatch): void {
     const lastId = Number(this.lastId.get([])?.[0] ?? 0);
     const together = topics.length - (topics.length % INSERT_ROWS);
@@ -60,7 +59,7 @@ export class Recordings {
     this.db.exec(countBlocks(lastId));
   }
 
-  /** The ids may be wrong: a transaction was taken back, or names were deleted. */
+  /** Invalidates the id cache after a rollback or after names were deleted. */
   forget(): void {
     this.ids.clear();
   }
@@ -93,7 +92,7 @@ export class Recordings {
     return { rows, next: writePosition(position) };
   }
 
-  /** Topics that the filter takes, by name. */
+  /** Topics that match the filter, sorted by name. */
   topics(filter: string, search: string, limit: number): { rows: TopicRow[]; more: boolean } {
     const newest = this.db.prepare(`SELECT ${NEWEST} FROM topic WHERE id = ?`, true);
     const rows: TopicRow[] = [];
@@ -140,7 +139,7 @@ export class Recordings {
     return id;
   }
 
-  /** The ids of the topics of a filter; null where they are too many to ask for. */
+  /** Ids of the topics that match the filter; null if there are too many for one query. */
   private topicsOf(filter: string): number[] | null {
     if (filter === '#') return null;
     const found: number[] = [];
@@ -148,7 +147,7 @@ export class Recordings {
     return found.length > FEW_TOPICS ? null : found;
   }
 
-  /** Topics of a filter that contain `needle` (lower case), in the order of names, until `visit` returns false. */
+  /** Visits matching topics that contain `needle` (lower case) in name order, until `visit` returns false. */
   private walkTopics(filter: string, needle: string, visit: (id: number, name: string) => boolean): void {
     // SQLite narrows the search: to the levels before the first wildcard ('0' follows '/'), to the last level, and by
     // the needle where its lower() is enough. Every blob sorts after every text.
@@ -169,7 +168,7 @@ export class Recordings {
     }
   }
 
-  /** Nothing deletes on this thread between a page and its content. */
+  /** The row exists: nothing is deleted between reading a page and reading its content. */
   private contentOf(id: number): { readonly payload: Uint8Array; readonly extra: string } {
     const [payload, extra] = this.content.get([id]) as [Uint8Array, string];
     return { payload, extra };

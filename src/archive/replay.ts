@@ -1,6 +1,6 @@
-// Publishes recorded messages again, below a prefix, in their own time or faster. Called by gateway/archive.ts for the
-// REST API; each runs by itself until its last message, stop() or the end of the gateway. Messages are read page by
-// page, so a long recording costs no memory.
+// Republishes recorded messages under a prefix, at their original pace or faster. Called by gateway/archive.ts for the
+// REST API; each replay runs until its last message, stop() or shutdown. Messages are read page by page, so memory use
+// does not grow with the recording.
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Broker, LocalClient } from '../broker/broker.ts';
 import type { Qos } from '../mqtt/packet.ts';
@@ -9,7 +9,7 @@ import { isTopicName } from '../mqtt/topic.ts';
 import type { Archive, MessageQuery, MessageRow, ReplayRequest, ReplayView } from './archive.ts';
 
 const PAGE_ROWS = 500;
-/** Messages published without a break, so that others get their turn. */
+/** Messages published before yielding to the event loop. */
 const BURST = 100;
 
 export class Replay {
@@ -25,7 +25,7 @@ export class Replay {
   private error: string | null = null;
   private timer: Timer | null = null;
   private wake: (() => void) | null = null;
-  /** Recorded time and time here, of the first message. */
+  /** Recorded time and replay time of the first message. */
   private firstMs = 0;
   private startedMs = 0;
 
@@ -54,7 +54,7 @@ export class Replay {
     this.wake?.();
   }
 
-  /** Resolves when it has ended; never rejects. */
+  /** Resolves when the replay ends; never rejects. */
   async run(): Promise<void> {
     const { filter, from, to } = this.request;
     try {
@@ -84,7 +84,7 @@ export class Replay {
     }
   }
 
-  /** Waits for the moment of a message. */
+  /** Waits until a message is due. */
   private async due(time: number): Promise<void> {
     const { speed } = this.request;
     if (this.position === null) {
@@ -122,7 +122,7 @@ export interface ReplayParts {
   readonly clock: Clock;
 }
 
-/** As the recorder has written them; what is of another shape is left out. */
+/** Parses properties written by the recorder; ignores malformed fields. */
 export function propertiesOf(extra: string): Properties | null {
   const found = JSON.parse(extra) as Record<string, unknown>;
   const properties: Properties = {};

@@ -1,6 +1,6 @@
-// Figures of the gateway over time: looks at them every ten seconds, makes minutes and ten minutes of the looks, keeps
-// the last hour in memory and hands all of them to the archive. Built by gateway/archive.ts. Counters become rates
-// here, so that a restart makes a gap and not a fall.
+// Metric history: samples the gateway every ten seconds. Aggregates samples into one- and ten-minute steps, keeps the
+// last hour in memory and writes everything to the archive. Built by gateway/archive.ts. Counters are converted to
+// rates, so a restart shows as a gap rather than a drop.
 
 import type { Clock, Timer } from '../base/clock.ts';
 import type { Archive } from './archive.ts';
@@ -11,15 +11,15 @@ const LOOK_MS = 10_000;
 /** An hour. */
 const IN_MEMORY = 360;
 const COARSER_SECONDS = [60, 600] as const;
-/** How far back the steps of ten seconds and of a minute reach. */
+/** Retention of the ten-second and one-minute steps. */
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
-/** A range that was reckoned from another moment a little ago still counts as an hour or a day. */
+/** Tolerance: a range computed slightly earlier still counts as an hour or a day. */
 const SLACK_MS = 60_000;
-/** Rows that wait for an archive that does not take them. */
+/** Rows buffered while the archive is unavailable. */
 const MOST_WAITING = 500;
 
-/** Figures by name; counters are told apart by `counters`. */
+/** Metrics by name; `counters` lists which of them are counters. */
 export interface FigureSource {
   readonly counters: readonly string[];
   look(): Readonly<Record<string, number>>;
@@ -27,7 +27,7 @@ export interface FigureSource {
 
 type Values = Readonly<Record<string, number>>;
 
-/** Means of several looks; of figures whose name ends in p99, the largest. */
+/** The mean of several samples, or the maximum for names ending in p99. */
 function summed(looks: readonly Values[]): Values {
   const names = new Set(looks.flatMap((values) => Object.keys(values)));
   const sums: Record<string, number> = {};
@@ -63,7 +63,7 @@ export class FigureSampler {
     this.timer = this.clock.every(LOOK_MS, () => this.look());
   }
 
-  /** What is half a minute is written as it is. */
+  /** Also writes incomplete steps. */
   async stop(): Promise<void> {
     this.timer?.cancel();
     for (const one of this.coarser) this.close(one);
@@ -71,9 +71,9 @@ export class FigureSampler {
   }
 
   /**
-   * The finest step that is kept for all of the time and is no finer than asked for. Where the archive does not answer,
-   * the last hour is given from memory; a time before that rejects.
-   * @param leastMs no finer than this
+   * Uses the finest allowed step that is retained for the whole range. If the archive is unavailable, the last hour is
+   * served from memory; older ranges reject.
+   * @param leastMs minimum step size
    */
   async find(names: readonly string[], from: number, to: number, leastMs: number): Promise<Figures> {
     const stepMs = Math.max(leastMs, this.stepFor(from));
@@ -102,7 +102,7 @@ export class FigureSampler {
     return { times: rows.map(({ time }) => time), values };
   }
 
-  /** With the step that has begun and is not written yet. */
+  /** Appends the current step, which is not written yet. */
   private withRunning(figures: Figures, names: readonly string[], stepMs: number, to: number): Figures {
     const one = this.coarser.find(({ seconds }) => seconds * 1000 >= stepMs);
     if (stepMs <= LOOK_MS || one === undefined || one.looks.length === 0) return figures;
@@ -137,7 +137,7 @@ export class FigureSampler {
     one.looks = [];
   }
 
-  /** Gauges as they are, counters as their rise in a second. */
+  /** Converts counters to rates per second; gauges are unchanged. */
   private rates(raw: Values): Values {
     const { counters } = this.source;
     const mono = this.clock.mono();

@@ -1,5 +1,5 @@
-// The archive as the gateway has it: starts its thread, hands it what is to be written, passes answers on, and starts
-// it again when it has ended. Built by gateway/archive.ts. Never throws at whoever writes: promises reject.
+// The gateway's side of the archive: runs its thread and relays writes and queries. Restarts the thread if it exits.
+// Built by gateway/archive.ts. Never throws synchronously: promises reject.
 import type { Worker } from 'node:worker_threads';
 import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -9,7 +9,7 @@ import type { ArchiveLimits, FromThread, Questions, ThreadOptions, ToThread, Wri
 
 const AGAIN_MS = 10_000;
 const WARN_MS = 60_000;
-/** Questions that wait for their answers; more are refused. */
+/** Limit on pending queries; more are rejected. */
 const MOST_ASKED = 32;
 
 interface Waiting {
@@ -25,14 +25,14 @@ function spawn(options: ThreadOptions): Worker {
 }
 
 export class ArchiveThread implements Archive {
-  /** Why nothing is written now; null = all is well. */
+  /** Why writes are failing; null = healthy. */
   problem: string | null = null;
   private options: ThreadOptions;
   private readonly clock: Clock;
   private readonly log: Log;
   private readonly warn: Log;
   private readonly hourly: Log;
-  /** The last batch of messages failed: that a few figures still fit is no recovery. */
+  /** The last message batch failed, so a small write that succeeds does not count as recovery. */
   private refusing = false;
   private worker: Worker | null = null;
   private again: Timer | null = null;
@@ -76,7 +76,7 @@ export class ArchiveThread implements Archive {
     return this.send(true, (id) => ({ kind: 'ask', id, name, asked }), []) as Promise<Questions[N]['answer']>;
   }
 
-  /** What is being written is written first. */
+  /** Waits for pending writes first. */
   async stop(deadlineMs: number): Promise<void> {
     this.stopped = true;
     this.again?.cancel();

@@ -1,5 +1,5 @@
-// Rows on their way to the archive's file: written one batch at a time, and kept for the next attempt when that fails.
-// Used by happenings.ts and sampler.ts. Bounded: the newest stay.
+// Rows pending for the archive file: written one batch at a time, retried on failure. Used by happenings.ts and
+// sampler.ts. Bounded: the oldest are dropped.
 
 export class Unwritten<Row> {
   readonly rows: Row[] = [];

@@ -1,6 +1,5 @@
-// The thread of the archive: owns its file, writes what it is given and answers questions, one after the other, and
-// deletes what is too old or too much in between. Run by thread.ts with ThreadOptions; speaks protocol.ts. An error of
-// SQLite is told to whoever asked; the thread goes on.
+// The archive thread: owns the file and handles writes and queries in order. Prunes by age and size in between. Run by
+// thread.ts with ThreadOptions; speaks protocol.ts. SQLite errors are returned to the caller; the thread keeps running.
 import { parentPort, workerData } from 'node:worker_threads';
 import type { Database } from '../store/driver.ts';
 import { ArchiveRefused, Bounds, diskRoom, openArchive } from './file.ts';
@@ -42,7 +41,7 @@ class Thread {
     }
   }
 
-  /** True when messages were written to a disk that is short of room. */
+  /** Returns true if messages were written while disk space was low. */
   private write(written: Written): boolean {
     const short = written.what === 'messages' && diskRoom(this.path) < written.batch.payloads.length;
     this.db.exec('BEGIN IMMEDIATE');
@@ -74,7 +73,7 @@ class Thread {
 
   private prune(): void {
     this.quietly(() => {
-      // More in a moment, so that questions are not kept waiting.
+      // Continue after a short delay, so that queries can run in between.
       if (this.bounds.prune(Date.now())) setTimeout(() => this.prune(), 50);
     });
   }
@@ -84,7 +83,7 @@ class Thread {
     this.recordings.forget();
   }
 
-  /** For work that comes again: what fails now (a full disk) is tried the next time, and shows in writes. */
+  /** Ignores errors of periodic work: it is retried next time, and writes report the cause (a full disk). */
   private quietly(work: () => void): void {
     try {
       work();

@@ -1,7 +1,6 @@
-// The rights of clients that are not here: restored sessions, kept wills, publishers of stored messages. Built by
-// chain.ts. A client is judged by the listener it came through. If that listener is not configured any more, or is not
-// known, only what every listener with the same users would allow is allowed. Nothing is cached: what holds now
-// decides.
+// Permissions of offline clients: restored sessions, stored wills, stored messages. Built by chain.ts. A client is
+// checked against the listener it connected through. If that listener is unknown or no longer configured, an action
+// must be allowed by every listener with the same users. Nothing is cached: the current configuration decides.
 import type { Access, Authenticator, Authorizer, DenyAction, EnhancedMethod, Identity, Verdict } from './auth.ts';
 import type { Action } from './rules.ts';
 import { allOf } from './verdict.ts';
@@ -10,7 +9,7 @@ const REFUSED = { accepted: false, reasonCode: 0x87, why: 'absent' } as const;
 const NOBODY_COMES: Authenticator = { authenticate: () => REFUSED };
 const NO_METHODS: readonly EnhancedMethod[] = [];
 
-/** All of them have to agree. */
+/** Allows an action only if every authorizer allows it. */
 class Unanimous implements Authorizer {
   private readonly ways: () => readonly Access[];
 
@@ -44,7 +43,7 @@ class Unanimous implements Authorizer {
   }
 }
 
-/** Access of clients whose listener is not there: nobody comes in by it. */
+/** Access for clients whose listener no longer exists. Refuses every connection. */
 export class AbsentAccess implements Access {
   readonly realm: string;
   readonly authenticator = NOBODY_COMES;
@@ -53,9 +52,7 @@ export class AbsentAccess implements Access {
   readonly denyAction: DenyAction = 'ignore';
   private readonly ways: () => readonly Access[];
 
-  /**
-   * @param ways every way in by which users of `realm` may come, or every way where none is of that realm; never empty
-   */
+  /** @param ways the Access of each listener of `realm`, or of all listeners if it has none; never empty */
   constructor(realm: string, ways: () => readonly Access[]) {
     this.realm = realm;
     this.ways = ways;

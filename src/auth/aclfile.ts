@@ -1,12 +1,12 @@
 // The mosquitto ACL file: grammar and evaluation as in mosquitto 2.1. Called by realms.ts at start and reload, then
-// asked per verdict. A line that is no rule stops the load and is named by file and line. Rules of a user go before
-// pattern rules; in each list a deny wins in any order; what no rule grants is denied. %c and %u of pattern lines count
-// only as a whole level.
+// queried for each verdict. An invalid line aborts the load and is reported with file and line. User rules take
+// precedence over pattern rules; within each list a deny wins regardless of order; anything not granted is denied. In
+// pattern lines, %c and %u are substituted only as a whole level.
 import { covers, intersect, isRuleFilter, sharedFilter } from './filter.ts';
 import { DENY, READ, RuleTree, WRITE } from './ruletree.ts';
 import { lineError, readTextFile, type TextFile, trim, trimEnd } from './textfile.ts';
 
-/** The parts of an Identity that rules look at. */
+/** The parts of an Identity that rules use. */
 export interface Subject {
   readonly clientId: string;
   readonly username: string | null;
@@ -50,7 +50,7 @@ class RuleList {
   }
 }
 
-/** The levels of a rule for this client, or null when it names what the client has not. */
+/** The levels of a rule for this client, or null if a name it needs is missing or contains a slash. */
 function ruleLevels(rule: Rule, subject: Subject): string[] | null {
   const levels = rule.filter.split('/');
   if (!rule.pattern) return levels;
@@ -76,7 +76,7 @@ const ACCESS: ReadonlyMap<string, number> = new Map([
 
 export class AclFile {
   readonly path: string;
-  /** What a person should know of a file that loads: "<file>:<line>: ...". */
+  /** Non-fatal problems in the file: "<file>:<line>: ...". */
   readonly warnings: string[] = [];
   private readonly anonymous = new RuleList();
   private readonly users = new Map<string, RuleList>();
@@ -88,7 +88,7 @@ export class AclFile {
     for (let i = 0; i < file.lines.length; i++) {
       const text = trimEnd(file.lines[i]);
       if (text === '' || text.startsWith('#')) continue;
-      // Only blanks separate words; a tab belongs to the word it stands in.
+      // Only spaces separate words; a tab is part of the word.
       const words = text.replace(/^ +/, '');
       const blank = words.indexOf(' ');
       const keyword = blank < 0 ? words : words.slice(0, blank);
@@ -111,7 +111,7 @@ export class AclFile {
     return list;
   }
 
-  /** One word is the filter, with all rights; of more words the first is the access and the others the filter. */
+  /** A single word is a filter with full access. Otherwise the first word is the access and the rest the filter. */
   private rule(rest: string, pattern: boolean, line: number, text: string): Rule {
     const blank = rest.indexOf(' ');
     const access = blank < 0 ? 'readwrite' : rest.slice(0, blank);
@@ -140,10 +140,7 @@ export class AclFile {
     return subject.username === null ? this.anonymous : this.users.get(subject.username);
   }
 
-  /**
-   * A name with + or # would widen what a pattern says: with any pattern in the file such a client has only the rules
-   * of its user.
-   */
+  /** A name containing + or # would widen a pattern, so such a client gets only the rules of its user. */
   private patternsFor(subject: Subject): boolean {
     if (this.patterns.rules.length === 0) return false;
     return !isWildName(subject.clientId) && (subject.username === null || !isWildName(subject.username));
@@ -164,8 +161,8 @@ export class AclFile {
   }
 
   /**
-   * Whether the filter could ever bring the client a message: some rule that grants reading has topics in common with
-   * it that no single deny rule takes away. For `acl_subscribe = truthful`; mosquitto grants every SUBSCRIBE.
+   * Whether the filter could ever deliver a message to the client: it overlaps a rule that grants reading, and no
+   * single deny rule covers the overlap. For `acl_subscribe = truthful`; mosquitto grants every SUBSCRIBE.
    */
   reaches(subject: Subject, topicFilter: string): boolean {
     const wanted = sharedFilter(topicFilter).split('/');
@@ -180,7 +177,7 @@ export class AclFile {
     return [...(this.listOf(subject)?.rules ?? []), ...patterns].some(({ bits }) => (bits & WRITE) !== 0);
   }
 
-  /** Which line decides on a topic. Linear in the rules; for people, not for the data path. */
+  /** Finds the line that decides on a topic. Linear in the rules: for diagnostics, not for the data path. */
   explain(subject: Subject, topicName: string, bit: typeof READ | typeof WRITE): Explanation {
     const topic = topicName.split('/');
     const own = this.listOf(subject)?.decider(subject, topic, bit) ?? null;

@@ -1,55 +1,55 @@
-// SEAM of auth/: who may connect (authenticators) and what they may do (authorizers). Built by chain.ts from
-// configuration, asked by session/ at CONNECT, PUBLISH, SUBSCRIBE, delivery and will. Two chains: whatever let a client
-// in, a denial of rights holds. Nothing fails open: an error in a source is a refusal, a reload that cannot be read
-// keeps the last good state. An answer is given at once or as a promise; session/ stops reading from that client
-// meanwhile. A promise of a verdict rejects, with ProtocolError 0x89, only where no source could say: not knowing is
-// not denying. Other promises never reject.
+// SEAM of auth/: who may connect (authenticators) and what they may do (authorizers). Built by chain.ts from the
+// configuration; session/ calls it at CONNECT, PUBLISH, SUBSCRIBE, on delivery and for wills. The two chains are
+// independent: a denial applies however the client authenticated. Everything fails closed: an error in a source refuses
+// the client, and a failed reload keeps the last good state. Results are returned directly or as a promise; session/
+// pauses the client while one is pending. A verdict promise rejects (ProtocolError 0x89) only if no source could
+// decide, which is not a denial. Other promises never reject.
 //
 // Map (made by `make docs`):
-//   absent.ts             The rights of clients that are not here: restored sessions, kept wills
+//   absent.ts             Permissions of offline clients: restored sessions, stored wills, stored messages
 //   aclfile.ts            The mosquitto ACL file: grammar and evaluation as in mosquitto 2.1
-//   address.ts            Addresses and networks of the authentication settings as a test for a client's address
-//   authenticator.ts      Who may connect on one listener: certificate, anonymous rule, sources of users in order
-//   authorizer.ts         What the clients of one listener may do: ACL file, acl.rules and further sources
-//   certificate.ts        The user name that a TLS certificate gives
-//   chain.ts              Builds who may connect and what they may do, for every listener, and rebuilds it at reload
-//   filter.ts             Topic filters as sets of topics: whether one holds another, and what two have in common
-//   gate.ts               A bounded number of slow things at once, the rest waiting in bounded lines
-//   hash.ts               Password hashes as mosquitto writes them: make and verify; base/passwordhash.ts reads them
-//   hooks.ts              What a program that embeds the gateway decides itself: its functions for CONNECT
-//   http.ts               NanoMQ's auth.http_auth: a web server decides who may connect (auth_req)
-//   httprequest.ts        One configured request of auth.http_auth: its template
-//   jwt.ts                A JSON Web Token in the password field: who the client is and what it may do
-//   limits.ts             Limits against guessing passwords: too many failures from an address, or for a user
-//   options.ts            What auth/ is built from, as plain data: gateway/options.ts makes it of the configuration
+//   address.ts            Matches a client's address against the addresses and networks in the auth settings
+//   authenticator.ts      Authentication for one listener: certificate, anonymous rule, then user sources in order
+//   authorizer.ts         Authorization for one listener: ACL file, acl.rules and other sources must all agree
+//   certificate.ts        Derives a user name from a TLS certificate
+//   chain.ts              Builds authentication and authorization for every listener, at start and on reload
+//   filter.ts             Topic filters as sets of topics: containment and intersection
+//   gate.ts               Limits the concurrency of slow jobs; the rest wait in bounded queues
+//   hash.ts               Creates and verifies mosquitto password hashes; base/passwordhash.ts parses them
+//   hooks.ts              Auth hooks of an embedding program, for CONNECT, PUBLISH and SUBSCRIBE
+//   http.ts               NanoMQ's auth.http_auth: authentication and authorization by a web server
+//   httprequest.ts        One request template of auth.http_auth: fills it in for a client and sends it
+//   jwt.ts                Authentication and authorization by a JSON Web Token in the password field
+//   limits.ts             Lockout against password guessing, per address and per user
+//   options.ts            The options of auth/ as plain data
 //   passwordfile.ts       The mosquitto password file: `username:hash` lines
-//   realm.ts              All that holds for the clients of one listener at one moment: sources of users
+//   realm.ts              A snapshot of one listener's user sources, permission sources and anonymous rule
 //   realms.ts             Reads every file that the options name and builds the realms of all listeners from them
-//   remotekeys.ts         The public keys of an issuer, fetched by URL: directly, or by way of its discovery document
-//   rules.ts              NanoMQ's acl.rules: permit, action, topics, and who they are for
-//   ruletree.ts           Access rules as a tree of topic levels: one walk over a topic finds every rule that matches
-//   scram.ts              SCRAM-SHA-256 as an Authentication Method of MQTT 5.0: the password never crosses the wire
-//   scramexchange.ts      One SCRAM-SHA-256 conversation after the other
-//   secret.ts             A secret of this gateway that is the same after a restart, for what must not change with one
-//   source.ts             What a source of users answers (local users, HTTP, JWT)
-//   textfile.ts           A file of users or rights as lines of text, read whole and bounded
-//   timedcache.ts         Answers that hold for a while, bounded in number
-//   users.ts              The table of local users
-//   verdict.ts            Several verdicts as one: all have to allow
-//   accounts/accounts.ts  SEAM of auth/accounts/: users, groups and roles that are managed at run time
-//   accounts/commands.ts  The commands of mosquitto's dynamic security: the JSON of $CONTROL/dynamic-security/v1
-//   accounts/draft.ts     A book of accounts that is being changed
-//   accounts/judge.ts     What the roles of one book allow
-//   accounts/kepttext.ts  A small text file that this process replaces as a whole: old or new, whenever the power fails
-//   accounts/request.ts   The keys of one request of dynamic security, read one by one
-//   accounts/shown.ts     Accounts, groups and roles as answers show them: names and rights, never a hash
-//   accounts/users.ts     The users of a listener where some are managed at run time: their accounts first
+//   remotekeys.ts         Fetches an issuer's public keys by URL, directly or through its discovery document
+//   rules.ts              NanoMQ's acl.rules: the first matching rule decides, otherwise no_match
+//   ruletree.ts           Access rules as a tree of topic levels: one walk finds all rules that match a topic
+//   scram.ts              SCRAM-SHA-256 as an MQTT 5.0 Authentication Method: the password never crosses the wire
+//   scramexchange.ts      The server side of a SCRAM-SHA-256 exchange (RFC 5802), using the keys of scram.ts
+//   secret.ts             A gateway secret that survives restarts, used for SCRAM's decoy salts
+//   source.ts             The interface of a user source (local users, HTTP, JWT)
+//   textfile.ts           Reads a size-limited file of users or permissions as lines of text
+//   timedcache.ts         A bounded cache whose entries expire
+//   users.ts              A listener's local users: password file, auth.password and SCRAM file in one table
+//   verdict.ts            Combines verdicts: all must allow, and one denial is enough
+//   accounts/accounts.ts  SEAM of auth/accounts/: users, groups and roles managed at run time, stored in one file
+//   accounts/commands.ts  The commands of mosquitto's dynamic security
+//   accounts/draft.ts     A working copy of the book of accounts
+//   accounts/judge.ts     Evaluates the roles of one book: an account's first matching entry decides
+//   accounts/kepttext.ts  A small text file that is replaced atomically, even across a power failure
+//   accounts/request.ts   Reads the keys of a dynamic security request
+//   accounts/shown.ts     Formats accounts, groups and roles for responses: names and rights, never a hash
+//   accounts/users.ts     The users of a listener with dynamic security: accounts first, then users from files
 //   ldap/connection.ts    One connection to an LDAP server, with TLS or StartTLS
-//   ldap/directory.ts     An LDAP directory as a source of users and of their groups
-//   ldap/lookup.ts        What is asked of an LDAP server about one user: its entry, whether a password is its own
-//   ldap/options.ts       What an LDAP source of users is built from: the keys of auth.ldap as plain data
+//   ldap/directory.ts     An LDAP directory as a source of users and their groups
+//   ldap/lookup.ts        LDAP queries for one user: find the entry, verify the password, list the groups
+//   ldap/options.ts       Options of an LDAP user source: the keys of auth.ldap as plain data
 //   ldap/pool.ts          The connections to the servers of one directory: bounded in number, reused, with failover
-//   ldap/responses.ts     Cuts what an LDAP server sends into messages
+//   ldap/responses.ts     Splits an LDAP server's output into messages and validates them for ldapts
 import type { Arrival } from '../mqtt/message.ts';
 import type { TlsInfo } from '../transport/transport.ts';
 
@@ -63,27 +63,27 @@ export interface Credentials {
   readonly listener: string;
   readonly tls: TlsInfo | null;
   readonly version: 3 | 4 | 5;
-  /** Whether the connection has gone: nobody needs the answer any more. */
+  /** Whether the connection has closed, so the result is no longer needed. */
   readonly gone?: () => boolean;
   readonly connection?: ConnectionKey;
 }
 
-/** Stands for one connection by its identity as an object, and keeps nothing of it alive. */
+/** Identifies a connection by object identity without keeping it alive. */
 export interface ConnectionKey {
   /** With the port, as in the list of clients. */
   readonly remote: string;
 }
 
-/** Who a client is once it is in. Authorizers see only this. */
+/** An authenticated client. Authorizers see only this. */
 export interface Identity extends Arrival {
   readonly clientId: string;
-  /** null for anonymous clients; taken from the certificate where the listener says so. */
+  /** null for anonymous clients; taken from the certificate if the listener is configured that way. */
   readonly username: string | null;
-  /** Internal clients (bridges, REST) that a source of users never saw. */
+  /** True for internal clients (bridges, REST), which are not authenticated. */
   readonly internal: boolean;
-  /** Wall-clock milliseconds when what vouched for it ends (a token); absent: it does not. */
+  /** When the credential (a token) expires, in wall-clock milliseconds; absent: never. */
   readonly validUntil?: number;
-  /** Only its names are known (a store of an earlier format): rules that ask for listener, address or claims deny. */
+  /** Only the names are known (older store format): rules that need listener, address or claims deny. */
   readonly partial?: boolean;
   /** Absent for a client that is known from the store only. */
   readonly connection?: ConnectionKey;
@@ -116,18 +116,18 @@ export interface EnhancedMethod {
   begin(credentials: Credentials): EnhancedExchange;
 }
 
-/** true = allowed; a rejected promise = nobody could say. */
+/** true = allowed; a rejected promise = no source could decide. */
 export type Verdict = boolean | Promise<boolean>;
 
 export interface Authorizer {
-  /** Rises whenever verdicts may have changed; who caches them compares it. */
+  /** Increases whenever verdicts may have changed. Compare it to invalidate cached verdicts. */
   readonly version: number;
-  /** A verdict on a PUBLISH holds for that packet alone: it is asked for again for the next one. */
+  /** PUBLISH verdicts must not be cached: each packet is checked. */
   readonly everyPublish?: boolean;
   publish(identity: Identity, topicName: string, qos: number, retain: boolean): Verdict;
   /** Whether the SUBSCRIBE is granted; with mosquitto rules this is mostly true and deliver() filters. */
   subscribe(identity: Identity, topicFilter: string, qos: number): Verdict;
-  /** Whether a subscription may be ended by the client; absent: always. */
+  /** Whether the client may unsubscribe; absent: always. */
   unsubscribe?(identity: Identity, topicFilter: string): boolean;
   /** Whether a message on this topic may reach the client. Never a promise: delivery does not wait. */
   deliver(identity: Identity, topicName: string): boolean;
@@ -139,14 +139,14 @@ export interface Authorizer {
   ): { allowed: boolean; rule: string };
 }
 
-/** What a denial of a PUBLISH or SUBSCRIBE does beyond the answer. */
+/** What happens after a PUBLISH or SUBSCRIBE is denied, besides the response. */
 export type DenyAction = 'ignore' | 'disconnect';
 
-/** All that session/ needs, for one listener. Swapped whole on reload. */
+/** Everything session/ needs for one listener. Replaced atomically on reload. */
 export interface Access {
   /** The set of users of the listener, as in Identity. */
   readonly realm: string;
-  /** Whether what let this client in would let it in now: asked for what a client left behind, its will above all. */
+  /** Whether this client's login would still be valid. Checked for what a client left behind, mainly its will. */
   vouches(identity: Identity): boolean;
   /**
    * Call when a login begins. The result tells whether its user has been revoked since: a client that still waits for a
@@ -159,27 +159,24 @@ export interface Access {
   readonly denyAction: DenyAction;
 }
 
-/**
- * How clients are judged that are not here: restored sessions, their wills, publishers of stored messages. Nothing
- * unknown is allowed.
- */
+/** Authorizes offline clients: restored sessions, their wills, publishers of stored messages. Denies when in doubt. */
 export interface Absentees {
-  /** The rights of who came as this one did; if its listener is there no more, what every listener would allow. */
+  /** The Access of the client's listener. If that listener is gone, allows only what every listener would. */
   access(identity: Identity): Access;
-  /** The realm that a user name of unknown realm belongs to; null when that is not certain. */
+  /** Infers the realm of a user name; null if it is ambiguous. */
   realmOf(username: string | null): string | null;
 }
 
-/** Who may come in through one listener, and what decides on rights there. No passwords, no hashes. */
+/** Authentication and authorization sources of one listener. No passwords or hashes. */
 export interface RealmView {
-  /** "" = for listeners that say nothing themselves. */
+  /** "" = the defaults for listeners without their own settings. */
   readonly listener: string;
   readonly anonymous: boolean;
-  /** null: users are not known here (none configured, or asked elsewhere). */
+  /** null = no local user list (none configured, or an external source). */
   readonly users: readonly string[] | null;
   /** Other sources of users: "token", "http", "certificate". */
   readonly sources: readonly string[];
   readonly aclFile: string | null;
-  /** Whether acl.rules are looked at. */
+  /** Whether acl.rules apply. */
   readonly rules: boolean;
 }

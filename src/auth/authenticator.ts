@@ -1,7 +1,6 @@
-// Who may connect on one listener: certificate, anonymous rule, sources of users in order. Asked by session/ at
-// CONNECT. Credentials that are sent are checked even where anonymous is allowed. Every doubt is a refusal; a promise
-// never rejects. CONNACK 5 / 0x87 for anything wrong with user or password, 4 / 0x86 where the certificate gives no
-// name.
+// Authentication for one listener: certificate, anonymous rule, then user sources in order. session/ calls it at
+// CONNECT. Credentials that are sent are checked even if anonymous access is allowed. Refuses when in doubt; promises
+// never reject. CONNACK 5 / 0x87 for any problem with user or password, 4 / 0x86 if the certificate yields no name.
 import type { Cell, Metrics } from '../base/metrics.ts';
 import type { Via } from '../mqtt/message.ts';
 import { BAD_USER_NAME_OR_PASSWORD, NOT_AUTHORIZED } from '../mqtt/reason.ts';
@@ -18,7 +17,7 @@ const REFUSED = {
   type: 'counter',
   unit: 'connections',
 } as const;
-/** The usual reasons: these series are there from the start, so that a first refusal is an increase. */
+/** Common reasons. Their series are created at start, so the first refusal shows as an increase. */
 const REASONS = [
   'account',
   'anonymous',
@@ -45,7 +44,7 @@ const REASONS = [
   'unknown-user',
 ];
 
-/** Counters of answers, by reason. */
+/** Counts authentication results by reason. */
 export class AuthCounters {
   private readonly metrics: Metrics;
   private readonly accepted: Cell;
@@ -79,7 +78,7 @@ function refuse(why: string, reasonCode = NOT_AUTHORIZED): AuthResult {
   return { accepted: false, reasonCode, why };
 }
 
-/** Lets a client in under a name that `via` vouches for. */
+/** Accepts a client under a name authenticated by `via`, unless its account bars it. */
 function accept(credentials: Credentials, realm: Realm, username: string | null, via: Via): AuthResult {
   const { clientId, remoteAddress, listener } = credentials;
   const bar = realm.accounts?.bar(username, clientId) ?? null;
@@ -100,7 +99,7 @@ function accept(credentials: Credentials, realm: Realm, username: string | null,
   };
 }
 
-/** The same with what a source has said of it. */
+/** Like accept(), with the name, claims and expiry that a source returned. */
 function acceptAs(
   credentials: Credentials,
   realm: Realm,
@@ -114,7 +113,7 @@ function acceptAs(
   return { accepted: true, identity: validUntil === undefined ? identity : { ...identity, validUntil } };
 }
 
-/** Adds what another source says of a client that is in and has no claims yet. */
+/** Adds claims from another source to an accepted client that has none. */
 async function withClaims(
   result: AuthResult,
   credentials: Credentials,
@@ -126,7 +125,7 @@ async function withClaims(
   return { accepted: true, identity: { ...result.identity, claims } };
 }
 
-/** Asks one source after the other until one knows the user. */
+/** Queries the sources in order until one knows the user. */
 function ask(sources: readonly UserSource[], credentials: Credentials, from = 0): SourceAnswer | Promise<SourceAnswer> {
   for (let i = from; i < sources.length; i++) {
     const answer = sources[i].check(credentials);
@@ -138,7 +137,7 @@ function ask(sources: readonly UserSource[], credentials: Credentials, from = 0)
   return { kind: 'unknown' };
 }
 
-/** No other source could say who a client is that gives this name. */
+/** Whether the hook is the only source that could know this user name. */
 function onlyHookKnows({ hook, users, token, directory, remote }: Realm, username: string): boolean {
   if (hook === null || token !== null || directory !== null || remote !== null) return false;
   return users === null || users.mark(username) === null;
@@ -149,7 +148,7 @@ export class ChainAuthenticator implements Authenticator {
   private readonly limits: FailureLimits;
   private readonly counters: AuthCounters;
 
-  /** @param realm what holds now; it changes with a reload. */
+  /** @param realm returns the current realm, which changes on reload */
   constructor(realm: () => Realm, limits: FailureLimits, counters: AuthCounters) {
     this.realm = realm;
     this.limits = limits;
@@ -178,7 +177,7 @@ export class ChainAuthenticator implements Authenticator {
         ? refuse('certificate', BAD_USER_NAME_OR_PASSWORD)
         : accept(credentials, realm, name, 'certificate');
     }
-    // An empty user name is none, an empty password is none.
+    // An empty user name or password counts as absent.
     const username = credentials.username === '' ? null : credentials.username;
     const password = credentials.password?.length === 0 ? null : credentials.password;
     if (username !== null) {
@@ -186,16 +185,13 @@ export class ChainAuthenticator implements Authenticator {
         return realm.allowAnonymous ? accept(credentials, realm, username, 'unchecked') : refuse('no-source');
       if (password === null && !onlyHookKnows(realm, username)) return refuse('no-password');
     }
-    // C programs end a string at a NUL: a password with one is nobody's, rather than that of the part before it.
+    // Refuse passwords with a NUL: a C program would truncate there and check only the first part.
     if (password?.includes(0)) return refuse('bad-password');
     const checked = { ...credentials, username, password };
     return username === null ? this.anonymous(checked, realm) : this.named(checked, username, realm);
   }
 
-  /**
-   * Without a user name: a token in the password is checked, then the anonymous rule holds, then a remote source may
-   * know the client.
-   */
+  /** No user name: tries a token in the password, then the anonymous rule, then the remote source and the hook. */
   private anonymous(credentials: Credentials, realm: Realm): AuthResult | Promise<AuthResult> {
     const token = credentials.password === null ? null : realm.token;
     const sources: UserSource[] = token === null ? [] : [token];
@@ -214,7 +210,7 @@ export class ChainAuthenticator implements Authenticator {
     const { users, token, directory, remote, hook } = realm;
     const { password, remoteAddress, gone, clientId } = credentials;
     const asker = { key: remoteAddress, gone };
-    // A token is known by its form; what is none is told at once, so that local users may be the last who are asked.
+    // Tokens go first: they are recognized by their format at once, so local users can be the last source.
     const sources: UserSource[] = token === null ? [] : [token];
     if (users !== null && password !== null) {
       const last = directory === null && remote === null && hook === null;
@@ -226,15 +222,11 @@ export class ChainAuthenticator implements Authenticator {
     return this.conclude(ask(sources, credentials), credentials, realm, () => refuse('unknown-user'));
   }
 
-  /**
-   * A client that was let in is shown to the embedding program, which may refuse it; one that it let in itself has
-   * been.
-   */
+  /** Lets the embedding program veto an accepted client, unless its hook accepted the client in the first place. */
   private async confirm(result: AuthResult, credentials: Credentials, realm: Realm, hook: Hooks): Promise<AuthResult> {
     if (!result.accepted || result.identity.via === 'hook') return result;
     const { username, remoteAddress, via } = result.identity;
-    // Nobody has checked a name that is let in without a source: guesses at the hook's passwords are limited like
-    // others.
+    // A name accepted without a source is still unchecked, so limit password guessing against the hook too.
     if (this.limits.locked(remoteAddress, username)) return refuse('locked');
     const judged = await hook.authenticate(result.identity, credentials.password);
     if (this.limits.locked(remoteAddress, username)) return refuse('locked');
@@ -269,14 +261,14 @@ export class ChainAuthenticator implements Authenticator {
     if (this.limits.locked(remoteAddress, username)) return refuse('locked');
     if (answer.kind === 'accept') {
       const name = answer.username === undefined ? username : answer.username;
-      // Users were reloaded while a hash was computed or a server asked: what holds now decides.
+      // If users were reloaded during hashing or a server request, the current realm decides.
       const now = this.realm();
       if (now !== realm && revoked(realm, now, name, answer.via)) return refuse('changed');
       this.limits.passed(remoteAddress, username);
       return acceptAs(credentials, realm, answer);
     }
     const result = answer.kind === 'unknown' ? unknown(true) : refuse(answer.why, answer.reasonCode);
-    // A server that is down or a full line says nothing about who asked.
+    // An unavailable server or a full queue does not count against the client.
     if (!result.accepted && isFailedGuess(result.reasonCode)) this.limits.failed(remoteAddress, username);
     return result;
   }

@@ -1,7 +1,6 @@
-// What the clients of one listener may do: ACL file, acl.rules and further sources, all of which have to agree. Asked
-// by session/ for PUBLISH, SUBSCRIBE, delivery and will. Topics of the server ($SYS, $CONTROL) cannot be written
-// whatever the sources say. Verdicts are fast and not cached here; `version` tells who caches them when they may have
-// changed.
+// Authorization for one listener: ACL file, acl.rules and other sources must all agree. session/ calls it for PUBLISH,
+// SUBSCRIBE, delivery and wills. Server topics ($SYS, $CONTROL) are read-only, except for bridge state and dynamic
+// security commands. Verdicts are fast and not cached here; callers that cache them compare `version`.
 
 import type { Clock } from '../base/clock.ts';
 import type { AccountAction } from './accounts/judge.ts';
@@ -13,30 +12,30 @@ import { READ, WRITE } from './ruletree.ts';
 import { allOf } from './verdict.ts';
 
 const DOLLAR = 36;
-/** Where commands of dynamic security are published to, and nothing else. */
+/** The topic reserved for dynamic security commands. */
 export const CONTROL_TOPIC = '$CONTROL/dynamic-security/v1';
 export const CONTROL_RESPONSE = '$CONTROL/dynamic-security/v1/response';
 const STATE_PREFIX = '$SYS/broker/connection/';
 const STATE_SUFFIX = '/state';
 
-/** The one topic below $SYS that a client may be allowed to write: a bridge's state, as mosquitto has it. */
+/** The only topic under $SYS that a client may be allowed to write: a bridge's state, as in mosquitto. */
 function isBridgeState(topic: string): boolean {
   if (!topic.startsWith(STATE_PREFIX) || !topic.endsWith(STATE_SUFFIX)) return false;
   const end = topic.length - STATE_SUFFIX.length;
   return end >= STATE_PREFIX.length && topic.indexOf('/', STATE_PREFIX.length) === end;
 }
 
-/** Topics of the server by their first characters, as mosquitto compares them: `$SYSx` and `$sharex` are meant too. */
+/** Server topics are recognized by prefix, as in mosquitto, so `$SYSx` and `$sharex` match too. */
 function mayWrite(topic: string): boolean {
   if (topic.charCodeAt(0) !== DOLLAR) return true;
   if (topic.startsWith('$SYS')) return isBridgeState(topic);
   return !topic.startsWith('$CONTROL') && !topic.startsWith('$share');
 }
 
-/** Whom to ask: accounts decide about a client, or leave it to the others, of which there may be none. */
+/** Accounts either decide, or defer to the other sources; 'nobody' if there are none. */
 type Decision = 'allowed' | 'denied' | 'others' | 'nobody';
 
-/** What accounts say. Clients inside the process that have no account are judged by the others, as ever. */
+/** The decision of the accounts. Internal clients without an account are left to the other sources. */
 function decide(realm: Realm, identity: Identity, action: AccountAction, topic: string): Decision {
   const { accounts, acl, rules, rights } = realm;
   if (accounts === null) return 'others';
@@ -52,14 +51,14 @@ export class ChainAuthorizer implements Authorizer {
   private readonly versions: { readonly current: number };
   private readonly clock: Clock;
 
-  /** @param versions rises with every reload. */
+  /** @param versions incremented on every reload */
   constructor(realm: () => Realm, versions: { readonly current: number }, clock: Clock) {
     this.realm = realm;
     this.versions = versions;
     this.clock = clock;
   }
 
-  /** Rises with reloads, and with time where verdicts grow old. */
+  /** Increases on reload, and periodically if verdicts expire. */
   get version(): number {
     const { periodMs } = this.realm();
     return this.versions.current + (periodMs === 0 ? 0 : Math.floor(this.clock.mono() / periodMs));
@@ -103,7 +102,7 @@ export class ChainAuthorizer implements Authorizer {
     return decide(this.realm(), identity, 'unsubscribe', topicFilter) !== 'denied';
   }
 
-  /** Commands are only for those that an entry of a role names. */
+  /** Sending commands requires a matching entry in a role. */
   private mayControl(identity: Identity): boolean {
     const { accounts } = this.realm();
     if (accounts === null || !accounts.served || identity.internal) return false;
@@ -134,7 +133,7 @@ export class ChainAuthorizer implements Authorizer {
     if (decision === 'nobody' || (action === 'publish' && topic === CONTROL_TOPIC && !this.mayControl(identity)))
       opinions.push({ allowed: false, rule: 'no role entry matches and there is no other source of rights' });
     if (decision !== 'others') {
-      // The account has the say.
+      // The account decides.
     } else if (acl !== null && action === 'subscribe') {
       const reaches = aclSubscribe === 'mosquitto' || acl.reaches(identity, topic);
       const rule =

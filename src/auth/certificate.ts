@@ -1,16 +1,14 @@
-// The user name that a TLS certificate gives. Called by authenticator.ts for listeners with use_identity_as_username.
-// The certificate has been verified by transport/ before; without one, or without the wanted field, there is no name.
+// Derives a user name from a TLS certificate. Called by authenticator.ts for listeners with use_identity_as_username.
+// transport/ has already verified the certificate. A missing certificate or field yields no name.
 import type { TlsInfo } from '../transport/transport.ts';
 
 /** 'cn': the subject's common name; 'subject': the whole subject in RFC 2253 form. */
 export type CertificateField = 'cn' | 'subject';
 
-/** A string of MQTT cannot be longer (MQTT 5.0 section 1.5.4). */
+/** Maximum length of an MQTT string (MQTT 5.0 section 1.5.4). */
 const LONGEST_BYTES = 65535;
 
-/**
- * The name, or null when the peer showed no certificate or one without that field, or with a name MQTT cannot carry.
- */
+/** Returns the name, or null if the certificate or the field is missing, or the name is not valid in MQTT. */
 export function certificateName(tls: TlsInfo | null, field: CertificateField): string | null {
   const peer = tls?.peer ?? null;
   const psk = tls?.pskIdentity;

@@ -1,6 +1,6 @@
-// Builds who may connect and what they may do, for every listener, and rebuilds it at reload. Called by
-// gateway/gateway.ts. Files are read whole before anything changes: at start an error stops it, at reload the last good
-// state stays and the result says why. Users and rights change as one unit. Nothing here fails open.
+// Builds authentication and authorization for every listener, at start and on reload. Called by gateway/gateway.ts. All
+// files are read before anything changes: an error aborts the start; on reload it keeps the last good state and is
+// returned. Users and permissions change atomically. Everything fails closed.
 
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Via } from '../mqtt/message.ts';
@@ -29,28 +29,24 @@ import { stableSecret } from './secret.ts';
 import type { UserTable } from './users.ts';
 import { abandon } from './verdict.ts';
 
-/**
- * Password hashes that are computed at once, and that may wait: a hash of 100 ms and 1,024 waiting are a minute's work.
- */
+/** Limits on running and queued password hashes: 1,024 x 100 ms / 2 is about one minute. */
 const HASHES_AT_ONCE = 2;
 const HASHES_WAITING = 1024;
 
-/** What a reload did. */
+/** The result of a reload. */
 export type AuthReload =
   | {
       readonly ok: true;
       readonly usersAdded: number;
       readonly usersRemoved: number;
       readonly usersChanged: number;
-      /**
-       * Whether a connected client has to go: its user is gone or changed, or anonymous clients are no longer allowed.
-       */
+      /** Whether a client must be disconnected: its user was removed or changed, or anonymous access was turned off. */
       revoked(listener: string, username: string | null, via?: Via): boolean;
     }
   /** Nothing has changed; `error` names file and line. */
   | { readonly ok: false; readonly error: GatewayError };
 
-/** Access of one listener: always the same object, always what holds now. */
+/** Access for one listener: a stable object that always reflects the current realm. */
 class ListenerAccess implements Access {
   readonly authenticator: Authenticator;
   readonly authorizer: Authorizer;
@@ -93,17 +89,17 @@ class ListenerAccess implements Access {
 
 export class AccessControl {
   private state: RealmsState;
-  /** Tells the tools that outlive a reload what holds now. */
+  /** Passes the current state to the tools that outlive a reload. */
   private readonly publish: (state: RealmsState) => void;
   private readonly tools: Tools;
   private readonly versions = { current: 1 };
   private readonly counters: AuthCounters;
   private readonly made = new Map<string, Access>();
-  /** Those without the hooks of an embedding program. */
+  /** Access by listener, without the hooks of an embedding program. */
   private readonly bare = new Map<string, Access>();
-  /** By realm, of clients whose listener is not there. */
+  /** Access by realm, for clients whose listener no longer exists. */
   private readonly absent = new Map<string | null, Access>();
-  /** By realm, as listeners are now. */
+  /** Cache of waysOf(), cleared on reload. */
   private readonly ways = new Map<string | null, readonly Access[]>();
   private reloading: Promise<AuthReload> | null = null;
 
@@ -122,7 +118,7 @@ export class AccessControl {
       gate: new Gate(HASHES_AT_ONCE, HASHES_WAITING),
       limits: new FailureLimits(deps.clock, deps.log),
       get scramSecret(): Buffer {
-        // Only who uses SCRAM has a secret to keep.
+        // Lazy: the secret is created only if SCRAM is used.
         box.secret ??= stableSecret(deps.secretPath ?? null);
         return box.secret;
       },
@@ -139,7 +135,7 @@ export class AccessControl {
     return new AccessControl(box.state, (state) => (box.state = state), tools);
   }
 
-  /** What session/ asks for clients of this listener; "" for clients inside the process. */
+  /** The Access that session/ uses for this listener; "" for internal clients. */
   access(listener: string): Access {
     let access = this.made.get(listener);
     if (access === undefined) {
@@ -154,7 +150,7 @@ export class AccessControl {
     return hooks === null ? access : new HookedAccess(access, hooks);
   }
 
-  /** As the configured sources have it. */
+  /** Access from the configured sources only, without hooks. */
   private bareAccess(listener: string): Access {
     let access = this.bare.get(listener);
     if (access === undefined) {
@@ -169,7 +165,7 @@ export class AccessControl {
     return access;
   }
 
-  /** What session/ asks about clients that are not here. */
+  /** Lets session/ authorize offline clients. */
   readonly absentees: Absentees = {
     access: (identity) => this.accessOf(identity),
     realmOf: (username) => {
@@ -189,14 +185,14 @@ export class AccessControl {
     if (identity.internal || known) return this.access(listener);
     let access = this.absent.get(realm);
     if (access === undefined) {
-      // The ways without hooks: one client is one question.
+      // Hooks wrap the combined Access, so they are called once rather than per listener.
       access = this.hooked(new AbsentAccess(realm ?? '', () => this.waysOf(realm)));
       this.absent.set(realm, access);
     }
     return access;
   }
 
-  /** Every way in for users of a realm; every way there is where none is of it, or it is not known. */
+  /** The Access of each listener of a realm; of all listeners if the realm is unknown or has none. */
   private waysOf(realm: string | null): readonly Access[] {
     const known = this.ways.get(realm);
     if (known !== undefined) return known;
@@ -215,10 +211,7 @@ export class AccessControl {
     return [this.state.base, ...this.state.listeners.values()];
   }
 
-  /**
-   * Applies new options, or the same after files have changed: all of it or nothing. Never rejects; calls run one after
-   * the other.
-   */
+  /** Applies the options and rereads their files, atomically. Never rejects; calls are serialized. */
   reload(options: AuthOptions): Promise<AuthReload> {
     const before = this.reloading ?? Promise.resolve(null);
     const mine = before.then(() => this.apply(options));
@@ -251,22 +244,22 @@ export class AccessControl {
     };
   }
 
-  /** Users, groups and roles that are managed at run time; null where there are none. */
+  /** Users, groups and roles managed at run time; null if not configured. */
   get accounts(): Accounts | null {
     return this.state.base.accounts;
   }
 
-  /** The LDAP directory, a new one after each reload; null where there is none. */
+  /** The LDAP directory, recreated on each reload; null if not configured. */
   get directory(): Directory | null {
     return this.state.base.directory;
   }
 
-  /** A change of accounts or of the directory holds: verdicts are given again. */
+  /** Invalidates cached verdicts after accounts or the directory have changed. */
   accountsChanged(): void {
     this.versions.current++;
   }
 
-  /** Whether a client of this listener and name is one of those whose accounts do not let them stay. */
+  /** Whether an account change (`ended`) disconnects this user on this listener. */
   ends(listener: string, username: string | null, ended: ReadonlySet<string>): boolean {
     return username !== null && ended.has(username) && realmOf(this.state, listener).accounts !== null;
   }
@@ -280,14 +273,14 @@ export class AccessControl {
     return verdict === false;
   }
 
-  /** Who may come in where and what decides on rights, for people: names only. */
+  /** Summarizes each listener's sources of users and permissions for display. Names only. */
   view(): RealmView[] {
     const rows = [viewOf('', this.state.base)];
     for (const [listener, realm] of this.state.listeners) rows.push(viewOf(listener, realm));
     return rows;
   }
 
-  /** Lets go of the connections of remote sources. */
+  /** Closes the connections to remote sources. */
   close(): void {
     this.directory?.close();
     this.tools.http?.server.close();
@@ -300,7 +293,7 @@ function isGlobal(listener: string): boolean {
   return listener === '' || listener.startsWith('proxy.');
 }
 
-/** What was read of accounts holds from now on. Gives the users whose connections have to end. */
+/** Applies the accounts that were read. Returns the users who must be disconnected. */
 function adopt({ reading }: RealmsState, tools: Tools): ReadonlySet<string> {
   tools.accounts = reading?.accounts ?? null;
   if (reading === null) return new Set();
@@ -330,7 +323,7 @@ function realmOf(state: RealmsState, listener: string): Realm {
   return state.listeners.get(listener) ?? state.base;
 }
 
-/** Every user table of a state once, by the name of the listeners that have it. */
+/** The user tables of a state by listener name; the global table appears once, under "". */
 function tables(state: RealmsState): Map<string, UserTable> {
   const found = new Map<string, UserTable>();
   if (state.base.users !== null) found.set('', state.base.users);

@@ -1,14 +1,13 @@
-// Topic filters as sets of topics: whether one holds another, and what two have in common. Called by aclfile.ts and
-// rules.ts when a SUBSCRIBE is judged; matching a topic against rules is ruletree.ts. Pure. Sources: MQTT 5.0 section
-// 4.7. A filter is given as its levels. Filters whose first level is a wildcard never hold topics that begin with $
-// [MQTT-4.7.2-1].
+// Topic filters as sets of topics: containment and intersection. Called by aclfile.ts and rules.ts to check a
+// SUBSCRIBE; ruletree.ts matches topics against rules. Pure. Sources: MQTT 5.0 section 4.7. Filters are passed as
+// arrays of levels. A leading wildcard never matches topics that begin with $ [MQTT-4.7.2-1].
 
 import { exceedsLevels, isTopicFilter, parseShare } from '../mqtt/topic.ts';
 
 /** mosquitto's limit of 200 slashes, plus one. */
 const MOST_LEVELS = 201;
 
-/** True for a filter that a rule may name. */
+/** Whether the filter is valid in a rule. */
 export function isRuleFilter(filter: string): boolean {
   return isTopicFilter(filter) && !exceedsLevels(filter, MOST_LEVELS);
 }
@@ -22,8 +21,8 @@ function dollarKept(wild: string, other: string): boolean {
 }
 
 /**
- * Whether every topic that `inner` matches is matched by `outer` too.
- * @param dollar a wildcard in front means topics that begin with $ as well: so it is in a denial
+ * Whether `outer` matches every topic that `inner` matches.
+ * @param dollar a leading wildcard also matches topics that begin with $, as in a deny rule
  */
 export function covers(outer: readonly string[], inner: readonly string[], dollar = false): boolean {
   if (!dollar && dollarKept(outer[0], inner[0])) return false;
@@ -32,7 +31,7 @@ export function covers(outer: readonly string[], inner: readonly string[], dolla
     if (i === inner.length) return false;
     if (inner[i] === '#' || (outer[i] !== '+' && outer[i] !== inner[i])) return false;
   }
-  // `a/#` also matches its parent `a`, so `a` holds `a` but not `a/#`.
+  // `a` covers `a` but not `a/#`, although `a/#` also matches its parent `a`.
   return inner.length === outer.length;
 }
 
@@ -42,7 +41,7 @@ export function intersect(a: readonly string[], b: readonly string[]): string[] 
   const common: string[] = [];
   for (let i = 0; ; i++) {
     if (i === a.length && i === b.length) return common;
-    // `#` stands for the rest of the other, which may be nothing: it matches the parent level.
+    // `#` matches the rest of the other filter, which may be empty: it also matches the parent level.
     if (a[i] === '#') return [...common, ...b.slice(i)];
     if (b[i] === '#') return [...common, ...a.slice(i)];
     if (i === a.length || i === b.length) return null;
@@ -52,7 +51,7 @@ export function intersect(a: readonly string[], b: readonly string[]): string[] 
   }
 }
 
-/** The filter behind `$share/<name>/`, or the filter itself (MQTT 5.0 section 4.8.2). */
+/** The filter after `$share/<name>/`, or the filter itself (MQTT 5.0 section 4.8.2). */
 export function sharedFilter(topicFilter: string): string {
   return parseShare(topicFilter)?.topicFilter ?? topicFilter;
 }

@@ -1,20 +1,20 @@
-// A bounded number of slow things at once, the rest waiting in bounded lines. Used for password hashes and HTTP
-// requests, so that a storm of connections costs a known share of the machine. Each asker (an address, a client) has a
-// line of its own and the lines take turns: who asks for much waits for his own work. Work for a connection that has
-// gone is dropped when its turn comes. Nobody waits unseen.
+// Limits the concurrency of slow jobs; the rest wait in bounded queues. Used for password hashes and HTTP requests, so
+// that a connection storm has a bounded cost. Each requester (an address, a client) has its own queue, served
+// round-robin, so a heavy requester delays only itself. Jobs of closed connections are dropped when their turn comes.
+// Every caller gets a result.
 import { Fifo } from '../base/queue.ts';
 
-/** For whom a job is done. */
+/** The requester of a job. */
 export interface Asker {
-  /** Whose line it waits in: an address, a client id. */
+  /** Selects the queue: an address or a client id. */
   readonly key: string;
-  /** Whether nobody needs the answer any more. */
+  /** Whether the result is no longer needed. */
   readonly gone?: () => boolean;
 }
 
 interface Waiting {
   readonly asker: Asker;
-  /** false: there is no turn for it. */
+  /** Called with true to run the job, false to drop it. */
   readonly go: (turn: boolean) => void;
 }
 
@@ -23,19 +23,18 @@ export class Gate {
   private readonly room: number;
   private busy = 0;
   private waiting = 0;
-  /** Lines with somebody in them; the first is the next to have its turn. */
+  /** Non-empty queues, in the order they will be served. */
   private readonly lines = new Map<string, Fifo<Waiting>>();
 
-  /** @param slots run at once; @param room may wait. */
+  /** @param slots maximum running jobs; @param room maximum queued jobs */
   constructor(slots: number, room: number) {
     this.slots = slots;
     this.room = room;
   }
 
   /**
-   * Runs `job` when it is its turn. null when all lines together are full and nobody waits with more in line. Resolves
-   * with null when the asker has gone, or had to make room for somebody with less in line. Rejects only if the job
-   * does.
+   * Runs `job` when a slot is free. Returns null if the gate is full and there is no longer queue to evict from.
+   * Resolves with null if the requester has gone or the job was evicted. Rejects only if the job does.
    */
   run<T>(job: () => Promise<T>, asker: Asker): Promise<T | null> | null {
     if (this.busy < this.slots) {
@@ -57,7 +56,7 @@ export class Gate {
     this.waiting++;
   }
 
-  /** The longest line gives up its oldest place, unless it is this asker's own. O(lines), only when all are full. */
+  /** Evicts the oldest job of the longest queue, unless that is the requester's own. O(queues), only when full. */
   private makeRoom(key: string): boolean {
     let longest: Fifo<Waiting> | null = null;
     let of = '';
@@ -86,11 +85,11 @@ export class Gate {
     }
   }
 
-  /** Hands the slot to the next line that has somebody who still waits; it is free only when nobody does. */
+  /** Hands the slot to the next job that is still wanted, or frees it if there is none. */
   private release(): void {
     for (const [key, line] of this.lines) {
       const next = this.take(key, line);
-      // This line's next turn is behind all others.
+      // Move this queue to the back.
       if (line.length > 0) {
         this.lines.delete(key);
         this.lines.set(key, line);

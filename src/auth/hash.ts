@@ -1,17 +1,17 @@
-// Password hashes as mosquitto writes them: make and verify; base/passwordhash.ts reads them.
-// Must never show a password or hash in an error, and must not compute anything slow on the event loop.
+// Creates and verifies mosquitto password hashes; base/passwordhash.ts parses them. Must never put a password or hash
+// in an error, or compute anything slow on the event loop.
 import { createHash, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { DIGEST_BYTES, LONG_SALT_BYTES, type PasswordHash, SHORT_SALT_BYTES } from '../base/passwordhash.ts';
 
 /** mosquitto 2.1 writes 1000; ten times that still checks in 5 ms. */
 export const DEFAULT_ITERATIONS = 10_000;
-/** What mosquitto 2.1 writes. */
+/** The parameters of mosquitto 2.1. */
 const ARGON2_MAKE = { memoryCost: 47_104, timeCost: 1, parallelism: 1, outputLen: 64 } as const;
 
 const pbkdf2Async = promisify(pbkdf2);
 
-/** The part of @node-rs/argon2 that is used; the package is optional and loaded when a hash asks for it. */
+/** The subset of @node-rs/argon2 in use. The package is optional and loaded on demand. */
 export interface Argon2 {
   hash(password: Uint8Array, options: object): Promise<string>;
   verify(encoded: string, password: Uint8Array): Promise<boolean>;
@@ -27,7 +27,7 @@ export async function loadArgon2(): Promise<Argon2 | null> {
   }
 }
 
-/** Compares a password with a hash in a time that does not depend on where they differ. */
+/** Verifies a password against a hash with a constant-time comparison. */
 export async function verifyHash(hash: PasswordHash, password: Uint8Array, argon2: Argon2 | null): Promise<boolean> {
   switch (hash.kind) {
     case 'sha512':

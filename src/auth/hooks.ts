@@ -1,8 +1,7 @@
-// What a program that embeds the gateway decides itself: its functions for CONNECT, PUBLISH and SUBSCRIBE, asked after
-// the sources of the configuration. Made by gateway/hooks.ts where there are any; without them nothing of this file is
-// in any path. A hook may refuse what the sources allow and let in whom they do not know; it never overrules a denial.
-// Nothing fails open: one that throws, rejects, answers anything but true or false, or takes longer than 5 s, refuses;
-// that is counted and logged.
+// Auth hooks of an embedding program, for CONNECT, PUBLISH and SUBSCRIBE. They run after the configured sources. Made
+// by gateway/hooks.ts only if hooks are given; otherwise none of this code runs. A hook may refuse what the sources
+// allow and accept users they do not know, but never overrides a denial. Fails closed: a hook that throws, rejects,
+// returns an invalid value or takes longer than 5 s refuses; this is counted and logged.
 import type { Clock } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -24,7 +23,7 @@ import type {
 import type { Action } from './rules.ts';
 import type { SourceAnswer, UserSource } from './source.ts';
 
-/** Whom a hook is asked about. Of a client that is away, what is not known of it is "". */
+/** The client passed to a hook. For an offline client, unknown fields are "". */
 export interface HookClient {
   readonly clientId: string;
   readonly username: string | null;
@@ -33,33 +32,33 @@ export interface HookClient {
   /** Name of the listener, e.g. "tcp" or "tcp.second". */
   readonly listener: string;
   /**
-   * The same object in every call about one connection, its will included: the key of a WeakMap for what `authenticate`
-   * has found out. null for the publisher of a retained message and for a client known from the store only.
+   * The same object in every call for one connection, including its will. Use it as a WeakMap key for data gathered in
+   * `authenticate`. null for the publisher of a retained message and for a client known only from the store.
    */
   readonly connection: ConnectionKey | null;
 }
 
 type Known = Pick<Identity, 'clientId' | 'username' | 'remoteAddress' | 'listener' | 'connection'>;
 
-/** Never an Identity itself: what a program changes in what it is given must not change rights. */
+/** Returns a frozen copy, never the Identity itself, so a hook cannot alter permissions by mutating it. */
 export function hookClient({ clientId, username, remoteAddress, listener, connection }: Known): HookClient {
   return Object.freeze({ clientId, username, remoteAddress, listener, connection: connection ?? null });
 }
 
-/** The answer of a hook that decides: only true allows. */
+/** The result of an auth hook. Only true allows. */
 export type HookAnswer = boolean | PromiseLike<boolean>;
 
 /**
- * In the place of false from `authenticate`: the Reason Code of the CONNACK (MQTT 5.0 section 3.2.2.2); 3.1.1 clients
- * get the return code that corresponds: 0x85 identifier (2), 0x86 user name or password (4), 0x87 not authorised (5),
- * 0x88 unavailable (3), 0x8A banned (5).
+ * `authenticate` may return a CONNACK Reason Code (MQTT 5.0 section 3.2.2.2) instead of false. 3.1.1 clients get the
+ * matching return code: 0x85 identifier (2), 0x86 user name or password (4), 0x87 not authorized (5), 0x88 unavailable
+ * (3), 0x8A banned (5).
  */
 export type RefusalCode = 0x85 | 0x86 | 0x87 | 0x88 | 0x8a;
 const REFUSAL_CODES: ReadonlySet<unknown> = new Set([0x85, 0x86, 0x87, 0x88, 0x8a]);
 
 export interface AuthHooks {
   /**
-   * Whether a client that the configured sources let in, or do not know, may come in. The password is a copy; null =
+   * Whether a client that the configured sources accept, or do not know, may connect. The password is a copy; null =
    * none.
    */
   authenticate?(
@@ -67,19 +66,19 @@ export interface AuthHooks {
     username: string | null,
     password: Uint8Array | null,
   ): HookAnswer | RefusalCode | PromiseLike<boolean | RefusalCode>;
-  /** Whether a PUBLISH, a will or a retained message of this client may be sent; asked for each of them. */
+  /** Whether this client's PUBLISH, will or retained message may be sent. Called for each one. */
   authorizePublish?(
     client: HookClient,
     packet: { readonly topic: string; readonly qos: number; readonly retain: boolean },
   ): HookAnswer;
-  /** Whether a subscription is granted; asked for each filter of a SUBSCRIBE. */
+  /** Whether a subscription is granted. Called for each filter of a SUBSCRIBE. */
   authorizeSubscribe?(client: HookClient, subscription: { readonly topic: string; readonly qos: number }): HookAnswer;
 }
 
 /** `failed`: the hook gave no answer. */
 export type Judgement = 'allowed' | 'refused' | 'failed' | RefusalCode;
 
-/** Longest time for an answer: clients give up a CONNECT not much later. */
+/** Hook timeout. Clients abandon a CONNECT not much later. */
 export const HOOK_LIMIT_MS = 5000;
 const LOG_PERIOD_MS = 10_000;
 
@@ -96,7 +95,7 @@ export interface HookDeps {
   readonly metrics: Metrics;
 }
 
-/** The hooks of a program, called so that nothing they do gets further than their own call. */
+/** Calls a program's hooks and isolates their failures. */
 export class Hooks implements UserSource {
   readonly given: AuthHooks;
   private readonly deps: HookDeps;
@@ -115,9 +114,9 @@ export class Hooks implements UserSource {
     return judged === 'allowed' ? { kind: 'accept', via: 'hook' } : { kind: 'refuse', ...refusalOf(judged) };
   }
 
-  /** Whether a client may come in that has been let in by others, or is known to nobody. */
+  /** Whether a client that other sources accepted, or that none knows, may connect. */
   authenticate(client: Known, password: Uint8Array | null): Judgement | Promise<Judgement> {
-    // The hook may keep it; the bytes that came are used again.
+    // Copy: the hook may keep the password, and the read buffer is reused.
     const copy = password === null || password.length === 0 ? null : Buffer.from(password);
     return this.judge('authenticate', () => this.given.authenticate?.(hookClient(client), client.username, copy));
   }
@@ -134,7 +133,7 @@ export class Hooks implements UserSource {
     return verdictOf(this.judge('authorizeSubscribe', () => this.given.authorizeSubscribe?.(client, { topic, qos })));
   }
 
-  /** Tells a hook of what has happened; nobody waits for it. */
+  /** Notifies a hook of an event without waiting for it. */
   notify(hook: string, call: () => unknown): void {
     try {
       const done = call();
@@ -144,7 +143,7 @@ export class Hooks implements UserSource {
     }
   }
 
-  /** Asks a hook that answers at once; false where it threw or gave a promise, which is counted. */
+  /** Calls a synchronous hook. If it throws or returns a promise, counts a failure and returns false. */
   ask(hook: string, call: () => unknown): unknown {
     try {
       const answer = call();
@@ -157,12 +156,12 @@ export class Hooks implements UserSource {
     return false;
   }
 
-  /** Counts an answer that is none. */
+  /** Counts an invalid return value. */
   wrong(hook: string, why: string): void {
     this.failed(hook, 'wrong-answer', why);
   }
 
-  /** The method, with this hook behind it. */
+  /** Wraps a method so that the hook must confirm each login it accepts. */
   guard(method: EnhancedMethod): EnhancedMethod {
     const begin = (credentials: Credentials): EnhancedExchange => {
       const exchange = method.begin(credentials);
@@ -228,7 +227,7 @@ export class Hooks implements UserSource {
   }
 }
 
-/** Why a hook that did not allow it keeps a client out: a program that fails says nothing about who asks. */
+/** Maps a hook's result to a refusal. A hook failure does not count against the client. */
 export function refusalOf(judged: Exclude<Judgement, 'allowed'>): { reasonCode: number; why: string } {
   if (typeof judged === 'number') return { reasonCode: judged, why: 'hook-refused' };
   return judged === 'refused'
@@ -244,7 +243,7 @@ function isPromise(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function';
 }
 
-/** What a program throws need not have a text. */
+/** A thrown value may not be convertible to a string. */
 function safeText(error: unknown): string {
   try {
     return errorText(error);
@@ -253,7 +252,7 @@ function safeText(error: unknown): string {
   }
 }
 
-/** Rights as the sources say, then as the hooks do. Clients inside the process are not judged by hooks. */
+/** Checks the configured sources, then the hooks. Internal clients bypass the hooks. */
 class HookedAuthorizer implements Authorizer {
   private readonly inner: Authorizer;
   private readonly hooks: Hooks;
@@ -306,7 +305,7 @@ class HookedAuthorizer implements Authorizer {
   }
 }
 
-/** Access of a listener, or of clients that are away, with the hooks behind it. */
+/** Adds the hooks to the Access of a listener or of offline clients. */
 export class HookedAccess implements Access {
   readonly authorizer: Authorizer;
   private readonly inner: Access;

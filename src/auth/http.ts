@@ -1,7 +1,7 @@
-// NanoMQ's auth.http_auth: a web server decides who may connect (auth_req), who may do everything (super_req) and who
-// may publish or subscribe what (acl_req). Status 200 allows, 4xx refuses, anything else is a server that is down, and
-// then nobody is let in. Called by realms.ts; asked by authenticator.ts and authorizer.ts. Requests are bounded in
-// number and time; nothing is thrown.
+// NanoMQ's auth.http_auth: authentication and authorization by a web server. It decides who may connect (auth_req), who
+// is a superuser (super_req) and who may publish or subscribe (acl_req). Status 200 allows and 4xx refuses; 408, 429
+// and anything else mean the server is down, and logins are refused. Called by realms.ts; serves authenticator.ts and
+// authorizer.ts. Requests are bounded in number and time, and never throw.
 import { type Clock, sleep } from '../base/clock.ts';
 import { GatewayError, ProtocolError } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -20,17 +20,14 @@ export type HttpAuthOptions = Omit<HttpAuthConfig, 'enable'> & {
   readonly portOf?: (listener: string) => number;
 };
 
-/** Requests that may wait for each one under way. */
+/** Queued requests allowed per running request. */
 const WAITING_PER_SLOT = 64;
-/**
- * A source that does not answer is asked again after this, then after twice as long and so on, within the time for an
- * answer.
- */
+/** First retry delay for an unresponsive source. It doubles with each retry, until the request timeout. */
 const FIRST_RETRY_MS = 100;
 const CACHED = 10_000;
 const LOG_PERIOD_MS = 10_000;
 const SHORTEST_RIGHTS_MS = 1000;
-/** NanoMQ's "0s means never": a connection that waits for ever is a leak, so a minute. */
+/** NanoMQ's "0s means never" would leak connections, so timeouts are capped at one minute. */
 const LONGEST_TIMEOUT_MS = 60_000;
 const SUPERUSER = 'superuser';
 
@@ -55,7 +52,7 @@ function fieldsOf(credentials: Credentials, port: number): Placeholders {
   };
 }
 
-/** Logins take turns by address. */
+/** Logins are queued per address. */
 function askerOf({ remoteAddress, gone }: Credentials): Asker {
   return { key: remoteAddress, gone };
 }
@@ -74,13 +71,10 @@ export class HttpAuth implements UserSource, Rights {
   private readonly verdicts: TimedCache<boolean>;
   private readonly asking = new Map<string, Promise<boolean>>();
   private down = false;
-  /**
-   * Verdicts may have changed after this many milliseconds: half the time they hold, the other half they lie in
-   * `verdicts`.
-   */
+  /** Interval at which verdicts may change. Half their lifetime: they spend the other half cached in `verdicts`. */
   readonly periodMs: number;
 
-  /** Throws AUTH-SOURCE for a URL, header or parameter that makes no request. */
+  /** Throws AUTH-SOURCE on an invalid URL, header or parameter. */
   constructor(options: HttpAuthOptions, clock: Clock, log: Log) {
     this.options = options;
     this.clock = clock;
@@ -120,7 +114,7 @@ export class HttpAuth implements UserSource, Rights {
     return { kind: 'accept', claims: await this.claims(credentials), via: 'http' };
   }
 
-  /** Asked once at login, while the password is at hand: whether acl_req need not be asked for this client. */
+  /** Checks whether the client is a superuser, exempt from acl_req. Called at login, while the password is known. */
   async claims(credentials: Credentials): Promise<ReadonlyMap<string, unknown>> {
     if (this.superuser === null) return new Map();
     const fields = fieldsOf(credentials, this.options.portOf?.(credentials.listener) ?? 0);
@@ -147,7 +141,7 @@ export class HttpAuth implements UserSource, Rights {
     return known === undefined ? null : { allowed: known, rule: 'auth.http_auth.acl_req' };
   }
 
-  /** Requests under way may end; then the connections go. */
+  /** Closes the connections once pending requests have had time to finish. */
   retire(): void {
     this.clock.after(LONGEST_TIMEOUT_MS, () => this.close());
   }
@@ -156,7 +150,7 @@ export class HttpAuth implements UserSource, Rights {
     for (const template of [this.auth, this.superuser, this.acl]) template?.close();
   }
 
-  /** Clients inside the process were never shown to the server. */
+  /** Superusers are exempt, and so are internal clients, which the server never authenticated. */
   private exempt(identity: Identity): boolean {
     return identity.internal || identity.claims?.get(SUPERUSER) === true;
   }
@@ -168,7 +162,7 @@ export class HttpAuth implements UserSource, Rights {
 
   private may(identity: Identity, topic: string, access: string): Verdict {
     if (this.acl === null || this.exempt(identity)) return true;
-    // A server that is asked about an address nobody knows would answer for another.
+    // The address is unknown, so the server's answer would not apply to this client.
     if (identity.partial === true) return false;
     const key = this.key(identity, topic, access);
     const known = this.verdicts.get(key);
@@ -190,7 +184,7 @@ export class HttpAuth implements UserSource, Rights {
     const { clientId, username, remoteAddress, listener } = identity;
     const credentials = { clientId, username, remoteAddress, listener, password: null, tls: null, version: 5 } as const;
     const fields = { ...fieldsOf(credentials, this.options.portOf?.(listener) ?? 0), t: topic, A: access };
-    // Not knowing is not denying: the client waits, and its connection ends when the time for an answer is over.
+    // No answer is not a denial: the client waits, and is disconnected at the timeout.
     const endsAt = this.clock.mono() + this.timeoutMs;
     for (let delayMs = FIRST_RETRY_MS; ; delayMs *= 2) {
       const outcome = await this.ask(acl, fields, null, { key: clientId });
@@ -221,13 +215,13 @@ export class HttpAuth implements UserSource, Rights {
     const endsAt = this.clock.mono() + timeoutMs;
     const connectTimeoutMs = this.options.connectTimeoutMs > 0 ? this.options.connectTimeoutMs : timeoutMs;
     const job = this.gate.run(async (): Promise<HttpOutcome> => {
-      // Time in the line counts: who has waited too long is not asked about any more.
+      // Queue time counts toward the timeout: an expired request is not sent.
       const leftMs = endsAt - this.clock.mono();
       if (leftMs <= 0) return 'source-busy';
       return template.send(request, leftMs, Math.min(connectTimeoutMs, leftMs), this.clock);
     }, asker);
     const outcome = job === null ? 'source-busy' : ((await job) ?? 'dropped');
-    // Nobody waits for it any more, or others had less in line: that says nothing about the server.
+    // The request was abandoned or evicted, which says nothing about the server's health.
     if (outcome === 'dropped') return 'source-busy';
     this.note(outcome, template);
     if (outcome === 'allowed' || outcome === 'refused') cache?.set(key, outcome);

@@ -1,7 +1,6 @@
-// One configured request of auth.http_auth: its template, the request filled for a client, and sending it. Used by
-// http.ts. Every value is encoded for the form it goes into, so that no field of a client can add a parameter or
-// header. Never throws when sending: an answer, a refusal, or 'source-down'. The body of an answer is not read beyond
-// what keeps the connection usable.
+// One request template of auth.http_auth: fills it in for a client and sends it. Used by http.ts. Every value is
+// encoded for its target format, so a client cannot inject a parameter or header. Sending never throws: it yields
+// 'allowed', 'refused' or 'source-down'. The response body is read only to keep the connection reusable.
 import {
   type ClientRequest,
   Agent as HttpAgent,
@@ -23,7 +22,7 @@ export interface HttpRequestOptions {
   readonly params: readonly (readonly [string, string])[];
 }
 
-/** What stands for the letters of the placeholders. */
+/** Placeholder values by letter. */
 export type Placeholders = Readonly<
   Record<'u' | 'c' | 'a' | 'P' | 'p' | 'C' | 'd' | 't' | 'm' | 'A' | 'r', string | Uint8Array>
 >;
@@ -38,7 +37,7 @@ export interface FilledRequest {
 
 type Part = { readonly text: string } | { readonly field: keyof Placeholders };
 
-/** An answer longer than this ends its connection instead of being read away. */
+/** A longer response closes its connection instead of being drained. */
 const LONGEST_ANSWER_BYTES = 64 * 1024;
 const IDLE_MS = 15_000;
 
@@ -90,7 +89,7 @@ export class RequestTemplate {
   private readonly params: readonly (readonly [string, readonly Part[]])[];
   private readonly agent: HttpAgent | HttpsAgent;
 
-  /** Throws AUTH-SOURCE for what makes no request. */
+  /** Throws AUTH-SOURCE on an invalid URL or header. */
   constructor(options: HttpRequestOptions, where: string, connections: number) {
     this.where = where;
     const url = URL.canParse(options.url) ? new URL(options.url) : null;
@@ -106,7 +105,7 @@ export class RequestTemplate {
     this.agent = url.protocol === 'https:' ? new HttpsAgent(pool) : new HttpAgent(pool);
   }
 
-  /** Puts the values in; null when one cannot be said in the format (JSON holds no bytes that are not UTF-8). */
+  /** Fills in the values. Returns null if one cannot be encoded (JSON requires valid UTF-8). */
   fill(fields: Placeholders): FilledRequest | null {
     const { pathname, search } = this.url;
     if (this.json) {
@@ -127,8 +126,8 @@ export class RequestTemplate {
   }
 
   /**
-   * Sends it and waits at most so long. A kept connection that the server has closed in the meantime says nothing about
-   * the server: the request is sent once more on a fresh one (RFC 9112 section 9.5), within the same time.
+   * Sends the request. A keep-alive connection that the server has closed does not mean the server is down: the request
+   * is retried once on a new connection (RFC 9112 section 9.5), within the same timeout.
    */
   async send(filled: FilledRequest, timeoutMs: number, connectTimeoutMs: number, clock: Clock): Promise<HttpOutcome> {
     const endsAt = clock.mono() + timeoutMs;
@@ -217,7 +216,7 @@ function headersOf(options: HttpRequestOptions, where: string, get: boolean): Re
       throw new GatewayError('AUTH-SOURCE', `${where}.headers: not a header`);
     }
     const key = name.toLowerCase();
-    // The length belongs to the body, and a GET has none to describe.
+    // The length is computed from the body, and a GET has no body to describe.
     if (
       key === 'content-length' ||
       key === 'transfer-encoding' ||
@@ -231,7 +230,7 @@ function headersOf(options: HttpRequestOptions, where: string, get: boolean): Re
   return headers;
 }
 
-/** Reads an answer away so that its connection can be used again; too much of it ends the connection. */
+/** Drains a response so its connection can be reused. An oversized response closes the connection. */
 function drain(response: IncomingMessage): void {
   let bytes = 0;
   response.on('data', (chunk: Buffer) => {

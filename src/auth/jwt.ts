@@ -1,7 +1,7 @@
-// A JSON Web Token in the password field: who the client is and what it may do, signed by somebody the gateway trusts.
-// Built by realms.ts, asked by authenticator.ts (is the token good) and authorizer.ts (its acl claim, its expiry).
-// `jose` is loaded when tokens are configured. Only configured algorithms that fit the key are taken, never "none".
-// Sources: RFC 7519, RFC 8725.
+// Authentication and authorization by a JSON Web Token in the password field. It must be signed by a trusted issuer.
+// Built by realms.ts; serves authenticator.ts (validity) and authorizer.ts (acl claim, expiry). `jose` is loaded only
+// if tokens are configured. Accepts only configured algorithms that fit the key, never "none". Sources: RFC 7519, RFC
+// 8725.
 import { createHash, createPublicKey, createSecretKey, type KeyObject } from 'node:crypto';
 import type { JWTPayload, JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../base/clock.ts';
@@ -18,12 +18,12 @@ import { readTextFile } from './textfile.ts';
 
 export type JwtOptions = Given<Omit<JwtConfig, 'enable' | 'issuerDiscovery' | `jwks${string}`>, 'remote'>;
 
-/** Far above any token that fits its purpose; verifying costs time in proportion. */
+/** Far above any realistic token. Verification time grows with size. */
 const LONGEST_TOKEN_BYTES = 16 * 1024;
 const MOST_TOPICS = 500;
 /** RFC 7518 section 3.2: at least as long as the digest. */
 const SHORTEST_SECRET_BYTES = 32;
-/** Rights are looked at again this often, so that they end with the token. */
+/** Interval for rechecking permissions, so that they expire with the token. */
 export const TOKEN_PERIOD_MS = 5000;
 const ACL = 'acl';
 
@@ -39,7 +39,7 @@ const FITTING: ReadonlyMap<string, readonly string[]> = new Map([
 interface Key {
   readonly kind: string;
   readonly key: KeyObject | JWTVerifyGetKey;
-  /** The file it came from. */
+  /** The contents of the key file. */
   readonly text: string;
 }
 
@@ -59,7 +59,7 @@ async function keyOf(options: JwtOptions, jose: typeof import('jose'), remote: R
     if (!text.trimStart().startsWith('{')) return publicKey(createPublicKey(text), text);
     const json: unknown = JSON.parse(text);
     if (isRecord(json) && Array.isArray(json.keys)) {
-      // Symmetric keys in a set would let whoever reads it sign.
+      // Skip symmetric keys: anyone who can read the set could sign with them.
       const keys = json.keys.filter((key: unknown) => isRecord(key) && key.kty !== 'oct');
       return { kind: 'set', key: jose.createLocalJWKSet({ keys }), text };
     }
@@ -95,7 +95,7 @@ function algorithmsFor(options: JwtOptions, kind: string): string[] {
   return [...wanted];
 }
 
-/** Three base64url parts, the first of which is a JSON object: what no other password looks like. */
+/** Recognizes a token: three base64url parts, the first a JSON object. No ordinary password looks like that. */
 function tokenOf(password: Uint8Array | null): string | null {
   if (password === null || password.length > LONGEST_TOKEN_BYTES) return null;
   const text = Buffer.from(password).toString('latin1');
@@ -106,7 +106,7 @@ function refuse(why: string): SourceAnswer {
   return { kind: 'refuse', reasonCode: NOT_AUTHORIZED, why };
 }
 
-/** The acl claim as rules: what it does not grant is denied. A string says what is wrong. */
+/** Converts the acl claim to rules that deny by default. Returns a refusal reason if the claim is invalid. */
 function rulesOf(claim: unknown): AclRules | string {
   if (!isRecord(claim)) return 'token-acl';
   const rules: AclRuleOptions[] = [];
@@ -135,9 +135,9 @@ export class JwtAuth implements UserSource, Rights {
   private readonly options: JwtOptions;
   private readonly verify: (token: string) => Promise<JWTPayload>;
   private readonly clock: Clock;
-  /** The acl claim of a set of claims, prepared. */
+  /** Cache of compiled acl claims. */
   private readonly rules = new WeakMap<ReadonlyMap<string, unknown>, AclRules | 'unknown'>();
-  /** Another text = tokens are judged otherwise. For comparison only. */
+  /** Fingerprint of options and key: changes when token validation does. For comparison only. */
   readonly mark: string;
 
   private constructor(options: JwtOptions, verify: (token: string) => Promise<JWTPayload>, mark: string, clock: Clock) {
@@ -147,7 +147,7 @@ export class JwtAuth implements UserSource, Rights {
     this.clock = clock;
   }
 
-  /** Reads the key, or takes the fetched keys; throws AUTH-SOURCE when there is none or nothing fits it. */
+  /** Reads the key, or uses the remote keys. Throws AUTH-SOURCE if there is no key or no algorithm fits it. */
   static async load(options: JwtOptions, clock: Clock, remote: RemoteKeys | null = null): Promise<JwtAuth> {
     const jose = await import('jose');
     const { kind, key, text } = await keyOf(options, jose, remote);
@@ -184,7 +184,7 @@ export class JwtAuth implements UserSource, Rights {
     if (clientId !== undefined && clientId !== credentials.clientId) return refuse('token-clientid');
     const claim = usernameClaims.find((name) => Object.hasOwn(payload, name));
     const username = claim === undefined ? null : payload[claim];
-    // A name that the token does not vouch for would be a way to another user's rights.
+    // A user name that the token does not confirm would grant another user's permissions.
     if (username !== null && (typeof username !== 'string' || username === '')) return refuse('token-username');
     if (credentials.username !== null && credentials.username !== username) return refuse('token-username');
     const claims = new Map<string, unknown>();
@@ -224,10 +224,9 @@ export class JwtAuth implements UserSource, Rights {
     return rules === null || (rules !== 'unknown' && rules.allows(identity, action, topic));
   }
 
-  /** What the token of a client grants; null: it limits nothing, or another source let the client in. */
+  /** The rules from a client's token; null if it has no acl claim or another source authenticated the client. */
   private rulesFor(identity: Identity): AclRules | 'unknown' | null {
-    // Without its token nobody can say what a client of an earlier run may do, unless local users or nobody vouched for
-    // it.
+    // A partial identity from an earlier run may have had a token, whose permissions are now unknown.
     if (identity.partial === true) return 'unknown';
     if (identity.via !== 'token') return null;
     const { claims } = identity;
@@ -235,7 +234,7 @@ export class JwtAuth implements UserSource, Rights {
     if (!claims.has(ACL)) return null;
     const known = this.rules.get(claims);
     if (known !== undefined) return known;
-    // Claims that were stored: read once.
+    // Claims restored from the store: compile them once.
     const made = rulesOf(claims.get(ACL));
     const rules = typeof made === 'string' ? 'unknown' : made;
     this.rules.set(claims, rules);

@@ -1,7 +1,7 @@
-// Limits against guessing passwords: too many failures from an address, or for a user, lock it for a while that doubles
-// each time. Asked by authenticator.ts before a password is checked and told of the outcome. Memory is bounded: keys of
-// long names are hashed, and the oldest entries go first. A user that is locked by strangers can still log in from an
-// address where it has succeeded before.
+// Lockout against password guessing, per address and per user. Too many failures cause a lock that doubles in length
+// each time. authenticator.ts checks it before verifying a password and reports the outcome. Memory is bounded: long
+// names are hashed and the oldest entries evicted. A user locked out by others can still log in from an address that
+// has succeeded before.
 import { boundedKey, brief } from '../base/brief.ts';
 import type { Clock } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -20,14 +20,14 @@ interface Record {
   known: string[];
 }
 
-/** Addresses of a user that are remembered. */
+/** Addresses remembered per user. */
 const KNOWN = 8;
-/** Entries of each kind that are remembered: some 3 MB whatever the names. */
+/** Maximum entries per table: about 3 MB regardless of name length. */
 export const REMEMBERED = 10_000;
-/** A record with its key. */
+/** Size of a record, including its key. */
 const RECORD_BYTES = 220;
 const LOG_PERIOD_MS = 1000;
-/** Characters of a name in the log. */
+/** Maximum length of a name in the log. */
 const LOGGED_CHARACTERS = 128;
 
 export class FailureLimits {
@@ -44,22 +44,19 @@ export class FailureLimits {
     this.log = limitLog(log, () => clock.mono(), LOG_PERIOD_MS);
   }
 
-  /** Memory of all tables: keys are short. */
+  /** Estimated memory of all tables; key length is bounded. */
   get bytes(): number {
     return RECORD_BYTES * (this.addresses.size + this.users.size + this.pairs.size);
   }
 
-  /**
-   * Sets what holds from now on, null = no limits; failures so far are remembered. Throws AUTH-SOURCE for a wrong
-   * network.
-   */
+  /** Sets the limits (null = none) and keeps the failure counts. Throws AUTH-SOURCE on an invalid network. */
   configure(options: LimitOptions | null): void {
     const listed = addressTest(options?.exempt ?? [], 'auth.limits.exempt');
     this.options = options;
     this.isExempt = (address) => address === '' || listed(address);
   }
 
-  /** Whether an attempt is refused without a look at the password. */
+  /** Whether to refuse an attempt without checking the password. */
   locked(address: string, username: string | null): boolean {
     if (this.options === null) return false;
     const now = this.clock.mono();
@@ -79,7 +76,7 @@ export class FailureLimits {
     if (perUserAndAddress > 0 && !exempt && username !== null) {
       this.count(this.pairs, pairKey(address, username), perUserAndAddress, { address, username: shown(username) });
     }
-    // Names that nobody has are counted too: else the answer would tell which names exist.
+    // Count unknown names too, or the response would reveal which names exist.
     if (perUser > 0 && username !== null)
       this.count(this.users, boundedKey(username), perUser, { username: shown(username) });
   }
@@ -94,7 +91,7 @@ export class FailureLimits {
     const known = (user?.known ?? []).filter((one) => one !== address).slice(1 - KNOWN);
     known.push(address);
     const fresh = user ?? newRecord(this.clock.mono());
-    // A success from a known place does not clear what strangers have tried.
+    // A successful login does not reset the failures that others caused for this user.
     this.remember(this.users, key, { ...fresh, known });
   }
 
@@ -104,7 +101,7 @@ export class FailureLimits {
     const now = this.clock.mono();
     const record = records.get(key) ?? newRecord(now);
     if (now - record.since > windowMs) {
-      // A quiet window forgives failures; a second one forgives the locks as well.
+      // One quiet window resets the failures; two also reset the lock duration.
       if (now - record.since > 2 * windowMs && now > record.lockedUntil) record.locks = 0;
       record.since = now;
       record.failures = 0;
@@ -121,7 +118,7 @@ export class FailureLimits {
     this.remember(records, key, record);
   }
 
-  /** Maps keep the order of insertion: the first is the one that was touched longest ago. */
+  /** Maps keep insertion order, so the first entry is the least recently used. */
   private remember(records: Map<string, Record>, key: string, record: Record): void {
     records.delete(key);
     records.set(key, record);
@@ -132,7 +129,7 @@ export class FailureLimits {
   }
 }
 
-/** Addresses hold no blank. */
+/** Unambiguous, because addresses contain no spaces. */
 function pairKey(address: string, username: string): string {
   return boundedKey(`${address} ${username}`);
 }

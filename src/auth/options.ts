@@ -1,5 +1,5 @@
-// What auth/ is built from, as plain data: gateway/options.ts makes it of the configuration, chain.ts builds from it.
-// Secrets are in clear here and are never shown.
+// The options of auth/ as plain data. gateway/options.ts derives them from the configuration; chain.ts builds from
+// them. Secrets are in plain text here and are never shown.
 import type { DenyAction } from './auth.ts';
 import type { CertificateField } from './certificate.ts';
 import type { HttpAuthOptions } from './http.ts';
@@ -8,35 +8,36 @@ import type { LdapOptions } from './ldap/options.ts';
 import type { LimitOptions } from './limits.ts';
 import type { RulesOptions } from './rules.ts';
 
-/** Settings of one listener; what is null or absent is taken from the global ones. */
+/** Settings of one listener. Null or absent values fall back to the global ones. */
 export interface ListenerAuthOptions {
   readonly allowAnonymous?: boolean | null;
-  /** The listener's own users: with it, no other source of users is asked on this listener. */
+  /** The listener's own users. If set, the listener uses no other user source. */
   readonly passwordFile?: string | null;
   /** Instead of the global ACL file and acl.rules. */
   readonly aclFile?: string | null;
-  /** The user name comes from the client certificate, credentials of the CONNECT are left aside. */
+  /** Take the user name from the client certificate and ignore the credentials in CONNECT. */
   readonly identity?: CertificateField | null;
-  /** The file of the authorities that sign those certificates: listeners with the same one have the same users. */
+  /** The CA file for those certificates. Listeners with the same file share their users. */
   readonly authority?: string | null;
 }
 
 export interface AuthOptions {
-  /** For listeners that say nothing themselves and for clients inside the process. */
+  /** Applies to listeners without their own setting and to internal clients. */
   readonly allowAnonymous: boolean;
   readonly passwordFile: string | null;
   readonly aclFile: string | null;
   /**
-   * mosquitto: an ACL file grants every SUBSCRIBE and filters deliveries; truthful: it refuses what cannot deliver.
+   * mosquitto: an ACL file grants every SUBSCRIBE and filters deliveries. truthful: it refuses filters that can never
+   * deliver anything.
    */
   readonly aclSubscribe: 'mosquitto' | 'truthful';
   /** auth.password; null without the block. */
   readonly passwords: ReadonlyMap<string, string> | null;
-  /** Users with stored SCRAM-SHA-256 keys; null without. */
+  /** File of stored SCRAM-SHA-256 keys; null if none. */
   readonly scramFile?: string | null;
   /** The file of users, groups and roles that are managed at run time; null or absent: there are none. */
   readonly accountsFile?: string | null;
-  /** Whether clients with the right to do so may manage them over MQTT ($CONTROL/dynamic-security/v1). */
+  /** Whether authorized clients may manage them over MQTT ($CONTROL/dynamic-security/v1). */
   readonly accountsControl?: boolean;
   readonly jwt?: JwtOptions | null;
   readonly ldap?: LdapOptions | null;
@@ -44,7 +45,7 @@ export interface AuthOptions {
   /** acl.rules and no_match; null when the configuration has neither. */
   readonly rules: RulesOptions | null;
   readonly denyAction: DenyAction;
-  /** Against guessing; null = none. */
+  /** Limits on password guessing; null = none. */
   readonly limits: LimitOptions | null;
   readonly listeners: ReadonlyMap<string, ListenerAuthOptions>;
 }

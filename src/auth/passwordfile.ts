@@ -1,13 +1,13 @@
-// The mosquitto password file: `username:hash` lines. Called by realms.ts at start and reload; read whole before it
-// replaces anything. Strict as mosquitto 2.1: a line that is no user stops the load and is named by file and line,
-// never by its content. Comment lines begin with # in the first column; lines without a colon (blank ones too) are
-// passed over, as mosquitto does.
+// The mosquitto password file: `username:hash` lines. Called by realms.ts at start and reload; read completely before
+// it replaces anything. As strict as mosquitto 2.1: an invalid line aborts the load and is reported by file and line,
+// never by content. Comments start with # in the first column. As in mosquitto, lines without a colon, including blank
+// ones, are skipped.
 import { type PasswordHash, parseHash } from '../base/passwordhash.ts';
 import { lineError, readTextFile, type TextFile, trim } from './textfile.ts';
 
 export interface PasswordEntry {
   readonly hash: PasswordHash;
-  /** The hash as written: two files give a user the same password when these are equal. */
+  /** The hash as written, compared to detect a changed password. */
   readonly encoded: string;
   readonly line: number;
 }
@@ -18,16 +18,16 @@ export interface PasswordFile {
   readonly mode: number;
 }
 
-/** A string cannot be longer on the wire (MQTT 5.0 section 1.5.4). */
+/** Maximum length of an MQTT string (MQTT 5.0 section 1.5.4). */
 const LONGEST_NAME_BYTES = 65535;
 
-/** The two fields of a line: runs of colons are one separator, anything behind the second field is left out. */
+/** The first two fields of a line; the rest is ignored. Consecutive colons count as one separator. */
 function fields(line: string): [name: string, hash: string] {
   const parts = line.split(':').filter((part) => part !== '');
   return [trim(parts[0] ?? ''), trim(parts[1] ?? '')];
 }
 
-/** Reads the lines of a password file; throws AUTH-SOURCE with file and line for the first that is wrong. */
+/** Parses a password file. Throws AUTH-SOURCE with file and line at the first invalid line. */
 export function parsePasswordFile(file: TextFile): PasswordFile {
   const users = new Map<string, PasswordEntry>();
   for (let i = 0; i < file.lines.length; i++) {

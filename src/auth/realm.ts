@@ -1,6 +1,5 @@
-// All that holds for the clients of one listener at one moment: sources of users, sources of rights, the anonymous
-// rule. Built whole by chain.ts from files and options, read by authenticator.ts and authorizer.ts, never changed
-// afterwards.
+// A snapshot of one listener's user sources, permission sources and anonymous rule. Built by chain.ts from files and
+// options, read by authenticator.ts and authorizer.ts. Immutable.
 
 import type { Via } from '../mqtt/message.ts';
 import type { Accounts } from './accounts/accounts.ts';
@@ -13,35 +12,33 @@ import type { AclRules, Action } from './rules.ts';
 import type { UserSource } from './source.ts';
 import type { UserTable } from './users.ts';
 
-/** A further source of rights (HTTP, token). Each has to agree; none can grant what another denies. */
+/** An additional source of permissions (HTTP, token). All must agree; none can grant what another denies. */
 export interface Rights {
   publish(identity: Identity, topicName: string, qos: number, retain: boolean): Verdict;
   subscribe(identity: Identity, topicFilter: string, qos: number): Verdict;
   deliver(identity: Identity, topicName: string): boolean;
-  /** null when it has no opinion that is known now. */
+  /** null if it has no verdict available right now. */
   explain(identity: Identity, action: Action, topic: string): Explanation | null;
 }
 
 export interface Realm {
   /**
-   * Which set of users: "" = the global one, else the listener's own source. Client ids and sessions belong to a user
+   * Names the set of users: "" = global, otherwise the listener's own source. Client ids and sessions belong to a user
    * of one realm.
    */
   readonly name: string;
   readonly allowAnonymous: boolean;
-  /** Users the gateway knows itself; null when there are none configured (an empty file is a source without users). */
+  /** Local users; null if not configured (an empty file is a source without users). */
   readonly users: UserTable | null;
-  /** Users, groups and roles that are managed at run time; null where they have no say. */
+  /** Users, groups and roles managed at run time; null if they do not apply. */
   readonly accounts: Accounts | null;
-  /** Asked for what a token in the password field says; null without. */
+  /** Verifies a token in the password field; null if not configured. */
   readonly token: (UserSource & { readonly mark: string }) | null;
-  /** LDAP, asked for names that are not among `users`; null without. */
+  /** LDAP, queried for names that are not in `users`; null if not configured. */
   readonly directory: Directory | null;
-  /** Asked last, for users that nobody here knows; null without. */
+  /** The last configured source, queried for users that no other knows; null if none. */
   readonly remote: UserSource | null;
-  /**
-   * The embedding program, asked about everybody who is let in or known to nobody; null where it does not judge that.
-   */
+  /** The embedding program's hooks, called for every accepted or unknown client; null without `authenticate`. */
   readonly hook: Hooks | null;
   readonly identity: CertificateField | null;
   readonly acl: AclFile | null;
@@ -49,7 +46,7 @@ export interface Realm {
   readonly rules: AclRules | null;
   readonly rights: readonly Rights[];
   readonly enhanced: readonly EnhancedMethod[];
-  /** Asked for claims of a client that another source let in; null without. */
+  /** Fetches claims for a client that another source authenticated; null if not needed. */
   readonly enrich: ((credentials: Credentials) => Promise<ReadonlyMap<string, unknown>>) | null;
   /**
    * Milliseconds after which verdicts may change by themselves (remote answers, expiring tokens); 0 = never.
@@ -62,15 +59,15 @@ export function hasSource(realm: Realm): boolean {
   return realm.users !== null || realm.token !== null || realm.directory !== null || realm.remote !== null;
 }
 
-/** Whether a name is that of a user whom the gateway knows itself. */
+/** Whether the name belongs to a local user. */
 function isUser({ users }: Realm, username: string | null): boolean {
   return username !== null && users !== null && users.mark(username) !== null;
 }
 
 /**
- * Whether a client that got in under `before` must leave under `after`: its user is gone or has another password, it is
- * anonymous and that is no longer allowed, its name was never checked and now would be, or what had vouched for it is
- * no longer asked. One that a hook let in leaves when its name has become that of a configured user.
+ * Whether a client accepted under `before` must be disconnected under `after`: its user was removed or has a new
+ * password, anonymous access was turned off, its unchecked name would now be checked, or its source was removed. A
+ * client accepted by a hook is disconnected once a configured user has its name.
  */
 export function revoked(before: Realm, after: Realm, username: string | null, via?: Via): boolean {
   if (before.identity !== after.identity) return true;
@@ -85,15 +82,14 @@ export function revoked(before: Realm, after: Realm, username: string | null, vi
   const mark = username === null ? null : (before.users?.mark(username) ?? null);
   if (username !== null && mark !== null) return mark !== (after.users?.mark(username) ?? null);
   if (username === null && (after.allowAnonymous || before.allowAnonymous)) return !after.allowAnonymous;
-  // Let in by a token or a web server, which of them is not kept: another key ends what the old one had let in.
+  // Accepted by a token or a web server (not distinguished here): a new key revokes logins under the old one.
   if (before.token !== null && before.token.mark !== after.token?.mark) return true;
   return after.token === null && after.remote === null;
 }
 
 /**
- * Whether what let this client in would let it in now, as far as the gateway can know without its password or token:
- * its user is still there, or anonymous clients still are allowed. Of a client whose source is not known only local
- * users are certain.
+ * Whether this client would still be accepted, as far as that is known without its password or token: its user still
+ * exists, or anonymous access is still allowed. If its source is unknown, only local users can be confirmed.
  */
 export function vouches(realm: Realm, identity: Identity): boolean {
   if (identity.internal) return true;
@@ -111,7 +107,7 @@ export function vouches(realm: Realm, identity: Identity): boolean {
   return via !== 'users' && !hasSource(realm) && realm.allowAnonymous;
 }
 
-/** Whether a client with this name could come in as one of the realm. */
+/** Whether a client with this name could log in to the realm. */
 export function couldKnow(realm: Realm, username: string | null): boolean {
   if (realm.identity !== null) return username !== null;
   if (realm.token !== null || realm.remote !== null || realm.hook !== null) return true;

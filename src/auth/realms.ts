@@ -31,33 +31,33 @@ export interface AuthDeps {
   readonly log: Log;
   readonly metrics: Metrics;
   readonly clock: Clock;
-  /** Where tables of failures are counted. */
+  /** Accounts for the memory of the failure tables. */
   readonly ledger?: Ledger;
-  /** Where a secret may be kept over restarts; absent or null: nowhere. */
+  /** Path for persisting a secret across restarts; absent or null: not persisted. */
   readonly secretPath?: string | null;
-  /** How keys of tokens are fetched by URL; absent: not at all. */
+  /** Fetches token keys by URL; absent: not supported. */
   readonly fetchKeys?: FetchKeys;
-  /** The embedding program's, where it has any. */
+  /** The embedding program's hooks, if any. */
   readonly hooks?: Hooks | null;
-  /** How the optional argon2 package is found; for tests. */
+  /** Loads the optional argon2 package; for tests. */
   readonly argon2?: () => Promise<Argon2 | null>;
 }
 
-/** What stays the same over reloads. */
+/** State that survives reloads. */
 export interface Tools {
   readonly deps: AuthDeps;
   readonly gate: Gate;
-  /** Failures are remembered over a reload. */
+  /** Failure counts survive a reload. */
   readonly limits: FailureLimits;
   readonly scramSecret: Buffer;
   readonly memberships: Memberships;
-  /** What identifies the password of a user now; for what began before a reload. */
+  /** Fingerprint of a user's current password, for logins that began before a reload. */
   readonly markNow: (listener: string, username: string) => string | null;
-  /** The web server of the last load: kept, with its connections and answers, while its options stay the same. */
+  /** The HTTP source of the last load. Reused, with its connections and cache, while its options are unchanged. */
   http: { readonly key: string; readonly server: HttpAuth } | null;
-  /** Users managed at run time, those of the last load while their file stays the same. */
+  /** The accounts of the last load. Reused while their path is unchanged. */
   accounts: Accounts | null;
-  /** The fetched keys of the last load, kept in the same way. */
+  /** The remote keys of the last load, reused likewise. */
   remoteKeys: { readonly key: string; readonly keys: RemoteKeys } | null;
 }
 
@@ -65,11 +65,11 @@ export interface Tools {
 export interface RealmsState {
   readonly base: Realm;
   readonly listeners: ReadonlyMap<string, Realm>;
-  /** What was read of accounts and does not hold yet; null where there are none. */
+  /** Accounts that have been read but not yet applied; null if not configured. */
   readonly reading: { readonly accounts: Accounts; readonly reading: Reading; readonly served: boolean } | null;
 }
 
-/** The files of one load, each read once whatever number of listeners names it. */
+/** The files of one load, each read once however many listeners use it. */
 class Files {
   private readonly passwords = new Map<string, Promise<PasswordFile>>();
   private readonly acls = new Map<string, Promise<AclFile>>();
@@ -96,9 +96,7 @@ function once<T>(known: Map<string, Promise<T>>, path: string, load: (path: stri
   return file;
 }
 
-/**
- * The argon2 package when a file needs it; throws AUTH-SOURCE with the first line that does when it is not installed.
- */
+/** Loads the argon2 package if a hash needs it. If it is missing, throws AUTH-SOURCE naming the first such hash. */
 async function argon2For(files: readonly PasswordFile[], book: Book | null, deps: AuthDeps): Promise<Argon2 | null> {
   for (const [name, { hash }] of book?.accounts ?? []) {
     if (hash?.parsed.kind !== 'argon2id') continue;
@@ -147,7 +145,7 @@ export async function loadRealms(options: AuthOptions, tools: Tools): Promise<Re
   const made = new Map<string, Realm>();
   for (const [name, own] of options.listeners) {
     const realm = await listenerRealm(base, own, files, tools, argon2);
-    // The global file under a listener's name: the same users.
+    // A listener that names the global password file shares the global users.
     const same = own.passwordFile === options.passwordFile && realm.identity === null;
     made.set(name, same ? { ...realm, name: '' } : realm);
   }
@@ -165,7 +163,7 @@ function warn(passwords: readonly PasswordFile[], acls: readonly AclFile[], log:
   for (const acl of acls) for (const text of acl.warnings) log('warn', 'AUTH-WARNING', { text });
 }
 
-/** The file of accounts as it is now; the same object as before while its path is. */
+/** Reads the accounts file. Reuses the Accounts object if the path is unchanged. */
 async function readAccounts(options: AuthOptions, tools: Tools): Promise<RealmsState['reading']> {
   const { accountsFile = null } = options;
   if (accountsFile === null) return null;
@@ -225,11 +223,11 @@ async function directoryFor({ ldap }: AuthOptions, { deps, memberships }: Tools)
   return Directory.load(ldap, { clock: deps.clock, log: deps.log, memberships });
 }
 
-/** The web server, the running one if nothing about it has changed; a replaced one ends when its last requests have. */
+/** The HTTP source, reused if its options are unchanged. A replaced one closes after its pending requests. */
 async function httpFor(options: AuthOptions, tools: Tools): Promise<HttpAuth | null> {
   const { clock, log } = tools.deps;
   const key = JSON.stringify(options.http ?? null);
-  // Before the comparison: two realms that load at the same time share one server.
+  // Import before comparing, so that two concurrent loads share one server.
   const loaded = options.http ? await import('./http.ts') : null;
   if (tools.http !== null && tools.http.key === key) return tools.http.server;
   const server = options.http && loaded !== null ? new loaded.HttpAuth(options.http, clock, log) : null;
@@ -239,8 +237,8 @@ async function httpFor(options: AuthOptions, tools: Tools): Promise<HttpAuth | n
 }
 
 /**
- * The fetched keys of tokens, those of before if nothing about them has changed; a fetch of replaced ones ends by
- * itself. The first fetch begins here; logins wait for it.
+ * The remote token keys, reused if their options are unchanged; a pending fetch of replaced keys is left to finish.
+ * Starts the first fetch, which logins wait for.
  */
 async function remoteKeysFor(options: AuthOptions, tools: Tools): Promise<RemoteKeys | null> {
   const remote = options.jwt?.remote ?? null;
@@ -258,10 +256,7 @@ async function remoteKeysFor(options: AuthOptions, tools: Tools): Promise<Remote
   return keys;
 }
 
-/**
- * SCRAM-SHA-256 for the users whose password or keys are known; where the password file has a name too, the file
- * decides.
- */
+/** SCRAM-SHA-256 for users with a known password or stored keys. Names in the password file are excluded. */
 function scramFor(
   options: AuthOptions,
   file: PasswordFile | null,
@@ -272,7 +267,7 @@ function scramFor(
   const without = <T>(users: ReadonlyMap<string, T> | null): ReadonlyMap<string, T> | null =>
     users === null || file === null ? users : new Map([...users].filter(([name]) => !file.users.has(name)));
   const passwords = without(options.passwords);
-  // As in the table of users, a configured password goes before stored keys.
+  // As in the user table, a configured password takes precedence over stored keys.
   const others = stored === null ? null : new Map([...stored].filter(([name]) => passwords?.has(name) !== true));
   return [new ScramMethod({ passwords, stored: without(others) }, tools)];
 }
@@ -285,7 +280,7 @@ async function listenerRealm(
   argon2: Argon2 | null,
 ): Promise<Realm> {
   const realm: { -readonly [K in keyof Realm]: Realm[K] } = { ...base, identity: own.identity ?? null };
-  // The certificate says who it is; no other way to a name is open then.
+  // The certificate identifies the client, so no other method is offered.
   if (realm.identity !== null) {
     realm.enhanced = [];
     realm.name = `certificate ${own.authority ?? ''}`.trimEnd();

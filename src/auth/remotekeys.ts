@@ -1,8 +1,8 @@
-// The public keys of an issuer, fetched by URL: directly, or by way of its discovery document. Made by realms.ts, asked
-// by jwt.ts. Keys are kept, fetched again in time and for a key id that is not known; a server that is down is bridged
-// for a limited time. Without keys every token is refused. jose picks the key; its own remote set knows neither the
-// limits nor the clock of the gateway. Sources: RFC 7517 section 5, RFC 8414 section 3, OpenID Connect Discovery 1.0
-// section 4.
+// Fetches an issuer's public keys by URL, directly or through its discovery document. Made by realms.ts; serves jwt.ts.
+// Keys are cached, and refetched when old or when a key id is unknown. While the server is down, stale keys stay in use
+// for a limited time. Without keys, every token is refused. jose selects the key; its own remote key set is not used
+// because it ignores the gateway's limits and clock. Sources: RFC 7517 section 5, RFC 8414 section 3, OpenID Connect
+// Discovery 1.0 section 4.
 import type { JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
@@ -32,18 +32,15 @@ export interface RemoteKeyDeps {
   readonly log: Log;
 }
 
-/** There are no keys that may be used: neither a yes nor a no to a token. */
+/** No usable keys, so a token cannot be verified either way. */
 export class KeysUnavailable extends Error {}
 
-/** Some hundred keys; what is larger is no key set. */
+/** Enough for several hundred keys; no real key set is larger. */
 const LARGEST_ANSWER_BYTES = 256 * 1024;
-/**
- * Key ids that nobody knows may cause this many fetches at once, and one more each period: a stranger makes up any
- * number of ids.
- */
+/** Unknown key ids may trigger this many fetches in a burst, then one per period: an attacker can invent ids. */
 const UNKNOWN_BURST = 3;
 const UNKNOWN_PERIOD_MS = 10_000;
-/** After a fetch that failed nothing is asked for this long. */
+/** Minimum delay after a failed fetch. */
 const RETRY_MS = 2000;
 const LOG_PERIOD_MS = 10_000;
 
@@ -85,7 +82,7 @@ export class RemoteKeys {
     }
   };
 
-  /** Fetches the keys now, or joins the fetch under way. False: it failed or is not yet due again. Never rejects. */
+  /** Fetches the keys, or joins a pending fetch. False if it failed or a retry is not due yet. Never rejects. */
   refresh(): Promise<boolean> {
     if (this.pending !== null) return this.pending;
     if (this.deps.clock.mono() - this.failedAtMs < RETRY_MS) return Promise.resolve(false);
@@ -99,7 +96,7 @@ export class RemoteKeys {
     return this.pending;
   }
 
-  /** Ends a fetch under way, for good. */
+  /** Aborts the pending fetch and all future ones. */
   close(): void {
     this.ended.abort();
   }
@@ -110,7 +107,7 @@ export class RemoteKeys {
     if (this.keys === null || ageMs > refreshMs + staleMs) {
       if (!(await this.refresh()) || this.keys === null) throw new KeysUnavailable('keys cannot be fetched');
     } else if (ageMs > refreshMs) {
-      // The known keys serve meanwhile; refresh() reports what fails.
+      // Use the cached keys meanwhile; refresh() logs failures.
       void this.refresh();
     }
     return this.keys;
@@ -149,7 +146,7 @@ export class RemoteKeys {
     const url = this.options.jwksUrl ?? (await this.discover());
     const { keys } = await this.get(url);
     if (!Array.isArray(keys)) throw new Error(`${shown(url)}: not a key set`);
-    // Symmetric keys in a set would let whoever reads it sign.
+    // Skip symmetric keys: anyone who can read the set could sign with them.
     const usable = keys.filter((key: unknown) => isRecord(key) && typeof key.kty === 'string' && key.kty !== 'oct');
     if (usable.length === 0) throw new Error(`${shown(url)}: no public key in it`);
     return this.jose.createLocalJWKSet({ keys: usable });
@@ -159,7 +156,7 @@ export class RemoteKeys {
     const issuer = this.options.issuer ?? '';
     const at = `${issuer.replace(/\/$/, '')}/.well-known/openid-configuration`;
     const document = await this.get(at);
-    // Another issuer's document would put another issuer's keys in place.
+    // Another issuer's document would install that issuer's keys.
     if (document.issuer !== issuer) throw new Error(`${shown(at)}: the document belongs to another issuer`);
     const uri = document.jwks_uri;
     if (typeof uri !== 'string' || !/^https?:\/\//.test(uri) || !URL.canParse(uri))

@@ -1,6 +1,6 @@
-// NanoMQ's acl.rules: permit, action, topics, and who they are for; the first rule that matches decides, else no_match.
-// Built by realms.ts from configuration; asked per verdict that session/ has not cached. Refuses the SUBSCRIBE itself;
-// what a wide filter was granted is filtered again at delivery, so `#` never brings a topic that a deny names. Sources:
+// NanoMQ's acl.rules: the first matching rule decides, otherwise no_match. A rule has a permit, an action, topics and
+// the clients it applies to. Built by realms.ts from the configuration; queried for each verdict that session/ has not
+// cached. SUBSCRIBE is checked, and so is each delivery, so a granted `#` never delivers a denied topic. Sources:
 // NanoMQ's acl.md.
 import { GatewayError } from '../base/errors.ts';
 import type { Arrival } from '../mqtt/message.ts';
@@ -8,24 +8,24 @@ import type { Explanation } from './aclfile.ts';
 import { addressTest } from './address.ts';
 import { covers, isRuleFilter, sharedFilter } from './filter.ts';
 
-/** Who a rule is for: every field that is set has to fit. "#" means anybody. */
+/** The clients a rule applies to: every field that is set must match. "#" matches anyone. */
 export interface WhoOptions {
   readonly username: string | null;
   readonly clientId: string | null;
-  /** Name of a group of the directory, in any case. */
+  /** Name of a directory group, case-insensitive. */
   readonly group?: string | null;
-  /** Addresses or networks ("10.0.0.0/8"); one of them has to fit; empty = any. */
+  /** Addresses or networks ("10.0.0.0/8"), one of which must match; empty = any. */
   readonly ipaddrs: readonly string[];
 }
 /** One element of auth.acl.rules. */
 export interface AclRuleOptions extends WhoOptions {
   readonly permit: 'allow' | 'deny';
   readonly action: 'publish' | 'subscribe' | 'pubsub';
-  /** Filters; `@x` is the text x itself; ${clientid} and ${username} stand for the client's. Empty: every topic. */
+  /** Filters; `@x` matches x literally; ${clientid} and ${username} are substituted. Empty: every topic. */
   readonly topics: readonly string[];
-  /** All of these have to fit too. */
+  /** All of these must also match. */
   readonly and: readonly WhoOptions[];
-  /** One of these has to fit too; empty = nothing more. */
+  /** One of these must also match, unless the list is empty. */
   readonly or: readonly WhoOptions[];
   /** Where it is configured, for explanations. */
   readonly source?: { readonly file: string; readonly line: number };
@@ -33,16 +33,16 @@ export interface AclRuleOptions extends WhoOptions {
 export interface RulesOptions {
   readonly rules: readonly AclRuleOptions[];
   readonly noMatch: 'allow' | 'deny';
-  /** The groups, in lower case, of a client that the directory let in; null or absent: not known. */
+  /** The lowercased groups of a client authenticated by the directory; null or absent: unknown. */
   readonly groupsOf?: (subject: RuleSubject) => readonly string[] | null;
 }
 
-/** The parts of an Identity that rules look at. */
+/** The parts of an Identity that rules use. */
 export interface RuleSubject extends Partial<Pick<Arrival, 'via' | 'claims'>> {
   readonly clientId: string;
   readonly username: string | null;
   readonly remoteAddress: string;
-  /** The address is not known: a rule for addresses does not allow then, and denies. */
+  /** The address is unknown: an address condition never matches in an allow rule, always in a deny rule. */
   readonly partial?: boolean;
 }
 
@@ -50,15 +50,15 @@ export type Action = 'publish' | 'subscribe' | 'deliver';
 
 type Test = (subject: RuleSubject) => boolean;
 
-/** Everybody, in NanoMQ's words. */
+/** NanoMQ's wildcard for any client. */
 const ANYBODY = '#';
 
-/** What the conditions of one rule share. */
+/** Context shared by the conditions of one rule. */
 interface Context extends Pick<RulesOptions, 'groupsOf'> {
   readonly allow: boolean;
 }
 
-/** Where the groups of a client are not known, the rule does not allow, and denies. */
+/** If the client's groups are unknown, an allow rule never matches and a deny rule always does. */
 function groupTest(group: string, { allow, groupsOf }: Context): Test {
   return (subject) => subject.via === 'ldap' && (groupsOf?.(subject)?.includes(group) ?? !allow);
 }
@@ -85,7 +85,7 @@ function listTests(list: readonly WhoOptions[], context: Context, where: string)
   });
 }
 
-/** Every field that is given has to hold. */
+/** Every field that is set must match. */
 function subjectTest(options: AclRuleOptions, { groupsOf }: RulesOptions, where: string): Test | null {
   const context = { allow: options.permit === 'allow', groupsOf };
   const tests = [...whoTests(options, context, where), ...listTests(options.and, context, `${where}.and`)];
@@ -98,9 +98,9 @@ const CLIENT_ID = '$' + '{clientid}';
 const USERNAME = '$' + '{username}';
 const PLACEHOLDERS = /\$\{(?:clientid|username)\}/g;
 
-/** A topic of a rule, prepared. */
+/** A compiled topic of a rule. */
 class RuleTopic {
-  /** `@topic`: the text itself, no wildcards. */
+  /** `@topic`: matched literally, no wildcards. */
   private readonly literal: boolean;
   private readonly text: string;
   private readonly levels: readonly string[];
@@ -118,9 +118,7 @@ class RuleTopic {
     }
   }
 
-  /**
-   * Whether this topic of a rule holds for what is asked; 'unsafe' when a name with a wildcard would have to be put in.
-   */
+  /** Whether this rule topic matches the request; 'unsafe' if a name to be substituted contains a wildcard. */
   matches(
     subject: RuleSubject,
     action: Action,
@@ -135,16 +133,16 @@ class RuleTopic {
       const username = this.byUsername ? (subject.username ?? '') : 'x';
       if (clientId === '' || username === '') return false;
       if (/[+#]/.test(clientId) || /[+#]/.test(username)) return 'unsafe';
-      // A slash would move a right to levels that the rule does not speak of; a denial may reach further.
+      // A slash would extend a grant to levels the rule does not name. For a denial that is harmless.
       if (allow && (clientId.includes('/') || username.includes('/'))) return false;
       text = text.replace(PLACEHOLDERS, (found) => (found === CLIENT_ID ? clientId : username));
       // Clients choose their names: a leading $SYS must come from the rule itself.
       if (allow && text.startsWith('$') && this.text.search(PLACEHOLDERS) === 0) return false;
       own = text.split('/');
     }
-    // What a wildcard does not grant [MQTT-4.7.2-1] it may well deny: topics that begin with $.
+    // A wildcard never grants topics that begin with $ [MQTT-4.7.2-1], but it does deny them.
     if (!this.literal) return covers(own, levels, !allow);
-    // `allow @a/#` grants exactly this SUBSCRIBE: what it matches may then be delivered.
+    // `allow @a/#` grants exactly this SUBSCRIBE, so topics that match it may be delivered.
     if (action === 'deliver' && allow) return covers(own, levels);
     return text === topic;
   }
@@ -164,7 +162,7 @@ export class AclRules {
   private readonly noMatch: boolean;
   private readonly otherwise: string;
 
-  /** Throws AUTH-SOURCE naming the rule that makes no sense; `name` says where the rules come from. */
+  /** Throws AUTH-SOURCE naming the invalid rule. `name` is the origin of the rules. */
   constructor(options: RulesOptions, name = 'auth.acl.rules') {
     this.noMatch = options.noMatch === 'allow';
     this.otherwise = name === 'auth.acl.rules' ? 'auth.no_match' : `${name}: no rule matches`;
@@ -181,7 +179,7 @@ export class AclRules {
     });
   }
 
-  /** First match wins. At delivery the subscribe rules are asked about the topic itself. */
+  /** First match wins. On delivery, the subscribe rules are applied to the topic itself. */
   allows(subject: RuleSubject, action: Action, topic: string): boolean {
     const found = this.first(subject, action, topic);
     return found === null ? this.noMatch : found.allowed;

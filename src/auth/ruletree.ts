@@ -1,7 +1,7 @@
-// Access rules as a tree of topic levels: one walk over a topic finds every rule that matches, whatever their number.
-// Built by aclfile.ts at load; asked for each verdict that session/ has not cached. A node's rule is a set of bits; a
-// level may also stand for the client id or the user name (mosquitto's %c and %u). O(levels), branching only where
-// rules do.
+// Access rules as a tree of topic levels: one walk finds all rules that match a topic. Built by aclfile.ts at load;
+// queried for each verdict that session/ has not cached. A node stores its rules as bits; a level may be a placeholder
+// for the client id or user name (mosquitto's %c and %u). O(levels) for any number of rules, branching only where rules
+// do.
 
 /** Bits of a rule. */
 export const READ = 1;
@@ -19,7 +19,7 @@ interface Node {
   username: Node | null;
 }
 
-/** Who asks, for the levels that stand for a name; empty never matches. */
+/** Values for the placeholder levels. An empty value never matches. */
 export interface PlaceholderNames {
   readonly clientId: string;
   readonly username: string;
@@ -32,7 +32,7 @@ function newNode(): Node {
 export class RuleTree {
   private readonly root = newNode();
 
-  /** Adds a rule; `levels` of a pattern rule may be %c and %u, elsewhere these are text. */
+  /** Adds a rule. %c and %u are placeholders in pattern rules and literal text elsewhere. */
   add(levels: readonly string[], bits: number, pattern: boolean): void {
     let node = this.root;
     for (const level of levels) {
@@ -58,14 +58,14 @@ export class RuleTree {
     return next;
   }
 
-  /** The bits of all rules that match the topic, together. */
+  /** The union of the bits of all rules that match the topic. */
   match(topic: string, names: PlaceholderNames): number {
     const root = this.root;
     const slash = topic.indexOf('/');
     if (topic.charCodeAt(0) !== 36) {
       return root.below | this.step(root, topic, 0, slash < 0 ? topic.length : slash, names);
     }
-    // Topics that begin with $ are matched only by rules that spell it [MQTT-4.7.2-1].
+    // Topics that begin with $ match only rules with a literal first level [MQTT-4.7.2-1].
     const end = slash < 0 ? topic.length : slash;
     const next = root.literal === null ? undefined : root.literal.get(topic.slice(0, end));
     return next === undefined ? 0 : this.inside(next, topic, end, names);
@@ -88,7 +88,7 @@ export class RuleTree {
     return bits;
   }
 
-  /** The level before `end` has led to `node`. */
+  /** Continues from `node`, which matched the level before `end`. */
   private inside(node: Node, topic: string, end: number, names: PlaceholderNames): number {
     // `a/#` matches `a` as well (MQTT 5.0 section 4.7.1.2).
     if (end === topic.length) return node.bits | node.below;

@@ -1,14 +1,14 @@
-// SCRAM-SHA-256 as an Authentication Method of MQTT 5.0: the password never crosses the wire. Made by realms.ts,
-// stepped by session/ at CONNECT and at re-authentication. Users come from auth.password or a file of stored keys.
-// Unknown users run the same exchange and fail at its end. Sources: RFC 5802, RFC 7677, MQTT 5.0 section 4.12. Channel
-// binding is not offered (`n` and `y` are taken).
+// SCRAM-SHA-256 as an MQTT 5.0 Authentication Method: the password never crosses the wire. Made by realms.ts, driven by
+// session/ at CONNECT and re-authentication. Users come from auth.password or a file of stored keys. Unknown users run
+// the same exchange and fail at the end. Sources: RFC 5802, RFC 7677, MQTT 5.0 section 4.12. Channel binding is not
+// offered (`n` and `y` are accepted).
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { strictBase64 } from '../base/base64.ts';
 import { MOST_ITERATIONS } from '../base/passwordhash.ts';
 import { lineError, readTextFile, type TextFile } from './textfile.ts';
 
-/** What a server keeps of a password: enough to check one, not enough to log in with. */
+/** The stored form of a password: enough to verify it, not enough to log in. */
 export interface ScramKeys {
   readonly iterations: number;
   readonly salt: Buffer;
@@ -35,7 +35,7 @@ function sha256(bytes: Uint8Array): Buffer {
 
 /** Derives the keys of a password; `text` is their text form. */
 export async function deriveScram(password: Uint8Array | string, salt: Buffer, iterations: number): Promise<ScramKeys> {
-  // SASLprep maps compatibility characters (RFC 4013): NFKC is what it does to text without control characters.
+  // SASLprep (RFC 4013) maps compatibility characters; for text without control characters it amounts to NFKC.
   const prepared = Buffer.from(password).toString('utf8').normalize('NFKC');
   const salted = await pbkdf2Async(prepared, salt, iterations, KEY_BYTES, 'sha256');
   const storedKey = sha256(hmac(salted, 'Client Key'));
@@ -49,13 +49,13 @@ export function makeScram(password: Uint8Array, iterations: number): Promise<Scr
   return deriveScram(password, randomBytes(SALT_BYTES), iterations);
 }
 
-/** Checks a password that did come over the wire against stored keys. */
+/** Verifies a plain-text password against stored keys. */
 export async function verifyScram(keys: ScramKeys, password: Uint8Array): Promise<boolean> {
   const made = await deriveScram(password, keys.salt, keys.iterations);
   return timingSafeEqual(made.storedKey, keys.storedKey);
 }
 
-/** Reads stored keys; a string says what is wrong. */
+/** Parses stored keys. Returns an error message if they are invalid. */
 export function parseScram(text: string): ScramKeys | string {
   const parts = /^SCRAM-SHA-256\$(\d{1,9}):([A-Za-z0-9+/=]+)\$([A-Za-z0-9+/=]+):([A-Za-z0-9+/=]+)$/.exec(text);
   if (parts === null) return 'not SCRAM-SHA-256$<iterations>:<salt>$<StoredKey>:<ServerKey>';

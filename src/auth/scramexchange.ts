@@ -1,6 +1,6 @@
-// One SCRAM-SHA-256 conversation after the other: the server's half of RFC 5802 on top of the stored keys of scram.ts.
-// Made by realms.ts, begun by session/ at CONNECT or re-authentication. Nothing is thrown: a message that breaks the
-// grammar, an unknown user and a wrong proof all end in the same refusal, the last two after the same number of steps.
+// The server side of a SCRAM-SHA-256 exchange (RFC 5802), using the keys of scram.ts. Made by realms.ts; session/
+// begins an exchange at CONNECT or re-authentication. Never throws: a malformed message, an unknown user and a wrong
+// proof all get the same refusal, the last two after the same number of steps.
 //   client-first  n,,n=<user>,r=<nonce>            server-first  r=<nonce><ours>,s=<salt>,i=<iterations>
 //   client-final  c=<header>,r=<nonce>,p=<proof>   server-final  v=<signature>
 import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
@@ -11,17 +11,17 @@ import type { Gate } from './gate.ts';
 import type { FailureLimits } from './limits.ts';
 import { DEFAULT_SCRAM_ITERATIONS, deriveScram, METHOD, type ScramKeys } from './scram.ts';
 
-/** Far above what the longest name and nonce of a sane client take. */
+/** Far more than any realistic name and nonce need. */
 const LONGEST_MESSAGE_BYTES = 4096;
 const NONCE_BYTES = 18;
 const SALT_BYTES = 16;
-/** Derived keys that are kept, so that a user pays for the derivation once. */
+/** Size of the cache of derived keys, which avoids a derivation per login. */
 const KEPT = 10_000;
 
 export interface ScramUsers {
-  /** Stored keys of a file. */
+  /** Keys from a file. */
   readonly stored: ReadonlyMap<string, ScramKeys> | null;
-  /** Passwords of the configuration: keys are derived at first use. */
+  /** Passwords from the configuration; keys are derived on first use. */
   readonly passwords: ReadonlyMap<string, string> | null;
 }
 
@@ -32,7 +32,7 @@ interface ClientFirst {
   readonly nonce: string;
 }
 
-/** `=2C` is a comma and `=3D` an equals sign; anything else behind = is wrong (RFC 5802 section 5.1). */
+/** `=2C` is a comma and `=3D` an equals sign; anything else after = is invalid (RFC 5802 section 5.1). */
 function unescapeName(text: string): string | null {
   if (/=(?!2C|3D)/.test(text)) return null;
   return text.replaceAll('=2C', ',').replaceAll('=3D', '=');
@@ -43,7 +43,7 @@ function parseFirst(message: string): ClientFirst | null {
   if (parts === null) return null;
   const username = unescapeName(parts[4]);
   const authorised = parts[2] === undefined ? username : unescapeName(parts[2]);
-  // Acting for somebody else is not offered.
+  // Acting on behalf of another user is not supported.
   if (username === null || username === '' || authorised !== username) return null;
   return { header: message.slice(0, message.length - parts[3].length), bare: parts[3], username, nonce: parts[5] };
 }
@@ -81,9 +81,9 @@ function refuse(why: string, reasonCode = NOT_AUTHORIZED): EnhancedStep {
 export interface ScramTools {
   readonly gate: Gate;
   readonly limits: FailureLimits;
-  /** The same over reloads and restarts, else one would tell which names are made up. */
+  /** Stable across reloads and restarts; otherwise changing salts would reveal which users do not exist. */
   readonly scramSecret: Buffer;
-  /** What identifies the password of a user of a listener now, null for nobody. */
+  /** Fingerprint of a user's current password on a listener; null for an unknown user. */
   readonly markNow: (listener: string, username: string) => string | null;
 }
 
@@ -92,7 +92,7 @@ export class ScramMethod implements EnhancedMethod {
   readonly tools: ScramTools;
   private readonly users: ScramUsers;
   private readonly derived = new Map<string, Promise<ScramKeys | null>>();
-  /** What most users have: a made-up name has it too. */
+  /** The most common parameters, also used for unknown users. */
   private readonly usual: { readonly iterations: number; readonly saltBytes: number };
 
   constructor(users: ScramUsers, tools: ScramTools) {
@@ -110,8 +110,8 @@ export class ScramMethod implements EnhancedMethod {
   }
 
   /**
-   * The keys of a user, or made-up ones that nothing proves; null when too many derivations wait. @param address whose
-   * line it waits in
+   * A user's keys, or decoy keys that no proof matches; null if the derivation queue is full.
+   * @param address selects the queue
    */
   keys(username: string, address: string): ScramKeys | Promise<ScramKeys | null> | null {
     const stored = this.users.stored?.get(username);
@@ -132,7 +132,7 @@ export class ScramMethod implements EnhancedMethod {
     if (made === null) return null;
     if (this.derived.size >= KEPT) this.derived.clear();
     this.derived.set(key, made);
-    // One that had to make room for others is derived when it is asked for again.
+    // Do not cache a derivation that was evicted from the queue or failed.
     void made.then(
       (keys) => keys === null && this.derived.delete(key),
       () => this.derived.delete(key),
@@ -141,7 +141,7 @@ export class ScramMethod implements EnhancedMethod {
   }
 }
 
-/** Iterations and length of salt that most users have; of equals the first. */
+/** The most common iteration count and salt length; the first wins a tie. */
 function usualOf({ stored, passwords }: ScramUsers): { iterations: number; saltBytes: number } {
   const plain = { iterations: DEFAULT_SCRAM_ITERATIONS, saltBytes: SALT_BYTES };
   const counts = new Map<string, { count: number; form: typeof plain }>();
@@ -172,7 +172,7 @@ class ScramExchange implements EnhancedExchange {
   private keys: ScramKeys | null = null;
   private nonce = '';
   private serverFirst = '';
-  /** Of the user's password when the conversation began. */
+  /** Fingerprint of the user's password when the exchange began. */
   private mark: string | null = null;
 
   constructor(method: ScramMethod, credentials: Credentials) {
@@ -182,7 +182,7 @@ class ScramExchange implements EnhancedExchange {
 
   step(data: Uint8Array | null): EnhancedStep | Promise<EnhancedStep> {
     if (data === null || data.length === 0) {
-      // A client may ask with an empty first message (RFC 4422 section 5): it is told to go on.
+      // The first message may be empty (RFC 4422 section 5): ask the client to continue.
       return this.state === 'first' ? { kind: 'continue', data: null } : this.fail('scram-message');
     }
     if (data.length > LONGEST_MESSAGE_BYTES) return this.fail('scram-message');
@@ -243,7 +243,7 @@ class ScramExchange implements EnhancedExchange {
       limits.failed(remoteAddress, first.username);
       return refuse(method.knows(first.username) ? 'bad-password' : 'unknown-user');
     }
-    // Users were reloaded meanwhile: what holds now decides.
+    // Users may have been reloaded during the exchange: the current ones decide.
     if (this.mark === null || markNow(listener, first.username) !== this.mark) return refuse('changed');
     limits.passed(remoteAddress, first.username);
     const data = Buffer.from(`v=${hmac(keys.serverKey, authMessage).toString('base64')}`);

@@ -1,6 +1,6 @@
-// A secret of this gateway that is the same after a restart, for what must not change with one: the made-up salts of
-// SCRAM. Called by chain.ts at the start. Kept in a file beside the store where there is one; else derived from the
-// machine's id; else random. Sources: machine-id(5), which is to be used only through a keyed hash.
+// A gateway secret that survives restarts, used for SCRAM's decoy salts. Called by chain.ts at start. Kept in a file
+// next to the store if there is one; otherwise derived from the machine id; otherwise random. Sources: machine-id(5),
+// which must only be used through a keyed hash.
 import { createHmac, randomBytes } from 'node:crypto';
 import { closeSync, openSync, readFileSync, writeSync } from 'node:fs';
 
@@ -8,12 +8,12 @@ const BYTES = 32;
 const MACHINE_IDS = ['/etc/machine-id', '/var/lib/dbus/machine-id'] as const;
 const PURPOSE = 'tidegate scram salts';
 
-/** @param path where it may be kept, in a folder that is there; null = nowhere */
+/** @param path file to keep it in, in an existing folder; null = none */
 export function stableSecret(path: string | null, machineIds: readonly string[] = MACHINE_IDS): Buffer {
   return (path === null ? null : keptSecret(path)) ?? machineSecret(machineIds) ?? randomBytes(BYTES);
 }
 
-/** Read, or made once; null where neither is possible. */
+/** Reads the secret file, or creates it; null if neither works. */
 function keptSecret(path: string): Buffer | null {
   const known = readSecret(path);
   if (known !== null) return known;
@@ -43,7 +43,7 @@ function machineSecret(paths: readonly string[]): Buffer | null {
       const id = readFileSync(path, 'latin1').trim();
       if (/^[0-9a-f]{32}$/.test(id) && !/^0+$/.test(id)) return createHmac('sha256', id).update(PURPOSE).digest();
     } catch {
-      // The next one, or none.
+      // Try the next path.
     }
   }
   return null;

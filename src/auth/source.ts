@@ -1,23 +1,23 @@
-// What a source of users answers (local users, HTTP, JWT). Asked in order by chain.ts; the first that knows the user
-// decides. A source never throws and never rejects: what goes wrong inside is a refusal.
+// The interface of a user source (local users, HTTP, JWT). Sources are queried in order; the first that knows the user
+// decides. A source never throws or rejects: internal errors become refusals.
 import type { Via } from '../mqtt/message.ts';
 import type { Credentials } from './auth.ts';
 
 export type SourceAnswer =
   | {
       readonly kind: 'accept';
-      /** Taken from a token where it says so; otherwise what the client sent holds. */
+      /** From a token, if it has them; otherwise the client's own values apply. */
       readonly clientId?: string;
       readonly username?: string | null;
-      /** JSON values: they are stored with what the client leaves behind. */
+      /** JSON values, persisted with the client's identity. */
       readonly claims?: ReadonlyMap<string, unknown>;
-      /** Wall-clock milliseconds; absent: it does not end. */
+      /** Expiry in wall-clock milliseconds; absent: never. */
       readonly validUntil?: number;
-      /** Which source it was. */
+      /** The source that accepted the client. */
       readonly via: Via;
     }
   | { readonly kind: 'refuse'; readonly reasonCode: number; readonly why: string }
-  /** This source does not know such a user; the next is asked. */
+  /** This source does not know the user; try the next. */
   | { readonly kind: 'unknown' };
 
 export interface UserSource {

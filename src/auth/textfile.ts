@@ -1,11 +1,11 @@
-// A file of users or rights as lines of text, read whole and bounded. Called by passwordfile.ts, aclfile.ts and
-// scram.ts. It must never hand out part of a file: whatever cannot be read entirely is an error that names the path.
+// Reads a size-limited file of users or permissions as lines of text. Called by passwordfile.ts, aclfile.ts and
+// scram.ts. Must never return part of a file: any read failure is an error that names the path.
 
 import { constants } from 'node:fs';
 import { open } from 'node:fs/promises';
 import { errorText, GatewayError } from '../base/errors.ts';
 
-/** Some 300,000 users with the longest hashes, small enough to be read at once. */
+/** About 300,000 users with the longest hashes; small enough to read at once. */
 const LARGEST_BYTES = 64 * 1024 * 1024;
 
 export interface TextFile {
@@ -38,8 +38,7 @@ function fileError(path: string, error: unknown): GatewayError {
 }
 
 async function readBytes(path: string): Promise<{ bytes: Buffer; mode: number }> {
-  // Non-blocking, so that a named pipe does not hold up the start for ever. Symbolic links are followed: secrets are
-  // mounted as such.
+  // Non-blocking, so a named pipe cannot hang the start. Follows symlinks, because mounted secrets use them.
   const handle = await open(path, constants.O_RDONLY | constants.O_NONBLOCK);
   try {
     const stat = await handle.stat();
@@ -69,7 +68,7 @@ function lineOfBadText(path: string, bytes: Buffer): GatewayError {
   return lineError(path, line, 'not UTF-8 text');
 }
 
-/** Splits the bytes of a file; throws AUTH-SOURCE with the line when they are no UTF-8 text or hold a NUL. */
+/** Splits a file into lines. Throws AUTH-SOURCE with the line number on invalid UTF-8 or a NUL. */
 export function textFile(path: string, bytes: Buffer, mode: number): TextFile {
   let text: string;
   try {
@@ -94,9 +93,7 @@ export async function readTextFile(path: string): Promise<TextFile> {
   }
 }
 
-/**
- * What C calls white space: blank, \t, \n, \v, \f, \r. Nothing else is trimmed, so names may hold any other character.
- */
+/** Whitespace as in C: space, \t, \n, \v, \f, \r. Nothing else is trimmed, so names may contain anything else. */
 function isSpace(code: number): boolean {
   return code === 32 || (code >= 9 && code <= 13);
 }

@@ -1,5 +1,4 @@
-// Answers that hold for a while, bounded in number. Used by http.ts.
-// Keys may hold secrets: they are kept as keyed digests.
+// A bounded cache whose entries expire. Used by http.ts. Keys may contain secrets, so only their HMACs are stored.
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 
@@ -10,7 +9,7 @@ export class TimedCache<T> {
   private readonly secret = randomBytes(32);
   private readonly entries = new Map<string, { readonly value: T; readonly until: number }>();
 
-  /** @param ttlMs 0 keeps nothing. */
+  /** @param ttlMs 0 disables the cache */
   constructor(most: number, ttlMs: number, clock: Clock) {
     this.most = most;
     this.ttlMs = ttlMs;

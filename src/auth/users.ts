@@ -1,8 +1,6 @@
-// The table of local users.
-// The users a listener knows by itself: password file, auth.password and SCRAM file as one table. Built by chain.ts at
-// start and reload, asked at CONNECT. The time an answer takes tells nothing: unknown names cost what known ones do,
-// comparisons are constant. Slow hashes run off the event loop, at most a few at once; when the line is full the client
-// is refused, not queued without end.
+// A listener's local users: password file, auth.password and SCRAM file in one table. Built by chain.ts at start and
+// reload, queried at CONNECT. No timing leak: unknown names cost as much as known ones, and comparisons are
+// constant-time. Slow hashes run off the event loop, a few at a time; when their queue is full, the client is refused.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { PasswordHash } from '../base/passwordhash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../mqtt/reason.ts';
@@ -19,14 +17,14 @@ export type Secret =
 
 interface User {
   readonly secret: Secret;
-  /** Equal text = same password; compared at reload. */
+  /** Password fingerprint, compared on reload. */
   readonly mark: string;
 }
 
-/** What makes up the table; the first that has a name decides on it. */
+/** The table's sources. If several have the same name, the first wins. */
 export interface UsersInput {
   readonly file: PasswordFile | null;
-  /** auth.password: passwords as they are typed. */
+  /** auth.password: plain-text passwords. */
   readonly passwords: ReadonlyMap<string, string> | null;
   readonly scram: ReadonlyMap<string, ScramKeys> | null;
 }
@@ -36,15 +34,15 @@ const BUSY: SourceAnswer = { kind: 'refuse', reasonCode: SERVER_BUSY, why: 'busy
 const UNKNOWN: SourceAnswer = { kind: 'unknown' };
 const ACCEPT: SourceAnswer = { kind: 'accept', via: 'users' };
 
-/** The users that a listener knows by itself. */
+/** A listener's local users. */
 export interface UserTable {
-  /** What identifies the password of a user, null for a name nobody has. For comparison only, never shown. */
+  /** Fingerprint of a user's password; null for an unknown name. For comparison only, never shown. */
   mark(username: string): string | null;
   names(): Iterable<string>;
   /**
-   * Checks a name and password. 'unknown' when there is no such user.
-   * @param last no other source follows: an unknown name takes as long as a wrong password
-   * @param asker for whom slow hashes are computed
+   * Checks a name and password. Returns 'unknown' if there is no such user.
+   * @param last no other source follows, so an unknown name takes as long as a wrong password
+   * @param asker selects the queue for slow hashes
    */
   check(
     username: string,
@@ -59,9 +57,9 @@ export class Users implements UserTable {
   private readonly users = new Map<string, User>();
   private readonly gate: Gate;
   private readonly argon2: Argon2 | null;
-  /** Plain passwords are compared by their keyed digests: same length whatever their own. */
+  /** Plain-text passwords are compared by HMAC, which has a fixed length. */
   private readonly key = randomBytes(32);
-  /** A secret of the most common cost, checked for names that nobody has. */
+  /** A secret of the most common cost, verified for unknown names. */
   private readonly decoy: Secret;
 
   constructor(input: UsersInput, gate: Gate, argon2: Argon2 | null) {
@@ -84,7 +82,7 @@ export class Users implements UserTable {
     return this.users.size;
   }
 
-  /** What identifies the password of a user, null for a name nobody has. For comparison only, never shown. */
+  /** Fingerprint of a user's password; null for an unknown name. For comparison only, never shown. */
   mark(username: string): string | null {
     return this.users.get(username)?.mark ?? null;
   }
@@ -94,9 +92,9 @@ export class Users implements UserTable {
   }
 
   /**
-   * Checks a name and password. 'unknown' when there is no such user.
-   * @param asker for whom slow hashes are computed
-   * @param last no other source follows: an unknown name takes as long as a wrong password.
+   * Checks a name and password. Returns 'unknown' if there is no such user.
+   * @param last no other source follows, so an unknown name takes as long as a wrong password
+   * @param asker selects the queue for slow hashes
    */
   check(
     username: string,

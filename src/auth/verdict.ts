@@ -1,8 +1,8 @@
-// Several verdicts as one: all have to allow, one denial is enough, and where a source cannot say the others may still
-// deny. Used by authorizer.ts and absent.ts. Pure.
+// Combines verdicts: all must allow, and one denial is enough. A denial also wins over a source that cannot decide.
+// Used by authorizer.ts and absent.ts. Pure.
 import type { Verdict } from './auth.ts';
 
-/** A promise of it rejects only where nobody denies and somebody could not say. */
+/** Rejects only if no source denies and at least one could not decide. */
 export function allOf(verdicts: readonly Verdict[]): Verdict {
   if (verdicts.includes(false)) {
     verdicts.forEach(abandon);

@@ -1,6 +1,6 @@
-// Users, groups and roles that are managed at run time, as data: what mosquitto's dynamic security knows. Used by
-// auth/accounts/, which runs on it; accountsfile.ts reads and writes the file. Pure. Sources: the plugin's
-// documentation; mosquitto 2.0.11 and 2.1.
+// Data model of the users, groups and roles managed at run time. Follows mosquitto's dynamic security. Used by
+// auth/accounts/; accountsfile.ts reads and writes the file. Pure. Sources: the plugin's documentation; mosquitto
+// 2.0.11 and 2.1.
 import type { PasswordHash } from './passwordhash.ts';
 
 /** Kinds of rights, in the order in which the file lists them. */
@@ -13,7 +13,7 @@ export const RIGHTS = [
   'unsubscribePattern',
 ] as const;
 export type RightKind = (typeof RIGHTS)[number];
-/** What holds where no role says anything. */
+/** Kinds of default access, applied when no role matches. */
 export const DEFAULTS = ['publishClientSend', 'publishClientReceive', 'subscribe', 'unsubscribe'] as const;
 export type DefaultKind = (typeof DEFAULTS)[number];
 
@@ -25,7 +25,7 @@ export interface Right {
   readonly allow: boolean;
 }
 
-/** A role of an account or group, or a group of an account. The higher priority is looked at first; -1 = none given. */
+/** Assigns a role to an account or group, or a group to an account. Highest priority first; -1 = unset. */
 export interface Use {
   readonly name: string;
   readonly priority: number;
@@ -37,11 +37,11 @@ export interface Described {
 }
 
 export interface Account extends Described {
-  /** The only client id it may use; null = any. A `*` stands for any text where `isPattern`. */
+  /** The only client id it may use; null = any. With `isPattern`, `*` matches any text. */
   readonly clientId: string | null;
   readonly isPattern: boolean;
   readonly disabled: boolean;
-  /** As in a password file; null: nobody can log in with a password. */
+  /** In password file format; null disables password login. */
   readonly hash: { readonly text: string; readonly parsed: PasswordHash } | null;
   readonly roles: readonly Use[];
   readonly groups: readonly Use[];
@@ -55,17 +55,17 @@ export interface AccountRole extends Described {
   readonly rights: readonly Right[];
 }
 
-/** Everything, by name. Never changed: a change makes another one. */
+/** All accounts, groups and roles, by name. Immutable: each change creates a new Book. */
 export interface Book {
   readonly accounts: ReadonlyMap<string, Account>;
   readonly groups: ReadonlyMap<string, Group>;
   readonly roles: ReadonlyMap<string, AccountRole>;
   readonly defaults: Readonly<Record<DefaultKind, boolean>>;
-  /** Whose roles hold for clients without a user name. */
+  /** The group whose roles apply to clients without a user name. */
   readonly anonymousGroup: string | null;
 }
 
-/** Sizes that a book stays within: it is written as a whole at each change. */
+/** Size limits of a Book, which is rewritten in full on every change. */
 export const MOST_NAMES = 50_000;
 export const MOST_RIGHTS = 10_000;
 export const LONGEST_NAME = 512;
@@ -79,7 +79,7 @@ export const EMPTY_BOOK: Book = {
   anonymousGroup: null,
 };
 
-/** What is wrong with the name of an account, group or role; null = nothing. */
+/** Validates an account, group or role name. Returns an error message, or null if valid. */
 export function wrongName(name: string): string | null {
   if (name === '' || name.length > LONGEST_NAME) return `a name must have 1 to ${LONGEST_NAME} characters`;
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
@@ -88,7 +88,7 @@ export function wrongName(name: string): string | null {
     : null;
 }
 
-/** Highest priority first; equal ones stay in their order. */
+/** Stable sort, highest priority first. */
 export function byPriority<T extends { readonly priority: number }>(list: readonly T[]): T[] {
   return [...list].sort((a, b) => b.priority - a.priority);
 }
@@ -104,13 +104,13 @@ export function objectOf(value: unknown): JsonRecord | null {
   return typeof value === 'object' && value !== null && !Array.isArray(value) ? (value as JsonRecord) : null;
 }
 
-/** A whole number, `fallback` where there is none, null where it is something else. */
+/** Returns the priority, `fallback` if it is missing, or null if it is not an integer. */
 export function priorityOf({ priority }: JsonRecord, fallback: number): number | null {
   if (priority === undefined) return fallback;
   return typeof priority === 'number' && Number.isSafeInteger(priority) ? priority : null;
 }
 
-/** An ACL entry, or what is wrong with it in mosquitto's words. */
+/** Returns an ACL entry, or mosquitto's error message. */
 export function readRight(json: JsonRecord): Right | string {
   const { acltype, topic, allow = false } = json;
   if (typeof acltype !== 'string') return 'Invalid/missing acltype';
@@ -132,12 +132,12 @@ function isFilter(topic: string): boolean {
   );
 }
 
-/** `null` and empty values left out, as mosquitto does. */
+/** Omits null and undefined values, as mosquitto does. */
 export function trimmed(json: JsonRecord): JsonRecord {
   return Object.fromEntries(Object.entries(json).filter(([, value]) => value !== null && value !== undefined));
 }
 
-/** As commands and the file show it; a priority of -1 is none. */
+/** The JSON form used in commands and the file; a priority of -1 is omitted. */
 export function shownUse(key: string, { name, priority }: Use): JsonRecord {
   return priority === -1 ? { [key]: name } : { [key]: name, priority };
 }

@@ -1,6 +1,6 @@
-// The file of users, groups and roles that are managed at run time: the JSON of mosquitto's dynamic security. Used by
-// auth/accounts/ and by config/mosquitto/dynsec.ts, which takes such a file over. Pure. Sources: files of mosquitto
-// 2.0.11 and 2.1. Nothing in an error ever shows a hash.
+// Reads and writes users, groups and roles in mosquitto's dynamic security JSON format. Used by auth/accounts/ and by
+// config/mosquitto/dynsec.ts, which imports such a file. Pure. Sources: files of mosquitto 2.0.11 and 2.1. Errors never
+// include a hash.
 import {
   type Account,
   type AccountRole,
@@ -28,7 +28,7 @@ import {
 } from './accounts.ts';
 import { parseHash } from './passwordhash.ts';
 
-/** Where and what; the message never holds a value that may be secret. */
+/** An error with its location; the message never contains a value that may be secret. */
 export class BookError extends Error {
   readonly pointer: string;
 
@@ -40,11 +40,11 @@ export class BookError extends Error {
 
 export interface ReadBook {
   readonly book: Book;
-  /** What was left out, because it names something that is not there. */
+  /** Skipped entries: dangling references and duplicate ACLs. */
   readonly warnings: readonly string[];
 }
 
-/** Reads a dynamic-security.json. Throws BookError for whatever would not mean what it says. */
+/** Parses a dynamic-security.json. Throws BookError for anything that cannot be applied as written. */
 export function parseBook(text: string): ReadBook {
   let root: unknown;
   try {
@@ -170,7 +170,7 @@ class Reader {
   }
 }
 
-/** The objects of a list, with their places. */
+/** The objects in a list, with their JSON pointers. */
 function entries(json: JsonRecord, pointer: string, at = ''): [JsonRecord, string][] {
   const list = json[pointer.slice(1)];
   if (list === undefined) return [];
@@ -204,7 +204,7 @@ function described(json: JsonRecord, at: string): Described {
   return { textName: text('textname', 'textName'), textDescription: text('textdescription', 'textDescription') };
 }
 
-/** The iterations of mosquitto 2.0 where its file does not say. */
+/** mosquitto 2.0's default iteration count. */
 const ITERATIONS = 101;
 
 function readHash(json: JsonRecord, at: string): Account['hash'] {
@@ -217,10 +217,10 @@ function readHash(json: JsonRecord, at: string): Account['hash'] {
   return { text, parsed };
 }
 
-/** The text of an account, kept for as long as it stays the same. */
+/** Cache of serialized accounts and roles. */
 type Texts = WeakMap<object, string>;
 
-/** The file's text, one entry a line. `texts` keeps that of entries that have not changed. */
+/** Serializes the file, one entry per line. `texts` caches unchanged entries. */
 export function bookText(book: Book, texts: Texts): string {
   const line = (value: object, show: () => JsonRecord): string => {
     let text = texts.get(value);
@@ -247,7 +247,7 @@ export function bookText(book: Book, texts: Texts): string {
   return `{\n  ${parts.join(',\n  ')}\n}\n`;
 }
 
-/** mosquitto 2.0 reads PBKDF2 in parts only. */
+/** mosquitto 2.0 reads PBKDF2 hashes only as separate fields. */
 function hashJson(hash: Account['hash']): JsonRecord {
   if (hash === null) return {};
   const { text, parsed } = hash;

@@ -1,14 +1,14 @@
-// Text from outside where it is only remembered or shown: cut to a length, and never a view into the long text it came
-// from. Used by tables of failures, contests, the log tail and the event stream, so that names of 64 KB cost what short
-// ones do.
+// Truncates untrusted text that is only stored or displayed. The result never references the long original string. Used
+// by failure tables, client id contests, the log tail and the event stream, so that 64 KB names cost no more than short
+// ones.
 import { createHash } from 'node:crypto';
 
-/** Longest text that stands for itself as a key. */
+/** Longest text used as a key without hashing. */
 const KEY_CHARACTERS = 64;
 
 /**
- * A copy with memory of its own. V8 keeps the whole parent alive for a slice of 13 characters or more, so a slice that
- * outlives its parent needs this. O(n).
+ * Returns an independent copy. In V8, a slice of 13 characters or more keeps its whole parent string alive, so use this
+ * for slices that outlive their parent. O(n).
  */
 export function ownText(text: string): string {
   return text.length < 13 ? text : Buffer.from(text).toString();
@@ -20,8 +20,8 @@ export function brief(text: string, most: number): string {
 }
 
 /**
- * A key of bounded length for text of any: long text is hashed. No name holds U+0000, so a hash never equals a short
- * key.
+ * Returns a key of bounded length: long text is hashed. Names never contain U+0000, so a hash cannot collide with a
+ * short key.
  */
 export function boundedKey(text: string): string {
   return text.length <= KEY_CHARACTERS ? text : `\0${createHash('sha256').update(text).digest('base64')}`;

@@ -1,8 +1,8 @@
-// The URL of an MQTT broker: the one grammar for configuration, REST and dialling. Called by config/build/bridges.ts,
+// Parses MQTT broker URLs for configuration, REST and dialling. Called by config/build/bridges.ts,
 // bridge/mqtt/connect.ts.
 //   mqtt-tcp:// mqtt:// tls+mqtt-tcp:// mqtts:// mqtt-quic://  host[:port][/]       ws:// wss://  host[:port][/path]
-// A host is a name, an IPv4 address, or an IPv6 address in brackets, with a zone except for ws and wss. Pure.
-// Sources: NanoMQ's names of the schemes; RFC 3986 section 3.2; RFC 6874 for zones.
+// A host is a name, an IPv4 address, or a bracketed IPv6 address (zones are allowed except for ws and wss). Pure.
+// Sources: NanoMQ's scheme names; RFC 3986 section 3.2; RFC 6874 for zones.
 import { isIPv6 } from 'node:net';
 
 export interface BrokerUrl {
@@ -12,7 +12,7 @@ export interface BrokerUrl {
   readonly port: number;
 }
 
-/** Every name of a scheme, and the port where none is written. */
+/** Transport and default port of each scheme. */
 const SCHEMES: ReadonlyMap<string, readonly [BrokerUrl['kind'], number]> = new Map([
   ['mqtt-tcp', ['tcp', 1883]],
   ['mqtt', ['tcp', 1883]],
@@ -25,7 +25,7 @@ const SCHEMES: ReadonlyMap<string, readonly [BrokerUrl['kind'], number]> = new M
 
 const PLACE = /^(?:\[([^\s[\]]{2,60})\]|([^\s:/?#[\]@%\\*]{1,253}))(?::(\d{1,9}))?(\/\S{0,1000})?$/;
 
-/** Takes a broker's URL apart; a text says what is wrong with it. */
+/** Parses a broker URL; returns an error message if it is invalid. */
 export function parseBrokerUrl(url: string): BrokerUrl | string {
   const cut = url.indexOf('://');
   const scheme = SCHEMES.get(url.slice(0, Math.max(0, cut)));

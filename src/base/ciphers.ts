@@ -1,11 +1,7 @@
-// The cipher suites that servers of the gateway take unless the configuration names others: a key exchange of its own
-// for every connection and authenticated encryption only. No RSA key exchange, no CBC. Used by
-// transport/certificate.ts. Sources: RFC 9325 sections 4.1 and 4.2, RFC 8446 appendix B.4.
+// Default cipher suites of the gateway's servers. Ephemeral key exchange and authenticated encryption only: no RSA key
+// exchange, no CBC. Used by transport/certificate.ts. Sources: RFC 9325 sections 4.1 and 4.2, RFC 8446 appendix B.4.
 
-/**
- * In the notation of OpenSSL, strongest habits of embedded clients included: ChaCha20 for those without AES in
- * hardware.
- */
+/** In OpenSSL notation. Includes ChaCha20 for embedded clients without hardware AES. */
 export const SERVER_CIPHERS: string = [
   'TLS_AES_256_GCM_SHA384',
   'TLS_CHACHA20_POLY1305_SHA256',
@@ -19,8 +15,8 @@ export const SERVER_CIPHERS: string = [
 ].join(':');
 
 /**
- * Those for pre-shared keys (RFC 4279, 5487, 5489; RFC 8446 section 2.2), forward secrecy first. Small devices know
- * only the last ones. Keys of TLS 1.3 go with SHA-256.
+ * Suites for pre-shared keys (RFC 4279, 5487, 5489; RFC 8446 section 2.2), forward secrecy first. Small devices support
+ * only the last ones. TLS 1.3 keys use SHA-256.
  */
 export const PSK_CIPHERS: string = [
   'TLS_AES_128_GCM_SHA256',

@@ -1,5 +1,5 @@
-// Time as a dependency, so that tests own it (test/harness/clock.ts has the fake one).
-// Called by every stage that waits or stamps. Timers never keep the process alive.
+// An injectable clock, so that tests control time. The fake one is in test/harness/clock.ts. Called by every stage that
+// needs timers or timestamps. Timers never keep the process alive.
 import { readFileSync } from 'node:fs';
 import { uptime } from 'node:os';
 
@@ -9,7 +9,7 @@ export interface Timer {
 
 /** One boot of a machine. */
 export interface Boot {
-  /** null where the system gives none. */
+  /** null if the system provides none. */
   readonly id: string | null;
   /** Suspended time included. */
   readonly uptimeMs: number;
@@ -21,29 +21,28 @@ export interface Clock {
   /** Monotonic milliseconds; only differences mean anything. */
   mono(): number;
   /**
-   * Milliseconds since the epoch as the wall clock told it once, going on evenly whatever it tells later: what expires
-   * is measured with it. With a store it goes on over restarts (store/time.ts), and is then not the wall clock's time
-   * at all.
+   * Epoch milliseconds, read from the wall clock once and monotonic from then on; used for expiry. With a store it
+   * continues across restarts (store/time.ts) and may then be unrelated to the wall clock.
    */
   steady(): number;
-  /** The boot of this machine. Reads files. */
+  /** The machine's current boot. Reads files. */
   boot(): Boot;
-  /** Calls `fn` once after `delayMs` (any size: longer than setTimeout can count is cut into pieces). */
+  /** Calls `fn` once after `delayMs`, which may exceed setTimeout's maximum. */
   after(delayMs: number, fn: () => void): Timer;
   /** Calls `fn` every `periodMs` until cancelled. */
   every(periodMs: number, fn: () => void): Timer;
 }
 
-/** setTimeout counts in a signed 32-bit number of milliseconds. */
+/** setTimeout's delay is a signed 32-bit integer. */
 const LONGEST_MS = 0x7fffffff;
 
 /**
- * A timer that fires later than this was held up with the whole loop: by a long task, SIGSTOP, a suspended machine.
- * What has come over sockets meanwhile is read first, so that nothing is taken for silent whose bytes are waiting.
+ * A timer this late means the event loop stalled (long task, SIGSTOP, suspended machine). Pending socket input is then
+ * read first, so that a peer with unread data does not time out.
  */
 const LATE_MS = 100;
 
-/** Calls `fn` at once, or behind what is waiting to be read when the loop is late. */
+/** Calls `fn` immediately or, if the event loop is late, after pending input has been read. */
 class Punctual {
   private immediate: NodeJS.Immediate | null = null;
   private readonly fn: () => void;
@@ -117,8 +116,8 @@ function repeat(periodMs: number, fn: () => void): Timer {
 }
 
 /**
- * Finds out whether the loop was away for so long that the silence of others proves nothing. Asked once a period by
- * whoever judges silence: the engines of broker/.
+ * Detects event loop stalls long enough to make idle timeouts unreliable. The engines in broker/ call it once per
+ * period.
  */
 export class Absence {
   private readonly periodMs: number;
@@ -129,7 +128,7 @@ export class Absence {
     this.lastMs = nowMs;
   }
 
-  /** Whether the last period was longer than twice its length. */
+  /** Whether more than two periods have passed since the last call. */
   over(nowMs: number): boolean {
     const wasAway = nowMs - this.lastMs > 2 * this.periodMs;
     this.lastMs = nowMs;
@@ -165,7 +164,7 @@ function systemBoot(): Boot {
 }
 
 /**
- * A clock whose steady time can be set once, at the start, to go on where an earlier process stopped. Used by
+ * A clock whose steady time is set once at startup, to continue where the previous process stopped. Used by
  * gateway/gateway.ts.
  */
 export class ResumedClock implements Clock {
@@ -208,14 +207,14 @@ export class ResumedClock implements Clock {
 export const systemClock: Clock = {
   now: () => Date.now(),
   mono: () => performance.now(),
-  // Whole milliseconds, as the wall clock gives: they are stored.
+  // Whole milliseconds, like the wall clock, because the values are persisted.
   steady: () => Math.floor(performance.timeOrigin + performance.now()),
   boot: systemBoot,
   after: (delayMs, fn) => new LongTimer(delayMs, fn),
   every: repeat,
 };
 
-/** Processor milliseconds that this process has used. */
+/** CPU time used by this process, in milliseconds. */
 export function processCpuMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1000;

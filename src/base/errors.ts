@@ -1,6 +1,6 @@
-// The one table of failures: a stable code, the exit code a command ends with, the text a person reads.
-// Called by every stage. Expected outcomes (refused, dropped, queued) are return values, never these.
-// Wire errors are ProtocolError: they carry the MQTT 5.0 reason code (section 2.4) and nothing else decides it.
+// The table of errors: stable code, exit code and message. Called by every stage. Expected outcomes (refused, dropped,
+// queued) are return values, never errors. Wire errors are ProtocolError, which alone determines the MQTT 5.0 reason
+// code (section 2.4).
 
 interface ErrorRow {
   readonly text: string;
@@ -29,7 +29,7 @@ export const ERRORS = {
 
 export type ErrorCode = keyof typeof ERRORS;
 
-/** A failure with a code from ERRORS; `detail` says what exactly, `cause` keeps the error below it. */
+/** An error with a code from ERRORS; `detail` gives the specifics, `cause` the underlying error. */
 export class GatewayError extends Error {
   readonly code: ErrorCode;
 
@@ -44,7 +44,7 @@ export class GatewayError extends Error {
   }
 }
 
-/** A peer broke its protocol. `reasonCode` is the MQTT 5.0 reason code to answer with; older versions just close. */
+/** A protocol violation by a peer. `reasonCode` is the MQTT 5.0 code to send; older versions just close. */
 export class ProtocolError extends Error {
   readonly reasonCode: number;
 
@@ -55,15 +55,15 @@ export class ProtocolError extends Error {
   }
 }
 
-/** What OpenSSL writes: library, function and reason between colons, then the place in its source. */
+/** OpenSSL's error format: colon-separated library, function and reason, then the source location. */
 const OPENSSL = /:error:[0-9A-F]{8}:[^:]{0,80}:[^:]{0,80}:([^:]{1,160})/;
 /** Newer Node.js appends advice about its own flags to certificate errors; here the remedy is a CA file. */
 const SYSTEM_CA_HINT = '; if the root CA is installed locally';
 
-/** The message of anything that was thrown, for logs and answers. */
+/** The message of any thrown value, for logs and responses. */
 export function errorText(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  // A host with several addresses of which none answers: Node.js gives one error each, and no message for all.
+  // When all addresses of a host fail, Node.js reports one error per address and no overall message.
   if (error instanceof AggregateError && error.message === '' && error.errors.length > 0)
     return errorText(error.errors[0]);
   const reason = OPENSSL.exec(error.message)?.[1];

@@ -1,9 +1,9 @@
-// Answers that leave in the order in which their requests came, each when what it waits for is settled. Used by
-// session/acks.ts and bridge/mqtt/acks.ts. Knows no packet: the user says what an entry is and how it leaves.
+// Releases responses in request order, each once it has settled. Used by session/acks.ts and bridge/mqtt/acks.ts.
+// Independent of packets: the caller defines the entries and how they are sent.
 import { Fifo } from './queue.ts';
 
 export interface Settled {
-  /** What the entry waits for has come. Changed by settle() alone. */
+  /** The entry is ready. Only settle() changes this. */
   settled: boolean;
 }
 
@@ -24,7 +24,7 @@ export class InOrder<T extends Settled> {
     this.waiting.push(entry);
   }
 
-  /** Marks it, and lets go of all that wait for nothing any more. */
+  /** Marks the entry as settled and releases all settled entries at the head of the queue. */
   settle(entry: T): void {
     entry.settled = true;
     for (let first = this.waiting.peek(); first?.settled === true; first = this.waiting.peek()) {
@@ -33,7 +33,7 @@ export class InOrder<T extends Settled> {
     }
   }
 
-  /** Forgets all that waits. */
+  /** Discards all pending entries. */
   clear(): void {
     this.waiting.clear();
   }

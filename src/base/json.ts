@@ -1,17 +1,17 @@
-// JSON with exact integers: numbers that a double cannot hold become bigint when they fit 64 bits, and are written as
-// they were. Used by rules/ and mqtt/template.ts. Bounded by the length of its input (JSON.parse does the work).
-// Source: RFC 8259 (6. Numbers: interoperability ends at 2^53).
+// JSON with exact integers. Integers too large for a double become bigint if they fit in 64 bits, and are written back
+// unchanged. Used by rules/ and mqtt/template.ts. Cost is bounded by input length (JSON.parse does the work). Source:
+// RFC 8259 (6. Numbers: interoperability ends at 2^53).
 import { randomUUID } from 'node:crypto';
 
-/** Integers of this many digits may be past 2^53. */
+/** Integers with this many digits may exceed 2^53. */
 const LONG = /(?<![0-9])[0-9]{16}/;
 const LONG_INTEGER = /^-?[0-9]{16,20}$/;
-/** Strings and numbers of a text that is known to be JSON: tokens end where they should, so this is linear. */
+/** Matches strings and numbers. Linear on valid JSON, where every token is terminated. */
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?[0-9]+(?:\.[0-9]+)?(?:[eE][+-]?[0-9]+)?/g;
 const MOST = 2n ** 64n;
 const LEAST = -(2n ** 63n);
 
-/** Digits of an integer that may be past 2^53. */
+/** Digit count at which an integer may exceed 2^53. */
 const LONG_DIGITS = 16;
 
 /** Values of a stranger's JSON that are read unless configured otherwise: the costliest take a microsecond each. */
@@ -39,7 +39,7 @@ export function withCommas(parts: readonly string[]): string {
   return parts.length === 0 ? '' : parts.reduce((all, part) => `${all},${part}`);
 }
 
-/** Whether so many digits stand in a row in a JSON text's UTF-8 bytes: for short texts quicker than a pattern. */
+/** Whether UTF-8 JSON contains LONG_DIGITS consecutive digits. Faster than a regex on short input. */
 export function mayHoldLongInteger(bytes: Uint8Array): boolean {
   let run = 0;
   for (let i = 0; i < bytes.length; i++) {
@@ -51,8 +51,8 @@ export function mayHoldLongInteger(bytes: Uint8Array): boolean {
 }
 
 /**
- * The value of a JSON text, or undefined where it is none. Duplicate keys: the last one, as in JSON.parse.
- * @param long false where it is known that no long integer is in it
+ * Parses JSON; returns undefined if it is invalid. The last duplicate key wins, as in JSON.parse.
+ * @param long false if the text is known to contain no long integer
  */
 export function parseJson(text: string, long = true): unknown {
   try {
@@ -62,10 +62,7 @@ export function parseJson(text: string, long = true): unknown {
   }
 }
 
-/**
- * Long integers go through JSON.parse as strings with a mark that nobody can have written. Throws where the text is no
- * JSON.
- */
+/** Passes long integers through JSON.parse as strings with an unguessable marker. Throws on invalid JSON. */
 function parseExact(text: string): unknown {
   const plain = JSON.parse(text) as unknown;
   const mark = randomUUID();
@@ -83,7 +80,7 @@ function parseExact(text: string): unknown {
   }) as unknown;
 }
 
-/** The JSON text of a value that parseJson() gave or that is made of such; throws for what has no JSON form. */
+/** Serializes a value from parseJson(), or one built from such values. Throws if it has no JSON form. */
 export function writeJson(value: unknown): string {
   switch (typeof value) {
     case 'string':
@@ -101,10 +98,10 @@ export function writeJson(value: unknown): string {
   }
 }
 
-/** Texts up to this length are looked at character by character. */
+/** Strings up to this length are scanned character by character. */
 const SHORT_TEXT = 64;
 
-/** A text in quotes: short plain ones without the detour through JSON.stringify. */
+/** Quotes a string; short ones that need no escaping bypass JSON.stringify. */
 function quote(text: string): string {
   if (text.length > SHORT_TEXT) return JSON.stringify(text);
   for (let i = 0; i < text.length; i++) {
@@ -120,7 +117,7 @@ function writeObject(value: object): string {
   if (value instanceof Date) return JSON.stringify(value.toISOString());
   if (value instanceof Map)
     return `{${[...value].map(([key, item]) => `${JSON.stringify(String(key))}:${writeJson(item)}`).join(',')}}`;
-  // Numbers and durations of an expression language bring a value of their own; a field of that name is no function.
+  // Expression numbers and durations override valueOf(); a data field of that name is not a function.
   if (typeof value.valueOf === 'function' && value.valueOf !== Object.prototype.valueOf) {
     const plain: unknown = value.valueOf();
     return typeof plain === 'bigint' ? String(plain) : JSON.stringify(String(value));
@@ -128,7 +125,7 @@ function writeObject(value: object): string {
   return `{${withCommas(Object.entries(value).map(([key, item]) => `${quote(key)}:${writeJson(item)}`))}}`;
 }
 
-/** The value below `path`, which names own fields and array positions; undefined where there is none. */
+/** The value at `path` (own properties and array indexes), or undefined. */
 export function jsonAt(value: unknown, path: readonly string[]): unknown {
   let at = value;
   for (const name of path) {
@@ -139,8 +136,8 @@ export function jsonAt(value: unknown, path: readonly string[]): unknown {
 }
 
 /**
- * What JSON leaves as it is and terminals or viewers do not: DEL and C1, line separators, bidirectional and zero-width
- * controls.
+ * Characters that JSON does not escape but terminals or viewers interpret: DEL and C1, line separators, bidirectional
+ * and zero-width controls.
  */
 const ODD = /[\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
 

@@ -1,9 +1,8 @@
-// What everything costs that peers make the gateway keep: one place that counts it, by kind, and one set of weights for
-// what V8 and Node hold beside the bytes themselves. Each stage adds and takes back where it keeps something, never for
-// what only passes through. Its bounds are asked where something is refused, the sums are shown as a metric. Weights
-// are of heap snapshots (Node.js 20, 64 bit).
+// Central accounting of the memory that peers make the gateway hold, by kind. Includes weights for V8 and Node
+// overhead. Each stage accounts for data it keeps, never for data that only passes through. The limits decide refusals;
+// the totals are exposed as a metric. Weights come from heap snapshots (Node.js 20, 64 bit).
 
-/** What is counted. */
+/** Accounting categories. */
 export const KINDS = [
   'sessions',
   'subscriptions',
@@ -30,34 +29,34 @@ const SMALL_ENTRIES = 4;
 /** An entry of a Map that has grown: slots are doubled, so half are empty at worst. */
 export const ENTRY_BYTES = 40;
 
-/** What the entry with this index, from 0, costs beside the Map. */
+/** Cost of the entry at this zero-based index, on top of MAP_BYTES. */
 export function entryBytes(index: number): number {
   return index < SMALL_ENTRIES ? 0 : ENTRY_BYTES;
 }
 
-/** An object with as many fields as most records have. */
+/** An object with a typical number of fields. */
 export const OBJECT_BYTES = 96;
-/** A Buffer that has memory of its own, beside that memory. */
+/** Overhead of a Buffer that owns its memory. */
 export const BUFFER_BYTES = 200;
 
-/** Shorter texts are not looked at: what a wide character would add is less than their header. */
+/** Shorter strings are not scanned for wide characters, which would add little. */
 const LOOKED_AT_CHARACTERS = 64;
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: the range of one-byte strings
 const WIDE = /[^\u0000-\u00ff]/;
 
-/** Memory of a string: V8 keeps one byte a character, two where any is beyond U+00FF. O(n) for long ones. */
+/** Memory of a string: one byte per character, two if any is above U+00FF. O(n) for long strings. */
 export function textBytes(text: string): number {
   const { length } = text;
-  // V8 has all strings of one character.
+  // V8 shares single-character strings.
   if (length < 2) return 0;
   if (length <= LOOKED_AT_CHARACTERS) return 24 + length;
   return 24 + (WIDE.test(text) ? 2 * length : length);
 }
 
 /**
- * Memory that a topic or filter takes in a tree at most: all its levels are new. O(length). @param nodeBytes of one
- * node
+ * Worst-case memory of a topic or filter in a tree, when all its levels are new. O(length).
+ * @param nodeBytes size of one node
  */
 export function pathBytes(path: string, nodeBytes: number): number {
   let levels = 1;
@@ -65,10 +64,10 @@ export function pathBytes(path: string, nodeBytes: number): number {
   return levels * (nodeBytes + MAP_BYTES + 24) + path.length;
 }
 
-/** What stays when its connection ends. */
+/** State that outlives its connection. */
 export type Kept = 'sessions' | 'subscriptions' | 'retained';
 
-/** The part of the bound for what is kept that one kind may take, so that none shuts the others out. */
+/** The fraction of keptLimit each kind may use, so that none starves the others. */
 const SHARES: Readonly<Record<Kept, number>> = { sessions: 1, subscriptions: 1 / 2, retained: 1 / 2 };
 /** Subscriptions and retained messages together: the rest is left to sessions. */
 const TREES_SHARE = 3 / 4;
@@ -83,19 +82,19 @@ function newAccounts(): Record<Kind, LedgerAccount> {
 }
 
 export class Ledger {
-  /** Bytes that may be kept; 0 = no limit. */
+  /** Byte limit for the Kept kinds; 0 = no limit. */
   keptLimit = 0;
-  /** Bytes of everything; 0 = no limit. Each kind has a bound of its own; this one is for all of them at once. */
+  /** Byte limit for all kinds together, on top of each kind's own limit; 0 = no limit. */
   totalLimit = 0;
   readonly accounts: Readonly<Record<Kind, LedgerAccount>> = newAccounts();
   private readonly sources: { readonly kind: Kind; readonly read: () => number }[] = [];
 
-  /** Something is kept, or, with a negative number, kept no longer. */
+  /** Records an allocation; a negative number records a release. */
   add(kind: Kind, bytes: number): void {
     this.accounts[kind].bytes += bytes;
   }
 
-  /** A stage that counts by itself, because it is asked more often than it changes. */
+  /** Registers a stage that keeps its own count, because it is read more often than it changes. */
   watch(kind: Kind, read: () => number): void {
     this.sources.push({ kind, read });
   }
@@ -117,7 +116,7 @@ export class Ledger {
     return trees + this.of('sessions') + bytes <= limit;
   }
 
-  /** Whether everything together leaves no room for `bytes` more. */
+  /** Whether adding `bytes` would exceed totalLimit. */
   isFull(bytes: number): boolean {
     return this.totalLimit > 0 && this.total + bytes > this.totalLimit;
   }

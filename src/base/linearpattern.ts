@@ -1,7 +1,6 @@
-// A pattern of the linear engine that is also bounded in time: a text for which it could take more than about 50 ms is
-// not read at all. Made by config/pattern.ts; callers that run it on the text of a stranger treat TextTooLong as a
-// refusal. The engine takes a step for each character and each state that it is in; the most states are counted from
-// the pattern.
+// A linear-engine regex with bounded run time. Input that could take more than about 50 ms is rejected up front. Made
+// by config/pattern.ts; callers that match untrusted text treat TextTooLong as a refusal. The engine takes one step per
+// character and active state; the number of states is estimated from the pattern.
 
 /** At 50 to 90 ns each (Node.js 20, x64). */
 const MOST_STEPS = 500_000;
@@ -27,7 +26,7 @@ export class StepBudget {
   }
 }
 
-/** The text is too long for the pattern: whether it fits is not known. */
+/** The text is too long for the pattern, so it is unknown whether it matches. */
 export class TextTooLong extends Error {
   constructor(characters: number, most: number) {
     super(`a text of ${characters} characters exceeds the limit of its pattern, ${most}`);
@@ -36,13 +35,13 @@ export class TextTooLong extends Error {
 }
 
 export class LinearPattern extends RegExp {
-  /** Characters that it reads. */
+  /** Maximum input length in characters. */
   readonly most: number;
   /** Takes the place of `most`. */
   budget: StepBudget | null = null;
   private readonly states: number;
 
-  /** @param states that the pattern may be in at once, statesOf() */
+  /** @param states number of simultaneously active states, from statesOf() */
   constructor(source: string, states: number) {
     super(source, 'l');
     this.states = states;
@@ -79,7 +78,7 @@ export function statesOf(source: string): number {
   const tokens: string[] = source.match(TOKEN) ?? [];
   const ranges = tokens.map(rangesOf);
   let fixed = 0;
-  // An alternative of the whole pattern may lack the ^ that another has.
+  // With alternation, the leading ^ may not apply to every branch.
   if (tokens[0] === '^' && !tokens.includes('|')) {
     const repeated = tokens.findIndex((token) => '*+?'.includes(token));
     const group = tokens.findIndex((token) => token.startsWith('('));

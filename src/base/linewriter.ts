@@ -1,22 +1,19 @@
-// Writes lines to a descriptor without ever waiting for it: one write at a time, what comes meanwhile goes with the
-// next one. Called by logger.ts. A descriptor that fails or does not take anything loses lines and says so once; it
-// never stops the process, not even when everything has to be out at once (flush): a full disk is no reason to hang.
-// Source: write(2) on EAGAIN and partial writes.
+// Writes lines to a file descriptor without blocking. One write is in flight at a time; lines that arrive meanwhile
+// form the next. Called by logger.ts. If the descriptor fails or stalls, lines are dropped and this is reported once. A
+// full disk never hangs the process, even in flush(). Source: write(2) on EAGAIN and partial writes.
 import { closeSync, write, writeSync } from 'node:fs';
 import { errorText } from './errors.ts';
 
-/** A pipe that is full is asked again after so long. */
+/** Retry delay for a full pipe. */
 const AGAIN_MS = 50;
-/**
- * A flush gives up after so many tries of AGAIN_MS: a reader that takes nothing for a second does not read any more.
- */
+/** A flush gives up after this many retries: a reader that stalls for a second is considered dead. */
 const MOST_TRIES = 20;
 
 function isBusy(error: unknown): boolean {
   return error instanceof Error && 'code' in error && (error.code === 'EAGAIN' || error.code === 'EBUSY');
 }
 
-/** Blocks this thread; only for flush, when the process is about to end or a file to change. */
+/** Blocks the thread. Only for flush(), before exiting or switching files. */
 function sleep(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
@@ -24,15 +21,15 @@ function sleep(ms: number): void {
 export class LineWriter {
   private readonly fd: number;
   private readonly mostChars: number;
-  /** Told the first of a run of failures; the next one after a success in between. */
+  /** Called for the first of consecutive failures. */
   private readonly report: (text: string) => void;
   private lines: string[] = [];
-  /** Characters of lines that are not written yet, those under way among them. */
+  /** Characters not yet written, including those in flight. */
   private waitingChars = 0;
   private state: 'idle' | 'writing' | 'ending' | 'closed' = 'idle';
   private failing = false;
 
-  /** @param mostChars what may wait; lines beyond that are lost */
+  /** @param mostChars limit on pending characters; further lines are dropped */
   constructor(fd: number, mostChars: number, report: (text: string) => void) {
     this.fd = fd;
     this.mostChars = mostChars;
@@ -51,8 +48,8 @@ export class LineWriter {
   }
 
   /**
-   * Writes what waits before it returns, or loses it: takes at most about a second. What is under way is not waited
-   * for.
+   * Writes pending lines synchronously; drops them after about a second without progress. Does not wait for a write in
+   * flight.
    */
   flush(): void {
     const { bytes, chars } = this.take();
@@ -75,7 +72,7 @@ export class LineWriter {
     if (at < bytes.length) this.fail('too slow, lines are lost');
   }
 
-  /** Flushes, and closes the descriptor when nothing is under way any more. */
+  /** Flushes, then closes the descriptor once no write is in flight. */
   end(): void {
     this.flush();
     if (this.state === 'writing') this.state = 'ending';

@@ -1,18 +1,16 @@
-// The seam to logging: level, stable id, fields. Stages get a Log; only the outermost layer knows pino.
-// Logged at seams and on state changes, never per message.
+// The logging interface: level, stable id, fields. Stages get a Log; only the outermost layer depends on pino. Log at
+// seams and on state changes, never per message.
 import type { MsgId } from './messages.ts';
 
 export type Level = 'trace' | 'debug' | 'info' | 'warn' | 'error' | 'fatal';
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** Writes one line. Fields must hold no payload and no secret; text from outside is escaped by the writer. */
+/** Writes one line. Fields must not contain payloads or secrets; the writer escapes untrusted text. */
 export type Log = (level: Level, id: MsgId, fields?: Fields) => void;
 
 export const nullLog: Log = () => {};
 
-/**
- * At most one call per `periodMs` goes through; the next one that does carries how many were held back as `suppressed`.
- */
+/** Logs at most one line per `periodMs`; the next line reports the number skipped as `suppressed`. */
 export function limitLog(log: Log, mono: () => number, periodMs: number): Log {
   let nextMs = 0;
   let suppressed = 0;
@@ -28,13 +26,13 @@ export function limitLog(log: Log, mono: () => number, periodMs: number): Log {
   };
 }
 
-/** Lines of one id in a window that are written; further ones are counted. */
+/** Lines written per id and window; the rest are only counted. */
 const LINES = 100;
 const WINDOW_MS = 10_000;
 
 /**
- * A log in which lines of the given ids come `LINES` in ten seconds at most, each id by itself: what any stranger can
- * cause must not fill a disk. That lines are left out is told once a window, and their number with the next line.
+ * Limits each of the given ids to `LINES` lines per ten seconds, so that unauthenticated peers cannot fill the disk.
+ * Suppression is logged once per window; the next line carries the count.
  */
 export function budgetLog(log: Log, mono: () => number, ids: ReadonlySet<MsgId>): Log {
   const windows = new Map<MsgId, { untilMs: number; lines: number; suppressed: number }>();

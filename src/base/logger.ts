@@ -1,7 +1,7 @@
-// The Log of a running gateway, on pino: one JSON line a call, or the same in colour for a person at a terminal. Made
-// by cli/ at start-up; every other stage sees only the Log of log.ts. Lines leave in the background and are flushed at
-// exit. Whatever came from outside stands in the fields: it is bounded, and no control character of it reaches the
-// output as such. Source: ECMA-48 (C0, C1), Unicode TR 9 (bidirectional controls).
+// The pino-based Log: one JSON line per call, or coloured output on a terminal. Made by cli/ at start-up; other stages
+// see only the Log of log.ts. Lines are written asynchronously and flushed at exit. Untrusted data appears only in
+// fields, where it is truncated and its control characters are escaped. Source: ECMA-48 (C0, C1), Unicode TR 9
+// (bidirectional controls).
 import { existsSync, fstatSync, mkdirSync, openSync, renameSync } from 'node:fs';
 import path from 'node:path';
 import pino from 'pino';
@@ -19,50 +19,50 @@ export interface LoggerOptions {
   readonly console: boolean;
   /** Path of the log file, or null. */
   readonly file: string | null;
-  /** A file that reaches this many bytes becomes <file>.1, that one <file>.2 and so on; 0 = never. */
+  /** Size at which the file is rotated to <file>.1, then <file>.2 and so on; 0 = never. */
   readonly rotateBytes: number;
   /** How many old files are kept. */
   readonly rotateCount: number;
   /** Wall-clock milliseconds, for tests. */
   readonly now?: () => number;
-  /** Where console lines go: the file descriptor of standard output unless a test says otherwise. */
+  /** File descriptor for console output: stdout unless a test overrides it. */
   readonly consoleFd?: number;
-  /** Whether the console is a terminal: what `auto` means. */
+  /** Whether the console is a terminal; decides the `auto` format. */
   readonly tty: boolean;
-  /** Whether pretty lines have colours; absent: on a terminal. */
+  /** Whether pretty output is coloured; defaults to `tty`. */
   readonly colours?: boolean;
-  /** Told once for each run of failures to write (disk full, file gone). */
+  /** Called once per series of write failures (disk full, file gone). */
   readonly onError: (text: string) => void;
 }
 
 export interface Logger {
   readonly log: Log;
   setLevel(level: Level): void;
-  /** Opens the log file anew, after somebody has moved it away (SIGHUP). */
+  /** Reopens the log file after external rotation (SIGHUP). */
   reopen(): void;
-  /** Writes what is still waiting, before the process ends. Never throws. */
+  /** Writes pending lines before the process exits. Never throws. */
   flush(): void;
 }
 
 const RANK: Readonly<Record<Level, number>> = { trace: 10, debug: 20, info: 30, warn: 40, error: 50, fatal: 60 };
 
-/** Names of the line itself; a field of that name gets an underscore behind it. */
+/** Reserved keys; a field with such a name gets a trailing underscore. */
 const RESERVED: ReadonlySet<string> = new Set(['level', 'time', 'msgid', 'msg']);
 
 const MAX_TEXT = 2048;
 const MAX_ITEMS = 64;
 const MAX_DEPTH = 5;
-/** Bytes that may wait for a slow disk or pipe; beyond that lines are lost, and onError says so. */
+/** Characters buffered for a slow disk or pipe; beyond this, lines are dropped and onError is called. */
 const MAX_WAITING = 4 * 1024 * 1024;
 
-/** Readable by the service's group, not by everybody: addresses and client ids are in it. */
+/** Group-readable but not world-readable: the log contains addresses and client ids. */
 const FILE_MODE = 0o640;
 
 function cut(text: string): string {
   return text.length <= MAX_TEXT ? text : `${text.slice(0, MAX_TEXT)}... (${text.length} characters)`;
 }
 
-/** A value as it may stand in a line: bounded in size and depth, bytes as their count, errors as their text. */
+/** Makes a value safe to log: limits size and depth, replaces bytes with their count and errors with their text. */
 function plain(value: unknown, depth: number): unknown {
   if (typeof value === 'string') return cut(value);
   if (typeof value === 'bigint' || typeof value === 'symbol') return String(value);
@@ -107,7 +107,7 @@ function errorFields(error: Error, depth: number): Record<string, unknown> {
   return out;
 }
 
-/** The fields of a line: names that would stand for the line itself or for a terminal's are changed. */
+/** Builds a line's fields, renaming keys that are reserved or unsafe for a terminal. */
 function plainFields(id: MsgId, fields: Fields | undefined): Record<string, unknown> {
   const out: Record<string, unknown> = { msgid: id, msg: MESSAGES[id] };
   if (fields === undefined) return out;
@@ -169,7 +169,7 @@ class FileOutput implements Output {
     this.destination.write(line);
   }
 
-  /** Goes on in a new file; when that cannot be opened, in the old one. */
+  /** Switches to a new file; keeps the old one if opening fails. */
   reopen(): void {
     const old = this.destination;
     try {
@@ -185,7 +185,7 @@ class FileOutput implements Output {
     this.destination.flush();
   }
 
-  /** Opened at once, so that a file that cannot be written is an error of the start, not a line nobody reads. */
+  /** Opens synchronously, so that an unwritable file fails startup instead of going unnoticed. */
   private open(): LineWriter {
     const fd = openSync(this.file, 'a', FILE_MODE);
     this.sizeBytes = fstatSync(fd).size;
@@ -200,7 +200,7 @@ class FileOutput implements Output {
       renameSync(this.file, `${this.file}.1`);
     } catch (error) {
       this.onError(`log ${this.file}: cannot rotate: ${errorText(error)}`);
-      // Tried again after as many bytes as a file should have, not at every line.
+      // Retry after another rotateBytes, not on every line.
       this.sizeBytes = 0;
       return;
     }
@@ -208,7 +208,7 @@ class FileOutput implements Output {
   }
 }
 
-/** pino-pretty is loaded only for a person who reads; escape sequences are for terminals alone. */
+/** Loads pino-pretty only for human-readable output; escape sequences are only for terminals. */
 async function painter(colours: boolean): Promise<(line: string) => string> {
   const { prettyFactory } = (await import('pino-pretty')).default;
   const pretty = prettyFactory({

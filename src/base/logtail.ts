@@ -1,5 +1,5 @@
-// The last log lines in memory, for the console and the event stream: bounded, and only lines that the log itself
-// takes. Wraps the Log that every stage gets. Built by gateway/gateway.ts when http_server is configured.
+// Keeps recent log lines in memory for the console and the event stream. Bounded, and filtered by the log's level.
+// Wraps the Log that every stage gets. Built by gateway/gateway.ts when http_server is configured.
 import { brief } from './brief.ts';
 import type { Fields, Level, Log } from './log.ts';
 import { ALWAYS, MESSAGES, type MsgId } from './messages.ts';
@@ -14,12 +14,12 @@ export interface TailLine {
 }
 
 const LINES = 1000;
-/** Characters of one text in a line. */
+/** Maximum length of a string field. */
 const TEXT_CHARACTERS = 1024;
 const LEVELS: readonly Level[] = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'];
 
 export class LogTail {
-  /** Lines below it are not kept. */
+  /** Lines below this level are not kept. */
   level: Level;
   private readonly lines: TailLine[] = [];
   private readonly followers = new Set<(line: TailLine) => void>();
@@ -53,7 +53,7 @@ export class LogTail {
   }
 }
 
-/** Fields whose texts are bounded: names from outside may be 64 KB each. */
+/** Truncates string fields: untrusted names may be 64 KB each. */
 function short(fields: Fields | undefined): Fields {
   if (fields === undefined) return {};
   const out: Record<string, unknown> = {};

@@ -1,6 +1,5 @@
-// Every log line there is: a stable id and what it means. Ids are never reused for something else. `log(level, id,
-// fields)` takes an id of this table, so a misspelt one does not compile; docs/reference lists the table. Fields carry
-// the particulars; never payloads, never passwords.
+// All log messages, by stable id. Ids are never reused. `log(level, id, fields)` takes an id from this table, so a
+// misspelt one does not compile; docs/reference lists the table. Fields carry the details, never payloads or passwords.
 
 export const MESSAGES = {
   'GW-START': 'gateway starts',
@@ -117,7 +116,7 @@ export const MESSAGES = {
 
 export type MsgId = keyof typeof MESSAGES;
 
-/** What anybody who reaches a port can cause, let in or not: written a bounded number of times (budgetLog). */
+/** Messages that any peer can trigger, even unauthenticated; rate-limited by budgetLog. */
 export const STRANGERS: ReadonlySet<MsgId> = new Set<MsgId>([
   'CON-REFUSED',
   'CON-NOT-MQTT',
@@ -132,5 +131,5 @@ export const STRANGERS: ReadonlySet<MsgId> = new Set<MsgId>([
   'PXY-REFUSED',
 ]);
 
-/** Written at every level: what scripts and supervisors wait for. */
+/** Logged regardless of level, because scripts and supervisors wait for them. */
 export const ALWAYS: ReadonlySet<MsgId> = new Set<MsgId>(['GW-READY', 'GW-STOPPED']);

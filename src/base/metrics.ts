@@ -1,6 +1,6 @@
-// Metrics are declared once (name, text, type, unit) and shown everywhere from this registry: /metrics, REST, console,
-// $SYS. Called by every stage to declare, by console/ to read. Incrementing is `counter.value++`: nothing is cheaper.
-// Names follow Prometheus: base units, counters end in _total. Labels never hold client ids.
+// The metrics registry behind /metrics, REST, the console and $SYS. Each metric is declared once (name, text, type,
+// unit). Called by every stage to declare, by console/ to read. Incrementing is just `counter.value++`. Names follow
+// Prometheus: base units, counters end in _total. Labels never contain client ids.
 
 export interface MetricSpec {
   readonly name: string;
@@ -49,10 +49,7 @@ export class Histogram {
     this.count++;
   }
 
-  /**
-   * The value that a share `q` (0 to 1) of all observations did not exceed: the bound of its bucket; 0 when there are
-   * none.
-   */
+  /** The upper bound of the bucket that contains quantile `q` (0 to 1); 0 without observations. */
   quantile(q: number): number {
     let left = q * this.count;
     if (left === 0) return 0;
@@ -112,12 +109,12 @@ export class Metrics {
     return histogram;
   }
 
-  /** The histogram without labels of this name, or undefined when there is none. */
+  /** The unlabelled histogram with this name, or undefined. */
   histogramOf(name: string): Histogram | undefined {
     return this.families.get(name)?.histograms.get(labelKey({}))?.histogram;
   }
 
-  /** Forgets the series that has exactly these labels. */
+  /** Removes the series with exactly these labels. */
   remove(spec: MetricSpec, labels: Labels): void {
     this.families.get(spec.name)?.series.delete(labelKey(labels));
   }
@@ -127,7 +124,7 @@ export class Metrics {
     return this.families.get(spec.name)?.series.size ?? 0;
   }
 
-  /** Forgets every series that carries these labels (a bridge that is removed). */
+  /** Removes every series with these labels, e.g. those of a deleted bridge. */
   drop(labels: Labels): void {
     const wanted = Object.entries(labels);
     for (const family of this.families.values()) {

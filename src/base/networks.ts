@@ -1,13 +1,12 @@
-// Addresses and networks of a configuration as a test for a peer's address. Used by auth/ and by the doors of
-// transport/. Pure; resolves no names. Sources: RFC 4632 (prefix notation), RFC 4291 2.5.5.2 (IPv4 mapped into IPv6).
+// Matches peer addresses against configured addresses and networks. Used by auth/ and by the listeners of transport/.
+// Pure; resolves no names. Sources: RFC 4632 (prefix notation), RFC 4291 2.5.5.2 (IPv4-mapped IPv6).
 import { BlockList, isIP } from 'node:net';
 
 export type AddressTest = (address: string) => boolean;
 
 /**
- * Tests whether an address is one of these or in one of these networks ("10.0.0.0/8"); null when one of them is
- * neither. IPv4 addresses that come mapped into IPv6 are the IPv4 ones; the zone of a link-local address does not
- * count. What is no address is in none.
+ * Builds a matcher for addresses and networks ("10.0.0.0/8"); returns null if an entry is invalid. IPv4-mapped IPv6
+ * addresses match as IPv4, link-local zones are ignored, and an invalid address never matches.
  */
 export function networkTest(networks: readonly string[]): AddressTest | null {
   const list = new BlockList();
@@ -27,7 +26,7 @@ export function networkTest(networks: readonly string[]): AddressTest | null {
   };
 }
 
-/** The part of an address one owner controls. */
+/** The address range one owner controls: an IPv4 address or an IPv6 /64. */
 export function ownerOf(address: string): string {
   const mapped = address.startsWith('::ffff:') ? address.slice(7) : address;
   if (!mapped.includes(':')) return mapped;

@@ -1,11 +1,10 @@
-// Password hashes as mosquitto writes them, as text: the one grammar for password files, http_server and `tidegate
-// passwd`. Pure. Called by auth/hash.ts, auth/passwordfile.ts, auth/scram.ts, config/webusers.ts, gateway/ and cli/;
-// auth/hash.ts makes and verifies them. Text forms (H = base64 with padding, 64 bytes; salt 12 bytes in mosquitto 1.6
-// and 2.0, 64 bytes in 2.1):
+// Parses mosquitto password hashes for password files, http_server and `tidegate passwd`. Pure. Called by auth/hash.ts,
+// auth/passwordfile.ts, auth/scram.ts, config/webusers.ts, gateway/ and cli/; auth/hash.ts creates and verifies them.
+// Formats (H = padded base64 of 64 bytes; the salt has 12 bytes in mosquitto 1.6 and 2.0, 64 in 2.1):
 //   $6$<salt>$<H>                SHA-512 of password then salt, one round
 //   $7$<iterations>$<salt>$<H>   PBKDF2 with HMAC-SHA-512 (RFC 8018)
 //   $argon2id$v=19$m=,t=,p=$<salt>$<hash>   PHC string, base64 without padding (RFC 9106)
-// Must never show a password or hash in an error.
+// Errors must never include a password or hash.
 import { strictBase64 } from './base64.ts';
 
 export type PasswordHash =
@@ -13,12 +12,12 @@ export type PasswordHash =
   | { readonly kind: 'pbkdf2'; readonly iterations: number; readonly salt: Buffer; readonly digest: Buffer }
   | { readonly kind: 'argon2id'; readonly encoded: string };
 
-/** About half a second of one core: what a peer without a password may cost. */
+/** About half a second on one core: the most work an unauthenticated peer may cause. */
 export const MOST_ITERATIONS = 1_000_000;
 export const DIGEST_BYTES = 64;
 export const SHORT_SALT_BYTES = 12;
 export const LONG_SALT_BYTES = 64;
-/** Kibibytes, passes, lanes: limits against a file that would take the machine down, far above usual values. */
+/** KiB, passes and lanes. Far above usual values; guards against a file that would exhaust the machine. */
 const ARGON2_MOST = { memory: 1_048_576, passes: 64, lanes: 64 } as const;
 
 function saltAndDigest(salt64: string, digest64: string): { salt: Buffer; digest: Buffer } | string {
@@ -42,7 +41,7 @@ function parseArgon2(text: string): PasswordHash | string {
   return { kind: 'argon2id', encoded: text };
 }
 
-/** Reads one encoded hash; a string is what is wrong with it, without any part of it. */
+/** Parses an encoded hash, or returns an error message that quotes no part of it. */
 export function parseHash(text: string): PasswordHash | string {
   if (text.startsWith('$argon2id$')) return parseArgon2(text);
   const parts = text.split('$');
@@ -61,7 +60,7 @@ export function parseHash(text: string): PasswordHash | string {
   return 'not a password hash ($6$, $7$ or $argon2id$)';
 }
 
-/** True when the text has the form of a hash, whole or damaged: such a line is never taken for a plain password. */
+/** Whether the text looks like a hash, even a damaged one. Such text is never treated as a plain password. */
 export function looksHashed(text: string): boolean {
   return text.startsWith('$6$') || text.startsWith('$7$') || text.startsWith('$argon2');
 }

@@ -1,7 +1,7 @@
-// Keys and certificates as configurations name them: a path, or the PEM text itself. Called by whatever reads them
-// (transport/certificate.ts, webhook/webhook.ts) and by the schema, which never shows a private key. Source: RFC 7468.
+// Keys and certificates in the configuration: a path or inline PEM. Called by their readers (transport/certificate.ts,
+// webhook/webhook.ts) and by the schema, which never shows a private key. Source: RFC 7468.
 
-/** Whether a value is the PEM text itself and no path. */
+/** Whether a value is inline PEM rather than a path. */
 export function isPemText(value: string): boolean {
   return value.trimStart().startsWith('-----BEGIN ');
 }

@@ -1,6 +1,6 @@
-// One POST request after the other to an HTTP service, over connections that stay open. Used by webhook/webhook.ts and
-// tracing/exporter.ts. Bounded in time and in what is read of an answer; nothing is repeated here and nothing is thrown
-// but for TLS files. Knows no event and no span.
+// Sends POST requests to an HTTP service over keep-alive connections. Used by webhook/webhook.ts and
+// tracing/exporter.ts. Limits time and response size. Never retries, and throws only for invalid TLS files. Independent
+// of events and spans.
 
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
@@ -11,7 +11,7 @@ import { type ClientTls, httpsOptions } from './tlsfiles.ts';
 export interface PostOptions {
   readonly url: string;
   readonly headers: readonly (readonly [string, string])[];
-  /** Connections at once. */
+  /** Maximum concurrent connections. */
   readonly connections: number;
   readonly timeoutMs: number;
   /** For https. */
@@ -21,8 +21,8 @@ export interface PostOptions {
 }
 
 /**
- * `status` is null where there was no answer, and `unsendable` where the request could not even be made. `body` is the
- * beginning of the answer, `headers` are those of the answer.
+ * `status` is null if there was no response; `unsendable` is set if the request could not be created. `body` is the
+ * start of the response body, `retryAfter` its Retry-After header.
  */
 export interface PostAnswer {
   readonly status: number | null;
@@ -32,7 +32,7 @@ export interface PostAnswer {
   readonly retryAfter: string | null;
 }
 
-/** More of an answer is not read: the connection ends instead. */
+/** A longer response closes the connection. */
 const LONGEST_ANSWER_BYTES = 64 * 1024;
 
 export class Poster {
@@ -52,7 +52,7 @@ export class Poster {
     return this.url.host;
   }
 
-  /** What may fail, before the first request: throws TRANSPORT-TLS for a certificate that cannot be read. */
+  /** Call before the first request. Throws TRANSPORT-TLS if a certificate cannot be read. */
   async prepare(): Promise<void> {
     if (this.url.protocol !== 'https:') return;
     const { tls, name, connections } = this.options;
@@ -63,7 +63,7 @@ export class Poster {
     }
   }
 
-  /** Calls `done` once, whatever happens. `path` is put behind that of the URL. */
+  /** Calls `done` exactly once. `path` is appended to the URL's path. */
   post(body: Buffer, done: (answer: PostAnswer) => void, path = ''): void {
     let open = true;
     const finish = (answer: PostAnswer): void => {
@@ -113,7 +113,7 @@ function below(url: URL, path: string): URL {
   return whole;
 }
 
-/** Reads the body to its end, so that the connection can be used again. */
+/** Drains the body so that the connection can be reused. */
 function readAway(response: IncomingMessage, done: (answer: PostAnswer) => void): void {
   const status = response.statusCode ?? 0;
   const chunks: Buffer[] = [];

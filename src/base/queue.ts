@@ -1,5 +1,5 @@
-// A first-in first-out queue on a ring: push and shift are O(1) and leave no garbage behind.
-// Used by delivery/, session/, bridge/. Bounds and what happens at them are the user's policy.
+// A FIFO queue on a ring buffer: push and shift are O(1) and create no garbage. Used by delivery/, session/, bridge/.
+// Limits and overflow handling are up to the caller.
 
 const SMALLEST = 8;
 

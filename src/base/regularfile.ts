@@ -1,11 +1,11 @@
-// Reads a file that the configuration names, whole. A named pipe or a device in its place would block the start or a
-// reload for ever, or fill the memory, so only regular files of bounded size are read. Symbolic links are followed.
+// Safely reads a whole file named in the configuration. A named pipe or device could block startup or a reload forever,
+// or exhaust memory, so only regular files of bounded size are read. Symbolic links are followed.
 import { closeSync, constants, fstatSync, openSync, readFileSync } from 'node:fs';
 
-/** The revocation lists of large authorities have tens of megabytes. */
+/** Revocation lists of large CAs reach tens of megabytes. */
 const LARGEST_BYTES = 256 * 1024 * 1024;
 
-/** Throws what the file system says, and for a file that is not regular or is too large. */
+/** Throws on file system errors, and if the file is not regular or is too large. */
 export function readRegularFile(path: string, maxBytes = LARGEST_BYTES): Buffer {
   const file = openSync(path, constants.O_RDONLY | constants.O_NONBLOCK);
   try {

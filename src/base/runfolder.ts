@@ -1,5 +1,5 @@
-// Where running gateways of this machine have their control sockets. Called by cli/start.ts, which makes one, and
-// cli/ctl/local.ts, which looks for them. Names folders only; who may be trusted there is the callers' matter.
+// Locates the folders that hold the control sockets of local gateways. Called by cli/start.ts, which creates a socket,
+// and cli/ctl/local.ts, which searches for them. The callers must check whether a folder can be trusted.
 // Source: systemd.exec(5) RUNTIME_DIRECTORY, the XDG Base Directory Specification.
 import { readdirSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { isAbsolute, join } from 'node:path';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
-/** A control socket is named by the number of its process. */
+/** A control socket is named after its process id. */
 export const SOCKET_NAME = /^([1-9]\d{0,9})\.sock$/;
 
 export const SERVICE_FOLDER = '/run/tidegate';
@@ -22,7 +22,7 @@ function ofUser(env: Env, uid: number): string {
   return runtime === null ? join(tmpdir(), `tidegate-${uid}`) : join(runtime, 'tidegate');
 }
 
-/** Where a gateway puts its socket: TIDEGATE_RUN, the folder that systemd made, or one of the user. */
+/** The folder for a gateway's socket: TIDEGATE_RUN, systemd's runtime directory, or a per-user folder. */
 export function runFolder(env: Env, uid: number): string {
   const service = env.RUNTIME_DIRECTORY?.split(':')[0];
   return absolute(env.TIDEGATE_RUN) ?? absolute(service) ?? ofUser(env, uid);
@@ -36,7 +36,7 @@ function names(folder: string, wanted: RegExp): string[] {
   }
 }
 
-/** Where to look: TIDEGATE_RUN alone, or the folders of the service and of the user; root looks at those of all. */
+/** Folders to search: only TIDEGATE_RUN if set, else the service's and the user's; for root, every user's. */
 export function runFolders(env: Env, uid: number): string[] {
   const told = absolute(env.TIDEGATE_RUN);
   if (told !== null) return [told];

@@ -1,8 +1,8 @@
-// What everything long-lived looks like: constructors assign, start() acts, stop() undoes in reverse.
-// Obeyed by the gateway and what it starts; a part that is only stopped is a Part of gateway/running.ts.
+// The lifecycle of long-lived objects. Constructors only assign, start() does the work, stop() undoes it in reverse.
+// Applies to the gateway and everything it starts; an object that only needs stopping is a Part (gateway/running.ts).
 
 export interface Service {
   start(): Promise<void>;
-  /** Ends within `deadlineMs`, gracefully if that suffices. Safe to call twice. */
+  /** Stops within `deadlineMs`, gracefully if possible. Safe to call twice. */
   stop(deadlineMs: number): Promise<void>;
 }

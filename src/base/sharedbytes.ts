@@ -1,34 +1,31 @@
-// Bytes that nobody writes to for now, sent by several writers without a copy for each. Made where a large packet is
-// put together (codec/assembler.ts) or copied once for all its receivers (mqtt/message.ts), sent by base/writer.ts.
-// Their memory is used again when the packet is handled, nothing refers to it any more and nobody has kept a view:
-// large buffers are dear to allocate, and each of them brings the garbage collector nearer.
+// Read-only bytes that several writers send without copying. Created when a large packet is assembled
+// (codec/assembler.ts) or copied once for all receivers (mqtt/message.ts); sent by base/writer.ts. The memory is reused
+// once the packet is handled and no reference or view remains, because large buffers are expensive to allocate and add
+// GC pressure.
 
-/**
- * Smaller pieces are copied: two buffers to send instead of one cost more than a copy of that many bytes (make bench,
- * 16 KB).
- */
+/** Smaller pieces are copied, which is cheaper than sending a second buffer (make bench, 16 KB). */
 export const SHARE_BYTES = 16_384;
-/** Sizes are multiples of this, so that packets of about the same size fit each other's buffers. */
+/** Sizes are rounded up to a multiple of this, so that similar packets can reuse each other's buffers. */
 const STEP_BYTES = 16_384;
-/** Spare buffers kept, and how much larger than asked for one may be. */
+/** Pool size limit, and the factor by which a buffer may exceed the requested size. */
 const SPARE_MOST_BYTES = 16 << 20;
 const LARGER_BY = 2;
 
-/** Large buffers that are free. */
+/** A pool of free large buffers. */
 export class SpareBuffers {
-  /** Of all that are free. */
+  /** Total size of the free buffers. */
   bytes = 0;
   private free: Buffer[] = [];
-  /** The fewest that were free since the last trim(): they were not needed. */
+  /** Low-water mark of free buffers since the last trim(). */
   private unneeded = 0;
   private readonly most: number;
 
-  /** @param most bytes that are kept while they are free */
+  /** @param most maximum bytes in the pool */
   constructor(most = SPARE_MOST_BYTES) {
     this.most = most;
   }
 
-  /** A buffer of at least `bytes`. What is in it is not defined. */
+  /** Returns an uninitialized buffer of at least `bytes`. */
   take(bytes: number): Buffer {
     const { free } = this;
     for (let i = free.length - 1; i >= 0; i--) {
@@ -43,14 +40,14 @@ export class SpareBuffers {
     return Buffer.allocUnsafeSlow(Math.ceil(bytes / STEP_BYTES) * STEP_BYTES);
   }
 
-  /** The buffer is needed no more, and nobody has a view of it. */
+  /** Returns a buffer to the pool. No view of it may remain. */
   give(buffer: Buffer): void {
     if (buffer.length < STEP_BYTES || this.bytes + buffer.length > this.most) return;
     this.free.push(buffer);
     this.bytes += buffer.length;
   }
 
-  /** To be called now and then: lets go of what has not been needed since the last time. */
+  /** Call periodically to release buffers unused since the last call. */
   trim(): void {
     for (const buffer of this.free.splice(0, this.unneeded)) this.bytes -= buffer.length;
     this.unneeded = this.free.length;
@@ -59,35 +56,32 @@ export class SpareBuffers {
 
 export class SharedBytes {
   readonly bytes: Buffer;
-  /**
-   * Pieces of output that refer to it now: the business of writer.ts, which counts the memory once however many there
-   * are.
-   */
+  /** Reference count of output pieces. Maintained by writer.ts, which accounts for the memory only once. */
   holders = 0;
   private state: 'used' | 'handled' | 'kept' = 'used';
   private readonly home: SpareBuffers | null;
   private readonly memory: Buffer;
 
-  /** `bytes` of `memory`, which goes back to `home` in the end. */
+  /** `bytes` is a view of `memory`, which is eventually returned to `home`. */
   constructor(bytes: Buffer, home: SpareBuffers | null = null, memory: Buffer = bytes) {
     this.bytes = bytes;
     this.home = home;
     this.memory = memory;
   }
 
-  /** Somebody has a view of the bytes for an unknown time. */
+  /** Prevents reuse, because a view of the bytes may live indefinitely. */
   keep(): void {
     this.state = 'kept';
   }
 
-  /** Whoever made it is done: nobody begins to use it from here on. */
+  /** The creator is done; no new references will be taken. */
   handled(): void {
     if (this.state !== 'used') return;
     this.state = 'handled';
     if (this.holders === 0) this.home?.give(this.memory);
   }
 
-  /** One of the holders has let go. True when it was the last one. */
+  /** Releases one reference. Returns true if it was the last. */
   letGo(): boolean {
     if (--this.holders > 0) return false;
     if (this.state === 'handled') this.home?.give(this.memory);

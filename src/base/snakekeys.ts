@@ -1,5 +1,5 @@
-// Plain data of the code, named as the REST API names its members: `lastError` becomes `last_error`.
-// Only for objects whose keys the code has chosen; names that users give must be values.
+// Converts keys to the REST API's snake_case: `lastError` becomes `last_error`. Only for objects whose keys are defined
+// in code; user-supplied names must be values.
 
 /** A JSON copy of `value` with the keys of all its objects in snake_case. O(size). */
 export function snakeKeys(value: object): unknown {

@@ -1,5 +1,5 @@
-// SP URLs: which transport, where, and what is wrong with one that cannot work.
-// Called by the drivers of sp/, the supervisor, config/ and cli/. Pure: resolves no name and opens nothing.
+// Parses and validates SP URLs.
+// Called by the drivers of sp/, the supervisor, config/ and cli/. Pure: no name resolution or I/O.
 // Sources: nng's URL forms (nng_tcp, nng_ipc, nng_abstract, nng_inproc, nng_tls, nng_ws).
 import { GatewayError } from './errors.ts';
 
@@ -11,9 +11,9 @@ export type SpUrl =
 
 export const SCHEMES: readonly string[] = ['tcp', 'ipc', 'abstract', 'inproc', 'tls+tcp', 'ws', 'wss', 'program'];
 
-/** sun_path has 108 bytes; a path needs its NUL, an abstract name the NUL in front. */
+/** sun_path has 108 bytes, including a path's trailing NUL or an abstract name's leading NUL. */
 const LONGEST_UNIX_NAME = 107;
-/** DNS names end at 253 characters, addresses long before. */
+/** The maximum length of a DNS name; addresses are much shorter. */
 const LONGEST_HOST = 253;
 const LONGEST_URL = 2048;
 
@@ -22,8 +22,8 @@ function wrong(url: string, why: string): GatewayError {
 }
 
 /**
- * Reads an SP URL. "tcp://*:9900" gives the host "*": every address of this machine. Port 0 asks a listener for any
- * free one. Throws GatewayError SP-URL with what to write instead.
+ * Parses an SP URL. The host "*" ("tcp://*:9900") means all local addresses; port 0 lets a listener pick a free port.
+ * Throws GatewayError SP-URL with a hint on how to fix the URL.
  */
 export function parseSpUrl(url: string): SpUrl {
   const colon = url.indexOf('://');
@@ -96,7 +96,7 @@ function hostPort(url: string, text: string, defaultPort = -1): { host: string; 
   return { host, port };
 }
 
-/** The URL of a listener with the port it really has. */
+/** A listener's URL with its actual port. */
 export function withPort(url: string, port: number): string {
   const parsed = parseSpUrl(url);
   if (!('port' in parsed)) return url;

@@ -1,6 +1,6 @@
-// What the operating system said, in words. Called by cli/, where one line on standard error is all there is, and by
-// whatever listens; other logs and REST keep errorText(), whose technical form they can be searched for. Must not
-// guess: a code that is not in the table stays as the system wrote it. Source: errno(3), getaddrinfo(3).
+// Readable messages for operating system errors. Called by cli/, which prints a single line to stderr, and by
+// listeners; other logs and REST use errorText(), whose technical form is searchable. Unknown codes keep the system's
+// message. Source: errno(3), getaddrinfo(3).
 import { errorText } from './errors.ts';
 
 const WORDS: ReadonlyMap<string, string> = new Map([
@@ -23,7 +23,7 @@ const WORDS: ReadonlyMap<string, string> = new Map([
   ['EAI_AGAIN', 'the name cannot be resolved now'],
 ]);
 
-/** What differs for an address or a socket file that is to be listened at. */
+/** Overrides for errors from listening on an address or socket file. */
 const LISTENING: ReadonlyMap<string, string> = new Map([
   ['EADDRINUSE', 'address already in use'],
   ['EACCES', 'no permission'],
@@ -37,15 +37,12 @@ function describe(error: unknown, special: ReadonlyMap<string, string> | null): 
   return words === undefined ? errorText(first) || code : `${words} (${code})`;
 }
 
-/** Why nobody can be listened for there, in words: "address already in use (EADDRINUSE)". */
+/** Describes a listen error: "address already in use (EADDRINUSE)". */
 export function listenErrorText(error: unknown): string {
   return describe(error, LISTENING);
 }
 
-/**
- * Why a file or a connection could not be had, in words, with the code of the system behind them: "no such file
- * (ENOENT)".
- */
+/** Describes a file or connection error: "no such file or folder (ENOENT)". */
 export function systemErrorText(error: unknown): string {
   return describe(error, null);
 }

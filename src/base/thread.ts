@@ -3,7 +3,7 @@ import { createRequire } from 'node:module';
 import { pathToFileURL } from 'node:url';
 import { Worker } from 'node:worker_threads';
 
-/** Heap of the thread on a small machine: batches and packs lie outside. */
+/** The thread's heap limits on a small machine; batches and packs are off-heap. */
 const SMALL_LIMITS = { maxYoungGenerationSizeMb: 2, maxOldGenerationSizeMb: 64 };
 
 /** `options` becomes the `workerData` of the thread; `small` limits its heap. */

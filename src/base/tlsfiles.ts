@@ -9,7 +9,7 @@ import { errorText, GatewayError } from './errors.ts';
 import { isPemText } from './pem.ts';
 import { readRegularFile } from './regularfile.ts';
 
-/** Files, or PEM texts, of a client that speaks TLS. */
+/** TLS client settings; keys and certificates are paths or inline PEM. */
 export interface ClientTls {
   readonly ca: string | null;
   readonly cert: string | null;
@@ -26,7 +26,7 @@ export interface ClientTls {
 const CERTIFICATE = '-----BEGIN CERTIFICATE-----';
 const CERTIFICATE_END = '-----END CERTIFICATE-----';
 
-/** A PEM text, which may hold a private key, is never part of an error. */
+/** Inline PEM may contain a private key, so it must never appear in an error. */
 export function failure(file: string, what: string, cause?: unknown): GatewayError {
   return new GatewayError('TRANSPORT-TLS', `${nameOf(file)}: ${what}`, cause);
 }
@@ -46,7 +46,7 @@ export function readText(file: string, wanted: string, what: string): string {
   return text;
 }
 
-/** The certificates of a PEM file, each of them readable. */
+/** Reads a PEM file and checks that each certificate parses. */
 export function readCertificates(file: string): string {
   const text = readText(file, CERTIFICATE, 'certificate');
   for (let at = text.indexOf(CERTIFICATE); at >= 0; at = text.indexOf(CERTIFICATE, at + 1)) {
@@ -61,10 +61,10 @@ export function readCertificates(file: string): string {
   return text;
 }
 
-/** As OpenSSL looks authorities up in a folder: by the hash of their name. */
+/** OpenSSL's file names in a CA folder: the hash of the subject name. */
 const HASHED = /^[0-9a-f]{8}\.\d{1,4}$/;
 
-/** The authorities of a PEM file, or of a folder of hashed names. */
+/** Reads CA certificates from a PEM file or a folder of hashed names. */
 export function readAuthorities(path: string): string {
   if (isPemText(path)) return readCertificates(path);
   let names: string[];
@@ -90,7 +90,7 @@ export function readKey(file: string, passphrase: string | null): string {
   return text;
 }
 
-/** A client's context; without a CA file the authorities are those of the system's Node. Throws TRANSPORT-TLS. */
+/** A client's context; without a CA file, Node's default CAs are used. Throws TRANSPORT-TLS. */
 export function clientContext(options: ClientTls): SecureContext {
   const ca = options.ca === null ? undefined : readAuthorities(options.ca);
   if ((options.cert === null) !== (options.key === null))

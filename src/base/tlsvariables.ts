@@ -1,11 +1,11 @@
-// Names of what a client's TLS and certificate say, as configurations write them: in templates, route conditions and
-// access logs. One list for config/, which checks names, and proxy/, which gives the values. Data alone. Source: NGINX,
-// ngx_stream_ssl_module (embedded variables), whose names and forms are kept where it has them.
+// Names of the TLS variables in templates, route conditions and access logs. Shared between config/, which validates
+// the names, and proxy/, which supplies the values. Data only. Source: NGINX, ngx_stream_ssl_module (embedded
+// variables), whose names and formats are kept where they exist.
 
-/** Known of every client whose TLS ends here. */
+/** Available whenever TLS is terminated here. */
 const TLS = ['ssl_protocol', 'ssl_cipher', 'ssl_server_name', 'ssl_alpn_protocol', 'ssl_client_verify'] as const;
 
-/** Said by a verified certificate alone. */
+/** Available only with a verified client certificate. */
 const CERTIFICATE_VARIABLES = [
   'ssl_client_cn',
   'ssl_client_serial',

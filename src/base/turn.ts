@@ -1,15 +1,15 @@
-// One write per peer per turn: what was appended to output buffers while one chunk was read leaves together at its end.
-// Called by whoever reads a chunk (enter/leave) and by every output buffer (touch). Outside a turn a flush is
-// scheduled. When many sockets have a little to read each, their turns share one flush (leaveRead).
+// Batches output into one write per peer per turn. Output produced while handling a chunk is flushed at its end. Called
+// by chunk readers (enter/leave) and by every output buffer (touch). Outside a turn, a flush is scheduled. Small reads
+// from many sockets share one flush (leaveRead).
 
 import type { Clock } from './clock.ts';
 import type { Histogram } from './metrics.ts';
 import { WordView } from './words.ts';
 
-/** One turn in so many is measured, so that asking for the time costs nothing that counts. */
+/** Only one in this many turns is timed, so that reading the clock costs almost nothing. */
 const MEASURED = 64;
 
-/** Reads share a flush up to this many bytes, which is less than one read may bring alone, and for this long. */
+/** Byte and time limits for reads that share a flush. A single read can be larger than this. */
 const JOIN_BYTES = 32_768;
 const JOIN_MS = 0.25;
 
@@ -20,9 +20,9 @@ export interface Flushable {
 }
 
 export class Turn {
-  /** The chunk that is being read, for those who copy many short pieces out of it. */
+  /** A view of the current input chunk, for copying many short pieces out of it. */
   readonly source = new WordView();
-  /** Rises with each turn: what changes only between turns needs one look in each. */
+  /** Incremented each turn, so that state that only changes between turns can be checked once per turn. */
   number = 0;
   private readonly waiting: Flushable[] = [];
   private depth = 0;
@@ -37,7 +37,7 @@ export class Turn {
   /** The last two different sources that were read. */
   private lastSource = 0;
   private otherSource = 0;
-  /** Of the reads whose output waits: their bytes, and when the first began. */
+  /** Total bytes and start time of the reads whose output is pending. */
   private joinedBytes = 0;
   private joinedMs = 0;
   private readonly later = (): void => {
@@ -50,29 +50,29 @@ export class Turn {
     this.measured = { clock, seconds };
   }
 
-  /** Begins a turn; every enter() has its leave(). */
+  /** Begins a turn; must be paired with leave(). */
   enter(): void {
     if (this.depth++ > 0) return;
     this.number++;
     if (--this.untilMeasured === 0) this.begin();
   }
 
-  /** Ends it: the outermost leave() flushes all that was touched. */
+  /** Ends a turn; the outermost leave() flushes everything touched. */
   leave(): void {
     this.depth--;
     this.settle();
   }
 
-  /** A number for leaveRead() that tells one socket from the others. */
+  /** Allocates an id that identifies a socket in leaveRead(). */
   newSource(): number {
     this.sources = (this.sources + 1) & 0x3fff_ffff;
     return this.sources;
   }
 
   /**
-   * leave() for the turn that began at `beganMs` with a read of `bytes` from a socket. A write costs as much as dozens
-   * of messages, so while more than two sockets take turns, output waits for those that are readable in this round of
-   * the event loop. It never waits for anything that has not arrived yet.
+   * leave() for a turn that began at `beganMs` with a socket read of `bytes`. A write costs as much as dozens of
+   * messages, so while more than two sockets are active, output is deferred until all sockets readable in this event
+   * loop iteration are handled. It never waits for data that has not arrived.
    */
   leaveRead(source: number, bytes: number, beganMs: number): void {
     const crowded = source !== this.lastSource && source !== this.otherSource;
@@ -87,14 +87,14 @@ export class Turn {
     } else this.leave();
   }
 
-  /** Flushes what waits, unless a turn is under way and will do so. */
+  /** Flushes pending output, unless a turn in progress will do so. */
   settle(): void {
     if (this.depth > 0 || this.flushing) return;
     this.flush();
     if (this.beganMs >= 0) this.end();
   }
 
-  /** Has `f` flushed at the end of this turn. */
+  /** Schedules `f` to be flushed at the end of this turn. */
   touch(f: Flushable): void {
     if (f.dirty) return;
     f.dirty = true;
@@ -123,15 +123,14 @@ export class Turn {
     const waiting = this.waiting;
     this.flushing = true;
     try {
-      // A flush may touch again (a sink that completes at once), and may hold turns of its own: the list grows while it
-      // is walked.
+      // The list can grow during iteration: a flush may call touch() (a synchronous sink) or run nested turns.
       for (let i = 0; i < waiting.length; i++) {
         const f = waiting[i];
         f.dirty = false;
         f.flush();
       }
     } finally {
-      // pop() keeps the array's memory; a length of 0 would free it, by a call into the runtime.
+      // pop() keeps the array's storage; setting length to 0 would free it through a runtime call.
       while (waiting.length > 0) waiting.pop();
       this.joinedBytes = 0;
       this.flushing = false;

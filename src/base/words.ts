@@ -1,13 +1,12 @@
-// Copies of short pieces between buffers that are used again and again, eight bytes at a time. Called where a message
-// of 20 to 200 bytes is copied millions of times a second: a typed array's own copy needs an object for each piece,
-// which costs three times as much as the bytes (measured on Node 20: 64 bytes in 21 ns instead of 63). Used by sp/,
-// broker/, writers and slabs.
+// Fast copies of short pieces between reused buffers, eight bytes at a time. For messages of 20 to 200 bytes copied
+// millions of times a second: the typed array copy needs an object per piece and takes three times as long (Node 20, 64
+// bytes: 63 ns versus 21). Used by sp/, broker/, writers and slabs.
 
-/** Below this a plain loop is as good, above it the engine's own copy. */
+/** Below this range a plain loop is as fast; above it, the built-in copy. */
 const FEW_BYTES = 12;
 const MANY_BYTES = 256;
 
-/** The view of a buffer, made when the same one comes the second time: what is used once is not worth a view. */
+/** A cached DataView, created on a buffer's second use: it does not pay off for a single use. */
 export class WordView {
   private last: Uint8Array | null = null;
   private view: DataView | null = null;
@@ -20,7 +19,7 @@ export class WordView {
     return this.view;
   }
 
-  /** Lets go of the buffer. */
+  /** Releases the buffer. */
   clear(): void {
     this.last = null;
     this.view = null;
@@ -42,7 +41,7 @@ function copyHalves(source: DataView, from: number, target: DataView, at: number
   target.setInt32(at + 4, source.getInt32(from + 4, true), true);
 }
 
-/** Copies `bytes` from source[from..] to target[at..], which lie in different buffers. */
+/** Copies `bytes` from source[from..] to target[at..]. The buffers must be different. */
 export function copyWords(
   source: Uint8Array,
   sourceView: WordView,

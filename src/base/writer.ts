@@ -1,40 +1,39 @@
-// The output side of one peer: bytes are appended here and leave in few large writes at the end of a turn. Called by
-// delivery/ (MQTT) and sp/ (pipes). Owns no buffer while idle: blocks come from a pool and go back when written. It
-// never drops and never refuses: its users look at `queuedBytes` before they append and decide by their own policy.
+// The output buffer of one peer, sent in a few large writes at the end of a turn. Called by delivery/ (MQTT) and sp/
+// (pipes). Holds no memory while idle: blocks come from a pool and return once written. It never drops or refuses data;
+// callers check `queuedBytes` before appending and apply their own policy.
 import type { SharedBytes } from './sharedbytes.ts';
 import type { Flushable, Turn } from './turn.ts';
 import { copyWords, WordView } from './words.ts';
 
-/** Where the bytes go. `done` is called once the bytes may change again (written, or lost with the connection). */
+/** The destination. `done` is called once the bytes may be reused (written, or lost with the connection). */
 export interface ByteSink {
   write(bytes: Uint8Array, done: () => void): void;
-  /** Several writes follow and may leave as one system call. */
+  /** Batches the following writes into one system call if possible. */
   cork(): void;
   uncork(): void;
   /**
-   * write() for one who goes on at once where he can: true = the system has taken all of it and all before it, or the
-   * connection has ended. False = what is left waits, and the bytes may not change until what is written next is done.
-   * Between cork() and uncork() it says nothing: `taken` tells afterwards.
+   * A write() without callback. Returns true if the OS accepted these and all earlier bytes, or the connection has
+   * ended. On false the rest is queued, and the bytes must not change until the next write completes. Between cork()
+   * and uncork() the result is meaningless; check `taken` afterwards.
    */
   offer?(bytes: Uint8Array): boolean;
-  /** What the last offer() has said, as it is now. */
+  /** The current outcome of the last offer(). */
   readonly taken?: boolean;
-  /** Whether offer() is worth a try here: not under TLS and the like, where bytes are never taken at once. */
+  /** Whether offer() is worth trying; false for TLS and other sinks that never complete synchronously. */
   readonly offers?: boolean;
 }
 
 const LARGEST_BLOCK = 65_536;
 /**
- * A new peer gets a small block; one that fills it gets a larger next: idle and slow peers stay cheap, busy ones write
- * 64 KB.
+ * Peers start small and move up a size when they fill a block: idle and slow peers stay cheap, busy ones write 64 KB.
  */
 const BLOCK_SIZES = [2048, 16_384, LARGEST_BLOCK] as const;
-/** Blocks kept for reuse in each size; beyond that the garbage collector has them. */
+/** Free blocks pooled per size; any more are garbage collected. */
 const KEPT = [1024, 256, 128] as const;
 
 /** Blocks of fixed sizes for all writers of a gateway. Buffers are not zeroed: only written parts are ever sent. */
 export class BlockPool {
-  /** Bytes of the blocks that are in use now: what all peers together have not taken yet. */
+  /** Bytes of the blocks in use, that is, the pending output of all peers. */
   usedBytes = 0;
   private readonly free: Buffer[][] = BLOCK_SIZES.map(() => []);
 
@@ -43,13 +42,13 @@ export class BlockPool {
     return this.free[size].pop() ?? Buffer.allocUnsafeSlow(BLOCK_SIZES[size]);
   }
 
-  /** A block of its own for a piece that is larger than any. */
+  /** Allocates a dedicated buffer for a piece larger than any block. */
   takeLarge(bytes: number): Buffer {
     this.usedBytes += bytes;
     return Buffer.allocUnsafeSlow(bytes);
   }
 
-  /** Something refers to shared bytes; they count while anything does. */
+  /** Adds a reference to shared bytes, which count as used while referenced. */
   hold(shared: SharedBytes): void {
     if (shared.holders++ === 0) this.usedBytes += shared.bytes.length;
   }
@@ -65,15 +64,15 @@ export class BlockPool {
   }
 }
 
-/** Blocks in a row of which little is used before a peer gets smaller ones. */
+/** After this many consecutive mostly empty blocks, a peer gets smaller ones. */
 const LITTLE_BLOCKS = 8;
-/** Written behind what was offered and not taken at once: it is done when that is. */
+/** Written after an incomplete offer() to get a completion callback. */
 const NOTHING = Buffer.alloc(0);
 const NO_BLOCK = Buffer.alloc(0);
-/** Less room than this at the end of a block is left empty rather than filled with the beginning of a long piece. */
+/** With less room than this left in a block, a long piece starts in the next one. */
 const ROOM_BYTES = 1024;
 
-/** What is complete and waits to be sent: the written part of a block, or part of shared bytes. */
+/** Output ready to send: the filled part of a block, or a range of shared bytes. */
 interface Piece {
   readonly bytes: Buffer;
   readonly block: Buffer | null;
@@ -89,14 +88,14 @@ export class Writer implements Flushable {
   at = 0;
   private sink: ByteSink | null;
   private readonly turn: Turn;
-  /** Of `block`; an idle writer has neither. */
+  /** A view of `block`; an idle writer has neither. */
   private readonly view = new WordView();
   private readonly pool: BlockPool;
   private size = 0;
-  /** Blocks in a row of which little was used. */
+  /** Count of consecutive mostly empty blocks. */
   private little = 0;
   private full: Piece[] = [];
-  /** Called after the sink has confirmed bytes, for whoever waits for room. */
+  /** Called after the sink has confirmed bytes, to resume waiting producers. */
   private readonly onRoom: (() => void) | null;
 
   constructor(turn: Turn, pool: BlockPool, sink: ByteSink, onRoom: (() => void) | null = null) {
@@ -106,7 +105,7 @@ export class Writer implements Flushable {
     this.onRoom = onRoom;
   }
 
-  /** Makes room for `bytes` in a row: afterwards `block` has them free from `at` on. */
+  /** Ensures that `block` has `bytes` contiguous free bytes starting at `at`. */
   reserve(bytes: number): void {
     if (this.block.length - this.at >= bytes) return;
     this.nextBlock(bytes);
@@ -127,7 +126,7 @@ export class Writer implements Flushable {
     this.advance(bytes);
   }
 
-  /** The same for bytes that need not lie in a row: they are spread over as many blocks as they take. */
+  /** Like append(), but may split the bytes across blocks. */
   spread(source: Uint8Array, start: number, end: number): void {
     let at = start;
     while (end - at > this.block.length - this.at) {
@@ -164,8 +163,7 @@ export class Writer implements Flushable {
       return;
     }
     sink.cork();
-    // A sink that confirms at once may bring more to send while this goes on: filled blocks always go before the open
-    // one.
+    // A synchronous sink may trigger more output during this loop; full blocks always precede the open one.
     while (this.full.length > 0) {
       const full = this.full;
       this.full = [];
@@ -175,7 +173,7 @@ export class Writer implements Flushable {
     sink.uncork();
   }
 
-  /** Lets go of everything: nothing is sent any more and appended bytes are forgotten. */
+  /** Releases all blocks and discards pending bytes; nothing more is sent. */
   close(): void {
     this.sink = null;
     if (this.block !== NO_BLOCK) this.pool.give(this.block);
@@ -191,7 +189,7 @@ export class Writer implements Flushable {
     return this.sink === null;
   }
 
-  /** The open block alone, which the system mostly takes at once: nothing is then scheduled for later. */
+  /** Sends just the open block. The OS usually accepts it immediately, so no callback is needed. */
   private offerBlock(sink: ByteSink): void {
     const before = this.queuedBytes - this.at;
     const piece = this.takeBlock();
@@ -224,7 +222,7 @@ export class Writer implements Flushable {
     this.left(bytes);
   }
 
-  /** The sink has taken so much. */
+  /** Accounts for bytes that the sink has accepted. */
   private left(bytes: number): void {
     if (this.sink === null) return;
     this.queuedBytes -= bytes;
@@ -238,8 +236,8 @@ export class Writer implements Flushable {
   private takeBlock(): Piece {
     const block = this.block;
     const bytes = block.subarray(0, this.at);
-    // A peer that uses little of its blocks gets smaller ones: broadcasts to many idle peers stay small. Not at the
-    // first one: what comes in bursts would be cut into pieces.
+    // Shrink mostly empty blocks, so that broadcasts to many idle peers use little memory. Wait for several in a row,
+    // or bursts would be fragmented.
     if (this.at * 16 >= block.length) this.little = 0;
     else if (this.size > 0 && ++this.little >= LITTLE_BLOCKS) {
       this.size--;
@@ -263,7 +261,7 @@ export class Writer implements Flushable {
     if (shared !== null) this.pool.letGo(shared);
   }
 
-  /** What was written so far waits to be sent, and nothing is written behind it. */
+  /** Queues the open block for sending; nothing more is appended to it. */
   private closeBlock(): void {
     const { block } = this;
     if (this.at === 0) return;
@@ -285,10 +283,10 @@ export class Writer implements Flushable {
   }
 }
 
-/** Below this a loop beats the call into the engine's copy (make bench, "copy"). */
+/** Below this a loop is faster than the built-in copy (make bench, "copy"). */
 const LOOP_BYTES = 32;
 
-/** Copies `bytes` from source[from..] to target[at..]; the ranges lie in different buffers. */
+/** Copies `bytes` from source[from..] to target[at..]. The buffers must be different. */
 export function copyBytes(source: Uint8Array, from: number, target: Uint8Array, at: number, bytes: number): void {
   if (bytes <= LOOP_BYTES) for (let i = 0; i < bytes; i++) target[at + i] = source[from + i];
   else target.set(bytes === source.length ? source : source.subarray(from, from + bytes), at);

@@ -4,59 +4,59 @@
 // docs/mqtt-bridges.md, which say what users may rely on.
 //
 // Map (made by `make docs`):
-//   counters.ts          The metrics of bridges, declared once, and the counters of one rule
-//   keeping.ts           One bridge's part of the journal: numbers what is kept
-//   rate.ts              A rate limit for one rule: so many messages a second on average, a second's worth at once
-//   supervisor.ts        Owns all bridges of a gateway, to NNG and to remote MQTT brokers: starts and stops them, adds
-//   trace.ts             The trace header that eKuiper and Neuron put in front of a payload, and its ids as W3C text
-//   mqtt/acks.ts         What a remote broker is answered to its QoS 1 and 2 messages
-//   mqtt/bridge.ts       A bridge to a remote MQTT broker: connects and stays connected, forwards what its rules take
-//   mqtt/bridges.ts      Bridges to remote brokers for the supervisor: makes their workers
-//   mqtt/condition.ts    How a bridge to a remote broker is: its state and last error, and the log lines about them
-//   mqtt/connect.ts      What a bridge says to a remote broker when it arrives: where to dial, CONNECT, SUBSCRIBE
-//   mqtt/crowd.ts        Publishers whose messages are above the length of a bridge's queue
-//   mqtt/doubt.ts        Messages of QoS 1 that a remote before 5.0 has acknowledged in the middle of QoS 2 exchanges
-//   mqtt/exchanges.ts    QoS 2 exchanges with one remote broker
-//   mqtt/fetch.ts        Remote to local
+//   counters.ts          Bridge metric declarations and per-rule counters
+//   keeping.ts           One bridge's part of the journal: assigns sequence numbers, stores and deletes entries
+//   rate.ts              Token bucket for one rule: an average message rate, with a burst of one second's worth
+//   supervisor.ts        Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time
+//   trace.ts             Adds and strips the trace header that eKuiper and Neuron put before a payload
+//   mqtt/acks.ts         Acknowledges a remote broker's QoS 1 and 2 messages once they are accepted locally
+//   mqtt/bridge.ts       A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
+//   mqtt/bridges.ts      Creates MQTT bridge workers for the supervisor, loading their code on first use
+//   mqtt/condition.ts    Tracks and logs the state and last error of an MQTT bridge
+//   mqtt/connect.ts      Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
+//   mqtt/crowd.ts        Back-pressure on publishers: delays acknowledgements while a bridge's queue is full
+//   mqtt/doubt.ts        Briefly keeps QoS 1 messages that a pre-5.0 remote acknowledged amid QoS 2 exchanges
+//   mqtt/exchanges.ts    Tracks current and recent QoS 2 exchanges with one remote broker
+//   mqtt/fetch.ts        Remote to local: subscribes at the remote broker and republishes its messages locally
 //   mqtt/flights.ts      The messages sent to a remote broker, by packet id and in the order sent
-//   mqtt/guard.ts        Keeps a bridge before 5.0 from sending round in circles
-//   mqtt/inbox.ts        Messages of a remote broker, from the decoded PUBLISH to the answer: topic aliases resolved
-//   mqtt/loop.ts         Notices when messages go round in circles
-//   mqtt/notice.ts       The state of a bridge as a retained message, 1 or 0, here and at the remote broker
-//   mqtt/options.ts      What a bridge to a remote MQTT broker is made from: its options
-//   mqtt/outbox.ts       What waits for one remote broker, in order
-//   mqtt/outmessage.ts   One message on its way to a remote broker, and the connection it takes
-//   mqtt/passing.ts      A message of QoS 0 on its way to a remote broker, which is not kept
-//   mqtt/probe.ts        What a remote broker says to a bridge, asked once over a connection of its own: CONNACK
-//   mqtt/pulse.ts        Whether a connection to a remote broker is alive
-//   mqtt/records.ts      What the journal knows of one outbox
-//   mqtt/remote.ts       One connection to a remote broker, from CONNECT to its end
-//   mqtt/requests.ts     SUBSCRIBE and UNSUBSCRIBE under way at a remote broker: their packet ids
-//   mqtt/rules.ts        The rules of a bridge to a remote broker at work
-//   mqtt/servers.ts      The servers of a bridge to a remote broker: which one is tried
-//   mqtt/session.ts      This end of the session that a remote broker keeps for a bridge
-//   mqtt/spool.ts        Messages for a remote broker as bytes of the journal's spool, and back
-//   mqtt/tally.ts        The counters of a bridge's rules by their place in the configuration
-//   mqtt/topic.ts        How a bridge to a remote broker renames topics: filter and target from a rule
-//   mqtt/transparent.ts  transparent = true
-//   mqtt/trial.ts        Finds out whether a message that is forwarded again and again goes round in circles
-//   mqtt/via.ts          Which bridges a message has crossed, in a User Property that goes with it
-//   mqtt/window.ts       How many messages may be open at a remote broker, QoS 1 and 2 together: what it tells
-//   nng/answer.ts        Local processes ask (type rep): a request over SP
-//   nng/ask.ts           MQTT requests that a local process answers (type req)
-//   nng/backlog.ts       Frames of one bridge that wait for its peers, in order: because nobody is there
-//   nng/bridge.ts        One NNG bridge: a socket (link.ts), a client of the broker, and the halves that its type has
-//   nng/forward.ts       One rule of `forwards` as a receiver of the broker: which messages it takes
+//   mqtt/guard.ts        Stops message loops on pre-5.0 bridges
+//   mqtt/inbox.ts        Handles a remote broker's messages from decoded PUBLISH to acknowledgement
+//   mqtt/loop.ts         Detects possible loops by sampling one forwarded message at a time and counting repeats
+//   mqtt/notice.ts       Publishes the bridge state (1 or 0) as a retained message, locally and remotely
+//   mqtt/options.ts      Options and dependencies of an MQTT bridge
+//   mqtt/outbox.ts       Bounded, ordered queue for one remote broker, plus messages awaiting PUBACK or PUBCOMP
+//   mqtt/outmessage.ts   The outbox's view of an outgoing message and of the connection to the remote broker
+//   mqtt/passing.ts      One reusable object for QoS 0 messages sent to a remote broker without queueing
+//   mqtt/probe.ts        Tests a bridge's settings against the remote broker over a separate connection
+//   mqtt/pulse.ts        Keep-alive for a remote broker connection: when to send PINGREQ and when to give up
+//   mqtt/records.ts      Journal records of one outbox: its messages and which QoS 2 ones the remote has received
+//   mqtt/remote.ts       One connection to a remote broker: the client side of MQTT over an open Connection
+//   mqtt/requests.ts     Pending SUBSCRIBE and UNSUBSCRIBE requests to a remote broker
+//   mqtt/rules.ts        MQTT bridge rules at run time: a receiver per forward, a mapper per subscription
+//   mqtt/servers.ts      Server selection, dialling and retry scheduling for an MQTT bridge
+//   mqtt/session.ts      Client-side state of a bridge's remote session: QoS 2 ids received but not yet released
+//   mqtt/spool.ts        Encodes and decodes spooled messages for a remote broker
+//   mqtt/tally.ts        A bridge's rule counters by rule index
+//   mqtt/topic.ts        Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix
+//   mqtt/transparent.ts  transparent = true: mirrors local clients' subscriptions at the remote broker
+//   mqtt/trial.ts        Tests whether a repeating message is looping, by holding its topic for a few seconds
+//   mqtt/via.ts          Loop prevention: a User Property lists the bridges a message has crossed
+//   mqtt/window.ts       The in-flight window for a remote broker, QoS 1 and 2 combined
+//   nng/answer.ts        Serves SP requests (req0) from local processes (type rep): read retained values or publish
+//   nng/ask.ts           Relays MQTT requests to a local process (type req)
+//   nng/backlog.ts       Ordered queue of one bridge's frames while its peers are offline or slow
+//   nng/bridge.ts        One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs
+//   nng/forward.ts       One `forwards` rule as a broker receiver: filters messages and turns them into frames
 //   nng/heads.ts         A cache from the head of a frame (topic part and delimiter) to its meaning
-//   nng/in.ts            The receiving half of an NNG bridge, NNG to MQTT
-//   nng/incoming.ts      What a frame that a rule of `subscription` took becomes: topic and payload, byte for byte
-//   nng/link.ts          The SP side of a bridge: its socket, the endpoints it should have, and what they say
-//   nng/out.ts           The sending half of an NNG bridge, MQTT to NNG
-//   nng/outgoing.ts      What a message becomes under one rule of `forwards`: head and payload of the frame
-//   nng/rules.ts         What NNG bridge rules mean, pure: which bytes a message becomes (MQTT to NNG)
-//   nng/spool.ts         What NNG bridges keep for peers that are not there
-//   nng/taps.ts          Who wants the messages that come in through NNG bridges, by the name of the bridge
-//   nng/transform.ts     Payloads in another form: base64 text for peers that cannot take bytes
+//   nng/in.ts            The receiving half of an NNG bridge: parses frames and publishes them to MQTT
+//   nng/incoming.ts      Computes the topic and payload for a frame that matched a `subscription` rule
+//   nng/link.ts          The SP side of a bridge: its socket and endpoints, with their state, logs and metrics
+//   nng/out.ts           The sending half of an NNG bridge: sends MQTT messages to its socket as frames
+//   nng/outgoing.ts      Builds a frame's head and payload from a message under one `forwards` rule
+//   nng/rules.ts         NNG bridge rule semantics: from message to frame, and from frame to topic and payload
+//   nng/spool.ts         Frames that NNG bridges keep for offline peers, in memory and in the journal if durable
+//   nng/taps.ts          Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
+//   nng/transform.ts     Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS
 
 import type * as keys from '../config/config.ts';
 import type { PipeView } from '../sp/sp.ts';
@@ -65,15 +65,15 @@ import type { MqttBridgeOptions } from './mqtt/options.ts';
 
 export type { MqttBridgeOptions } from './mqtt/options.ts';
 
-// The options are the keys of config/schema/nng.ts, which says what each means.
-/** Whose rules hold where sources disagree: the documentation, or what NanoMQ of that version does. */
+// The options are the keys of config/schema/nng.ts and are documented there.
+/** Which behaviour applies where sources disagree: the documented one, or that of the given NanoMQ version. */
 export type Compat = keys.NngCompat;
-/** What happens to a payload on its way: as it is, base64 text, or a JSON envelope (bridge/nng/transform.ts). */
+/** Payload encoding: unchanged, base64 text, or a JSON envelope (bridge/nng/transform.ts). */
 export type PayloadForm = keys.ForwardRuleConfig['payload'];
-/** What happens to the 26 bytes of a trace header in front of a payload (bridge/trace.ts). */
+/** Handling of the 26-byte trace header before a payload (bridge/trace.ts). */
 export type TraceForm = keys.ForwardRuleConfig['trace'];
 
-/** Keys of a rule that have their default where they are left out. */
+/** Optional rule keys that have defaults. */
 type Shaping = 'payload' | 'frame' | 'trace' | 'rateLimit';
 /** One entry of `forwards`: MQTT to NNG. */
 export type ForwardOptions = keys.Given<keys.ForwardRuleConfig, Shaping>;
@@ -82,7 +82,7 @@ export type SubscriptionOptions = keys.Given<keys.SubscriptionRule, Shaping | 'f
 /** One entry of `requests`: MQTT requests that an SP peer answers. */
 export type RequestOptions = keys.Given<keys.RequestRule>;
 
-/** A preset has done its work when the configuration is read. */
+/** Presets are already applied when the configuration is loaded. */
 type Own<Config> = keys.Given<Omit<Config, 'preset' | 'forwards' | 'subscription' | keyof Secured>> & Secured;
 interface Secured {
   readonly tlsServer: TlsServerOptions | null;
@@ -97,9 +97,9 @@ export interface ReceivingOptions {
 /** pub: every peer gets every frame. push: each frame goes to one peer that is ready for it. */
 export type PubBridgeOptions = Own<keys.NngPubConfig> & SendingOptions;
 export type SubBridgeOptions = Own<keys.NngSubConfig> & ReceivingOptions;
-/** Both ways with one peer. */
+/** Bidirectional, with one peer. */
 export type PairBridgeOptions = Own<keys.NngPairConfig> & SendingOptions & ReceivingOptions;
-/** req: MQTT clients ask, SP peers answer. */
+/** req: MQTT clients send requests, SP peers reply. */
 export type ReqBridgeOptions = Own<keys.NngReqConfig>;
 /** rep: SP peers ask for retained values, or publish. */
 export type RepBridgeOptions = Own<keys.NngRepConfig>;
@@ -116,19 +116,19 @@ export type BridgeOptions = NngBridgeOptions | MqttBridgeOptions;
 export type BridgeType = BridgeOptions['type'];
 
 /**
- * starting: nothing known yet. listening: bound, no peer. connected: at least one peer. retrying: dialing, nobody
- * answers yet. error: an address cannot be bound or the driver not loaded (tried again). disabled: switched off.
+ * starting: nothing known yet. listening: bound, no peer. connected: at least one peer. retrying: dialing, no answer
+ * yet. error: binding an address or loading the driver failed (retried). disabled: switched off.
  */
 export type BridgeState = 'starting' | 'listening' | 'connected' | 'retrying' | 'error' | 'denied' | 'disabled';
 
-/** Counters of one rule since it was made. */
+/** Counters of one rule since its creation. */
 export interface RuleView {
   /** Position in the configuration, from 0. */
   readonly index: number;
   readonly matched: number;
   readonly forwarded: number;
   readonly bytes: number;
-  /** By reason; only those that happened. */
+  /** By reason; zero counts are omitted. */
   readonly dropped: Readonly<Record<string, number>>;
 }
 
@@ -150,52 +150,48 @@ export interface BridgeStatus {
   readonly clientId: string;
   readonly endpoints: readonly EndpointStatus[];
   readonly peers: readonly PipeView[];
-  /** Of `forwards`, or of `subscription` where the bridge only receives. */
+  /** The `forwards` rules, or the `subscription` rules of a receive-only bridge. */
   readonly rules: readonly RuleView[];
-  /** Only of pairs: those of `subscription`. */
+  /** Pair bridges only: the `subscription` rules. */
   readonly taking?: readonly RuleView[];
-  /**
-   * Frames that wait for peers in the bridge itself, and those of them that the spool keeps; only of bridges that send.
-   */
+  /** Sending bridges only: frames queued in the bridge itself, and how many of them are spooled. */
   readonly waiting?: { readonly frames: number; readonly bytes: number; readonly spooled: number };
-  /** Peers refused for what they sent, frames that no rule took (sub), messages dropped by peers' queues (pub). */
+  /** Peers refused for invalid input, frames that matched no rule (sub), messages dropped by peer queues (pub). */
   readonly refused: number;
   readonly unmatched: number;
   readonly dropped: number;
-  /** Only of bridges to remote brokers. */
+  /** MQTT bridges only. */
   readonly remote?: RemoteStatus;
 }
 
-/** What a bridge to a remote broker has to tell beyond the others; `rules` are those of `forwards` there. */
+/** Additional status of an MQTT bridge, whose `rules` are the `forwards` rules. */
 export interface RemoteStatus {
-  /** Of `subscription`, in order. */
+  /** The `subscription` rules, in order. */
   readonly fetching: readonly (RuleView & { readonly refused: string | null })[];
-  /** Messages that wait or are not acknowledged yet. */
+  /** Queued or unacknowledged messages. */
   readonly queued: number;
   readonly queuedBytes: number;
   readonly inflight: number;
-  /** Connections that were accepted so far. */
+  /** Successful connections so far. */
   readonly connects: number;
 }
 
-/** What the supervisor asks of a worker, whichever direction. */
+/** The supervisor's interface to a worker of any direction. */
 export interface BridgeWorker {
   readonly options: BridgeOptions;
-  /** Takes the messages of its rules from now on; they wait until it is started. */
+  /** Starts accepting messages that match its rules; they are queued until start(). */
   take(): void;
-  /**
-   * Begins, after take(); resolves when every listener has had its first try, never rejects for what the network does.
-   */
+  /** Call after take(). Resolves once every listener has tried to bind; never rejects on network errors. */
   start(): Promise<void>;
-  /** Takes other rules and endpoints while it runs; false when the change needs a new worker. */
+  /** Applies new rules and endpoints at run time; returns false if the change needs a new worker. */
   change(options: BridgeOptions): boolean;
-  /** Takes no more messages from the local broker. */
+  /** Stops accepting messages from the local broker. */
   leave(): void;
-  /** Takes nothing more in from its remote end: what is not acknowledged by then stays there. */
+  /** Stops accepting messages from the remote end; unacknowledged ones stay there. */
   quiet(): void;
   /**
-   * After leave(): lets queued messages leave for up to `deadlineMs`. `replaced`: another worker goes on with what is
-   * kept.
+   * Call after leave(). Drains the queue for up to `deadlineMs`. `replaced`: another worker takes over the kept
+   * messages.
    */
   stop(deadlineMs: number, replaced: boolean): Promise<void>;
   status(): BridgeStatus;

@@ -1,5 +1,5 @@
-// The metrics of bridges, declared once, and the counters of one rule.
-// Called by the workers. Names, texts and types are what /metrics, REST and the console show.
+// Bridge metric declarations and per-rule counters. Called by the workers. Names, texts and types appear in /metrics,
+// REST and the console.
 import type { Cell, MetricSpec, Metrics } from '../base/metrics.ts';
 import type { BridgeType, RuleView } from './bridge.ts';
 
@@ -79,7 +79,7 @@ export const BRIDGE_METRICS = {
   },
 } as const satisfies Record<string, MetricSpec>;
 
-/** Why a rule did not pass a message on. */
+/** Why a rule did not forward a message. */
 export type DropReason =
   | 'loop'
   | 'rate'
@@ -102,7 +102,7 @@ export type DropReason =
   | 'too-large'
   | 'refused-by-remote';
 
-/** What each kind of rule may count: series are there from the start, as 0. */
+/** Drop reasons per kind of rule. Their series are created up front, at 0. */
 export const DROPS = {
   /** MQTT to NNG. */
   out: ['loop', 'rate', 'no-peer', 'overflow', 'store-full', 'stopped'],
@@ -110,7 +110,7 @@ export const DROPS = {
   in: ['rate', 'denied', 'invalid-topic', 'refused', 'empty-payload', 'payload-form', 'missing-field'],
   /** Requests to a local process. */
   ask: ['no-response-topic', 'timeout', 'stopped', 'queue-full', 'denied', 'invalid-topic', 'refused'],
-  /** Requests of a local process. */
+  /** Requests from a local process. */
   answer: ['no-peer', 'refused'],
   /** To a remote broker. */
   forward: [
@@ -121,7 +121,7 @@ export const DROPS = {
   fetch: ['loop', 'denied', 'refused', 'invalid-topic', 'missing-field'],
 } as const satisfies Record<string, readonly DropReason[]>;
 
-/** Counters of one rule; a rule at the same place of the same bridge goes on counting. */
+/** Counters of one rule. A new rule at the same index of the same bridge continues the counts. */
 export class RuleCounters {
   readonly matched: Cell;
   readonly forwarded: Cell;
@@ -131,8 +131,8 @@ export class RuleCounters {
   private readonly drops = new Map<DropReason, Cell>();
 
   /**
-   * @param rule index in the configuration, or a word for what is no rule
-   * @param reasons what it may count, a row of DROPS
+   * @param rule index in the configuration, or a label for traffic outside any rule
+   * @param reasons its possible drop reasons, a row of DROPS
    */
   constructor(metrics: Metrics, bridge: string, type: BridgeType, rule: string, reasons: readonly DropReason[]) {
     this.metrics = metrics;

@@ -1,5 +1,5 @@
-// A rate limit for one rule: so many messages a second on average, a second's worth at once.
-// Called by bridge/nng/forward.ts and bridge/nng/in.ts for rules that have one. Monotonic time comes from outside.
+// Token bucket for one rule: an average message rate, with a burst of one second's worth. Called by
+// bridge/nng/forward.ts and bridge/nng/in.ts for rate-limited rules. The monotonic clock is injected.
 
 export class RateLimit {
   private readonly perSecond: number;
@@ -14,7 +14,7 @@ export class RateLimit {
     this.atMs = mono();
   }
 
-  /** Takes one message out of the bucket; false when it is empty. */
+  /** Takes one token; returns false if the bucket is empty. */
   allow(): boolean {
     if (this.left < 1) {
       const nowMs = this.mono();

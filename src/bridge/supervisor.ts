@@ -1,6 +1,6 @@
-// Owns all bridges of a gateway, to NNG and to remote MQTT brokers: starts and stops them, adds, changes, switches and
-// removes them while it runs. Built by gateway/gateway.ts, asked by REST, console and reload. Changes of one bridge are
-// done one after another and never touch another bridge. A bridge that fails is a state, not an exception.
+// Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time. Built by
+// gateway/gateway.ts; serves REST, console and reload. Changes to a bridge are serialized and never affect another
+// bridge. Failures are reported as state, not thrown.
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
 import type { Publication } from '../mqtt/message.ts';
@@ -9,9 +9,9 @@ import type { BridgeOptions, BridgeStatus, BridgeType, BridgeWorker } from './br
 import { NngBridge } from './nng/bridge.ts';
 import type { BridgeParts } from './nng/link.ts';
 
-/** How long a bridge that is given another worker may take to let messages leave that cannot wait for it. */
+/** Time for a replaced worker to drain messages that its successor cannot take over. */
 const CHANGE_DEADLINE_MS = 1000;
-/** The same for one that is removed or disabled: the last that a healthy remote end gets. */
+/** Drain time for a bridge that is removed or disabled: its last chance to deliver. */
 const REMOVE_DEADLINE_MS = 3000;
 
 export type ChangeOutcome = 'ok' | 'missing' | 'exists';
@@ -20,13 +20,13 @@ interface Entry {
   options: BridgeOptions;
   /** null while disabled. */
   worker: BridgeWorker | null;
-  /** The end of the line of changes. */
+  /** Tail of the queue of changes. */
   busy: Promise<void>;
 }
 
 export class Supervisor implements Service {
   private readonly parts: BridgeParts;
-  /** In configuration order: subscriptions are made in it. */
+  /** In configuration order, which is also the order of subscribing. */
   private readonly entries = new Map<string, Entry>();
   private state: 'idle' | 'running' | 'stopped' = 'idle';
 
@@ -35,21 +35,21 @@ export class Supervisor implements Service {
     for (const options of bridges) this.entries.set(keyOf(options), { options, worker: null, busy: Promise.resolve() });
   }
 
-  /** Resolves when every listener has had its first try; dialers are not waited for. */
+  /** Resolves once every listener has tried to bind; does not wait for dialers. */
   async start(): Promise<void> {
     if (this.state !== 'idle') return;
     this.state = 'running';
     const entries = [...this.entries.values()];
     // All subscribe before any opens: what one brings in, another may have to forward.
     const prepared = Promise.all(entries.map((entry) => this.prepare(entry)));
-    // Begun in order and not one after the other: a bridge that cannot bind delays nobody.
+    // Started in order but concurrently, so a bridge that cannot bind delays no other.
     await Promise.all(entries.map((entry) => this.open(entry, prepared)));
   }
 
   async stop(deadlineMs: number): Promise<void> {
     if (this.state === 'stopped') return;
     this.state = 'stopped';
-    // First nothing comes in any more: what one bridge brings in another one may have to take out.
+    // Stop all input first: one bridge may have to forward what another receives.
     for (const { worker } of this.entries.values()) worker?.quiet();
     await Promise.all(
       [...this.entries.values()].map((entry) =>
@@ -72,7 +72,7 @@ export class Supervisor implements Service {
     return entry === undefined ? undefined : statusOf(entry);
   }
 
-  /** Sends a message through the NNG bridge of this name; false where none that sends is running. */
+  /** Sends a message through the named NNG bridge; returns false if no such sending bridge is running. */
   inject(name: string, publication: Publication, qos: Qos): boolean {
     for (const type of ['pub', 'push', 'pair'] as const) {
       const worker = this.entries.get(`${type}:${name}`)?.worker;
@@ -81,7 +81,7 @@ export class Supervisor implements Service {
     return false;
   }
 
-  /** Makes a new bridge and starts it if it is enabled. */
+  /** Adds a bridge and starts it if enabled. */
   async add(options: BridgeOptions): Promise<ChangeOutcome> {
     const key = keyOf(options);
     if (this.entries.has(key)) return 'exists';
@@ -91,7 +91,7 @@ export class Supervisor implements Service {
     return 'ok';
   }
 
-  /** Gives a bridge other options. Peers of endpoints that stay are kept where only rules or endpoints differ. */
+  /** Applies new options. If only rules or endpoints differ, peers on unchanged endpoints stay connected. */
   async change(options: BridgeOptions): Promise<ChangeOutcome> {
     const entry = this.entries.get(keyOf(options));
     if (entry === undefined) return 'missing';
@@ -116,7 +116,7 @@ export class Supervisor implements Service {
       entry.worker = null;
       worker?.leave();
       await worker?.stop(REMOVE_DEADLINE_MS, false);
-      // A bridge of that name may have been added meanwhile; its series are its own.
+      // A bridge of the same name may have been added meanwhile; keep its spool and metrics.
       if (this.entries.has(key)) return;
       if (type === 'mqtt') this.parts.mqtt?.forget(name);
       else this.parts.spools?.forget({ type, name });
@@ -125,11 +125,11 @@ export class Supervisor implements Service {
     return 'ok';
   }
 
-  /** Makes the bridges those of the list: what is the same goes on untouched. */
+  /** Reconciles the bridges with the list; unchanged ones keep running. */
   async apply(bridges: readonly BridgeOptions[]): Promise<void> {
     const wanted = new Set(bridges.map(keyOf));
     const gone = [...this.entries.values()].filter((entry) => !wanted.has(keyOf(entry.options)));
-    // First what goes: its addresses may be wanted again.
+    // Remove first: new bridges may need the same addresses.
     await Promise.all(gone.map((entry) => this.remove(entry.options.type, entry.options.name)));
     await Promise.all(
       bridges.map((options) => (this.entries.has(keyOf(options)) ? this.change(options) : this.add(options))),
@@ -144,7 +144,7 @@ export class Supervisor implements Service {
     const { worker } = entry;
     if (worker !== null && options.enable && worker.change(options)) return;
     const next = options.enable ? await this.make(options) : null;
-    // In one go: no message is taken by neither or by both.
+    // Switch synchronously, so that exactly one worker gets each message.
     worker?.leave();
     next?.take();
     await worker?.stop(next === null ? REMOVE_DEADLINE_MS : CHANGE_DEADLINE_MS, next !== null);
@@ -173,7 +173,7 @@ export class Supervisor implements Service {
     return this.parts.mqtt.make(options);
   }
 
-  /** Does `work` when earlier changes of the bridge are done. Never rejects: a failure is logged. */
+  /** Runs `work` after the bridge's earlier changes. Never rejects: failures are logged. */
   private inLine(entry: Entry, work: () => Promise<void>): Promise<void> {
     entry.busy = entry.busy.then(work).catch((error: unknown) => {
       const { name, type } = entry.options;
@@ -188,7 +188,7 @@ function keyOf(options: BridgeOptions): string {
   return `${options.type}:${options.name}`;
 }
 
-/** Whether nothing that matters differs; positions in a file do not. */
+/** Compares options, ignoring source positions. */
 function same(a: BridgeOptions, b: BridgeOptions): boolean {
   return plain(a) === plain(b);
 }

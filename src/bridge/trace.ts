@@ -1,6 +1,6 @@
-// The trace header that eKuiper and Neuron put in front of a payload, and its ids as W3C text (MQTT 5: the User
-// Property traceparent), and payloads with and without it. Used by nng/outgoing.ts, nng/incoming.ts and mqtt/rules.ts,
-// and by `tidegate nng`. Pure. Sources: docs/local-analytics.md; W3C Trace Context, version 00.
+// Adds and strips the trace header that eKuiper and Neuron put before a payload. Converts its ids to and from W3C text
+// (the MQTT 5 User Property traceparent). Used by nng/outgoing.ts, nng/incoming.ts and mqtt/rules.ts, and by `tidegate
+// nng`. Pure. Sources: docs/local-analytics.md; W3C Trace Context, version 00.
 //
 //   | 0A CE | trace id, 16 bytes | span id, 8 bytes |       00-<trace id, 32 hex>-<span id, 16 hex>-01
 import { randomBytes } from 'node:crypto';
@@ -12,18 +12,18 @@ import type { TraceForm } from './bridge.ts';
 export const TRACE_BYTES = 26;
 const TRACE_ID_BYTES = 16;
 
-/** Whether bytes[start, end) begins with a trace header. No JSON text and no UTF-8 text does. */
+/** Whether bytes[start, end) starts like a trace header. JSON never does; text only as newline + Greek letter. */
 export function hasTrace(bytes: Uint8Array, start: number, end: number): boolean {
   return end - start >= TRACE_BYTES && bytes[start] === 0x0a && bytes[start + 1] === 0xce;
 }
 
-/** The ids of the header at `start` as W3C text; null where one of them is zero, which means none. */
+/** The ids of the header at `start` as W3C text; null if either is zero (unset). */
 function traceparentAt(bytes: Uint8Array, start: number): string | null {
   const ids = Buffer.from(bytes.subarray(start + 2, start + TRACE_BYTES)).toString('hex');
   return traceparentOf(ids.slice(0, 2 * TRACE_ID_BYTES), ids.slice(2 * TRACE_ID_BYTES));
 }
 
-/** The header for a message: with the ids of its traceparent, else with new ones. */
+/** Builds a header from the message's traceparent, or with random ids. */
 export function traceHeader(properties: Properties | null): Buffer {
   const header = Buffer.allocUnsafe(TRACE_BYTES);
   header.writeUInt16BE(0x0ace, 0);
@@ -35,7 +35,7 @@ export function traceHeader(properties: Properties | null): Buffer {
 
 const NO_BYTES = new Uint8Array(0);
 
-/** A payload as `trace` of a rule leaves it: bytes[start, end), and its properties. */
+/** A payload, bytes[start, end), and its properties after applying a rule's `trace`. */
 export class Traced {
   bytes: Uint8Array = NO_BYTES;
   start = 0;
@@ -56,7 +56,7 @@ export class Traced {
     }
   }
 
-  /** The ids of the header take the place of those that the message has. */
+  /** The header's ids replace the message's own. */
   private strip(): void {
     const traceparent = traceparentAt(this.bytes, this.start);
     this.start += TRACE_BYTES;
@@ -64,7 +64,7 @@ export class Traced {
   }
 }
 
-/** The JSON of a payload, a trace header in front of it left out; undefined where it is none. */
+/** Parses a payload as JSON, skipping any trace header; undefined if invalid. */
 export function jsonOf(bytes: Uint8Array, start: number, end: number): unknown {
   const from = hasTrace(bytes, start, end) ? start + TRACE_BYTES : start;
   const payload = Buffer.from(bytes.buffer, bytes.byteOffset + from, end - from);

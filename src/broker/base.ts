@@ -1,6 +1,6 @@
-// What both engines do alike: what clients share (Core), limits before CONNECT, events, clients inside the process,
-// introspection, kicks, revoked users, $SYS, what is looked at now and then. Extended by native/engine.ts and
-// aedes/engine.ts, which say what a session is and how a connection is served. Holds no rule of MQTT itself.
+// The base class of both engines. Provides shared state (Core), pre-CONNECT limits, events, local clients,
+// introspection, kicks, revocation, $SYS and periodic checks. Extended by native/engine.ts and aedes/engine.ts, which
+// define sessions and serve connections. Contains no MQTT protocol logic.
 import type { Absentees, Access, Identity } from '../auth/auth.ts';
 import { Absence, type Clock, type Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
@@ -46,39 +46,39 @@ import { declareBrokerMetrics } from './metrics.ts';
 import { Newcomers } from './newcomers.ts';
 import { type SysOptions, SysTree } from './sys.ts';
 
-/** How often silent and stuck connections are looked for. */
+/** Interval of the check for idle and stalled connections. */
 const CHECK_MS = 500;
-/** How often expired retained messages are looked for, and spare memory that is not needed. */
+/** Interval of the sweep for expired retained messages and unused spare memory. */
 const SWEEP_MS = 1000;
 
 export interface EngineOptions {
   /** Nothing restored comes due before releaseDue(), so that bridges and rules can subscribe first. */
   readonly holdDue?: boolean;
   readonly clock: Clock;
-  /** Called with what clock.steady() is to say from now on: it goes on from the process before. */
+  /** Sets clock.steady() so that it continues from the previous process. */
   readonly resumeTime?: (steadyMs: number) => void;
-  /** Processor time of this process in milliseconds; the clock's time when absent. */
+  /** CPU time of this process in milliseconds; defaults to the clock's time. */
   readonly cpuMs?: () => number;
   readonly turn: Turn;
   /** Output blocks, shared with the SP sockets. */
   readonly pool: BlockPool;
-  /** Where everything that is kept is counted; one of its own when absent. */
+  /** Memory accounting; defaults to a new Ledger. */
   readonly ledger?: Ledger;
   readonly log: Log;
   readonly metrics: Metrics;
   readonly journal: Journal;
   readonly limits: SessionLimits;
-  /** What the configuration says about topics and payloads; absent or null: nothing. */
+  /** Configured topic and payload policies, if any. */
   readonly policies?: Policies | null;
-  /** What clients may use; absent or null: there are no quotas. */
+  /** Client quotas, if any. */
   readonly quotas?: Quotas | null;
-  /** What a program makes of each message for one client; absent or null: nothing. */
+  /** Optional hook that alters each message sent to a client. */
   readonly alterFor?: ((identity: Identity) => Alter) | null;
-  /** Who is told of what was written to one client; absent or null: nobody. */
+  /** Optional hook notified of each message written to a client. */
   readonly sentFor?: ((identity: Identity) => Sent) | null;
-  /** The router of the native engine where it is not the ordinary one. */
+  /** Creates a custom router for the native engine. */
   readonly newRoutes?: ((journal: Journal, clock: Clock, ledger: Ledger) => Routes) | null;
-  /** Rights of clients inside the process and of sessions that nobody has claimed yet. */
+  /** Permissions of local clients and unclaimed sessions. */
   readonly localAccess: () => Access;
   /** Rights of restored sessions, wills and stored messages. */
   readonly absentees: Absentees;
@@ -89,7 +89,7 @@ export interface EngineOptions {
 export interface EngineSession {
   readonly clientId: string;
   readonly identity: Identity;
-  /** Where its client is, or was last. */
+  /** The listener of its current or last connection. */
   readonly listener: string;
   readonly subscriptions: ReadonlyMap<string, SubscriptionRequest & { readonly subscriptionIdentifier?: number }>;
 }
@@ -98,25 +98,25 @@ export interface EngineSession {
 export interface EngineConnection {
   readonly connection: Connection;
   start(): void;
-  /** Closes what is silent or stuck for too long. */
+  /** Closes the connection if it has been idle or stalled too long. */
   check(nowMs: number): void;
-  /** The gateway itself was away: silence before now proves nothing. */
+  /** Restarts the idle timer after the gateway itself has stalled. */
   excuse(nowMs: number): void;
 }
 
-/** What sessions an engine keeps. */
+/** An engine's session registry. */
 export interface EngineSessions<S> {
   readonly size: number;
   all(): Iterable<S>;
   get(clientId: string): S | undefined;
 }
 
-/** A quarter of the memory budget may wait for acknowledgements that are held back. */
+/** Messages whose acknowledgements are held may use a quarter of the memory budget. */
 function heldLimit({ memoryBudget }: SessionLimits): number {
   return memoryBudget > 0 ? memoryBudget / 4 : Number.POSITIVE_INFINITY;
 }
 
-/** `router` gives the engine's router, made once everything that it is told of is there. */
+/** `router` creates the engine's router once its dependencies exist. */
 export abstract class EngineBase<S extends EngineSession, C extends EngineConnection, R extends Routes> {
   protected readonly options: EngineOptions;
   protected readonly core: Core & { readonly router: R };
@@ -150,7 +150,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
   // ---- what an engine says of itself
 
   protected abstract readonly sessions: EngineSessions<S>;
-  /** Serves a connection that may come in. */
+  /** Serves an accepted connection. */
   protected abstract serve(connection: Connection, listener: ListenerContext): C;
   protected abstract view(session: S): ClientView;
   /** Closes the connection of a session; false when there is none. */
@@ -160,7 +160,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
 
   // ---- the same for all
 
-  /** Where bridges keep what their remote end does not have yet. */
+  /** Where bridges persist undelivered messages. */
   get journal(): Journal {
     return this.core.journal;
   }
@@ -186,12 +186,12 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     return new NativeLocalClient(this.core, options, this.options.localAccess, () => {});
   }
 
-  /** New limits, for clients that connect from now on and for checks made from now on. */
+  /** Applies new limits to future connections and checks. */
   setLimits(limits: SessionLimits): void {
     this.limit(limits);
   }
 
-  /** How often $SYS is published from now on; 0 = not any more. */
+  /** Sets the $SYS publishing interval; 0 = off. */
   setSysInterval(intervalMs: number): void {
     this.sys.setInterval(intervalMs);
   }
@@ -200,7 +200,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     this.core.router.invalidate();
   }
 
-  /** Closes clients whose user may not be here any more. */
+  /** Disconnects clients whose user has been revoked. */
   dropRevoked(revoked: (listener: string, username: string | null, via?: Via) => boolean): number {
     let count = 0;
     for (const session of [...this.sessions.all()]) {
@@ -275,7 +275,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     this.timers.push(clock.every(REFILL_MS, () => router.topics.refill()));
   }
 
-  /** Nobody comes in any more, and nothing is done now and then. False when that was so already. */
+  /** Stops accepting connections and cancels the timers. Returns false if already stopping. */
   protected stopAccepting(): boolean {
     if (this.stopping) return false;
     this.stopping = true;
@@ -287,7 +287,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     this.sys.stop();
   }
 
-  /** A connection has gone. */
+  /** Removes a closed connection. */
   protected forget(connection: C): void {
     if (this.connections.delete(connection))
       this.core.ledger.add('connections', -connectionBytes(connection.connection.kind));
@@ -366,7 +366,7 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     turn.enter();
     if (this.absence.over(nowMs)) for (const connection of this.connections) connection.excuse(nowMs);
     for (const connection of this.connections) connection.check(nowMs);
-    // Asked for each message that is queued: looked at now and then.
+    // Cached here because it is read for every queued message.
     delivery.full = ledger.isFull(0);
     turn.leave();
   }

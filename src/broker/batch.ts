@@ -1,6 +1,6 @@
-// QoS 0 publishes of a client inside the process that come one after another and go the same way, as a run of PUBLISH
-// packets: routed once and copied to each receiver in one piece, like those of a client that sends many at once
-// (session/publish.ts). Used by local.ts. Layout of a packet: codec/publish.ts, version 3.1.1, no packet identifier.
+// Batches a local client's consecutive QoS 0 publishes that have the same receivers. The run of PUBLISH packets is
+// routed once and copied to each receiver in one piece, as for a network client that sends many at once
+// (session/publish.ts). Used by local.ts. Packet layout: codec/publish.ts, version 3.1.1, no packet identifier.
 import { copyEight, putWords, WordView } from '../base/words.ts';
 import { copyBytes } from '../base/writer.ts';
 import { PUBLISH } from '../mqtt/packet.ts';
@@ -8,9 +8,9 @@ import { PUBLISH } from '../mqtt/packet.ts';
 const BLOCK_BYTES = 65_536;
 /** Larger messages gain nothing. */
 const MOST_BYTES = 8192;
-/** Copies go eight bytes at a time and may write so many more than they should: the next packet covers them. */
+/** Eight-byte copies may overrun by this much; the next packet overwrites the excess. */
 const SLACK_BYTES = 8;
-/** Payloads up to here are copied in words, larger ones by the engine. */
+/** Payloads up to this size are copied in words, larger ones with the built-in copy. */
 const WORD_BYTES = 256;
 const NOTHING = Buffer.alloc(0);
 
@@ -25,21 +25,21 @@ export class PublishBatch {
   buffer: Buffer = NOTHING;
   bytes = 0;
   count = 0;
-  /** Of all payloads. */
+  /** Total size of all payloads. */
   payloadBytes = 0;
-  /** Of the last payload, which ends the run. */
+  /** Size of the last payload, which ends the run. */
   lastBytes = 0;
   /** Bytes of the longest packet in it. */
   longest = 0;
   private view: DataView = new DataView(NOTHING.buffer, NOTHING.byteOffset, 0);
   private readonly source = new WordView();
-  /** The packet before: one of the same length begins with the same bytes. */
+  /** The previous packet; one of the same length has the same header. */
   private lastAt = 0;
   private lastRemaining = -1;
 
   /**
-   * Adds a publish of payload = from[start, end); the topic is the same until turn() or clear(). False when there is no
-   * room for it.
+   * Adds a publish with payload from[start, end). The topic must stay the same until turn() or clear(). Returns false
+   * if it does not fit.
    */
   add(topic: EncodedTopic, from: Uint8Array, start: number, end: number): boolean {
     const payloadBytes = end - start;
@@ -63,14 +63,14 @@ export class PublishBatch {
   }
 
   /**
-   * Adds up to `count` publishes like the one before, of payloads of the same length, each `stride` bytes behind the
-   * one before. Returns how many there was room for.
+   * Adds up to `count` publishes with the previous one's topic and payload length, `stride` bytes apart. Returns how
+   * many fit.
    */
   addMany(from: Uint8Array, start: number, payloadBytes: number, stride: number, count: number): number {
     const packetBytes = this.bytes - this.lastAt;
     const words = this.source.of(from);
     const room = Math.floor((BLOCK_BYTES - SLACK_BYTES - this.bytes) / packetBytes);
-    // Whole words are read from the source too: not beyond its end.
+    // Word reads must not run past the end of the source.
     const readable = Math.floor((from.length - SLACK_BYTES - start - payloadBytes) / stride) + 1;
     const many = Math.min(count, room, readable);
     if (this.count === 0 || words === null || payloadBytes > WORD_BYTES || many <= 0) return 0;
@@ -90,7 +90,7 @@ export class PublishBatch {
     return many;
   }
 
-  /** What is added next is on another topic than what was added before. */
+  /** Call when the topic changes. */
   turn(): void {
     this.lastRemaining = -1;
   }
@@ -124,7 +124,7 @@ export class PublishBatch {
   }
 
   private payload(from: Uint8Array, start: number, at: number, bytes: number): void {
-    // Whole words are read from the source too: not beyond its end.
+    // Word reads must not run past the end of the source.
     const words = bytes <= WORD_BYTES && start + bytes + SLACK_BYTES <= from.length ? this.source.of(from) : null;
     if (words === null) {
       copyBytes(from, start, this.buffer, at, bytes);

@@ -1,39 +1,39 @@
-// SEAM of broker/: one MQTT broker, whichever engine stands behind it (broker/native/engine.ts,
-// broker/aedes/engine.ts). Built by gateway/gateway.ts; used by listeners (accept), bridges, REST and console (attach,
-// introspection). Engines pass one contract suite (test/contract/broker.ts).
+// SEAM of broker/: the MQTT broker interface, independent of the engine. The engines are broker/native/engine.ts and
+// broker/aedes/engine.ts. Built by gateway/gateway.ts; used by listeners (accept), bridges, REST and console (attach,
+// introspection). Both pass the same contract suite (test/contract/broker.ts).
 //
 // Map (made by `make docs`):
-//   base.ts              What both engines do alike: what clients share (Core), limits before CONNECT, events
-//   batch.ts             QoS 0 publishes of a client inside the process that come one after another and go the same way
-//   local.ts             Clients inside the process: bridges, REST
-//   localtarget.ts       One subscription of a client inside the process as the router sees it
-//   metrics.ts           The broker's metrics: every counter of session/, router/ and delivery/ by name
-//   newcomers.ts         Limits that hold before a peer has said anything: how many connections may come a second
-//   sys.ts               The $SYS tree: the names mosquitto users know, NanoMQ's client status events, bridges
-//   aedes/elsewhere.ts   Sessions of a shared broker that are at other gateways, or at none
-//   aedes/engine.ts      The second engine behind the seam broker/broker.ts: aedes 1.x serves the clients
-//   aedes/front.ts       What stands between a connection and aedes: reads CONNECT itself, bounded in bytes and time
-//   aedes/guard.ts       Finds where packets begin and end in a stream of bytes
-//   aedes/inbox.ts       QoS 1 and 2 from one connection of a shared broker
-//   aedes/incoming.ts    QoS 2 to aedes without Redis
-//   aedes/instep.ts      Whether this gateway is in step with the others that share its broker
-//   aedes/metrics.ts     The metrics that only a broker on aedes with Redis has, each once
-//   aedes/outbox.ts      QoS 1 and 2 to one connection of a stored session of a shared broker
-//   aedes/overrides.ts   What of aedes and its persistence is replaced, and what is heard of it
-//   aedes/packets.ts     Messages of the gateway as packets of aedes
-//   aedes/parts.ts       What is used of the packages behind engine = aedes, and how they are loaded
-//   aedes/publishing.ts  What becomes of a message that a client of aedes publishes, or that another gateway tells of
-//   aedes/queues.ts      Queues and open exchanges of sessions in Redis: scripts.ts as typed calls
-//   aedes/redis.ts       The three connections to Redis through which gateways form one broker: subscriptions
-//   aedes/relay.ts       What becomes of a message at QoS 1 and 2, and of one for other gateways
-//   aedes/rights.ts      What clients of the engine aedes may do: asked by aedes for each PUBLISH, will
-//   aedes/router.ts      The router of the engine aedes
-//   aedes/scripts.ts     What Redis runs for sessions, as Lua
-//   aedes/session.ts     One session of the engine aedes as the router sees it: its subscriptions
-//   aedes/sessions.ts    All sessions of the engine aedes: who is let in, takes over, leaves
-//   aedes/sharing.ts     What a gateway does because others share its broker through Redis: it takes what is retained
-//   aedes/whose.ts       Whose a packet is that carries its origin with it
-//   native/engine.ts     The broker of our own: wires session/, router/
+//   base.ts              The base class of both engines
+//   batch.ts             Batches a local client's consecutive QoS 0 publishes that have the same receivers
+//   local.ts             Local (in-process) clients, for bridges and REST
+//   localtarget.ts       A local client's subscription as the router sees it
+//   metrics.ts           Exposes the counters of session/, router/ and delivery/ as metrics
+//   newcomers.ts         Limits on new connections: rate, number awaiting admission, and total memory
+//   sys.ts               The $SYS tree: mosquitto's topics, NanoMQ's client status events, and bridges
+//   aedes/elsewhere.ts   Lists a shared broker's sessions that are on other gateways or offline
+//   aedes/engine.ts      The aedes 1.x engine behind broker/broker.ts (MQTT 3.1 and 3.1.1)
+//   aedes/front.ts       The Duplex between a connection and aedes
+//   aedes/guard.ts       Tracks packet boundaries in a stream and rejects oversized packets by their header
+//   aedes/inbox.ts       Incoming QoS 1 and 2 messages of one connection to a shared broker
+//   aedes/incoming.ts    Incoming QoS 2 without Redis: stores a packet id only after its message is accepted
+//   aedes/instep.ts      Tracks whether this gateway is in sync with the others that share its broker
+//   aedes/metrics.ts     Metrics specific to the aedes engine with Redis
+//   aedes/outbox.ts      Outgoing QoS 1 and 2 messages for a stored session's connection to a shared broker
+//   aedes/overrides.ts   Overrides and event listeners for aedes and its persistence
+//   aedes/packets.ts     Converts messages to aedes packets, with publisher details for other gateways
+//   aedes/parts.ts       Types and lazy loading of the packages behind engine = aedes
+//   aedes/publishing.ts  Handles messages from aedes clients and from other gateways
+//   aedes/queues.ts      Session queues and open exchanges in Redis: typed wrappers for scripts.ts
+//   aedes/redis.ts       The three Redis connections through which gateways form one broker
+//   aedes/relay.ts       Relays QoS 1 and 2 messages, and messages for other gateways
+//   aedes/rights.ts      Authorization for the aedes engine
+//   aedes/router.ts      The aedes engine's router
+//   aedes/scripts.ts     Lua scripts that manage sessions in Redis
+//   aedes/session.ts     An aedes session as the router sees it: subscriptions, permissions and delivery
+//   aedes/sessions.ts    The aedes engine's sessions: admission, takeover, disconnect, resumption and expiry
+//   aedes/sharing.ts     Shares the broker with other gateways through Redis
+//   aedes/whose.ts       Identifies the publisher of a packet that carries its origin
+//   native/engine.ts     The native engine: wires session/, router/, delivery/ and store/ behind broker/broker.ts
 
 import type { Access, Identity } from '../auth/auth.ts';
 import type { Service } from '../base/service.ts';
@@ -46,26 +46,26 @@ import type { SessionLimits } from '../session/limits.ts';
 import type { Journal, Restored } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
 
-/** What a listener asks of its clients beyond what holds for all. */
+/** Per-listener client rules, in addition to the global ones. */
 export interface ClientRules {
-  /** Highest QoS of publishes and subscriptions; that of all clients holds too. */
+  /** Highest QoS of publishes and subscriptions; the global maximum also applies. */
   readonly maxQos: Qos;
-  /** Whether a client may come without a client id. */
+  /** Whether a client may connect without a client id. */
   readonly allowEmptyClientId: boolean;
-  /** What the client id of such a client begins with. */
+  /** Prefix of the ids assigned to such clients. */
   readonly autoClientIdPrefix: string;
-  /** The client id is the username; without one nobody is let in. */
+  /** Use the username as client id; clients without one are refused. */
   readonly useUsernameAsClientId: boolean;
 }
 
-/** What a connection's listener decides for its clients. */
+/** The listener settings that apply to a connection. */
 export interface ListenerContext {
   /** "tcp", "tcp.second", "ssl", "ws", "unix" ... */
   readonly name: string;
   readonly connectTimeoutMs: number;
-  /** Absent: nothing beyond what holds for all. */
+  /** If absent, only the global rules apply. */
   readonly rules?: ClientRules;
-  /** Asked at CONNECT, so that a reload holds for the next client. */
+  /** Called at CONNECT, so that a reload applies to the next client. */
   access(): Access;
 }
 
@@ -74,20 +74,16 @@ export interface ListenerContext {
  * copy what it keeps.
  */
 export interface LocalReceiver {
-  /** Takes commands: what is published below $CONTROL/ goes to such receivers and to nobody else. */
+  /** Handles commands: only such receivers get messages below $CONTROL/. */
   readonly control?: boolean;
   /** Decodes each payload: it gets short runs, so that their publisher can be interrupted between them. */
   readonly costly?: boolean;
   /** Keeps messages of QoS 1 and 2 in the store and refuses them while the store takes none. */
   readonly stores?: boolean;
-  /**
-   * `qos` is already lowered to the subscription's. To delay the publisher's acknowledgement, add() to
-   * publication.hold().
-   */
+  /** `qos` is already capped at the subscription's. To delay the acknowledgement, call publication.hold().add(). */
   receive(publication: Publication, qos: Qos): void;
   /**
-   * In the place of receive() for QoS 0 packets of one topic that lie in publication.buffer[start, end): walk them with
-   * step().
+   * Called instead of receive() for QoS 0 packets of one topic in publication.buffer[start, end). Iterate with step().
    */
   receiveRun?(publication: Publication, start: number, end: number): void;
 }
@@ -96,7 +92,7 @@ export interface LocalSubscription {
   readonly topicFilter: string;
   readonly qos: Qos;
   readonly receiver: LocalReceiver;
-  /** 0 = the stored retained messages are received at once, 2 = not. */
+  /** 0 = receive existing retained messages immediately, 2 = do not. */
   readonly retainHandling: 0 | 2;
 }
 
@@ -119,7 +115,7 @@ export type PublishOutcome = 'accepted' | 'no-subscribers' | 'denied' | 'invalid
  * ids.
  */
 export interface LocalClient {
-  /** A subscription that matches twice is received twice: each is one rule. */
+  /** Each subscription is a separate rule: a message that matches two is received twice. */
   subscribe(subscription: LocalSubscription): void;
   unsubscribe(subscription: LocalSubscription): void;
   /** Publishes payload = bytes[start, end), copied where it is kept. Wrap many calls in turn.enter()/leave(). */
@@ -133,9 +129,9 @@ export interface LocalClient {
     properties?: Properties | null,
   ): PublishOutcome;
   /**
-   * As publish() with QoS 0 and without RETAIN, but it need not be delivered before the end of the turn: those of one
-   * topic that follow each other go as one. For who brings many at once, within a turn: `count` payloads (1 when left
-   * out) of one length, each `stride` bytes behind the one before. The outcome is that of all of them.
+   * Like publish() at QoS 0 without RETAIN, but delivery may be deferred to the end of the turn to batch consecutive
+   * messages. For bulk publishing within a turn: `count` payloads (default 1) of equal length, `stride` bytes apart.
+   * The outcome applies to all of them.
    */
   publishSoon(
     topic: string,
@@ -145,27 +141,24 @@ export interface LocalClient {
     count?: number,
     stride?: number,
   ): PublishOutcome;
-  /** A topic that was denied to this client within the last minute, null = none was. */
+  /** A topic denied to this client within the last minute, or null. */
   deniedTopic(): string | null;
   /** The hold of the last publish() if something delays its acknowledgement (full outboxes, a commit), else null. */
   lastHold(): Hold | null;
-  /**
-   * Called by who publishes from a source now and then: while the gateway is over its memory budget the source is held
-   * for a moment.
-   */
+  /** Call periodically while publishing from a source: pauses it briefly if the memory budget is exceeded. */
   relieve(source: Source): void;
-  /** The source is gone. */
+  /** Call when the source has closed. */
   relieved(source: Source): void;
   close(): void;
 }
 
-/** Something that is read from and can be held. */
+/** An input that can be paused. */
 export interface Source {
   pause(): void;
   resume(): void;
 }
 
-/** What is shown of a client in REST, console and `ctl`. */
+/** A client as shown in REST, the console and `ctl`. */
 export interface ClientView {
   readonly clientId: string;
   readonly username: string | null;
@@ -203,20 +196,17 @@ export interface SubscriptionView {
 }
 
 export interface TopicTraffic {
-  /** Topics that are counted one by one at most. */
+  /** Maximum number of topics tracked individually. */
   readonly limit: number;
-  /** Milliseconds that the rates are over. */
+  /** Averaging window of the rates, in milliseconds. */
   readonly windowMs: number;
-  /** Topics counted one by one, in no particular order. */
+  /** Individually tracked topics, in no particular order. */
   readonly topics: Iterable<TopicView>;
-  /**
-   * All others together: topics past the limit, very long ones, those that had been silent and made room. Its topic is
-   * "".
-   */
+  /** Totals for all other topics: over the limit, very long, or evicted while idle. Its topic is "". */
   readonly others: TopicView;
 }
 
-/** Things that happened, for console, webhooks and $SYS client status. Emitted in order, never per message. */
+/** Events for the console, webhooks and $SYS client status. Emitted in order, never per message. */
 export type BrokerEvent =
   | { readonly kind: 'connected'; readonly client: ClientView }
   | { readonly kind: 'disconnected'; readonly client: ClientView; readonly reason: string; readonly reasonCode: number }
@@ -244,21 +234,21 @@ export interface Broker extends Service {
   subscriptions(clientId?: string): Iterable<SubscriptionView>;
   /** Stored retained messages that match the filter. */
   retained(topicFilter: string): Iterable<Message>;
-  /** What is published, topic by topic; absent where the engine does not count that. */
+  /** Per-topic traffic; absent if the engine does not track it. */
   traffic?(): TopicTraffic;
   /** The last message of a counted topic with at most `mostBytes` of its payload; null when none is kept. */
   lastMessage?(topic: string, mostBytes: number): LastMessage | null;
-  /** What clients may use and do; absent where the engine has no quotas. */
+  /** Quotas and their usage; absent if the engine has none. */
   quotas?(): QuotaView[];
-  /** Messages that are published later; absent where the engine delays none. */
+  /** Pending delayed messages; absent if the engine does not support them. */
   delayedMessages?(): Iterable<DelayedView>;
-  /** Forgets one; false when there is none. */
+  /** Removes a delayed message; false if not found. */
   removeDelayed?(id: number): boolean;
   /** Ends the connection (v5: DISCONNECT 0x98) and, if asked, the session. False when there is no such client. */
   kick(clientId: string, dropSession: boolean): boolean;
 }
 
-/** A message that is published later, for people. */
+/** A delayed message, for display. */
 export interface DelayedView {
   readonly id: number;
   readonly topic: string;
@@ -270,46 +260,46 @@ export interface DelayedView {
   readonly inMs: number;
 }
 
-/** A session for a client that has not been here yet. */
+/** A session created before its client first connects. */
 export interface Preset {
   readonly clientId: string;
   readonly subscriptions: readonly SubscriptionRequest[];
 }
 
-/** A broker core as the gateway runs it: what listeners, bridges and console see, and what a reload changes. */
+/** A Broker plus the operations that the gateway needs to run and reload it. */
 export interface Engine extends Broker {
-  /** Where bridges keep what their remote end does not have yet, and what was kept there; known after start(). */
+  /** Where bridges persist undelivered messages, and the restored spools; valid after start(). */
   readonly journal: Journal;
   readonly spools: Restored['spools'];
-  /** This end of the sessions that remote brokers keep for bridges. */
+  /** The local state of the sessions that bridges have with remote brokers. */
   readonly bridgeSessions: Restored['sessions'];
-  /** New limits, for clients that connect from now on and for checks made from now on. */
+  /** Applies new limits to future connections and checks. */
   setLimits(limits: SessionLimits): void;
-  /** What the configuration says about topics and payloads from now on; only the native engine has any. */
+  /** Replaces the topic and payload policies; native engine only. */
   setPolicies?(policies: Policies | null): void;
-  /** The same for what clients may use. */
+  /** Replaces the quotas; native engine only. */
   setQuotas?(quotas: Quotas | null): void;
-  /** How often $SYS is published from now on; 0 = not any more. */
+  /** Sets the $SYS publishing interval; 0 = off. */
   setSysInterval(intervalMs: number): void;
-  /** Makes these sessions where there are none. */
+  /** Creates these sessions unless they exist. */
   preset(sessions: readonly Preset[]): void;
-  /** Closes clients whose user may not be here any more; gives their number. */
+  /** Disconnects clients whose user has been revoked; returns the count. */
   dropRevoked(revoked: (listener: string, username: string | null, via?: Via) => boolean): number;
   /**
-   * Ends subscriptions that were granted before and are denied now, of clients that are here and of those that are not.
-   * Resolves with their number when all have been looked at.
+   * Removes subscriptions that are now denied, for both online and offline sessions. Resolves with the count once all
+   * have been checked.
    */
   endSubscriptions(denied: (identity: Identity, topicFilter: string) => boolean): Promise<number>;
   /**
-   * Sends a message to one client alone, at QoS 0, if it has a subscription that takes it and may receive it; absent
-   * where commands over MQTT are not served.
+   * Sends a QoS 0 message to a single client, if it has a matching subscription and permission. Absent if the engine
+   * does not support commands over MQTT.
    */
   answer?(clientId: string, topic: string, payload: Uint8Array): boolean;
-  /** Whose a client id is while it has a session, connected or not, as its rights are judged. */
+  /** The identity used to authorize this client id's session, connected or not. */
   identity(clientId: string): Identity | undefined;
   /**
-   * Takes no new connections and reads no more from clients; what was read is answered as far as it is accepted within
-   * `deadlineMs`, then all connections are closed. Comes before stop(), while bridges still take messages.
+   * Stops accepting connections and reading from clients, acknowledges what is accepted within `deadlineMs`, then
+   * closes all connections. Call before stop(), while bridges still accept messages.
    */
   stopClients(deadlineMs: number): Promise<void>;
   /** With EngineOptions.holdDue: restored wills, delayed messages and session expiries may come due from now on. */

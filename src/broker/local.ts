@@ -1,6 +1,6 @@
-// Clients inside the process: bridges, REST. They publish and subscribe like any other, without bytes, sessions or
-// packet ids. Made by broker/base.ts (attach). Each subscription is a receiver of its own, so every rule that
-// matches gets the message, in order.
+// Local (in-process) clients, for bridges and REST. They publish and subscribe like any other, but have no wire format,
+// session or packet ids. Made by broker/base.ts (attach). Each subscription is a separate receiver, so every matching
+// rule gets the message, in order.
 import type { Access, Identity } from '../auth/auth.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Flushable } from '../base/turn.ts';
@@ -18,18 +18,18 @@ import { type EncodedTopic, PublishBatch } from './batch.ts';
 import type { LocalClient, LocalOptions, LocalSubscription, PublishOutcome, Source } from './broker.ts';
 import { LocalTarget } from './localtarget.ts';
 
-/** Topics remembered with route and verdict. */
+/** Number of topics cached with their route and verdict. */
 const TOPICS = 4096;
 
 interface LocalTopic extends EncodedTopic {
   route: Route;
   allowed: boolean | null;
-  /** Where a publish on it is not an ordinary one: `allowed` is then null, and `may` says what rights say. */
+  /** Set if the topic needs special handling; `allowed` is then null and `may` holds the verdict. */
   readonly plan: TopicPlan | null;
   may: boolean | null;
 }
 
-/** A denial is told this often, and shown as long. */
+/** How often a denial is logged, and how long it is shown. */
 const DENIED_MS = 60_000;
 
 export class NativeLocalClient implements LocalClient, Flushable {
@@ -47,11 +47,11 @@ export class NativeLocalClient implements LocalClient, Flushable {
   private verdictVersion = -1;
   private policies: Policies | null = null;
   private readonly batch = new PublishBatch();
-  /** The last topic in the batch, and the way that all of it goes. */
+  /** The last topic in the batch, and the route shared by the whole batch. */
   private batched: LocalTopic | null = null;
   private way: Route | null = null;
   private mixed = false;
-  /** What of the batch has been counted by topic. */
+  /** The part of the batch already added to the per-topic counts. */
   private countedMessages = 0;
   private countedBytes = 0;
   private batchedOutcome: PublishOutcome = 'accepted';
@@ -174,7 +174,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
     return publication;
   }
 
-  /** A publish on a topic that is delayed or checked. */
+  /** Publishes on a delayed or validated topic. */
   private unusual(plan: TopicPlan, known: LocalTopic, publication: Publication): PublishOutcome {
     const { core } = this;
     if (plan.refusal !== 0) return 'invalid-topic';
@@ -196,7 +196,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
       const at = start + i * stride;
       outcome = this.publishOne(topic, bytes, at, end + i * stride);
       i++;
-      // The first one has settled everything; the others are only bytes, as long as there is room for them.
+      // The first message passed all checks; the rest are just copied, as far as they fit.
       const isBatched = i < count && this.topics.get(topic) === this.batched;
       if (isBatched) i += batch.addMany(bytes, at + stride, end - start, stride, count - i);
     }
@@ -224,7 +224,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
     return this.batchedOutcome;
   }
 
-  /** The batch goes on with this topic, or is delivered where it goes another way. */
+  /** Continues the batch with this topic, or flushes it first if the receivers differ. */
   private turnTo(known: LocalTopic): void {
     const { batch, batched, way } = this;
     if (batched === known) return;
@@ -283,7 +283,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
     }
   }
 
-  /** Subscriptions have changed since the topics were found to go the same way. */
+  /** Routes each message separately, because subscriptions changed after batching. */
   private flushEach(): void {
     const { batch, publication, core } = this;
     const { router } = core;
@@ -316,7 +316,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
   // ---- inside
 
   private denied(known: LocalTopic): PublishOutcome {
-    // While a remote source of rights has not answered nobody has refused it either.
+    // A pending remote verdict does not count as a denial.
     if (known.allowed === false) {
       this.core.stats.deniedPublish++;
       const { topic } = known.route;
@@ -343,7 +343,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
     return known === undefined ? this.meet(topic, qos, retain) : known;
   }
 
-  /** A topic that is new here. */
+  /** Validates, authorizes and caches a new topic. */
   private meet(asked: string, qos: Qos, retain: boolean): LocalTopic | null {
     const { router, limits, policies } = this.core;
     const { authorizer } = this.access();
@@ -353,7 +353,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
     const plan = policies?.planInside(asked) ?? null;
     const topic = plan?.topic ?? asked;
     const utf8 = Buffer.from(topic);
-    // Runs of several topics are taken apart by their bytes.
+    // Topics in mixed runs are looked up by their bytes.
     if (router.known.find(utf8, 0, utf8.length, null) === null) router.known.add(topic, utf8, 0, utf8.length);
     const verdict = this.options.trusted || authorizer.publish(this.identity, topic, qos, retain);
     const may = typeof verdict === 'boolean' ? verdict : null;
@@ -366,14 +366,14 @@ export class NativeLocalClient implements LocalClient, Flushable {
       may,
     };
     this.topics.set(asked, made);
-    // A remote source of rights answers later: what comes until then is refused, not let through.
+    // Until a remote authorizer responds, messages are refused.
     if (typeof verdict !== 'boolean') {
       verdict.then(
         (allowed) => {
           made.may = allowed;
           if (plan === null) made.allowed = allowed;
         },
-        // Nobody could say: the next message asks again.
+        // The check failed: the next message retries it.
         () => this.topics.delete(asked),
       );
     }

@@ -1,10 +1,10 @@
-// One subscription of a client inside the process as the router sees it. Made by local.ts, one for each subscription.
-// Copies nothing: a receiver that keeps a message takes its own copy.
+// A local client's subscription as the router sees it. Made by local.ts, one per subscription. Copies nothing: a
+// receiver that keeps a message must copy it.
 import type { Receiver, Target } from '../delivery/delivery.ts';
 import type { Publication } from '../mqtt/message.ts';
 import type { LocalOptions, LocalSubscription } from './broker.ts';
 
-/** Bridges need no read right: their rules come from the operator. */
+/** Bridges need no read permission: their rules come from the operator. */
 export class LocalTarget implements Receiver {
   readonly clientId: string;
   readonly local: string;

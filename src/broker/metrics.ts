@@ -1,5 +1,4 @@
-// The broker's metrics: every counter of session/, router/ and delivery/ by name. Declared once by
-// broker/base.ts; read when asked for.
+// Exposes the counters of session/, router/ and delivery/ as metrics. Declared once by broker/base.ts; read on demand.
 import { KINDS } from '../base/ledger.ts';
 import type { Labels, Metrics } from '../base/metrics.ts';
 import type { Core } from '../session/session.ts';

@@ -1,5 +1,5 @@
-// Limits that hold before a peer has said anything: how many connections may come a second, how many may wait to be let
-// in, and what all connections may cost. Asked by broker/base.ts for each new connection. Closes nothing itself.
+// Limits on new connections: rate, number awaiting admission, and total memory. broker/base.ts calls it for each new
+// connection. Closes nothing itself.
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { SessionLimits } from '../session/session.ts';
@@ -16,7 +16,10 @@ export class Newcomers {
     this.ledger = ledger;
   }
 
-  /** Why a connection may not come in, null = it may. @param pending connections that are not let in yet */
+  /**
+   * Returns the reason to refuse a connection, or null.
+   * @param pending connections not yet admitted
+   */
   refusal(limits: SessionLimits, pending: number): string | null {
     const tooFast = this.tooFast(limits.maxConnectRate);
     const most = connectionLimit(limits);

@@ -1,6 +1,6 @@
-// The $SYS tree: the names mosquitto users know, NanoMQ's client status events, bridges. Published by the gateway
-// itself, retained, at an interval (0 = off). Built by broker/base.ts; clients cannot write below $SYS
-// whatever their rights say (auth/).
+// The $SYS tree: mosquitto's topics, NanoMQ's client status events, and bridges. The gateway publishes it periodically
+// as retained messages (interval 0 = off). Built by broker/base.ts; clients cannot write below $SYS, regardless of
+// their permissions (auth/).
 import { getHeapStatistics } from 'node:v8';
 import type { Timer } from '../base/clock.ts';
 import { Publication } from '../mqtt/message.ts';
@@ -18,7 +18,7 @@ export interface SysOptions {
 
 const LOAD_MINUTES = [1, 5, 15] as const;
 
-/** A counter as a moving average for a minute, mosquitto's load figures. */
+/** Moving averages of a counter's per-minute rate: mosquitto's load figures. */
 class Load {
   private last = 0;
   private readonly values: number[] = LOAD_MINUTES.map(() => 0);
@@ -59,7 +59,7 @@ export class SysTree {
     this.timer = this.core.clock.every(this.intervalMs, () => this.publishAll());
   }
 
-  /** Goes on at another interval; at 0 what has been published is cleared. */
+  /** Changes the interval; 0 clears the published values. */
   setInterval(intervalMs: number): void {
     if (intervalMs === this.intervalMs) return;
     this.stop();
@@ -96,7 +96,7 @@ export class SysTree {
         : { status: 'offline', ...common, reason_code: String(event.reasonCode), IPv4: address };
     // A client id with wildcards or slashes could not be a topic level.
     if (/[+#/\0]/.test(client.clientId)) return;
-    // Unheard, a topic for each client would only push other topics out of the tables of routes and counts.
+    // Without subscribers, per-client topics would only evict others from the route and traffic tables.
     const topic = `$SYS/brokers/client_status/${client.clientId}`;
     if (isTopicName(topic) && this.core.router.isSubscribed(topic)) this.publish(topic, JSON.stringify(body), false);
   }
@@ -137,7 +137,7 @@ export class SysTree {
     core.turn.leave();
   }
 
-  /** The counts of clients are kept current: who subscribes sees itself. */
+  /** Client counts are updated immediately, so a new subscriber sees itself counted. */
   private publishClients(): void {
     const { total, connected } = this.sessions();
     this.maximum = Math.max(this.maximum, connected);
@@ -185,7 +185,7 @@ export class SysTree {
   }
 }
 
-/** Everything the outbound half has dropped, whatever the reason. */
+/** Total of dropped outgoing messages, for any reason. */
 export function dropped(core: Core): number {
   const d = core.delivery;
   return (

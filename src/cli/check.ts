@@ -1,5 +1,5 @@
-// `tidegate check [-c FILE] [--set key=value] [--print]`: says whether a configuration is good, and what it comes to.
-// Called by cli.ts. Opens no port and starts nothing. Exit codes: 0 good (warnings included), 78 not.
+// `tidegate check [-c FILE] [--set key=value] [--print]`: validates a configuration. Can also print the effective one.
+// Called by cli.ts. Opens no port and starts nothing. Exit codes: 0 valid (even with warnings), 78 invalid.
 import { accessSync, constants } from 'node:fs';
 import { resolve } from 'node:path';
 import type { Command } from 'commander';
@@ -27,7 +27,7 @@ export interface CheckPlace {
   readonly cwd: string;
 }
 
-/** Gives the exit code. Throws ConfigError and GatewayError CFG-READ like loadConfig: cli.ts prints those. */
+/** Returns the exit code. Throws ConfigError and GatewayError CFG-READ like loadConfig; cli.ts prints those. */
 export async function check(
   options: CheckOptions,
   io: Pick<Io, 'stdout' | 'stderr'>,
@@ -52,7 +52,7 @@ function count(warnings: number): string {
   return warnings === 0 ? '' : `, ${warnings} ${warnings === 1 ? 'warning' : 'warnings'}`;
 }
 
-/** Certificates, users and rights that cannot be read from here: the gateway may run elsewhere, so this only warns. */
+/** Finds unreadable certificate, password and ACL files. Only a warning: the gateway may run elsewhere. */
 function unreadable({ config, file }: Loaded, cwd: string): Problem[] {
   const problems: Problem[] = [];
   const look = (path: string | null, key: string, at: Problem['at']) => {

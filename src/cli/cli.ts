@@ -1,66 +1,66 @@
-// SEAM of cli/: the command line as a function of its words and streams, so that tests run it without a process.
-// Called by main.ts. Finds the command, loads its module only then, and turns whatever happens into an exit code
-// (sysexits(3): 0 ok, 1 failed, 64 usage, 78 configuration) and one line on standard error.
-// A command lives in its own file and registers its options on the program; it must not call process.exit.
+// SEAM of cli/: the command line as a function of arguments and streams, testable in-process. Called by main.ts. Finds
+// the command, loads its module lazily, and maps any outcome to an exit code (sysexits(3): 0 ok, 1 failed, 64 usage, 78
+// configuration) and one line on standard error. Each command has its own file and registers its options on the
+// program; it must not call process.exit.
 //
 // Map (made by `make docs`):
-//   check.ts                 `tidegate check [-c FILE] [--set key=value] [--print]`
-//   completion.ts            `tidegate completion bash|zsh|fish`: prints a completion script for a shell
-//   convert.ts               `tidegate convert FILE [--to toml|hocon] [-o FILE] [--accept-weaker]`
-//   examples.ts              An example for every command, shown at the end of its --help and on its manual page
-//   passwd.ts                `tidegate passwd`: edits a password file in mosquitto's format, or one of SCRAM keys
-//   run.ts                   `tidegate start` in one piece: what every start of the gateway loads
-//   secret.ts                Asks for a password: twice and without echo at a terminal, one line from a pipe
-//   start.ts                 `tidegate start`: reads the configuration, opens the log
-//   usage.ts                 The error of a command line that does not fit together
+//   check.ts                 `tidegate check [-c FILE] [--set key=value] [--print]`: validates a configuration
+//   completion.ts            `tidegate completion bash|zsh|fish`: prints a shell completion script
+//   convert.ts               `tidegate convert FILE [--to toml|hocon] [-o FILE] [--accept-weaker]`: converts a config
+//   examples.ts              Examples for every command, shown at the end of its --help and on its manual page
+//   passwd.ts                `tidegate passwd`: edits a mosquitto-format password file or a SCRAM key file
+//   run.ts                   Bundle entry for `tidegate start`: imports everything that every start loads
+//   secret.ts                Reads a password: twice without echo from a terminal, or one line from a pipe
+//   start.ts                 `tidegate start`: reads the configuration, opens the log, runs a gateway until signalled
+//   usage.ts                 The error for an invalid command line
 //   bench/bench.ts           `tidegate bench`: a load generator for MQTT brokers and for the SP side of bridges
-//   bench/block.ts           A run of equal-sized messages in one buffer
-//   bench/load.ts            The two sides of a load and the settings they share
-//   bench/meter.ts           What one run measured
-//   bench/mqttpublisher.ts   An MQTT publisher of the load generator: CONNECT
-//   bench/mqttsubscriber.ts  An MQTT subscriber of the load generator
-//   bench/payload.ts         What stands in each payload of the load generator, so that loss
-//   bench/run.ts             One run of the load generator: connects both sides, keeps the window full (or the rate)
-//   bench/spload.ts          Both sides of a load over SP: a pub0
-//   bench/wire.ts            One connection of the load generator: reads into one buffer of its own
-//   ctl/account.ts           `tidegate ctl mqtt`: MQTT users, groups and roles at run time
-//   ctl/bridge.ts            `tidegate ctl bridge`: adds, changes, shows, switches and removes bridges at run time
-//   ctl/client.ts            The REST client of `tidegate ctl`: where the gateway is, who asks, one call at a time
-//   ctl/config.ts            `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions`, `access`
-//   ctl/ctl.ts               `tidegate ctl`: looks at a running gateway and changes it, over its REST API
-//   ctl/events.ts            `tidegate ctl events`: what happened on a gateway, over its restarts
-//   ctl/local.ts             Finds the gateway that runs on this machine by its control socket
-//   ctl/probe.ts             `tidegate ctl bridge connect`: tests whether a bridge reaches its other side
-//   ctl/recording.ts         `tidegate ctl recording`: what is recorded
-//   ctl/rule.ts              `tidegate ctl rule`: lists, shows, puts, removes and tries rules at run time
+//   bench/block.ts           A prebuilt buffer of equal-sized messages, resent with new times and sequence numbers
+//   bench/load.ts            Load generator options and the interfaces between run.ts and the MQTT and SP clients
+//   bench/meter.ts           Measurements of one run: a latency histogram, and per-publisher order at each receiver
+//   bench/mqttpublisher.ts   The load generator's MQTT publisher: sends prebuilt PUBLISH blocks, tracks their acks
+//   bench/mqttsubscriber.ts  The load generator's MQTT subscriber
+//   bench/payload.ts         The load generator's payload format, from which loss, order and latency are measured
+//   bench/run.ts             One load generator run: connects, sustains the window or rate, detects stalls, reports
+//   bench/spload.ts          The load generator's SP publisher (pub0 or pair0) and subscriber (sub0 or pair0)
+//   bench/wire.ts            One load generator connection: reads into its own buffer and writes blocks
+//   ctl/account.ts           `tidegate ctl mqtt`: manages MQTT users, groups and roles at run time
+//   ctl/bridge.ts            `tidegate ctl bridge`: adds, changes, shows, toggles and removes bridges at run time
+//   ctl/client.ts            The REST client of `tidegate ctl`: resolves address and credentials, makes the calls
+//   ctl/config.ts            `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions` and `access`
+//   ctl/ctl.ts               `tidegate ctl`: inspects and controls a running gateway through its REST API
+//   ctl/events.ts            `tidegate ctl events`: a gateway's event history across restarts
+//   ctl/local.ts             Finds local gateways by their control sockets, for `tidegate ctl` without an address
+//   ctl/probe.ts             `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document
+//   ctl/recording.ts         `tidegate ctl recording`: shows status; lists, exports and replays recorded messages
+//   ctl/rule.ts              `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time
 //   ctl/sparkplug.ts         `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications
-//   ctl/table.ts             Tables and values for people, on a terminal or not
-//   ctl/top.ts               `tidegate ctl top`: the gateway's counters, live, from its event stream
-//   ctl/topics.ts            `tidegate ctl topics`, and the busiest topics below `ctl top`
-//   ctl/user.ts              `tidegate ctl users` and `ctl user`: who may use console and REST API, with which role
-//   ctl/work.ts              What the subcommands of `tidegate ctl` share: the call to the gateway, its answer as rows
-//   doctor/doctor.ts         `tidegate doctor [-c FILE]`
-//   doctor/files.ts          `tidegate doctor`, files: folders that are written, how fast the disk of the store is
-//   doctor/finding.ts        One thing that `tidegate doctor` found: good, doubtful or wrong, and what to do
-//   doctor/machine.ts        `tidegate doctor`, the machine: descriptors, memory, clock, and the limits of the service
-//   doctor/peers.ts          `tidegate doctor`, peers and certificates: whether bridges reach their other side
-//   doctor/ports.ts          `tidegate doctor`, ports
-//   init/drafts.ts           The configurations that `tidegate init` writes, with their comments and what to do next
-//   init/init.ts             `tidegate init KIND [-o FILE]`: writes a commented configuration to start from
-//   mqtt/client.ts           A connection of `tidegate pub` and `tidegate sub`, on the mqtt package
-//   mqtt/format.ts           How `tidegate sub` shows a message: the payload, topic and payload
-//   mqtt/options.ts          The options that `tidegate pub` and `tidegate sub` share
-//   mqtt/property.ts         `-D command identifier value`
+//   ctl/table.ts             Formats tables and values for human readers
+//   ctl/top.ts               `tidegate ctl top`: live counters from the gateway's event stream
+//   ctl/topics.ts            `tidegate ctl topics` and the busiest topics in `ctl top`: per-topic rates and totals
+//   ctl/user.ts              `tidegate ctl users` and `ctl user`: console and REST API users and their roles
+//   ctl/work.ts              Helpers shared by the `tidegate ctl` subcommands: queries, paging, rows and output
+//   doctor/doctor.ts         `tidegate doctor [-c FILE]`: checks that this machine can run a configuration
+//   doctor/files.ts          `tidegate doctor`, files: writable folders, readable files, permissions, disk speed
+//   doctor/finding.ts        A `tidegate doctor` finding: its severity, text and advice
+//   doctor/machine.ts        `tidegate doctor`, machine: file descriptors, memory, clock and service limits
+//   doctor/peers.ts          `tidegate doctor`, peers and certificates: bridge connectivity and certificate expiry
+//   doctor/ports.ts          `tidegate doctor`, ports: checks that each configured address can be bound
+//   init/drafts.ts           The commented configuration templates of `tidegate init`, with next steps
+//   init/init.ts             `tidegate init KIND [-o FILE]`: writes a commented starter configuration
+//   mqtt/client.ts           The connection of `tidegate pub` and `tidegate sub`, using the lazily loaded mqtt package
+//   mqtt/format.ts           Output of `tidegate sub`: payload, topic and payload (-v), or a %-code format (-F)
+//   mqtt/options.ts          Options shared by `tidegate pub` and `tidegate sub`, and the resulting client settings
+//   mqtt/property.ts         `-D command identifier value`: MQTT 5.0 properties in mosquitto_pub/mosquitto_sub syntax
 //   mqtt/pub.ts              `tidegate pub`: publishes messages, with the options of mosquitto_pub(1)
-//   mqtt/sub.ts              `tidegate sub`: subscribes and prints what comes, with the options of mosquitto_sub(1)
-//   nng/body.ts              What is typed and printed as a message body: text
-//   nng/nng.ts               `tidegate nng pub`, `sub`, `push`, `pull`, `pair` and `bus`
-//   nng/options.ts           The options of `tidegate nng ...`: what each command takes
-//   nng/request.ts           `tidegate nng req`, `rep`, `survey` and `respond`: ask SP peers and answer them
-//   nng/station.ts           A station: one SP socket with its endpoints as a command line sees it
-//   store/lines.ts           The JSON lines of `tidegate store export` and `import`
-//   store/mosquittodb.ts     The database of mosquitto 2.0 and 2.1 (format 6) as a Restored: retained messages
-//   store/store.ts           `tidegate store`
+//   mqtt/sub.ts              `tidegate sub`: subscribes and prints messages, with the options of mosquitto_sub(1)
+//   nng/body.ts              Parses and prints message bodies as text, hex or raw bytes
+//   nng/nng.ts               `tidegate nng pub`, `sub`, `push`, `pull`, `pair` and `bus`: command-line SP peers
+//   nng/options.ts           The options of the `tidegate nng` commands
+//   nng/request.ts           `tidegate nng req`, `rep`, `survey` and `respond`: sends and answers SP requests
+//   nng/station.ts           A station: one SP socket for the command line, with peer count, wake-ups and a timeout
+//   store/lines.ts           The JSON lines format of `tidegate store export` and `import`
+//   store/mosquittodb.ts     Reads a mosquitto 2.0 or 2.1 database (format 6) into a Restored
+//   store/store.ts           `tidegate store`: checks a stopped gateway's database, exports and imports JSON lines
 import { PassThrough, type Readable, type Writable } from 'node:stream';
 import { Command, CommanderError, Help } from 'commander';
 import { ERRORS, errorText, GatewayError } from '../base/errors.ts';
@@ -75,10 +75,10 @@ export interface Io {
   readonly stderr: Writable;
 }
 
-/** What a command gets besides the program it registers on. */
+/** Passed to each command along with the program it registers on. */
 export interface Context {
   readonly io: Io;
-  /** Sets the exit code of a command that ends in order (0 unless it is called). */
+  /** Sets the exit code of a command that returns normally (default 0). */
   exit(code: number): void;
 }
 
@@ -166,13 +166,13 @@ function commandNamed(argv: readonly string[]): CommandRow | undefined {
   return COMMANDS.find((row) => row.name === name);
 }
 
-/** The program with the one command that is wanted in full and the others by name. */
+/** The program with the requested command loaded and the others as stubs. */
 async function programFor(argv: readonly string[], context: Context): Promise<Command> {
   const wanted = commandNamed(argv);
   return programWith((row) => row === wanted, context);
 }
 
-/** The program with every command in full, to be looked at: for completion scripts and manual pages. */
+/** The program with every command loaded, for generating completion scripts and manual pages. */
 export function wholeProgram(): Promise<Command> {
   const nowhere = new PassThrough();
   const io = { stdin: nowhere, stdout: nowhere, stderr: nowhere };
@@ -193,7 +193,7 @@ async function programWith(inFull: (row: CommandRow) => boolean, context: Contex
       getOutHasColors: () => false,
       getErrHasColors: () => false,
     })
-    // An empty list is no default that anybody wants to read.
+    // Do not show an empty list as a default.
     .configureHelp({
       optionDescription: (option) =>
         Array.isArray(option.defaultValue) ? option.description : help.optionDescription(option),
@@ -208,15 +208,13 @@ async function programWith(inFull: (row: CommandRow) => boolean, context: Contex
   return program;
 }
 
-/**
- * Subcommands made by register functions do not inherit the override when they were made before it: set it everywhere.
- */
+/** Subcommands created before exitOverride() do not inherit it, so set it recursively. */
 function overrideExits(command: Command): void {
   command.exitOverride();
   for (const child of command.commands) overrideExits(child);
 }
 
-/** Points to the help of the innermost command that the words name. */
+/** Points to the help of the innermost command named in the arguments. */
 function usageHint(argv: readonly string[], program: Command | null): string {
   const words = ['tidegate'];
   let command = program;
@@ -231,13 +229,13 @@ function usageHint(argv: readonly string[], program: Command | null): string {
 
 function exitOf(error: unknown, argv: readonly string[], program: Command | null, io: Io): number {
   if (error instanceof CommanderError) {
-    // Asked for help or version: that is what was wanted. Help because a subcommand is missing is a usage error.
+    // An explicit request for help or the version succeeds. Help for a missing subcommand is a usage error.
     if (error.exitCode === 0) return 0;
     if (error.code !== 'commander.help') io.stderr.write(usageHint(argv, program));
     return ERRORS['CLI-USAGE'].exit;
   }
   if (error instanceof ConfigError) {
-    // One line each, as compilers write them, so that editors can jump there.
+    // One line each, in compiler format, so that editors can jump to the position.
     for (const problem of error.problems) io.stderr.write(`${formatProblem(problem)}\n`);
     return error.exit;
   }
@@ -250,7 +248,7 @@ function exitOf(error: unknown, argv: readonly string[], program: Command | null
   return 1;
 }
 
-/** Runs one command line (without node and script) to its end and gives the exit code. Never rejects. */
+/** Runs a command line (without node and script) and returns the exit code. Never rejects. */
 export async function runCli(argv: readonly string[], io: Io): Promise<number> {
   let code = 0;
   const context: Context = {

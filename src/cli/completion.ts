@@ -1,6 +1,6 @@
-// `tidegate completion bash|zsh|fish`: prints a completion script for a shell, made from the definitions of all
-// commands. Called by cli.ts, which hands in the whole program. Pure text: nothing of the machine or of a running
-// gateway goes in. Sources: bash(1) "Programmable Completion", zshcompsys(1), fish complete(1).
+// `tidegate completion bash|zsh|fish`: prints a shell completion script. Generated from the command definitions alone,
+// independent of the machine or any running gateway. Called by cli.ts, which passes in the whole program. Sources:
+// bash(1) "Programmable Completion", zshcompsys(1), fish complete(1).
 import type { Command, Option } from 'commander';
 import type { Context } from './cli.ts';
 
@@ -12,9 +12,9 @@ interface Word {
   readonly text: string;
 }
 
-/** One command as completion sees it. */
+/** Completion data for one command. */
 interface Place {
-  /** "tidegate ctl bridge": the words that lead here. */
+  /** The full command, e.g. "tidegate ctl bridge". */
   readonly path: string;
   readonly subcommands: readonly Word[];
   /** Every option in each of its spellings. */
@@ -25,7 +25,7 @@ function spellings(option: Option): string[] {
   return [option.long, option.short].filter((name) => name !== undefined && name !== null);
 }
 
-/** The first sentence of a description on one line. */
+/** The first line of a description, with whitespace collapsed. */
 function brief(text: string): string {
   return text.split('\n')[0].replace(/\s+/g, ' ').trim();
 }
@@ -53,12 +53,12 @@ export function completionScript(shell: Shell, program: Command): string {
   return WRITERS[shell](placesOf(program));
 }
 
-/** Text within single quotes of a POSIX shell; fish reads it the same way when it holds no backslash. */
+/** Single-quotes text for a POSIX shell. Backslashes are removed so that fish reads it the same way. */
 function quoted(text: string): string {
   return `'${text.replaceAll('\\', '').replaceAll("'", "'\\''")}'`;
 }
 
-/** The lines that bash and zsh share: from the words typed to the command they name, and what may follow it. */
+/** Lookup tables shared by bash and zsh: the subcommands, options and choices of each command. */
 function tables(places: readonly Place[]): string[] {
   const subs = places.filter(({ subcommands }) => subcommands.length > 0);
   const valued = places.map(({ path, options }) => ({
@@ -180,7 +180,7 @@ ${lines.join('\n')}
 `;
 }
 
-/** Adds \`completion\`; \`whole\` gives the program with every command in full. */
+/** Adds `completion`; `whole` returns the program with every command loaded. */
 export function registerCompletion(whole: () => Promise<Command>) {
   return (program: Command, { io }: Context): void => {
     program

@@ -1,8 +1,8 @@
-// `tidegate convert FILE [--to toml|hocon] [-o FILE] [--accept-weaker]`: writes a configuration in the other dialect,
-// and takes mosquitto.conf and nanomq.conf over. Called by cli.ts. Text goes to standard output or the file, every line
-// that was not carried over to standard error. What is written is read again and compared before anything is given
-// away: the effective configuration stays the same. Exit codes: 0 written, 3 refused because security would be weaker
-// (nothing is written), 78 not valid.
+// `tidegate convert FILE [--to toml|hocon] [-o FILE] [--accept-weaker]`: converts a config. Translates between the
+// dialects and imports mosquitto.conf and nanomq.conf. Called by cli.ts. The result goes to standard output or the
+// file; lines not carried over go to standard error. It is parsed again first, to verify that the effective
+// configuration is unchanged. Exit codes: 0 written, 3 refused because security would be weaker (nothing is written),
+// 78 invalid.
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
@@ -18,13 +18,13 @@ export type Dialect = 'toml' | 'hocon';
 
 export interface ConvertOptions {
   readonly file: string;
-  /** Default: as the name of the output says; without one TOML from HOCON, HOCON from everything else. */
+  /** Default: by the output's extension; otherwise TOML for HOCON input and HOCON for anything else. */
   readonly to?: Dialect;
   /** Where to write instead of standard output. */
   readonly output?: string;
-  /** Leave out what cannot be carried over, though security is weaker without it. */
+  /** Omit settings that cannot be converted, even if that weakens security. */
   readonly acceptWeaker?: boolean;
-  /** What a NanoMQ file does not write is as NanoMQ has it. */
+  /** Use NanoMQ's defaults for keys that a NanoMQ file omits. */
   readonly nanomqDefaults?: boolean;
 }
 
@@ -38,7 +38,7 @@ const CALLED: Readonly<Record<SourceForm, string>> = {
   keyvalue: 'a nanomq.conf in its old key=value form',
 };
 
-/** Gives the exit code. Throws ConfigError for a file that is not valid, CFG-READ for one that cannot be read. */
+/** Returns the exit code. Throws ConfigError for an invalid file, CFG-READ for an unreadable one. */
 export function convert(options: ConvertOptions, io: Pick<Io, 'stdout' | 'stderr'>, place: CheckPlace): number {
   const read = readForConvert({
     ...place,
@@ -69,7 +69,7 @@ function dialectOf({ to, output }: ConvertOptions, form: SourceForm): Dialect {
   return form === 'hocon' ? 'toml' : 'hocon';
 }
 
-/** Comments at the top: what is not the same, and what never is. */
+/** Header comment listing the differences from the original, including deliberate ones. */
 function headOf({ form, dropped, refused, choices }: ConvertedTree): string {
   if (form === 'hocon' || form === 'toml') return '';
   const told = [...dropped, ...refused].map(formatProblem);

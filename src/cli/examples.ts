@@ -1,8 +1,8 @@
-// An example for every command, shown at the end of its --help and on its manual page. Read by cli.ts; a test reads
-// each line with the program's own options, so that none names what is not there. To add a command, add its row.
+// Examples for every command, shown at the end of its --help and on its manual page. Read by cli.ts; a test parses each
+// line against the real options. Add a row for each new command.
 import type { Command } from 'commander';
 
-/** By the words that lead to the command. */
+/** Keyed by command path. */
 export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   tidegate: ['tidegate init local -o tidegate.conf', 'tidegate start -c tidegate.conf'],
   start: ['tidegate start -c /etc/tidegate/tidegate.conf', 'tidegate start --set log.level=debug'],
@@ -118,13 +118,13 @@ export const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   completion: ['tidegate completion bash > /usr/share/bash-completion/completions/tidegate'],
 };
 
-/** The examples of a command; none for one that has no row. */
+/** A command's examples; empty if it has no row. */
 export function examplesOf(path: string): readonly string[] {
   const name = path.replace(/^tidegate /, '');
   return Object.hasOwn(EXAMPLES, name) ? EXAMPLES[name] : [];
 }
 
-/** Adds the examples to the help of a command and of those below it. */
+/** Adds the examples to the help of a command and its subcommands. */
 export function showExamples(command: Command, path: string = command.name()): void {
   const lines = examplesOf(path);
   const title = lines.length > 1 ? 'Examples' : 'Example';

@@ -1,7 +1,7 @@
-// `tidegate passwd`: edits a password file in mosquitto's format, or one of SCRAM keys. Called through cli.ts. Whatever
-// it does not edit keeps every byte: comments, blank lines, order, line ends, mode and owner. The file changes in one
-// step (a new file is renamed over it) or not at all. $7$ entries get a 12-byte salt, which mosquitto 1.6, 2.0 and 2.1
-// all read. Never prints a password or hash.
+// `tidegate passwd`: edits a mosquitto-format password file or a SCRAM key file. Called through cli.ts. Preserves
+// everything it does not edit: comments, blank lines, order, line endings, mode and owner. The file is replaced
+// atomically by rename. $7$ entries get a 12-byte salt, which mosquitto 1.6, 2.0 and 2.1 all read. Never prints a
+// password or hash.
 import { randomBytes } from 'node:crypto';
 import { type FileHandle, open, realpath, rename, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
@@ -23,22 +23,22 @@ export interface PasswdOptions {
   readonly file: string;
   readonly user: string | null;
   readonly password: string | null;
-  /** -c: make the file; it must not be there unless `force`. */
+  /** -c: create the file; it must not exist unless `force` is set. */
   readonly create: boolean;
   readonly force: boolean;
   /** -b: the password is on the command line. */
   readonly batch: boolean;
-  /** -D: take the user out. */
+  /** -D: delete the user. */
   readonly remove: boolean;
-  /** -U: hash the plain passwords of the file. */
+  /** -U: hash the file's plaintext passwords. */
   readonly upgrade: boolean;
-  /** scram-sha-256 makes lines for auth.scram_file, a file of its own. */
+  /** scram-sha-256 writes entries for the separate auth.scram_file. */
   readonly hash: HashKind;
   readonly iterations: number | null;
 }
 
 const LONGEST_NAME_BYTES = 65535;
-/** What mosquitto makes, readable for its owner alone. */
+/** Owner only, as in mosquitto. */
 const NEW_MODE = 0o600;
 
 function failed(text: string, cause?: unknown): GatewayError {
@@ -63,7 +63,7 @@ function checkUsage(options: PasswdOptions): void {
   if (user !== null) checkName(user);
 }
 
-/** What the file format cannot hold or MQTT cannot carry. */
+/** Rejects names that the file format or MQTT cannot represent. */
 function checkName(user: string): void {
   if (user === '' || user !== trim(user)) throw usage('a user name must not be empty, or begin or end with a space');
   if (user.includes(':')) throw usage('a user name must not contain a colon');
@@ -73,9 +73,9 @@ function checkName(user: string): void {
   if (Buffer.byteLength(user) > LONGEST_NAME_BYTES) throw usage('the user name is too long');
 }
 
-/** The file as bytes in a string of Latin-1, one character a byte, so that nothing is lost whatever its encoding. */
+/** The file read as Latin-1, one character per byte, so that any encoding is preserved. */
 interface Content {
-  /** Where the bytes are: behind symbolic links. */
+  /** With symbolic links resolved. */
   readonly path: string;
   readonly text: string;
   readonly mode: number;
@@ -117,7 +117,7 @@ async function unchanged(content: Content, options: PasswdOptions): Promise<bool
   return now.text === content.text && now.path === content.path;
 }
 
-/** Replaces the file in one step: a complete, synced new one is renamed over it. */
+/** Replaces the file atomically: write, sync, rename. */
 async function writeContent(content: Content, text: string, options: PasswdOptions): Promise<void> {
   const temporary = `${content.path}.${randomBytes(6).toString('hex')}.new`;
   const handle = await open(temporary, 'wx', NEW_MODE).catch((error: unknown) => {
@@ -147,7 +147,7 @@ async function keepOwner(handle: FileHandle, content: Content): Promise<void> {
   if (uid !== content.owner.uid || gid !== content.owner.gid) await handle.chown(content.owner.uid, content.owner.gid);
 }
 
-/** Makes the rename durable; file systems that cannot sync a folder need not. */
+/** Makes the rename durable, if the file system can sync a folder. */
 async function syncFolder(path: string): Promise<void> {
   try {
     const handle = await open(path, 'r');
@@ -157,15 +157,12 @@ async function syncFolder(path: string): Promise<void> {
   }
 }
 
-/**
- * One line taken apart so that a field can be replaced and the rest stays: colons, blanks, ignored fields, carriage
- * return.
- */
+/** A line split so that one field can be replaced, preserving colons, whitespace, extra fields and CR. */
 interface Entry {
   readonly user: string;
   /** Up to the second field. */
   readonly head: string;
-  /** The second field without the blanks around it. */
+  /** The second field, trimmed. */
   readonly field: string;
   readonly tail: string;
 }
@@ -180,15 +177,13 @@ function entryOf(line: string): Entry | null {
 
 const BYTE_ORDER_MARK = '\u00ef\u00bb\u00bf';
 
-/** Stored keys hold a colon: with `whole` everything behind the name is the field. */
+/** SCRAM keys contain a colon: `whole` replaces everything after the name. */
 function replaced(line: string, entry: Entry, hash: string, whole: boolean): string {
   if (!whole) return entry.head + hash + entry.tail;
   return `${entry.head}${hash}${line.endsWith('\r') ? '\r' : ''}`;
 }
 
-/**
- * Sets the hash of a user: in place where it stands, at the end where it does not. Further lines of the same user go.
- */
+/** Replaces a user's hash in place, or appends the user. Removes duplicate lines for that user. */
 function setUser(text: string, user: string, hash: string, whole: boolean): string {
   let found = false;
   const lines: string[] = [];
@@ -221,7 +216,7 @@ async function hashOf(options: PasswdOptions, password: Uint8Array): Promise<str
   return makeArgon2(password, argon2);
 }
 
-/** Hashes every plain password; what is hashed, or looks like a damaged hash, stays. */
+/** Hashes every plaintext password; hashes, even damaged ones, are left unchanged. */
 async function upgrade(content: Content, options: PasswdOptions, io: Io): Promise<string> {
   const lines = content.text.split('\n');
   let count = 0;
@@ -233,7 +228,7 @@ async function upgrade(content: Content, options: PasswdOptions, io: Io): Promis
       if (typeof wrong === 'string') io.stderr.write(`${options.file}:${i + 1}: left as it is: ${wrong}\n`);
       continue;
     }
-    // A plain password may hold colons: everything behind the first one is meant.
+    // A plaintext password may contain colons: take everything after the first.
     const password = trim(lines[i].slice(entry.head.length));
     if (password === '') throw failed(`${options.file}:${i + 1}: no password`);
     const end = lines[i].endsWith('\r') ? '\r' : '';
@@ -270,7 +265,7 @@ async function edited(content: Content, options: PasswdOptions, io: Io): Promise
   return setUser(content.text, user, await hashOf(options, password), options.hash === 'scram-sha-256');
 }
 
-/** Does one edit; 0 when it is done. Throws CLI-USAGE or CLI-FAILED and has changed nothing then. */
+/** Performs one edit and returns 0. Throws CLI-USAGE or CLI-FAILED, leaving the file unchanged. */
 export async function passwd(options: PasswdOptions, io: Io): Promise<number> {
   checkUsage(options);
   const content = await readContent(options);

@@ -1,14 +1,14 @@
-// `tidegate start` in one piece: what every start of the gateway loads, imported together so that the build makes one
-// file of it (scripts/core.ts). Imported by main.ts for that command only. Must not do anything of its own.
+// Bundle entry for `tidegate start`: imports everything that every start loads. The build turns this into one file
+// (scripts/core.ts). Imported by main.ts for that command only. Must contain no logic.
 import { createGateway } from '../gateway/gateway.ts';
 import { Tidy } from '../gateway/tidy.ts';
 import { type Io, runCli } from './cli.ts';
 import { registerStart } from './start.ts';
 
-/** Loaded by the time `start` asks for them. */
+/** Preloaded for the dynamic imports of `start`. */
 export const LOADED: readonly unknown[] = [createGateway, Tidy, registerStart];
 
-/** Runs the command line of a start; as runCli. */
+/** runCli for the start command. */
 export function runStart(argv: readonly string[], io: Io): Promise<number> {
   return runCli(argv, io);
 }

@@ -1,5 +1,5 @@
-// Asks for a password: twice and without echo at a terminal, one line from a pipe. Called by commands that need one.
-// It must never write what was typed and must leave the terminal as it was, also when it is interrupted.
+// Reads a password: twice without echo from a terminal, or one line from a pipe. Called by commands that need one. Must
+// never print the input, and must restore the terminal even if interrupted.
 import type { ReadStream } from 'node:tty';
 import { GatewayError } from '../base/errors.ts';
 import type { Io } from './cli.ts';
@@ -18,7 +18,7 @@ function isTerminal(stream: Io['stdin']): stream is ReadStream {
   return 'isTTY' in stream && stream.isTTY === true;
 }
 
-/** The bytes of the password; throws CLI-FAILED when there is none, it is too long, or the two differ. */
+/** Returns the password; throws CLI-FAILED if it is missing, too long, or the two entries differ. */
 export async function askPassword(io: Io): Promise<Buffer> {
   if (!isTerminal(io.stdin)) return firstLine(io.stdin);
   const first = await typed(io, io.stdin, 'Password: ');
@@ -43,7 +43,7 @@ async function firstLine(stdin: Io['stdin']): Promise<Buffer> {
   return line.at(-1) === RETURN ? line.subarray(0, -1) : line;
 }
 
-/** Reads one line from a terminal that does not echo it. */
+/** Reads one line from a terminal with echo off. */
 function typed(io: Io, terminal: ReadStream, prompt: string): Promise<Buffer> {
   io.stderr.write(prompt);
   terminal.setRawMode(true);
@@ -76,7 +76,7 @@ function typed(io: Io, terminal: ReadStream, prompt: string): Promise<Buffer> {
   });
 }
 
-/** Takes the last character back: in UTF-8 the bytes that continue it (10xxxxxx) and the one that begins it. */
+/** Erases the last UTF-8 character: its continuation bytes (10xxxxxx) and its lead byte. */
 function eraseLast(bytes: number[]): void {
   while (bytes.length > 0 && (bytes[bytes.length - 1] & 0xc0) === 0x80) bytes.pop();
   bytes.pop();

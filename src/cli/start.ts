@@ -1,7 +1,7 @@
-// `tidegate start`: reads the configuration, opens the log, runs a gateway until a signal ends it. Called by cli.ts.
-// Owns the signals of the process (SIGTERM and SIGINT stop, a second one forces, SIGHUP reloads) and the last resort
-// for errors nobody caught: they are logged and end the process with exit code 1, because state that broke a rule
-// cannot be trusted. Everything it starts comes in through StartParts, so that tests run it with a stand-in.
+// `tidegate start`: reads the configuration, opens the log, runs a gateway until signalled. Called by cli.ts. Handles
+// signals (SIGTERM and SIGINT stop, a second one forces exit, SIGHUP reloads) and uncaught errors, which are logged and
+// exit with code 1 because the state can no longer be trusted. Dependencies are injected through StartParts, so tests
+// can replace them.
 import type { EventEmitter } from 'node:events';
 import { statSync } from 'node:fs';
 import path from 'node:path';
@@ -22,22 +22,22 @@ import type { Context, Io } from './cli.ts';
 /** How long a clean stop may take before connections are cut. */
 const STOP_DEADLINE_MS = 5000;
 
-/** A database that is worth optimising for what reads it. */
+/** Above this database size, enable the optimiser before loading it. */
 const MUCH_BYTES = 1024 * 1024;
 
-/** What start needs of gateway/gateway.ts. */
+/** The part of gateway/gateway.ts that start uses. */
 export interface RunnableGateway extends Service {
-  /** Reads the configuration again and applies it; logs the outcome itself and never rejects for a wrong file. */
+  /** Reloads the configuration and logs the outcome; never rejects because of an invalid file. */
   reload(): Promise<unknown>;
-  /** Whether the gateway goes on after an error that nothing has caught: one of a plugin. */
+  /** True if an uncaught error came from a plugin, so the gateway can continue. */
   survives?(error: unknown): boolean;
-  /** Bytes that it holds for its peers. */
+  /** Bytes held on behalf of peers. */
   readonly ledger?: { readonly total: number };
 }
 
 export type MakeGateway = (loaded: Loaded, parts: GatewayParts) => RunnableGateway;
 
-/** Gives memory back while there is little to do (gateway/tidy.ts). */
+/** Releases memory when idle (gateway/tidy.ts). */
 export interface Tidier {
   start(counted: () => number): void;
   stop(): void;
@@ -45,9 +45,9 @@ export interface Tidier {
 
 export interface StartParts {
   readonly tidy?: Tidier;
-  /** Makes the engine use less memory: broker.profile = small. */
+  /** Tunes V8 for low memory use: broker.profile = small. */
   readonly thrift?: () => void;
-  /** Lets the engine optimise and grow: from when there is work. */
+  /** Lets V8 optimise and grow its heap once there is work to do. */
   readonly fullSpeed?: (small: boolean) => void;
   readonly make: () => Promise<MakeGateway>;
   /** `process`, or a stand-in that emits SIGTERM and so on. */
@@ -56,7 +56,7 @@ export interface StartParts {
   readonly cwd: string;
   readonly tty: boolean;
   readonly uid?: number;
-  /** Ends the process at once; used by a second signal and by uncaught errors. */
+  /** Exits immediately; used on a second signal and on uncaught errors. */
   readonly die: (code: number) => void;
   readonly openLog: (options: LoggerOptions) => Promise<Logger>;
 }
@@ -77,7 +77,7 @@ function readConfig(options: StartOptions, parts: StartParts, kept?: string): Lo
   return loadConfig({ file, set, nanomqDefaults, env: parts.env, cwd: parts.cwd, kept });
 }
 
-/** Settles when the gateway has to end: with the signal's name. */
+/** Handlers for process signals and uncaught errors. */
 class Signals {
   private readonly source: EventEmitter;
   private readonly log: Log;
@@ -123,7 +123,7 @@ class Signals {
     this.on('unhandledRejection', fail);
   }
 
-  /** Ends the process without any more order. */
+  /** Exits without completing the shutdown. */
   force(why: string): void {
     this.log('fatal', 'GW-INTERNAL', { error: why });
     this.die(1);
@@ -150,7 +150,7 @@ async function openLogger(config: LogConfig, io: Io, parts: StartParts): Promise
       rotateBytes: config.rotation.size,
       rotateCount: config.rotation.count,
       tty: parts.tty,
-      // no-color.org: any value that is not empty.
+      // no-color.org: any non-empty value disables colours.
       colours: parts.tty && (parts.env.NO_COLOR ?? '') === '' && parts.env.TERM !== 'dumb',
       onError: (text) => io.stderr.write(`tidegate: ${text}\n`),
     });
@@ -159,14 +159,14 @@ async function openLogger(config: LogConfig, io: Io, parts: StartParts): Promise
   }
 }
 
-/** Runs a gateway until a signal ends it; gives the exit code. Throws GatewayError when it cannot start. */
+/** Runs a gateway until signalled; returns the exit code. Throws GatewayError if it cannot start. */
 export async function start(options: StartOptions, io: Io, parts: StartParts): Promise<number> {
   const loaded = readConfig(options, parts);
   const logger = await openLogger(loaded.config.log, io, parts);
   const signals = new Signals(parts, logger);
   signals.onInternalError();
   const stopped = signals.untilStop();
-  // A SIGHUP that comes too early must not end the process.
+  // A SIGHUP during startup must not kill the process.
   let reload = (): void => logger.reopen();
   signals.onReload(() => reload());
   const small = loaded.config.broker.profile === 'small';
@@ -191,7 +191,7 @@ export async function start(options: StartOptions, io: Io, parts: StartParts): P
     await begin(gateway);
     if (!hasMuch) parts.fullSpeed?.(small);
     await runUntil(stopped, gateway, parts.tidy);
-    // Whatever hangs in the stop of a stage ends here: a supervisor waits for this process.
+    // Force an exit if a stage hangs while stopping: a supervisor is waiting for this process.
     const late = setTimeout(() => signals.force('stopping took too long'), 2 * STOP_DEADLINE_MS);
     await gateway.stop(STOP_DEADLINE_MS);
     clearTimeout(late);
@@ -202,13 +202,13 @@ export async function start(options: StartOptions, io: Io, parts: StartParts): P
   }
 }
 
-/** Bytes of the database that a start reads; 0 without one. */
+/** Size of the database to load at startup; 0 without one. */
 function storedBytes({ config: { persistence } }: Loaded, cwd: string): number {
   if (!persistence.enable || persistence.path === '') return 0;
   try {
     return statSync(path.resolve(cwd, persistence.path)).size;
   } catch {
-    // No database yet, or none that can be read: opening it says so.
+    // Missing or unreadable; opening it will report any error.
     return 0;
   }
 }
@@ -222,9 +222,9 @@ async function begin(gateway: RunnableGateway): Promise<void> {
   }
 }
 
-/** Waits for the signal to stop, which may have come while it was still starting. */
+/** Waits for the stop signal, which may already have arrived during startup. */
 async function runUntil(stopped: Promise<string>, gateway: RunnableGateway, tidy?: Tidier): Promise<void> {
-  // Timers and listeners may all be unreferenced; the gateway runs until it is told to end.
+  // Keep the process alive: all other timers and listeners may be unreferenced.
   const alive = setInterval(() => {}, 0x7fffffff);
   tidy?.start(() => gateway.ledger?.total ?? 0);
   await stopped;
@@ -244,7 +244,7 @@ export function configOptions(command: Command): Command {
     .option('--nanomq-defaults', "use NanoMQ's defaults for keys that a nanomq.conf omits: listen on every address");
 }
 
-/** Refuses `--set` words without a value: exit code 64. */
+/** Rejects `--set` arguments that are not key=value: exit code 64. */
 export function checkSets(sets: readonly string[]): void {
   for (const set of sets)
     if (set.indexOf('=') < 1) throw new GatewayError('CLI-USAGE', `--set expects key=value, not "${set}"`);

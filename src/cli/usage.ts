@@ -1,5 +1,5 @@
-// The error of a command line that does not fit together. Thrown by the commands; cli.ts prints its text and exits with
-// 64. Source: sysexits(3), EX_USAGE.
+// The error for an invalid command line. Thrown by the commands; cli.ts prints it and exits with 64. Source:
+// sysexits(3), EX_USAGE.
 import { GatewayError } from '../base/errors.ts';
 
 /** A CLI-USAGE error. @param text one line, without the command's name */

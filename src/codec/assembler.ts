@@ -1,43 +1,37 @@
-// A packet that arrives in pieces: its bytes are collected here once, in a buffer that in the end has its size. Used by
-// cutter.ts and session/reader.ts for the packet that a chunk cuts, never for whole ones. The rest of a large packet is
-// read from the connection to where it belongs. A peer that announces much and sends little costs little: it gets a
-// buffer of eight times what it has sent, or twice the largest packet that it has ever sent whole. Memory is claimed
-// before it is made; who is refused it gets ProtocolError 0x97.
+// Reassembles a packet that arrives in pieces, in a buffer that grows to its size. Used by cutter.ts and
+// session/reader.ts only for packets split across chunks. The rest of a large packet is read directly into that buffer.
+// Announcing a large packet costs little: a peer gets eight times what it has sent, or twice its largest complete
+// packet so far. Memory is claimed before it is allocated; a refusal throws ProtocolError 0x97.
 import { SHARE_BYTES, SharedBytes, type SpareBuffers } from '../base/sharedbytes.ts';
 import type { Frame } from './codec.ts';
 import { readFrame } from './frame.ts';
 
 const FIRST_BYTES = 1024;
 const AHEAD = 8;
-/** A shorter rest is read with what comes behind it, and copied: that costs less than a read of its own. */
+/** A shorter remainder is read along with the following data and copied, which is cheaper than a separate read. */
 const REGION_BYTES = 16_384;
 const NOTHING = Buffer.alloc(0);
 
 export class Assembler {
-  /** Where the next bytes of the packet may be read to, while its rest is large; they are then given to filled(). */
+  /** Target for direct reads while much of the packet is missing. Report the bytes read to filled(). */
   region: Buffer | null = null;
-  /**
-   * Whether the connection reads to `region`; to one that does not, a region would be left, and copied, at each chunk.
-   */
+  /** Whether the connection can read into `region`. If it cannot, offering one would cost a copy per chunk. */
   direct = false;
-  /** Bytes of the packet that came last, 0 when it was not in pieces. */
+  /** Size of the last packet; 0 if it arrived in one piece. */
   lastBytes = 0;
   /** The packet so far; whole when `complete`. */
   private buffer: Buffer = NOTHING;
   private have = 0;
   /** Bytes of the whole packet, 0 while its header is not complete. */
   private need = 0;
-  /** Of the largest packet that has come whole. */
+  /** Size of the largest packet completed so far. */
   private largest = 0;
   private readonly spare: SpareBuffers;
   private readonly claim: (bytes: number) => void;
   /** Bytes that were claimed for the packet. */
   private claimed = 0;
 
-  /**
-   * @param claim told how much more is held, or, with a negative number, less; throws ProtocolError when there is no
-   * room
-   */
+  /** @param claim reserves bytes, or releases them if negative; throws ProtocolError if there is no room */
   constructor(spare: SpareBuffers, claim: (bytes: number) => void = () => {}) {
     this.spare = spare;
     this.claim = claim;
@@ -72,13 +66,13 @@ export class Assembler {
     return at + take;
   }
 
-  /** The first `bytes` of `region` have come. */
+  /** Reports that `bytes` were read into the start of `region`. */
   filled(bytes: number): void {
     this.have += bytes;
     this.aim();
   }
 
-  /** Gives the packet away and forgets it; whoever has it says when it is handled. */
+  /** Hands over the packet and resets. The caller must release it once handled. */
   take(): SharedBytes {
     const packet = new SharedBytes(this.buffer.subarray(0, this.have), this.spare, this.buffer);
     this.lastBytes = this.have;
@@ -105,20 +99,20 @@ export class Assembler {
     this.region = this.buffer.subarray(this.have, Math.min(this.need, this.buffer.length));
   }
 
-  /** Bytes come another way while the connection may still read to the region: it becomes a buffer of nobody. */
+  /** Data arrived as a chunk while the connection may still read into the region, so abandon that buffer. */
   private leaveRegion(): void {
     this.region = null;
     this.move(this.buffer.length);
   }
 
-  /** Memory that a peer may have for what it has announced. */
+  /** The most memory this peer may get for an announced packet. */
   private get trusted(): number {
     return Math.max(FIRST_BYTES, AHEAD * this.have, 2 * this.largest);
   }
 
   private room(bytes: number): void {
     if (this.buffer.length >= bytes) return;
-    // Of a header that is cut nothing is known yet.
+    // The size is unknown while the header is incomplete.
     this.move(this.need > 0 ? Math.min(this.need, Math.max(this.trusted, bytes)) : FIRST_BYTES);
   }
 

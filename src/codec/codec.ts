@@ -5,21 +5,21 @@
 //
 // Map (made by `make docs`):
 //   ack.ts        PUBACK, PUBREC, PUBREL, PUBCOMP (MQTT 5.0 sections 3.4 to 3.7): one layout, four meanings
-//   assembler.ts  A packet that arrives in pieces: its bytes are collected here once
-//   connect.ts    CONNECT and CONNACK (MQTT 5.0 sections 3.1 and 3.2, 3.1.1 the same, 3.1 sections 3.1 and 3.2)
-//   cutter.ts     Whole packets out of the chunks of a connection
+//   assembler.ts  Reassembles a packet that arrives in pieces, in a buffer that grows to its size
+//   connect.ts    CONNECT and CONNACK (sections 3.1 and 3.2 of MQTT 5.0, 3.1.1 and 3.1)
+//   cutter.ts     Splits a connection's chunks into packets
 //   frame.ts      The fixed header (MQTT 5.0 section 2.1, 3.1.1 section 2.2)
-//   hint.ts       What a peer that does not speak MQTT seems to speak: a word for the log
-//   packet.ts     Any Control Packet but PUBLISH by its type: the one switch between bytes and packets
-//   property.ts   MQTT 5.0 properties (section 2.2.2): a Property Length, then identifier and value
-//   publish.ts    PUBLISH (MQTT 5.0 section 3.3, 3.1.1 section 3.3), the packet everything else exists for
-//   reader.ts     A place in a packet that only moves forward and never past the packet's end
-//   session.ts    The packets that keep and end a connection: PINGREQ, PINGRESP, DISCONNECT, AUTH
-//   sp.ts         Bytes of the Scalability Protocols on a stream: the greeting and the frames of both mappings
-//   subscribe.ts  SUBSCRIBE, SUBACK, UNSUBSCRIBE, UNSUBACK (MQTT 5.0 sections 3.8 to 3.11, 3.1.1 the same)
-//   text.ts       UTF-8 Encoded Strings and Binary Data (MQTT 5.0 sections 1.5.4 and 1.5.6): two bytes of length
+//   hint.ts       Guesses which protocol a non-MQTT peer speaks, as a hint for the log
+//   packet.ts     Encodes and decodes every Control Packet except PUBLISH, dispatching on its type
+//   property.ts   MQTT 5.0 properties (section 2.2.2): a Property Length, then identifier-value pairs
+//   publish.ts    PUBLISH (MQTT 5.0 section 3.3, 3.1.1 section 3.3)
+//   reader.ts     A forward-only, bounds-checked cursor over a packet (data types: MQTT 5.0 section 1.5)
+//   session.ts    PINGREQ, PINGRESP, DISCONNECT and AUTH (MQTT 5.0 sections 3.12 to 3.15)
+//   sp.ts         Wire format of the Scalability Protocols: the greeting, and tcp and ipc frames
+//   subscribe.ts  SUBSCRIBE, SUBACK, UNSUBSCRIBE, UNSUBACK (MQTT 5.0 and 3.1.1, sections 3.8 to 3.11)
+//   text.ts       UTF-8 Encoded Strings and Binary Data (MQTT 5.0 sections 1.5.4 and 1.5.6)
 
-/** Which side has sent a packet: some packets and properties may come from one side only. */
+/** The side that sent a packet. Some packets and properties are valid in one direction only. */
 export type SendingSide = 'client' | 'server';
 
 /** One fixed header, reused by its reader (MQTT 5.0 section 2.1). */
@@ -32,7 +32,7 @@ export interface Frame {
   packetStart: number;
   /** Offset of the variable header. */
   bodyStart: number;
-  /** Offset behind the packet. */
+  /** Offset just past the packet. */
   end: number;
 }
 

@@ -1,6 +1,6 @@
-// CONNECT and CONNACK (MQTT 5.0 sections 3.1 and 3.2, 3.1.1 the same, 3.1 sections 3.1 and 3.2). Called by session/ for
-// the first packet of a connection, by packet.ts, proxy/ and cli/. Decides only what the packet alone can tell:
-// credentials, empty client ids and limits are session/'s.
+// CONNECT and CONNACK (sections 3.1 and 3.2 of MQTT 5.0, 3.1.1 and 3.1). Called by session/ for the first packet of a
+// connection, by packet.ts, proxy/ and cli/. Validates only the packet itself: session/ handles credentials, empty
+// client ids and limits.
 //
 //   CONNECT   string Protocol Name, byte Protocol Level, byte flags, two bytes Keep Alive, 5.0: properties,
 //             string Client Identifier, [5.0: Will Properties, string Will Topic, binary Will Payload],
@@ -46,10 +46,7 @@ const RESERVED_FLAG = 0x01;
 /** Bit 7 of the Protocol Level in 3.1 and 3.1.1: set by bridges, a convention of mosquitto that others follow. */
 const BRIDGE_BIT = 0x80;
 
-/**
- * A CONNECT that is refused for what is in it. `version` is the form an answer has to have, null when the peer may not
- * be answered.
- */
+/** An invalid CONNECT. `version` is the protocol version for the response; null if none may be sent. */
 export class ConnectError extends ProtocolError {
   readonly version: Version | null;
 
@@ -81,11 +78,11 @@ export function decodeConnect(buffer: Buffer, frame: Frame): ConnectPacket {
   let version: Version | null = null;
   try {
     const name = reader.text('protocol name');
-    // Another name is not MQTT at all: nothing can be answered that the peer would understand [MQTT-3.1.2-1].
+    // Any other name is not MQTT, so the peer would not understand a response [MQTT-3.1.2-1].
     if (name !== 'MQTT' && name !== 'MQIsdp')
       throw new ProtocolError(UNSUPPORTED_PROTOCOL_VERSION, 'unknown protocol name');
     const level = reader.byte('protocol level');
-    // The answer to a level that is not known is 5.0's above 5, else 3.1.1's.
+    // An unknown level is refused in 5.0 format if it is above 5, otherwise in 3.1.1 format.
     version = level > 4 && level < BRIDGE_BIT && name === 'MQTT' ? 5 : 4;
     version = versionOf(name, level);
     return decodeBody(reader, frame.flags, version, (level & BRIDGE_BIT) !== 0);
@@ -142,7 +139,7 @@ function checkFlags(flags: number, version: Version): void {
   if (version < 5 && (flags & (USERNAME_FLAG | PASSWORD_FLAG)) === PASSWORD_FLAG) {
     throw new ProtocolError(PROTOCOL_ERROR, 'password without user name');
   }
-  if (version === 3) return; // 3.1 leaves the rest open.
+  if (version === 3) return; // 3.1 leaves the rest unspecified.
   // [MQTT-3.1.2-3]
   if ((flags & RESERVED_FLAG) !== 0) throw new ProtocolError(MALFORMED_PACKET, 'reserved connect flag is set');
   if ((flags & WILL_FLAG) === 0 && (flags & (WILL_QOS_FLAGS | WILL_RETAIN_FLAG)) !== 0) {
@@ -151,9 +148,7 @@ function checkFlags(flags: number, version: Version): void {
   }
 }
 
-/**
- * Client ids become topic levels, log fields and file lines: control characters are refused in them, unlike in topics.
- */
+/** Client ids end up in topic levels, logs and files, so unlike topics they must not contain control characters. */
 function checkClientId(clientId: string, version: Version): void {
   for (let i = 0; i < clientId.length; i++) {
     const unit = clientId.charCodeAt(i);
@@ -190,10 +185,7 @@ function willProperties(will: Will): Properties | null {
   return will.delayInterval === 0 ? will.properties : { ...will.properties, willDelayInterval: will.delayInterval };
 }
 
-/**
- * The whole packet for `packet.version`. Throws ProtocolError when it cannot be said in that version, or a field is too
- * long.
- */
+/** Encodes for `packet.version`. Throws ProtocolError if that version cannot express it or a field is too long. */
 export function encodeConnect(packet: ConnectPacket): Buffer {
   const { version, will, username, password } = packet;
   const name = version === 3 ? 'MQIsdp' : 'MQTT';
@@ -240,8 +232,7 @@ function connectFlags(packet: ConnectPacket): number {
 export function decodeConnack(buffer: Buffer, frame: Frame, version: Version): ConnackPacket {
   const reader = new FieldReader(buffer, frame.bodyStart, frame.end);
   const flags = reader.byte('connect acknowledge flags');
-  // 3.1 has no Session Present and says nothing of the byte.
-  // [MQTT-3.2.2-1]
+  // 3.1 has no Session Present and leaves this byte unspecified. [MQTT-3.2.2-1]
   if (version > 3 && flags > 1) throw new ProtocolError(MALFORMED_PACKET, 'reserved flags in CONNACK');
   const reasonCode = reader.byte('reason code');
   if (!isReasonCode(version, CONNACK, reasonCode))

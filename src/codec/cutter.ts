@@ -1,25 +1,24 @@
-// Whole packets out of the chunks of a connection: a packet is read where it lies, and only one that is cut is copied.
-// Used by bridge/mqtt/remote.ts, bridge/mqtt/probe.ts and proxy/topics/cutter.ts. A client's connection, whose reader
-// chooses where bytes are read to, has session/reader.ts.
+// Splits a connection's chunks into packets. Packets are read in place; only one that spans chunks is copied. Used by
+// bridge/mqtt/remote.ts, bridge/mqtt/probe.ts and proxy/topics/cutter.ts. Client connections use session/reader.ts
+// instead, which chooses the read buffer.
 import { SpareBuffers } from '../base/sharedbytes.ts';
 import { Assembler } from './assembler.ts';
 import { newFrame } from './codec.ts';
 import { readFrame } from './frame.ts';
 
 export class PacketCutter {
-  /** The packet that is being shown. */
+  /** The current packet. */
   readonly frame = newFrame();
-  /** Of a packet; may change between two packets. */
+  /** Maximum packet size; may change between packets. */
   maxBytes: number;
   private readonly assembler: Assembler;
   private readonly claim: (bytes: number) => void;
-  /** A packet that was put together and is not taken yet. */
+  /** A reassembled packet that has not been consumed yet. */
   private whole: Buffer | null = null;
 
   /**
-   * @param maxBytes of a packet
-   * @param claim told how much more, or less, is held of a packet that is cut; throws ProtocolError when there is no
-   * room
+   * @param maxBytes maximum packet size
+   * @param claim reserves or releases memory for a partial packet; throws ProtocolError if there is no room
    */
   constructor(maxBytes: number, claim: (bytes: number) => void = () => {}) {
     this.maxBytes = maxBytes;
@@ -28,9 +27,9 @@ export class PacketCutter {
   }
 
   /**
-   * Calls `packet` for each whole packet, `frame` saying where it lies. False = it is not taken, and no more is shown:
-   * the offset is returned from which chunk[offset, end) has to be given again, where it will be shown again. The bytes
-   * are valid during the call. Throws ProtocolError as readFrame does.
+   * Calls `packet` for each complete packet; `frame` gives its position, and the bytes are valid only during the call.
+   * If `packet` returns false, feed() stops and returns an offset: feed chunk[offset, end) again to resume with the
+   * same packet. Throws ProtocolError as readFrame does.
    */
   feed(chunk: Buffer, packet: (buffer: Buffer) => boolean): number {
     const { frame, assembler } = this;
@@ -43,13 +42,13 @@ export class PacketCutter {
     }
     if (this.whole !== null) {
       const { whole } = this;
-      // Looked at before it was whole, or before others.
+      // `frame` is stale: it was read while the packet was incomplete, or has been reused since.
       readFrame(whole, 0, whole.length, frame, this.maxBytes);
       if (!packet(whole)) return at;
       this.letGo();
     }
     while (readFrame(chunk, at, chunk.length, frame, this.maxBytes) === 1) {
-      // What `packet` does may show the frame of another cutter, never this one.
+      // `packet` may run another cutter, but never re-enters this one.
       const { end } = frame;
       if (!packet(chunk)) return at;
       at = end;
@@ -57,7 +56,7 @@ export class PacketCutter {
     return at < chunk.length ? assembler.feed(chunk, at, chunk.length, frame, this.maxBytes) : at;
   }
 
-  /** Forgets what is held. */
+  /** Discards buffered data. */
   clear(): void {
     this.letGo();
     this.assembler.clear();

@@ -1,6 +1,5 @@
-// What a peer that does not speak MQTT seems to speak: a word for the log, so that a person sees the mistake. Called by
-// session/reader.ts, session/client.ts and proxy/entrance.ts for a first byte that is not CONNECT. Looks at a few bytes
-// and keeps nothing.
+// Guesses which protocol a non-MQTT peer speaks, as a hint for the log. Called by session/reader.ts, session/client.ts
+// and proxy/entrance.ts when the first byte is not CONNECT. Inspects a few bytes; stateless.
 import { CONNECT } from '../mqtt/packet.ts';
 
 export function hintFor(buffer: Buffer, at: number, end: number): string {
@@ -16,9 +15,9 @@ export function hintFor(buffer: Buffer, at: number, end: number): string {
 }
 
 /**
- * False when buffer[at, end) cannot become a CONNECT. The flags of the fixed header are left to the decoder, which
- * knows the version: 3.1 leaves them open. A TLS hello (0x16 0x03) has the packet type of CONNECT; no CONNECT is 3
- * bytes long.
+ * False if buffer[at, end) cannot be the start of a CONNECT. The header flags are left to the decoder, which knows the
+ * version: 3.1 does not specify them. A TLS hello (0x16 0x03) has CONNECT's packet type, but no CONNECT is 3 bytes
+ * long.
  */
 export function mayBeConnect(buffer: Buffer, at: number, end: number): boolean {
   if (buffer[at] >> 4 !== CONNECT) return false;

@@ -1,5 +1,5 @@
-// Any Control Packet but PUBLISH by its type: the one switch between bytes and packets.
-// Called by session/ for what is not hot, by bridge/ and tests. Must not hold knowledge of any packet's inside.
+// Encodes and decodes every Control Packet except PUBLISH, dispatching on its type. Called by session/ off the hot
+// path, by bridge/ and tests. Must not know the layout of any packet.
 import { ProtocolError } from '../base/errors.ts';
 import {
   AUTH,
@@ -48,8 +48,8 @@ const FLAGS_2 = (1 << PUBREL) | (1 << SUBSCRIBE) | (1 << UNSUBSCRIBE);
 
 /**
  * Checks type and flags of a fixed header. Throws ProtocolError 0x81 for reserved types and wrong flags, 0x82 for a
- * packet that `from` may not send. MQTT 3.1 gives the flags no fixed values (a packet sent again may carry DUP), so
- * there they are not looked at.
+ * packet that `from` may not send. Flags are not checked for MQTT 3.1, which does not fix them (a resent packet may
+ * carry DUP).
  */
 export function checkFrame(version: Version, frame: Frame, from: SendingSide): void {
   const { type, flags } = frame;
@@ -59,7 +59,7 @@ export function checkFrame(version: Version, frame: Frame, from: SendingSide): v
     throw new ProtocolError(PROTOCOL_ERROR, `packet type ${type} from a ${from}`);
   if (version < 5 && from === 'server' && type === DISCONNECT)
     throw new ProtocolError(PROTOCOL_ERROR, 'DISCONNECT from a server');
-  if (version === 3 || type === PUBLISH || type === CONNECT) return; // CONNECT tells its version itself.
+  if (version === 3 || type === PUBLISH || type === CONNECT) return; // CONNECT carries its own version.
   if (flags !== ((FLAGS_2 >> type) & 1) * 2) {
     // [MQTT-2.1.3-1] [MQTT-2.2.2-2] [MQTT-3.6.1-1] [MQTT-3.8.1-1] [MQTT-3.10.1-1] [MQTT-3.14.1-1] [MQTT-3.15.1-1]
     throw new ProtocolError(MALFORMED_PACKET, `packet type ${type} with flags ${flags}`);
@@ -107,7 +107,7 @@ export function decodePacket(
   }
 }
 
-/** The whole packet. Throws ProtocolError when it cannot be said in `version`; a CONNECT goes by its own version. */
+/** Encodes a packet. Throws ProtocolError if `version` cannot express it. A CONNECT uses its own version. */
 export function encodePacket(version: Version, packet: ControlPacket): Buffer {
   switch (packet.type) {
     case CONNECT:

@@ -1,9 +1,9 @@
-// MQTT 5.0 properties (section 2.2.2): a Property Length, then identifier and value, any number of times. Works by the
-// table of mqtt/property.ts and knows nothing else of any property. Called by every decoder and encoder of 5.0 packets.
-// Must not decide whether a value suits the session (limits, aliases): that is session/'s.
+// MQTT 5.0 properties (section 2.2.2): a Property Length, then identifier-value pairs. Driven entirely by the table in
+// mqtt/property.ts. Called by every decoder and encoder of 5.0 packets. Must not check values against the session
+// (limits, aliases); session/ does that.
 //
-//   Property Length   Variable Byte Integer, of what follows
-//   identifier        Variable Byte Integer, in fact one byte: the largest is 0x2A
+//   Property Length   Variable Byte Integer, the size of what follows
+//   identifier        Variable Byte Integer, in practice one byte: the largest is 0x2A
 //   value             byte | two bytes | four bytes | Variable Byte Integer | string | binary data | string pair
 import { ProtocolError } from '../base/errors.ts';
 import { PUBLISH } from '../mqtt/packet.ts';
@@ -15,14 +15,15 @@ import { FieldReader } from './reader.ts';
 import { binaryBytes, textBytes, writeBinary, writeText, writeUint16 } from './text.ts';
 
 /**
- * User Properties and Subscription Identifiers in one packet: each is a few bytes on the wire and a hundred in memory.
+ * Limit on User Properties and Subscription Identifiers per packet: each is a few bytes on the wire but a hundred in
+ * memory.
  */
 export const MAX_REPEATED = 1000;
 
 export interface DecodedProperties {
   /** Null when there are none. */
   properties: Properties | null;
-  /** Offset behind the properties. */
+  /** Offset just past the properties. */
   end: number;
 }
 
@@ -31,10 +32,10 @@ type Table = Record<string, Value | undefined>;
 
 const RESPONSE_TOPIC = 0x08;
 
-/** What a store keeps is no packet: any property may be among them, any number of times where it repeats. */
+/** Pseudo packet type for stored properties: all are allowed, and repeatable ones have no limit. */
 const STORED = 30;
 
-/** Rows by identifier; the identifiers lie close together. */
+/** Rows by identifier; identifiers are dense enough for an array. */
 const BY_ID: readonly (PropertyRow | undefined)[] = tableById();
 const BY_KEY: ReadonlyMap<string, PropertyRow> = new Map(PROPERTIES.map((row) => [row.key, row]));
 
@@ -50,8 +51,8 @@ function tableById(): (PropertyRow | undefined)[] {
 
 /**
  * Decodes the properties whose Property Length is at `at`; `packet` is a packet type, or WILL. Values are copies.
- * Throws ProtocolError 0x81 (cut short, unknown or misplaced identifier), 0x82 (twice, or a value that may not be),
- * 0x97 (too many).
+ * Throws ProtocolError 0x81 (truncated, unknown or misplaced identifier), 0x82 (duplicate or invalid value), 0x97 (too
+ * many).
  */
 export function decodeProperties(buffer: Buffer, at: number, end: number, packet: number): DecodedProperties {
   const reader = new FieldReader(buffer, at, end);
@@ -67,7 +68,7 @@ function decodeValues(reader: FieldReader, packet: number): Properties {
   const listed = packet === PUBLISH || packet === STORED;
   const most = packet === STORED ? Number.POSITIVE_INFINITY : MAX_REPEATED;
   while (reader.at < reader.end) {
-    // All identifiers are one byte; a longer form would not be the shortest, and so is no identifier [MQTT-1.5.5-1].
+    // All identifiers fit in one byte; a longer encoding is not minimal and therefore invalid [MQTT-1.5.5-1].
     const id = reader.buffer[reader.at++];
     const row = BY_ID[id];
     if (row === undefined) throw new ProtocolError(MALFORMED_PACKET, 'unknown property');
@@ -119,7 +120,7 @@ function readValue(row: PropertyRow, reader: FieldReader): Value {
   }
 }
 
-/** Refuses what no packet may carry; all properties of one byte are 0 or 1 (3.1.2.11.6, 3.2.2.3.4 and so on). */
+/** Refuses values that are invalid in any packet. One-byte properties are 0 or 1 (3.1.2.11.6, 3.2.2.3.4, etc.). */
 function refuse(row: PropertyRow, value: Value): void {
   if ((row.type === 'byte' || row.type === 'flag') && (value as number) > 1)
     throw new ProtocolError(PROTOCOL_ERROR, `${row.key} is neither 0 nor 1`);
@@ -137,8 +138,8 @@ function rowFor(key: string, packet: number): PropertyRow {
 }
 
 /**
- * Bytes of the properties without their Property Length. Keys that are undefined do not count.
- * Throws ProtocolError 0x82 when one may not be in `packet` (a packet type, or WILL).
+ * Size of the properties without their Property Length; undefined keys are skipped. Throws ProtocolError 0x82 if one is
+ * not allowed in `packet` (a packet type, or WILL).
  */
 export function encodedPropertiesBytes(properties: Properties, packet: number): number {
   let bytes = 0;
@@ -176,7 +177,7 @@ function valueBytes(row: PropertyRow, value: Value): number {
   }
 }
 
-/** Writes Property Length and properties at `at`, in the order of the object's keys; returns the offset behind them. */
+/** Writes Property Length and properties at `at`, in key order. Returns the end offset. */
 export function writeProperties(buffer: Buffer, at: number, properties: Properties | null, packet: number): number {
   if (properties === null) {
     buffer[at] = 0;
@@ -241,14 +242,14 @@ export function encodeProperties(properties: Properties | null, packet: number):
   return buffer;
 }
 
-/** The properties as a store keeps them: as on the wire, without their Property Length. */
+/** Encodes properties for the store: wire format without the Property Length. */
 export function packProperties(properties: Properties): Buffer {
   const buffer = Buffer.allocUnsafe(encodedPropertiesBytes(properties, STORED));
   writeValues(buffer, 0, properties, STORED);
   return buffer;
 }
 
-/** The properties of stored bytes; null when the bytes are none: the file they lie in may be damaged. */
+/** Decodes stored properties. Returns null if they are invalid, as the file may be corrupt. */
 export function unpackProperties(stored: Uint8Array): Properties | null {
   const bytes = Buffer.from(stored.buffer, stored.byteOffset, stored.byteLength);
   try {

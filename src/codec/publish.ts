@@ -1,6 +1,6 @@
-// PUBLISH (MQTT 5.0 section 3.3, 3.1.1 section 3.3), the packet everything else exists for. scanPublish finds its parts
-// in place and allocates nothing; decodePublish fills a Publication for cold paths; encoders write into a given buffer.
-// Called by session/ (in), delivery/ (out), bridge/, cli/ and tests. Must not decide what is allowed.
+// PUBLISH (MQTT 5.0 section 3.3, 3.1.1 section 3.3). scanPublish locates its parts in place without allocating;
+// decodePublish fills a Publication for cold paths; encoders write into a given buffer. Called by session/ (in),
+// delivery/ (out), bridge/, cli/ and tests. Must not decide what is allowed.
 //
 //   byte 1    0x30 | DUP 0x08 | QoS 0x06 | RETAIN 0x01
 //   ...       Remaining Length
@@ -19,7 +19,7 @@ import type { Frame } from './codec.ts';
 import { decodeProperties, encodedPropertiesBytes, writeProperties } from './property.ts';
 import { readText, writeUtf8 } from './text.ts';
 
-/** Where the parts of one PUBLISH are; reused by its reader. */
+/** Positions of the parts of a PUBLISH; reused by its reader. */
 export interface PublishScan {
   qos: Qos;
   dup: boolean;
@@ -51,10 +51,7 @@ export function newScan(): PublishScan {
   };
 }
 
-/**
- * Finds the parts of the PUBLISH in `frame`. Throws ProtocolError 0x81 when it is malformed; the topic's text is not
- * looked at.
- */
+/** Locates the parts of the PUBLISH in `frame`. Throws ProtocolError 0x81 if malformed. Does not validate the topic. */
 export function scanPublish(buffer: Uint8Array, frame: Frame, version: Version, scan: PublishScan): void {
   const flags = frame.flags;
   const qos = (flags >> 1) & 3;
@@ -106,8 +103,8 @@ function skipProperties(buffer: Uint8Array, at: number, end: number): number {
 }
 
 /**
- * Decodes the whole PUBLISH into `publication` (which becomes a view of `buffer`), for readers that handle few of them.
- * Topic aliases and topic rules are the caller's. Throws ProtocolError when it is malformed.
+ * Decodes a PUBLISH into `publication`, which becomes a view of `buffer`. For low-volume readers. The caller resolves
+ * aliases and validates the topic. Throws ProtocolError if malformed.
  */
 export function decodePublish(
   buffer: Buffer,
@@ -132,8 +129,8 @@ export function decodePublish(
 }
 
 /**
- * Bytes of a whole PUBLISH packet. `topicBytes` is the length of the topic in UTF-8, `propertyBytes` what
- * encodedPropertiesBytes says.
+ * Size of a PUBLISH packet. `topicBytes` is the topic's UTF-8 length; `propertyBytes` comes from
+ * encodedPropertiesBytes.
  */
 export function publishBytes(
   version: Version,
@@ -157,7 +154,7 @@ function remainingBytes(
   return 2 + topicBytes + (qos > 0 ? 2 : 0) + properties + payloadBytes;
 }
 
-/** What writePublish puts into the buffer. */
+/** The input of writePublish. */
 export interface PublishParts {
   version: Version;
   qos: Qos;
@@ -165,9 +162,9 @@ export interface PublishParts {
   retain: boolean;
   packetId: number;
   topic: string;
-  /** The same in UTF-8 where it is at hand, else null. */
+  /** `topic` as UTF-8 if already available, otherwise null. */
   topicUtf8: Uint8Array | null;
-  /** UTF-8 bytes of `topic`. */
+  /** UTF-8 length of `topic`. */
   topicBytes: number;
   properties: Properties | null;
   propertyBytes: number;
@@ -178,7 +175,7 @@ export interface PublishParts {
 
 const NO_BYTES = Buffer.alloc(0);
 
-/** Parts to be filled in for one PUBLISH after the other. */
+/** Creates a reusable PublishParts. */
 export function newParts(version: Version): PublishParts {
   return {
     version,
@@ -197,10 +194,7 @@ export function newParts(version: Version): PublishParts {
   };
 }
 
-/**
- * Writes a PUBLISH up to its payload, which is written by the caller or sent from where it lies; returns the offset
- * behind.
- */
+/** Writes a PUBLISH up to its payload, which the caller copies or sends in place. Returns the end offset. */
 export function writePublishHead(target: Buffer, at: number, parts: PublishParts): number {
   const payloadBytes = parts.payloadEnd - parts.payloadStart;
   target[at++] = (PUBLISH << 4) | (parts.dup ? 8 : 0) | (parts.qos << 1) | (parts.retain ? 1 : 0);
@@ -226,7 +220,7 @@ export function writePublishHead(target: Buffer, at: number, parts: PublishParts
   return at;
 }
 
-/** Writes a whole PUBLISH at `at`, where publishBytes() are free; returns the offset behind it. */
+/** Writes a PUBLISH at `at`, which must have room for publishBytes(). Returns the end offset. */
 export function writePublish(target: Buffer, at: number, parts: PublishParts): number {
   const payloadAt = writePublishHead(target, at, parts);
   const payloadBytes = parts.payloadEnd - parts.payloadStart;

@@ -1,6 +1,6 @@
-// A place in a packet that only moves forward and never past the packet's end (MQTT 5.0 section 1.5: the data types).
-// Used by the decoders of packets that are not on the hot path: CONNECT, SUBSCRIBE, properties and the like. Every read
-// checks its bounds before it touches a byte; a field cut short is a Malformed Packet. Must not look at meaning.
+// A forward-only, bounds-checked cursor over a packet (data types: MQTT 5.0 section 1.5). Used by the decoders off the
+// hot path: CONNECT, SUBSCRIBE, properties and the like. A truncated field is a Malformed Packet. Must not interpret
+// values.
 import { ProtocolError } from '../base/errors.ts';
 import { MALFORMED_PACKET } from '../mqtt/reason.ts';
 import { skipVarint, VARINT_CUT, VARINT_TOO_LONG, varintBytes, varintWithin } from '../mqtt/varint.ts';
@@ -9,7 +9,7 @@ import { isText, readText } from './text.ts';
 export class FieldReader {
   readonly buffer: Buffer;
   at: number;
-  /** Offset behind the last byte that may be read. */
+  /** Offset just past the last readable byte. */
   end: number;
 
   constructor(buffer: Buffer, at: number, end: number) {
@@ -22,7 +22,7 @@ export class FieldReader {
     return this.end - this.at;
   }
 
-  /** Throws ProtocolError 0x81 unless `bytes` more are there. */
+  /** Throws ProtocolError 0x81 unless at least `bytes` remain. */
   private need(bytes: number, what: string): void {
     if (this.end - this.at < bytes) throw new ProtocolError(MALFORMED_PACKET, `${what} extends past the packet`);
   }
@@ -62,10 +62,7 @@ export class FieldReader {
     return readText(this.buffer, start, this.at);
   }
 
-  /**
-   * For the one field where MQTT 3.1 takes any bytes: ill-formed sequences become U+FFFD, U+0000 is refused all the
-   * same.
-   */
+  /** For the one field where MQTT 3.1 accepts any bytes: invalid sequences become U+FFFD; U+0000 is still refused. */
   looseText(what: string): string {
     const start = this.field(what);
     if (isText(this.buffer, start, this.at)) return this.buffer.toString('utf8', start, this.at);
@@ -74,7 +71,7 @@ export class FieldReader {
     return text;
   }
 
-  /** A copy: what is decoded here outlives the chunk it came in. */
+  /** Returns a copy, because decoded values outlive their chunk. */
   binary(what: string): Uint8Array {
     const start = this.field(what);
     return new Uint8Array(this.buffer.subarray(start, this.at));
@@ -86,7 +83,7 @@ export class FieldReader {
       throw new ProtocolError(MALFORMED_PACKET, `${what} has ${this.end - this.at} bytes too many`);
   }
 
-  /** Steps over a field with a two-byte length; returns where its content starts, `at` is then its end. */
+  /** Skips a field with a two-byte length. Returns the start of its content and leaves `at` at its end. */
   private field(what: string): number {
     const bytes = this.uint16(what);
     this.need(bytes, what);

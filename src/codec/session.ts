@@ -1,7 +1,7 @@
-// The packets that keep and end a connection: PINGREQ, PINGRESP, DISCONNECT, AUTH (MQTT 5.0 sections 3.12 to 3.15).
-// Called by packet.ts, session/ and proxy/. Must not decide what a DISCONNECT means for the will: that is session/'s.
+// PINGREQ, PINGRESP, DISCONNECT and AUTH (MQTT 5.0 sections 3.12 to 3.15). Called by packet.ts, session/ and proxy/.
+// Must not decide what a DISCONNECT means for the will; session/ does that.
 //
-//   PINGREQ, PINGRESP   nothing behind the fixed header
+//   PINGREQ, PINGRESP   fixed header only
 //   DISCONNECT          before 5.0 nothing; 5.0: byte reason code (none: 0x00), properties (none if the length is 1)
 //   AUTH                5.0 only, the same layout
 import { ProtocolError } from '../base/errors.ts';
@@ -71,7 +71,7 @@ export function encodeDisconnect(version: Version, packet: DisconnectPacket): Bu
   return version < 5 ? Buffer.from([DISCONNECT << 4, 0]) : encodeReasoned(DISCONNECT, packet);
 }
 
-/** Throws ProtocolError when the packet is malformed or goes on without naming its method (section 3.15.2.2.2). */
+/** Throws ProtocolError if the packet is malformed or lacks a required method (section 3.15.2.2.2). */
 export function decodeAuth(buffer: Buffer, frame: Frame): AuthPacket {
   const { reasonCode, properties } = decodeReasoned(buffer, frame, AUTH); // [MQTT-3.15.2-1]
   const method = properties?.authenticationMethod;

@@ -1,6 +1,6 @@
-// Bytes of the Scalability Protocols on a stream: the greeting and the frames of both mappings.
-// Called by sp/ for every pipe. Must not know sockets, queues or topics; never throws at what a peer sends.
-// Sources: sp-tcp-mapping-01 and sp-ipc-mapping-01 of the nanomsg RFCs, and what nng and nanomsg put on the wire.
+// Wire format of the Scalability Protocols: the greeting, and tcp and ipc frames. Called by sp/ for every pipe. Must
+// not know about sockets, queues or topics; never throws on peer input. Sources: sp-tcp-mapping-01 and
+// sp-ipc-mapping-01 of the nanomsg RFCs, and what nng and nanomsg put on the wire.
 //
 //   greeting | 00 | 53 'S' | 50 'P' | 00 version | protocol u16 | 00 00 reserved |
 //   tcp      | length u64, big-endian | body |
@@ -17,21 +17,21 @@ export function encodeGreeting(protocol: number): Uint8Array {
   return Uint8Array.of(0, 0x53, 0x50, 0, protocol >> 8, protocol & 0xff, 0, 0);
 }
 
-/** What a greeting turned out to be. `wrong-protocol`: SP, but a socket that does not fit this one. */
+/** Result of reading a greeting. `wrong-protocol`: valid SP, but an incompatible socket type. */
 export type GreetingResult = 'more' | 'ok' | 'bad-greeting' | 'wrong-protocol';
 
-/** Reads a peer's greeting in whatever pieces it comes, and says no at the first byte that cannot be right. */
+/** Reads a peer's greeting incrementally and fails at the first invalid byte. */
 export class GreetingReader {
   /** Bytes seen so far, at most GREETING_BYTES. */
   have = 0;
   private readonly wanted: Uint8Array;
 
-  /** @param protocol the number the peer has to announce */
+  /** @param protocol the protocol number the peer must announce */
   constructor(protocol: number) {
     this.wanted = encodeGreeting(protocol);
   }
 
-  /** Takes bytes from `at`; afterwards `have` tells how many of the greeting are there. */
+  /** Consumes bytes from `at` and updates `have`. */
   push(chunk: Uint8Array, at: number): GreetingResult {
     let wrongProtocol = false;
     for (let i = at; i < chunk.length && this.have < GREETING_BYTES; i++) {
@@ -45,7 +45,7 @@ export class GreetingReader {
   }
 }
 
-/** Writes a frame header for `bodyBytes` at `at`, which must have room; returns the offset behind it. */
+/** Writes a frame header for `bodyBytes` at `at`, which must have room. Returns the end offset. */
 export function writeFrameHeader(target: Uint8Array, at: number, bodyBytes: number, ipc: boolean): number {
   if (ipc) target[at++] = IPC_MESSAGE;
   const high = Math.floor(bodyBytes / 0x100000000);
@@ -60,10 +60,7 @@ export function writeFrameHeader(target: Uint8Array, at: number, bodyBytes: numb
   return at + 8;
 }
 
-/**
- * The u64 at `at` as a number; Infinity when it is 2^53 or more, which no limit lets pass and no arithmetic rounds
- * down.
- */
+/** Reads the u64 at `at`. Returns Infinity from 2^53 up, so that it exceeds every limit and cannot be rounded down. */
 export function readLength(bytes: Uint8Array, at: number): number {
   if (bytes[at] !== 0 || bytes[at + 1] >= 0x20) return Number.POSITIVE_INFINITY;
   const low = ((bytes[at + 4] << 24) | (bytes[at + 5] << 16) | (bytes[at + 6] << 8) | bytes[at + 7]) >>> 0;
@@ -71,40 +68,37 @@ export function readLength(bytes: Uint8Array, at: number): number {
   return high * 0x100000000 + low;
 }
 
-/** Why a stream of frames cannot go on. */
+/** Fatal errors in a stream of frames. */
 export type FrameFault = 'too-large' | 'bad-frame' | 'no-memory';
 
-/** Gets each body: bytes[start, end), valid until it returns. Answering false stops the reader: its pipe is closed. */
+/** Receives each body as bytes[start, end), valid during the call. Return false to stop reading: the pipe is closed. */
 export type OnFrame = (bytes: Uint8Array, start: number, end: number) => boolean;
 
-/**
- * Gets `count` bodies of `length` bytes each, the first at bytes[start], every other `stride` bytes behind the one
- * before.
- */
+/** Receives `count` bodies of `length` bytes each, starting at bytes[start] and spaced `stride` bytes apart. */
 export type OnBodies = (bytes: Uint8Array, start: number, length: number, stride: number, count: number) => boolean;
 
-/** So many frames of one length in a row are a run. */
+/** Minimum number of consecutive equal-length frames that form a run. */
 const RUN_FRAMES = 4;
 
-/** A body that comes in pieces starts with at most this much memory and doubles as bytes really arrive. */
+/** Initial buffer size for a partial body. It doubles as data actually arrives. */
 const FIRST_PIECE_BYTES = 65536;
-/** The memory of a cut body this small stays with its reader: small frames are cut at the end of every read. */
+/** Partial bodies up to this size reuse one buffer per reader: with small frames, most reads end mid-frame. */
 const SMALL_BODY_BYTES = 1024;
 
-/** What fill() returns where memory for a body was refused. */
+/** Returned by fill() when memory for a body was refused. */
 const STARVED = -2;
 
-/** Used up once read: a reader in between holds no memory. */
+/** Placeholder, so that a reader between frames holds no body buffer. */
 const NOTHING = Buffer.alloc(0);
 
 /**
- * Cuts a stream of chunks into bodies. Whole frames are handed out in place, without allocation; only a frame that ends
- * in a later chunk is copied. A length above the limit is a fault before any memory is spent on it.
+ * Splits a stream of chunks into bodies. Complete frames are delivered in place, without allocation; only a frame that
+ * spans chunks is copied. A length above the limit fails before any memory is allocated.
  */
 export class SpFrameReader {
   /** Length of the frame that was refused, Infinity when it is beyond 2^53; valid after a fault 'too-large'. */
   refusedBytes = 0;
-  /** Bodies handed out, and their bytes. */
+  /** Count and total size of the bodies delivered. */
   frames = 0;
   bytes = 0;
   private readonly ipc: boolean;
@@ -113,20 +107,20 @@ export class SpFrameReader {
   private readonly onFrame: OnFrame;
   private readonly onRun: OnBodies | null;
   private readonly claim: (bytes: number) => boolean;
-  /** A header that was cut. */
+  /** A partial header. */
   private readonly header = new Uint8Array(IPC_HEADER_BYTES);
   private headerHave = 0;
-  /** A body that was cut: `partHave` of `partWant` bytes are in `part`; partWant is -1 when there is none. */
+  /** A partial body: `part` holds `partHave` of `partWant` bytes; partWant is -1 if there is none. */
   private part: Buffer = NOTHING;
   private partHave = 0;
   private partWant = -1;
-  /** For small ones; empty until there was one. */
+  /** Reusable buffer for small partial bodies, allocated on first use. */
   private small: Buffer = NOTHING;
 
   /**
-   * @param maxBytes largest body taken, 0 = no limit
-   * @param onRun gets frames of one length that lie in one chunk; null: they come one by one
-   * @param claim asked before memory for a cut body is taken, and told with a negative number when it is given back
+   * @param maxBytes maximum body size, 0 = no limit
+   * @param onRun receives runs of equal-length frames within a chunk; null: they are delivered one by one
+   * @param claim called before memory for a partial body is allocated, and with a negative number on release
    */
   constructor(
     ipc: boolean,
@@ -148,7 +142,7 @@ export class SpFrameReader {
     return this.headerHave > 0 || this.partWant >= 0;
   }
 
-  /** Reads chunk[at, chunk.length). Returns why the stream is at its end, or null. */
+  /** Reads chunk[at, chunk.length). Returns the fault that ends the stream, or null. */
   push(chunk: Uint8Array, at: number): FrameFault | null {
     const end = chunk.length;
     if (this.partWant >= 0) {
@@ -203,12 +197,12 @@ export class SpFrameReader {
     return -1;
   }
 
-  /** How many whole frames from the one whose body is at `at` have its header. */
+  /** Counts consecutive complete frames with the same header, from the one whose body is at `at`. */
   private alike(chunk: Uint8Array, at: number, length: number, end: number): number {
     const { headerBytes } = this;
     const stride = headerBytes + length;
     const most = Math.floor((end - at + headerBytes) / stride);
-    // The low bytes of the length are the ones that differ.
+    // Compare backwards: the low bytes of the length are the most likely to differ.
     let header = at - headerBytes;
     for (let count = 1; count < most; count++, header += stride) {
       for (let i = headerBytes - 1; i >= 0; i--) if (chunk[header + i] !== chunk[header + stride + i]) return count;
@@ -228,17 +222,17 @@ export class SpFrameReader {
     return this.onFrame(bytes, start, end);
   }
 
-  /** Forgets a body that was cut: nothing more is read. */
+  /** Discards a partial body. Nothing is read after this. */
   close(): void {
     if (this.part.length > 0) this.claim(-this.part.length);
     this.part = NOTHING;
     this.partWant = -1;
   }
 
-  /** Keeps the beginning of a body that goes on in a later chunk; false when there is no memory for it. */
+  /** Buffers the start of a body that continues in a later chunk. Returns false if memory is refused. */
   private begin(chunk: Uint8Array, at: number, length: number): boolean {
     const have = chunk.length - at;
-    // A length alone is a claim: memory follows the bytes that are there, not the ones that are promised.
+    // Do not trust the announced length: allocate in proportion to the bytes received.
     const small = length <= SMALL_BODY_BYTES;
     const bytes = small ? SMALL_BODY_BYTES : Math.min(length, Math.max(FIRST_PIECE_BYTES, have * 2));
     if (!this.claim(bytes)) return false;
@@ -251,8 +245,8 @@ export class SpFrameReader {
   }
 
   /**
-   * Adds to the kept body and hands it out when it is whole. Returns where the chunk goes on, -1 when it is used up or
-   * reading ends, STARVED when there is no memory for more of it.
+   * Appends to the partial body and delivers it once complete. Returns the next offset in the chunk; -1 if the chunk is
+   * exhausted or reading stops; STARVED if memory is refused.
    */
   private fill(chunk: Uint8Array, at: number): number {
     const take = Math.min(this.partWant - this.partHave, chunk.length - at);

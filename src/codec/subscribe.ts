@@ -1,12 +1,12 @@
-// SUBSCRIBE, SUBACK, UNSUBSCRIBE, UNSUBACK (MQTT 5.0 sections 3.8 to 3.11, 3.1.1 the same). Called by packet.ts,
-// session/, proxy/ and cli/. Checks what the bytes alone can tell; whether a Topic Filter is valid or granted is told
-// per filter in the SUBACK, so it is session/'s.
+// SUBSCRIBE, SUBACK, UNSUBSCRIBE, UNSUBACK (MQTT 5.0 and 3.1.1, sections 3.8 to 3.11). Called by packet.ts, session/,
+// proxy/ and cli/. Checks only the encoding: session/ decides whether each Topic Filter is valid and granted, since
+// SUBACK reports that per filter.
 //
 //   SUBSCRIBE     two bytes Packet Identifier, 5.0: properties, then string Topic Filter + byte options, once or more
 //   options       QoS 0x03, No Local 0x04, Retain As Published 0x08, Retain Handling 0x30, reserved 0xC0;
 //                 before 5.0 only QoS
 //   UNSUBSCRIBE   two bytes Packet Identifier, 5.0: properties, then string Topic Filter, once or more
-//   SUBACK        two bytes Packet Identifier, 5.0: properties, then one reason code a filter
+//   SUBACK        two bytes Packet Identifier, 5.0: properties, then one reason code per filter
 //   UNSUBACK      the same; before 5.0 only the Packet Identifier
 import { ProtocolError } from '../base/errors.ts';
 import {
@@ -31,7 +31,7 @@ import { decodeProperties, propertiesBytes, writeProperties } from './property.t
 import { FieldReader } from './reader.ts';
 import { textBytes, writeText, writeUint16 } from './text.ts';
 
-/** Topic Filters in one packet: each may be four bytes on the wire and is a hundred and more in memory. */
+/** Limit on Topic Filters per packet: each may take four bytes on the wire but over a hundred in memory. */
 export const MAX_FILTERS = 16_384;
 
 interface Head {
@@ -40,7 +40,7 @@ interface Head {
   properties: Properties | null;
 }
 
-/** Packet Identifier and properties, with which all four begin; the fixed header's flags are packet.ts's. */
+/** Reads the Packet Identifier and properties common to all four packets. packet.ts checks the header flags. */
 function readHead(buffer: Buffer, frame: Frame, version: Version): Head {
   const reader = new FieldReader(buffer, frame.bodyStart, frame.end);
   const packetId = reader.uint16('packet identifier');
@@ -51,9 +51,7 @@ function readHead(buffer: Buffer, frame: Frame, version: Version): Head {
   return { reader, packetId, properties };
 }
 
-/**
- * Throws ProtocolError when the packet is malformed for `version`, holds no filter, or asks for what may not be asked.
- */
+/** Throws ProtocolError if the packet is malformed for `version`, has no filter or has invalid options. */
 export function decodeSubscribe(buffer: Buffer, frame: Frame, version: Version): SubscribePacket {
   const { reader, packetId, properties } = readHead(buffer, frame, version);
   const subscriptions: SubscriptionRequest[] = [];
@@ -106,13 +104,13 @@ export function decodeUnsubscribe(buffer: Buffer, frame: Frame, version: Version
   return { type: UNSUBSCRIBE, packetId, topicFilters, properties };
 }
 
-/** Throws ProtocolError when the packet is malformed for `version` or has a reason code that may not be. */
+/** Throws ProtocolError if the packet is malformed for `version` or has an invalid reason code. */
 export function decodeSuback(buffer: Buffer, frame: Frame, version: Version): SubackPacket {
   const { reader, packetId, properties } = readHead(buffer, frame, version);
   return { type: SUBACK, packetId, reasonCodes: readCodes(reader, version, SUBACK), properties };
 }
 
-/** Throws ProtocolError when the packet is malformed for `version` or has a reason code that may not be. */
+/** Throws ProtocolError if the packet is malformed for `version` or has an invalid reason code. */
 export function decodeUnsuback(buffer: Buffer, frame: Frame, version: Version): UnsubackPacket {
   const { reader, packetId, properties } = readHead(buffer, frame, version);
   if (version === 5) return { type: UNSUBACK, packetId, reasonCodes: readCodes(reader, version, UNSUBACK), properties };

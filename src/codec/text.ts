@@ -1,7 +1,6 @@
-// UTF-8 Encoded Strings and Binary Data (MQTT 5.0 sections 1.5.4 and 1.5.6): two bytes of length, then that many bytes.
-// Called by every decoder and encoder. The callers have checked that the range lies in the packet (reader.ts does it
-// for them). Must not repair text: what is ill-formed is refused, never replaced. Control characters other than U+0000
-// pass (mqtt/topic.ts).
+// UTF-8 Encoded Strings and Binary Data (MQTT 5.0 sections 1.5.4 and 1.5.6). Each is a two-byte length followed by that
+// many bytes. Called by every decoder and encoder, which must check the bounds first (reader.ts does). Ill-formed text
+// is refused, never repaired. Control characters other than U+0000 are accepted (mqtt/topic.ts).
 import { isUtf8 } from 'node:buffer';
 import { ProtocolError } from '../base/errors.ts';
 import { MALFORMED_PACKET } from '../mqtt/reason.ts';
@@ -9,21 +8,18 @@ import { MALFORMED_PACKET } from '../mqtt/reason.ts';
 /** Longest string or binary value in bytes. */
 export const TEXT_MAX_BYTES = 65_535;
 
-/**
- * Up to here a loop finds out that text is ASCII faster than the engine's own check, which costs 80 ns to call (Node
- * 20).
- */
+/** Up to this length, a loop detects ASCII faster than the native check, which costs 80 ns per call (Node 20). */
 const LOOP_BYTES = 64;
 const WRITE_LOOP_BYTES = 24;
 
 /**
- * The string in buffer[start, end), without its length field. U+FEFF stays where it is [MQTT-1.5.4-3].
- * Throws ProtocolError 0x81 for ill-formed UTF-8 [MQTT-1.5.4-1] and U+0000 [MQTT-1.5.4-2].
+ * Reads the string in buffer[start, end), excluding its length field. U+FEFF is preserved [MQTT-1.5.4-3]. Throws
+ * ProtocolError 0x81 for ill-formed UTF-8 [MQTT-1.5.4-1] and U+0000 [MQTT-1.5.4-2].
  */
 export function readText(buffer: Buffer, start: number, end: number): string {
   if (end - start <= LOOP_BYTES) {
     let at = start;
-    // 1 to 127 are the bytes that stand for themselves: byte - 1 is then below 127.
+    // Tests for 1 to 127 (ASCII without NUL) in one comparison.
     while (at < end && ((buffer[at] - 1) & 255) < 127) at++;
     if (at === end) return start === end ? '' : buffer.toString('latin1', start, end);
   }
@@ -38,7 +34,7 @@ export function isText(buffer: Buffer, start: number, end: number): boolean {
   return isUtf8(bytes) && !bytes.includes(0);
 }
 
-/** Bytes that `text` takes with its length field. Throws ProtocolError 0x81 when it is too long for one. */
+/** Encoded size of `text`, including its length field. Throws ProtocolError 0x81 if it is too long. */
 export function textBytes(text: string): number {
   const bytes = Buffer.byteLength(text);
   if (bytes > TEXT_MAX_BYTES)
@@ -47,8 +43,8 @@ export function textBytes(text: string): number {
 }
 
 /**
- * Writes length and text at `at`, where textBytes() are free; returns the offset behind them. Throws ProtocolError 0x81
- * for U+0000.
+ * Writes length and text at `at`, which must have room for textBytes(). Returns the end offset. Throws ProtocolError
+ * 0x81 for U+0000.
  */
 export function writeText(buffer: Buffer, at: number, text: string): number {
   if (text.includes('\0')) throw new ProtocolError(MALFORMED_PACKET, 'string holds U+0000'); // [MQTT-1.5.4-2]
@@ -58,7 +54,7 @@ export function writeText(buffer: Buffer, at: number, text: string): number {
   return at + 2 + bytes;
 }
 
-/** Writes `text` at `at`, where there is room for it, and returns its bytes. Short ASCII is copied by a loop. */
+/** Writes `text` at `at`, which must have room, and returns the byte count. Short ASCII is copied in a loop. */
 export function writeUtf8(buffer: Buffer, at: number, text: string): number {
   const { length } = text;
   let i = 0;
@@ -67,7 +63,7 @@ export function writeUtf8(buffer: Buffer, at: number, text: string): number {
   return i === length ? length : buffer.write(text, at, 'utf8');
 }
 
-/** Bytes that `data` takes with its length field. Throws ProtocolError 0x81 when it is too long for one. */
+/** Encoded size of `data`, including its length field. Throws ProtocolError 0x81 if it is too long. */
 export function binaryBytes(data: Uint8Array): number {
   if (data.length > TEXT_MAX_BYTES) {
     throw new ProtocolError(MALFORMED_PACKET, `binary data of ${data.length} bytes, the maximum is ${TEXT_MAX_BYTES}`);
@@ -75,7 +71,7 @@ export function binaryBytes(data: Uint8Array): number {
   return 2 + data.length;
 }
 
-/** Writes length and data at `at`, where binaryBytes() are free; returns the offset behind them. */
+/** Writes length and data at `at`, which must have room for binaryBytes(). Returns the end offset. */
 export function writeBinary(buffer: Buffer, at: number, data: Uint8Array): number {
   buffer[at] = data.length >> 8;
   buffer[at + 1] = data.length & 255;
@@ -83,7 +79,7 @@ export function writeBinary(buffer: Buffer, at: number, data: Uint8Array): numbe
   return at + 2 + data.length;
 }
 
-/** Writes a Two Byte Integer; returns the offset behind it. */
+/** Writes a Two Byte Integer. Returns the end offset. */
 export function writeUint16(buffer: Buffer, at: number, value: number): number {
   buffer[at] = value >> 8;
   buffer[at + 1] = value & 255;

@@ -1,5 +1,5 @@
-// A client as programs for aedes know it: one object from preConnect to the will, on which a program may keep what it
-// likes. Source: the documentation of aedes 1.x (Client.md).
+// The aedes-compatible client object. It lasts from preConnect to the will, so programs can attach their own data.
+// Source: the documentation of aedes 1.x (Client.md).
 import { EventEmitter } from 'node:events';
 import type { Duplex } from 'node:stream';
 import type { HookClient } from '../auth/hooks.ts';
@@ -15,7 +15,7 @@ export function refused(text: string): GatewayError {
   return new GatewayError('CLI-USAGE', `tidegate/aedes: ${text}`);
 }
 
-/** A client as aedes' hooks and events have it. */
+/** The client passed to aedes hooks and events. */
 export class AedesClient extends EventEmitter {
   readonly id: string;
   readonly username: string | null;
@@ -28,7 +28,7 @@ export class AedesClient extends EventEmitter {
   conn: Duplex | null = null;
   readonly remoteAddress: string;
   readonly broker: Host;
-  /** Why authorizePublish has ended it. */
+  /** The authorizePublish error that disconnected it. */
   fault: Error | null = null;
 
   constructor(broker: Host, { clientId, username, remoteAddress }: HookClient) {
@@ -39,7 +39,7 @@ export class AedesClient extends EventEmitter {
     this.remoteAddress = remoteAddress;
   }
 
-  /** Ends the connection; the session of a client that keeps one stays. */
+  /** Closes the connection; a persistent session is kept. */
   close(done?: () => void): void {
     this.broker.end(this);
     if (done !== undefined) queueMicrotask(done);

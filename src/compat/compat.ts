@@ -1,15 +1,15 @@
-// SEAM of compat/: the vocabulary of programs that were written for aedes, and which of its options hold here. Used by
-// the library entry `tidegate/aedes`. An option that would silently have no effect is refused.
+// SEAM of compat/: aedes-compatible types and the supported aedes options. Used by the library entry `tidegate/aedes`.
+// Options that would be silently ignored are rejected.
 // Source: the documentation of aedes 1.x (Aedes.md).
 //
 // Map (made by `make docs`):
-//   client.ts  A client as programs for aedes know it: one object from preConnect to the will
+//   client.ts  The aedes-compatible client object
 import type { Log } from '../base/log.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { type AedesClient, refused } from './client.ts';
 
-/** A PUBLISH as aedes' hooks have it. */
+/** The PUBLISH packet passed to aedes hooks. */
 export interface AedesPacket {
   readonly cmd: 'publish';
   readonly topic: string;
@@ -33,7 +33,7 @@ export interface ConnectRequest {
 
 export type AuthenticateError = Error & { returnCode?: number };
 
-/** The options of aedes that are known here. */
+/** The accepted aedes options. */
 export interface BrokerOptions {
   readonly log?: Log;
   readonly id?: string;
@@ -56,7 +56,7 @@ export interface BrokerOptions {
     subscription: AedesSubscription,
     done: (error: Error | null, subscription?: AedesSubscription | null) => void,
   ): void;
-  /** null or nothing: the message is not sent to this client. */
+  /** Return null or undefined to withhold the message from this client. */
   authorizeForward?(client: AedesClient, packet: AedesPacket): AedesPacket | null | undefined;
   published?(packet: AedesPacket, client: AedesClient | null, done: (error?: Error | null) => void): void;
 }
@@ -70,10 +70,10 @@ export const HOOKS = [
   'published',
 ] as const;
 
-/** Without effect: the gateway bounds this itself. */
+/** Accepted but ignored: the gateway has its own limits. */
 const NEEDLESS = new Set(['concurrency', 'heartbeatInterval', 'queueLimit', 'drainTimeout', 'maxInflightInbound']);
 const OPTIONS = new Set<string>([...HOOKS, ...NEEDLESS, ...['gateway', 'log', 'id', 'maxTopicLevels']]);
-/** What would be a silent change of behaviour. */
+/** Rejected options: ignoring them would silently change behaviour. */
 const NOT_HERE: Readonly<Record<string, string>> = {
   mq: 'several gateways share a broker with broker.engine = aedes and broker.redis',
   persistence: 'messages and sessions are stored if the gateway option sets persistence.path',

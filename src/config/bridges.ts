@@ -1,7 +1,7 @@
-// The effective configuration of the bridges: bridges.nng (SP peers) and bridges.mqtt (remote brokers), as config.ts
-// hands it out. Made by config/build/bridges.ts; read by the wiring (gateway/bridges.ts, gateway/options.ts), which
-// gives each bridge its part. Types alone. Keys, their types and texts stand in config/schema/nng.ts and
-// config/schema/remote.ts; here is only what is not a key: names, and what several keys make together.
+// Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings. Exported by config.ts. Made
+// by config/build/bridges.ts; read by the wiring (gateway/bridges.ts, gateway/options.ts), which gives each bridge its
+// part. Keys, their types and descriptions are in config/schema/nng.ts and config/schema/remote.ts; this file adds only
+// names and derived fields.
 import type { TlsClientConfig, TlsServerConfig } from './listeners.ts';
 import type { Position } from './problem.ts';
 import type { Effective } from './schema/effective.ts';
@@ -22,7 +22,7 @@ import type { MQTT_BRIDGE, MQTT_FORWARD, MQTT_SUBSCRIPTION } from './schema/remo
 
 export type NngCompat = 'documented' | '0.25.5' | '0.25.6';
 
-/** Where something was written. */
+/** Carries a source position. */
 interface Placed {
   readonly source: Position;
 }
@@ -32,7 +32,7 @@ export type ForwardRuleConfig = Effective<ValueOf<typeof FORWARD>> & Placed;
 /** A rule of subscription, in file order; nngDelimiter is never empty. */
 export type SubscriptionRule = Effective<ValueOf<typeof SUBSCRIPTION>> & Placed;
 
-/** What is not one key of a bridge: its name, its rules, and what several keys say together. */
+/** Bridge fields that do not map to a single key: the name and derived values. */
 interface NngMade extends Placed {
   readonly name: string;
   readonly enable: boolean;
@@ -45,7 +45,7 @@ interface NngMade extends Placed {
   readonly tlsClient: TlsClientConfig | null;
 }
 
-/** The keys of a bridge that stand for themselves. */
+/** The bridge keys that are taken over unchanged. */
 type Own<K> = Omit<
   Effective<ValueOf<K>>,
   | 'enable'
@@ -106,9 +106,9 @@ export type MqttBridgeConfig = Omit<MqttKeys, 'will' | 'ssl' | 'forwards' | 'sub
   Placed & {
     readonly name: string;
     readonly will: (Omit<WillKeys, 'properties'> & WillKeys['properties']) | null;
-    /** null where the server's URL does not ask for TLS. */
+    /** null if the server URL does not use TLS. */
     readonly tls: TlsClientConfig | null;
-    /** Protocol names to ask for under TLS. */
+    /** ALPN protocol names to offer. */
     readonly alpn: readonly string[];
     readonly forwards: readonly MqttForwardRule[];
     readonly subscription: readonly MqttSubscriptionRule[];

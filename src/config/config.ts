@@ -1,107 +1,107 @@
 // SEAM of config/: the effective configuration as the rest of the gateway sees it; load.ts reads it. Read by the wiring
-// (gateway/gateway.ts and its neighbours), by cli/ and, as types, by console/; gateway/options.ts makes other stages'
-// options of it. Values are checked and normalised: sizes are bytes, durations milliseconds (names end in Ms), defaults
-// are filled in, the whole is frozen. Where a limit is 0 there is no limit, unless its line says otherwise. Bridges and
-// proxy have files of their own beside this one. Nothing here opens a socket or a file of another section; a stage gets
-// its section and never looks at the file itself. Sources: the tables of config/schema/schema.ts, which name every key
-// once; docs/reference-config.md is made from them.
+// (gateway/gateway.ts and its neighbours), by cli/ and, as types, by console/; gateway/options.ts derives the other
+// stages' options from it. Values are checked and normalised: sizes in bytes, durations in milliseconds (names end in
+// Ms), defaults filled in, everything frozen. A limit of 0 means no limit unless stated otherwise. Bridges and proxy
+// have their own files next to this one. Nothing here opens a socket or another section's file; a stage gets its
+// section and never reads the configuration file. Sources: the tables of config/schema/schema.ts, which define every
+// key once; docs/reference-config.md is generated from them.
 //
 // Map (made by `make docs`):
-//   auth.ts                 The effective configuration of auth, as config.ts hands it out
-//   bridges.ts              The effective configuration of the bridges: bridges.nng (SP peers) and bridges.mqtt
-//   converting.ts           What `tidegate convert` needs of config/
-//   counts.ts               Counted repetitions of a regular expression written out: `a{2,3}` becomes `a?aa`
-//   documents.ts            Bridges that come as JSON documents at run time (REST, `ctl bridge add`)
-//   dropins.ts              tidegate.d: files beside the main configuration file that are read after it
-//   engine.ts               What the engine aedes cannot do: a configuration that asks for it is refused where it asks
-//   foreign.ts              Recognises configurations of other brokers: those that only `tidegate convert` reads
-//   keep.ts                 tidegate.d/50-console.conf as a tree
-//   listeners.ts            The effective configuration of listeners and of TLS, as config.ts hands it out
-//   load.ts                 Reads a configuration: finds the file, parses it and its tidegate.d
+//   auth.ts                 Types of the effective auth configuration, as exported by config.ts
+//   bridges.ts              Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings
+//   converting.ts           The part of config/ behind `tidegate convert`
+//   counts.ts               Expands counted repetitions in a regular expression: `a{2,3}` becomes `a?aa`
+//   documents.ts            Reads bridges given as JSON documents at run time (REST, `ctl bridge add`)
+//   dropins.ts              tidegate.d: drop-in files next to the main file, read after it in name order
+//   engine.ts               Refuses settings that the aedes engine does not support, at their position
+//   foreign.ts              Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
+//   keep.ts                 tidegate.d/50-console.conf as a tree: computes what to write to persist a change
+//   listeners.ts            Types of the effective listener and TLS configuration, as exported by config.ts
+//   load.ts                 Loads a configuration: finds, parses and checks the files and builds the frozen Config
 //   loops.ts                Loop detection for NNG bridges
 //   nngbridges.ts           All NNG bridges of a configuration as one list, in the order in which they start
 //   overrides.ts            Overrides from the environment and the command line
-//   pattern.ts              Regular expressions that users write: compiled for V8's linear engine
-//   problem.ts              What is wrong with a configuration, and where: the positions
-//   proxy.ts                The effective configuration of the CONNECT-aware proxy: proxy.<name>
-//   reload.ts               What is different between two configurations
-//   report.ts               What an import has to tell: what is changed or left out
-//   rules.ts                The effective configuration of the rules, as config.ts hands it out
-//   sink.ts                 Where the checks of a configuration put what they find
-//   topics.ts               The effective configuration of topics, payload checks and quotas, as config.ts hands it out
-//   tree.ts                 The effective configuration as a tree of plain values: what `check --print` and REST show
-//   values.ts               The small languages inside values: sizes, durations, addresses, URLs, topic filters
-//   webusers.ts             Who may use console and REST API: http_server.username and http_server.users as one list
-//   build/auth.ts           From the checked tree to AuthConfig: users, rights, tokens
-//   build/bridges.ts        From the checked tree to NngConfig and MqttBridgeConfig
-//   build/build.ts          Puts the sections together to a frozen Config and makes the checks between sections
-//   build/core.ts           From the checked tree to MqttConfig, PersistenceConfig, HttpServerConfig, MetricsConfig
-//   build/listeners.ts      From the checked tree to listeners, with the checks that take more than one key
-//   build/proxy.ts          From the checked tree to ProxyConfig and UpstreamConfig
-//   build/rules.ts          From the checked tree to the rules
-//   build/topics.ts         From the checked tree to topics, payload checks and quotas
-//   build/values.ts         Small steps that the files build*.ts share: addresses, QoS, the server side of TLS
-//   mosquitto/bridge.ts     The options of mosquitto.conf that a bridge has
-//   mosquitto/broker.ts     What holds for the whole broker: limits, sessions, persistence, the log
-//   mosquitto/choices.ts    Differences between mosquitto and this gateway that stay by choice, whatever a file says
-//   mosquitto/draft.ts      A mosquitto.conf with every line where it belongs: the broker, a listener, a bridge
-//   mosquitto/dynsec.ts     Users and rights of mosquitto_dynamic_security.so
-//   mosquitto/general.ts    The options of mosquitto.conf that hold for the whole broker, its security and its log
-//   mosquitto/lines.ts      The grammar of mosquitto.conf: a text as lines of key and value
-//   mosquitto/listener.ts   The options of mosquitto.conf that a listener has
-//   mosquitto/mosquitto.ts  SEAM of config/mosquitto/: takes a mosquitto.conf over
-//   mosquitto/option.ts     What a row of the tables of mosquitto.conf says: where a setting belongs
+//   pattern.ts              Compiles user-supplied regular expressions for V8's linear engine
+//   problem.ts              Configuration problems, their positions, and the error that config/ throws
+//   proxy.ts                Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
+//   reload.ts               Diffs two configurations and determines what applying each change requires
+//   report.ts               The report of an import: settings changed, omitted, refused as less secure, or invalid
+//   rules.ts                Types of the effective rule configuration, as exported by config.ts
+//   sink.ts                 Collects configuration problems and tracks the source position of checked blocks
+//   topics.ts               Types of the effective configuration of topics, payload checks and quotas
+//   tree.ts                 The effective configuration as a tree of plain values, shown by `check --print` and REST
+//   values.ts               Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
+//   webusers.ts             Console and REST API users: http_server.username and http_server.users as one list
+//   build/auth.ts           Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access
+//   build/bridges.ts        Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks
+//   build/build.ts          Assembles the sections into a frozen Config and runs the cross-section checks
+//   build/core.ts           Builds the core sections from the checked tree, with cross-key checks
+//   build/listeners.ts      Builds the listeners from the checked tree, with cross-key checks
+//   build/proxy.ts          Builds ProxyConfig and UpstreamConfig from the checked tree, with cross-key checks
+//   build/rules.ts          Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike
+//   build/topics.ts         Builds topics, payload checks and quotas from the checked tree, with cross-key checks
+//   build/values.ts         Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs
+//   mosquitto/bridge.ts     The bridge options of mosquitto.conf
+//   mosquitto/broker.ts     Converts broker-wide settings: limits, sessions, persistence, the log
+//   mosquitto/choices.ts    Intentional differences between mosquitto and this gateway, regardless of configuration
+//   mosquitto/draft.ts      A mosquitto.conf with its lines grouped by scope: broker, listener, bridge, plugin
+//   mosquitto/dynsec.ts     Converts the JSON file of mosquitto_dynamic_security.so to that of auth.dynamic_security
+//   mosquitto/general.ts    The broker-wide, security and log options of mosquitto.conf
+//   mosquitto/lines.ts      The grammar of mosquitto.conf: splits a text into key-value lines and notes oddities
+//   mosquitto/listener.ts   The listener options of mosquitto.conf
+//   mosquitto/mosquitto.ts  SEAM of config/mosquitto/: imports a mosquitto.conf
+//   mosquitto/option.ts     A row of the mosquitto.conf option tables: scope, value type and how it is converted
 //   mosquitto/options.ts    All options of mosquitto.conf by name
-//   mosquitto/place.ts      The listeners of a mosquitto.conf: which there are, where each is open, how it speaks TLS
-//   mosquitto/read.ts       Reads the lines of a mosquitto.conf and of the folders it includes into a draft: scopes
-//   mosquitto/remote.ts     The bridges of a mosquitto.conf as bridges.mqtt
-//   mosquitto/security.ts   Who may log in and what they may do, of a mosquitto.conf
-//   nanomq/choices.ts       Differences between NanoMQ and this gateway that stay by choice, whatever a file says
-//   nanomq/keyvalue.ts      NanoMQ's configuration before 0.14: one key=value each line, a value to the end of its line
-//   nanomq/nanomq.ts        SEAM of config/nanomq/
-//   nanomq/tidy.ts          What NanoMQ's files write for "not given"
-//   nanomq/v014.ts          The first HOCON form of nanomq.conf, of 0.14: mqtt.session, certificates under short names
-//   schema/auth.ts          The keys of auth: each once, with type, default and text
-//   schema/blocks.ts        The words the schema is written in, for keys that hold others: lists, blocks
-//   schema/bridgerule.ts    Keys that rules of NNG bridges and of bridges to remote brokers have alike: filters, QoS
-//   schema/bridges.ts       The section bridges: its kinds
-//   schema/broker.ts        The keys of broker, engine and memory profile: each once, with type, default and text
-//   schema/effective.ts     From a checked block to its part of the effective configuration
-//   schema/foreign.ts       Sections of NanoMQ's files that are no sections here: some mean another key
-//   schema/httpserver.ts    The keys of http_server, for console and REST API: each once, with type, default and text
-//   schema/key.ts           What a key of the schema is: how its value is read, what it is when absent, how it is shown
-//   schema/keys.ts          The words the schema is written in, for keys with one value: flags, numbers, sizes
-//   schema/ldap.ts          The keys of auth.ldap: each once, with type, default and text
-//   schema/listeners.ts     The keys of listeners, and of TLS wherever it is spoken: each once, with type
-//   schema/log.ts           The keys of log: each once, with type, default and text
-//   schema/logformat.ts     The form of a line in a proxy's access log: text, json
-//   schema/match.ts         What a route, allow or deny of a proxy has to fit
-//   schema/metrics.ts       The keys of metrics, a page for Prometheus on a port of its own: each once, with type
-//   schema/mqtt.ts          The keys of mqtt, limits and features of MQTT: each once, with type, default and text
-//   schema/nng.ts           The keys of bridges.nng, bridges to peers that speak Scalability Protocols: each once
-//   schema/persistence.ts   The keys of persistence: each once, with type, default and text
-//   schema/preset.ts        Presets of NNG bridges: what a known peer needs, as other defaults
-//   schema/proxy.ts         The keys of proxy: each once, with type, default and text
-//   schema/quotas.ts        The keys of quotas.<name>: each once, with type, default and text
-//   schema/record.ts        The keys of record, the recording of messages: each once, with type, default and text
-//   schema/remote.ts        The keys of bridges.mqtt, bridges to remote MQTT brokers: each once, with type
-//   schema/rules.ts         The keys of rules.<name>, and NanoMQ's blocks below `rules`: each once, with type
-//   schema/schema.ts        The whole schema: every key of every section once, with type, default, unit
-//   schema/sparkplug.ts     The keys of sparkplug: each once, with type, default and text
-//   schema/template.ts      Templates of the proxy as configurations write them: which variables there are
-//   schema/topics.ts        The keys of topics and validation.<name>: each once, with type, default and text
+//   mosquitto/place.ts      Converts the listeners of a mosquitto.conf, with their addresses and TLS settings
+//   mosquitto/read.ts       Reads a mosquitto.conf and its included folders into a draft
+//   mosquitto/remote.ts     Converts the bridges of a mosquitto.conf to bridges.mqtt
+//   mosquitto/security.ts   Converts the authentication and authorization settings of a mosquitto.conf
+//   nanomq/choices.ts       Intentional differences between NanoMQ and this gateway, regardless of configuration
+//   nanomq/keyvalue.ts      Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments
+//   nanomq/nanomq.ts        SEAM of config/nanomq/: rewrites NanoMQ's notation before the schema reads the tree
+//   nanomq/tidy.ts          Normalises NanoMQ's notations for "not set" and its alternative names
+//   nanomq/v014.ts          Adapts the first HOCON format of nanomq.conf (0.14)
+//   schema/auth.ts          The keys of auth, with type, default and description
+//   schema/blocks.ts        Schema builders for container keys: lists, blocks, named blocks, string maps
+//   schema/bridgerule.ts    Keys shared by the rules of NNG and MQTT bridges: filters, QoS, frames, trace headers
+//   schema/bridges.ts       The bridges section and its kinds
+//   schema/broker.ts        The keys of broker (engine and memory profile), with type, default and description
+//   schema/effective.ts     Converts a checked block to its effective form: the same values under their code names
+//   schema/foreign.ts       NanoMQ sections that this gateway lacks
+//   schema/httpserver.ts    The keys of http_server (console and REST API), with type, default and description
+//   schema/key.ts           The interface of a schema key: parsing, default, display and reference documentation
+//   schema/keys.ts          Schema builders for scalar keys: flags, numbers, sizes, durations, strings, keywords
+//   schema/ldap.ts          The keys of auth.ldap, with type, default and description
+//   schema/listeners.ts     The keys of listeners and of all TLS blocks, with type, default and description
+//   schema/log.ts           The keys of log, with type, default and description
+//   schema/logformat.ts     The line format of a proxy's access log: text, json, a template, or a list of JSON keys
+//   schema/match.ts         Conditions of a proxy's routes, allow and deny, in block or text form
+//   schema/metrics.ts       The keys of metrics (Prometheus on a separate port), with type, default and description
+//   schema/mqtt.ts          The keys of mqtt (limits and features), with type, default and description
+//   schema/nng.ts           The keys of bridges.nng (Scalability Protocols peers), with type, default and description
+//   schema/persistence.ts   The keys of persistence, with type, default and description
+//   schema/preset.ts        Presets of NNG bridges: alternative defaults for known peers
+//   schema/proxy.ts         The keys of proxy, with type, default and description
+//   schema/quotas.ts        The keys of quotas.<name>, with type, default and description
+//   schema/record.ts        The keys of record (message recording), with type, default and description
+//   schema/remote.ts        The keys of bridges.mqtt (remote MQTT brokers), with type, default and description
+//   schema/rules.ts         The keys of rules.<name> and NanoMQ's `rules` blocks, with type, default and description
+//   schema/schema.ts        The whole schema: every key with its type, default, unit, description and restart flag
+//   schema/sparkplug.ts     The keys of sparkplug, with type, default and description
+//   schema/template.ts      The variables allowed in proxy templates
+//   schema/topics.ts        The keys of topics and validation.<name>, with type, default and description
 //   schema/tracing.ts       The keys of tracing: each once, with type, default and text
-//   schema/units.ts         A tree with its durations written with their unit
-//   schema/upstreams.ts     The keys of upstreams, pools of servers for proxies: each once, with type, default and text
-//   schema/webhook.ts       The keys of webhook: each once, with type, default and text
-//   text/grow.ts            Small steps for building a tree: blocks on the way to a key, values as nodes
-//   text/hocon.ts           Reads HOCON text
-//   text/node.ts            The parsed form every dialect ends in: scalars, lists and blocks
-//   text/raw.ts             HOCON values as they are written
-//   text/resolve.ts         Puts values in the place of references (${a.b}, ${?a.b})
-//   text/rulesql.ts         NanoMQ's rule SQL, read into the terms of a rule: SELECT becomes `set`, FROM becomes `from`
-//   text/scanner.ts         The characters of a HOCON text: where we are, blanks and comments, quoted texts
-//   text/toml.ts            Reads TOML
+//   schema/units.ts         Adds explicit units to the durations in a tree
+//   schema/upstreams.ts     The keys of upstreams (server pools for proxies), with type, default and description
+//   schema/webhook.ts       The keys of webhook, with type, default and description
+//   text/grow.ts            Helpers for building a tree: intermediate blocks, values as nodes
+//   text/hocon.ts           Parses HOCON text into an unresolved tree; resolve.ts does the rest
+//   text/node.ts            The parse tree shared by all dialects: scalars, lists and blocks with source positions
+//   text/raw.ts             Unresolved HOCON values, and how repeated assignments to a key are merged
+//   text/resolve.ts         Resolves references (${a.b}, ${?a.b}), concatenates values and merges blocks
+//   text/rulesql.ts         Translates NanoMQ's rule SQL into a rule
+//   text/scanner.ts         The HOCON scanner: position, whitespace, comments, quoted strings, located errors
+//   text/toml.ts            Parses TOML with @iarna/toml and adds source positions, which that package lacks
 //   text/write.ts           Writes a tree as HOCON or TOML text that reads back to the same tree
 import type { AuthConfig } from './auth.ts';
 import type { BridgesConfig } from './bridges.ts';
@@ -151,24 +151,24 @@ export type QosLevel = 0 | 1 | 2;
 
 export type MqttConfig = Effective<ValueOf<typeof MQTT>>;
 
-/** What is recorded of messages, and where the past is kept; path "" = beside the database of persistence, if any. */
+/** Which messages are recorded and where history is stored; path "" = next to the persistence database, if any. */
 export type RecordConfig = Effective<ValueOf<typeof RECORD>>;
 
-/** The path is "" while it is not enabled and none is given. */
+/** path is "" if persistence is disabled and no path is set. */
 export type PersistenceConfig = Omit<Effective<ValueOf<typeof PERSISTENCE>>, 'enable'> & {
   readonly enable: boolean;
-  /** Which block asked for it: NanoMQ's sqlite block stands for persistence too. */
+  /** The block that configured it: NanoMQ's sqlite block also enables persistence. */
   readonly origin: 'default' | 'persistence' | 'sqlite';
   readonly source: Position;
 };
 
 type HttpKeys = NonNullable<Effective<ValueOf<typeof HTTP_SERVER>>>;
-/** A user of console and REST API. The password is plain, or a hash: it then begins with $6$, $7$ or $argon2id$. */
+/** A user of the console and REST API. The password is plain text, or a hash starting with $6$, $7$ or $argon2id$. */
 export type WebUserConfig = Omit<Effective<ValueOf<typeof WEB_USER>>, 'enable'> & { readonly username: string };
 
 /** ipAddr is loopback when there are no credentials. */
 export type HttpServerConfig = Omit<HttpKeys, 'enable' | 'users' | 'jwt' | 'tls'> & {
-  /** http_server.username, an admin, and the enabled ones of http_server.users. */
+  /** http_server.username (as admin) and the enabled entries of http_server.users. */
   readonly users: readonly WebUserConfig[];
   /** Path of the public key for authType jwt. */
   readonly jwtPublicKeyfile: string | null;
@@ -186,7 +186,7 @@ export type MetricsConfig = NonNullable<Effective<ValueOf<typeof METRICS>>> & {
 };
 
 export type WebhookConfig = Omit<NonNullable<Effective<ValueOf<typeof WEBHOOK>>>, 'enable' | 'tls'> & {
-  /** null: the system's authorities, no certificate of ours. */
+  /** null = system CAs, no client certificate. */
   readonly tls: TlsClientConfig | null;
   readonly source: Position;
 };
@@ -196,12 +196,12 @@ export type TracingConfig = Omit<NonNullable<Effective<ValueOf<typeof TRACING>>>
   readonly source: Position;
 };
 
-/** `to` holds only what is supported, each once, and is never empty. */
+/** `to` holds only supported targets, without duplicates, and is never empty. */
 export type LogConfig = Omit<Effective<ValueOf<typeof LOG>>, 'to'> & { readonly to: readonly ('console' | 'file')[] };
 
 export type BrokerConfig = Effective<ValueOf<typeof BROKER>> & { readonly source: Position };
 
-/** A session that is there before its client. */
+/** A session created before its client first connects. */
 export interface PresetSession {
   readonly name: string;
   readonly clientId: string;
@@ -214,7 +214,7 @@ export interface PresetSession {
   readonly source: Position;
 }
 
-/** The whole. null = the block is not there, so the feature is off. */
+/** The complete configuration. null = the block is absent, so the feature is off. */
 export interface Config {
   readonly listeners: readonly ListenerConfig[];
   readonly mqtt: MqttConfig;
@@ -243,19 +243,17 @@ export interface Config {
 export interface LoadOptions {
   /** Path of the file; without it ./tidegate.conf, ./tidegate.toml and the same in /etc/tidegate are tried. */
   readonly file?: string;
-  /** Instead of a file: the configuration itself, which can include nothing. */
+  /** The configuration text, instead of a file; includes are not allowed. */
   readonly text?: { readonly text: string; readonly dialect: 'hocon' | 'toml' };
-  /**
-   * Stands in the place of tidegate.d/50-console.conf: what would hold if that said this; "" = as if it was not there.
-   */
+  /** Text to use in place of tidegate.d/50-console.conf; "" = as if that file did not exist. */
   readonly kept?: string;
-  /** What a NanoMQ file does not write is as NanoMQ has it: open on every address, anonymous clients. */
+  /** Use NanoMQ's defaults for unset keys: listen on every address, allow anonymous clients. */
   readonly nanomqDefaults?: boolean;
-  /** `a.b=value`, literal; the last ones win. */
+  /** `a.b=value`, taken literally; later entries win. */
   readonly set?: readonly string[];
   /** Usually process.env. */
   readonly env?: Readonly<Record<string, string | undefined>>;
-  /** Where relative paths of the command line start; usually process.cwd(). */
+  /** Base of relative command-line paths; usually process.cwd(). */
   readonly cwd?: string;
 }
 
@@ -266,7 +264,7 @@ export interface Loaded {
   readonly file: string | null;
   /** Every file that was read, the main one first. */
   readonly files: readonly string[];
-  /** The effective tree, secrets in clear. */
+  /** The effective tree, secrets unmasked. */
   readonly tree: Tree;
   /** The same with secrets as "***": for `check --print`, REST and logs. */
   readonly masked: Tree;

@@ -1,6 +1,6 @@
-// What `tidegate convert` needs of config/: a file as a tree that holds only what has an effect, what there is to tell
-// about it, and a way to compare two trees. Called by cli/convert.ts. What it gives has passed every check of `tidegate
-// check`: nothing else is converted.
+// The part of config/ behind `tidegate convert`. Reads a file into a tree of the settings that have an effect, reports
+// the differences, and compares trees. Called by cli/convert.ts. Only input that passes every check of `tidegate check`
+// is converted.
 import { readdirSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { resolve } from 'node:path';
@@ -27,15 +27,15 @@ export type SourceForm = 'hocon' | 'toml' | 'mosquitto' | 'keyvalue';
 export interface ConvertedTree {
   readonly tree: BlockNode;
   readonly form: SourceForm;
-  /** What the tree does not hold any more or holds with another meaning, with its place. */
+  /** Settings that were dropped or changed meaning, with their positions. */
   readonly dropped: readonly Problem[];
-  /** What would make it weaker; it has been left out of the tree. */
+  /** Settings left out of the tree whose loss weakens security. */
   readonly refused: readonly Problem[];
-  /** The same, where nobody may ask for it. */
+  /** Like `refused`, but the user cannot override the refusal. */
   readonly impossible: readonly Problem[];
-  /** Differences that stay by choice; lines for the top of what is written. */
+  /** Intentional differences, as lines for the header of the output. */
   readonly choices: readonly string[];
-  /** Files that belong to it, by path: users. */
+  /** Accompanying files (users), by path. */
   readonly files: ReadonlyMap<string, string>;
 }
 
@@ -110,7 +110,7 @@ function fromKeyValue(text: string, file: string, nanomqDefaults: boolean): Conv
   };
 }
 
-/** Throws ConfigError for what neither side starts with. */
+/** Throws ConfigError for input that neither broker would start with. */
 function imported(tree: BlockNode, form: SourceForm, report: Report, choices: readonly string[]): ConvertedTree {
   if (report.wrong.length > 0) throw new ConfigError(report.wrong);
   const { refused, impossible } = report;
@@ -118,7 +118,7 @@ function imported(tree: BlockNode, form: SourceForm, report: Report, choices: re
   return { tree, form, dropped: report.lines(), refused, impossible, choices, files: NO_FILES };
 }
 
-/** Files that a mosquitto.conf includes, all together within MAX_FILE_BYTES. */
+/** Files included by a mosquitto.conf, limited to MAX_FILE_BYTES in total. */
 class ImportedFiles implements Files {
   private readonly cwd: string;
   private bytesLeft: number;
@@ -146,25 +146,25 @@ class ImportedFiles implements Files {
   }
 }
 
-/** A text that was written just now. */
+/** Parses freshly generated text. */
 export function parseText(text: string, dialect: 'hocon' | 'toml'): BlockNode {
   return treeOf({ text, dialect }, '', () => undefined, [], []);
 }
 
-/** A text that is the same for two trees exactly when their configurations are. */
+/** A canonical string: equal for two trees if and only if their configurations are equal. */
 export function effective(tree: BlockNode): string {
   const sink = new Sink();
   const root = ROOT.read(tree, '', sink);
   return root === undefined || sink.problems.length > 0 ? '' : JSON.stringify(ROOT.show(root, false));
 }
 
-/** All that `tidegate check` checks; gives the warnings. Throws ConfigError. */
+/** Runs all checks of `tidegate check` and returns the warnings. Throws ConfigError. */
 function checked(tree: BlockNode, sink: Sink): Problem[] {
   checkTree(tree, {}, sink);
   return [...sink.warnings, ...sink.needlessLine()];
 }
 
-/** Without keys that the schema ignores or does not know: they have been reported. */
+/** Removes ignored and unknown keys, which have already been reported. */
 function prune(node: BlockNode, key: Key<unknown>): BlockNode {
   const { inside } = key;
   if (inside === null || inside.kind === 'list') return node;

@@ -1,18 +1,15 @@
-// Counted repetitions of a regular expression written out: `a{2,3}` becomes `a?aa`. V8's linear engine runs no count
-// above 16, and none inside another above that; written out it runs them in the same bounded time. Used by pattern.ts.
-// Pure. A group keeps its number and name: only the last copy captures, which is the one whose text a count would have
-// captured.
+// Expands counted repetitions in a regular expression: `a{2,3}` becomes `a?aa`. V8's linear engine rejects counts above
+// 16, including nested counts that multiply to more; expanded, they run in the same bounded time. Used by pattern.ts.
+// Pure. A group keeps its number and name: only the last copy captures, as with a count.
 
-/**
- * Copies of all counts of a pattern together: each is a state of the engine, and time is states by length of the text.
- */
+/** Limit on copies across a pattern: each is an engine state, and run time is states times text length. */
 const MOST_COPIES = 512;
 
 const ESCAPE = /\\(?:u\{[0-9a-fA-F]+\}|u[0-9a-fA-F]{4}|x[0-9a-fA-F]{2}|c[a-zA-Z]|[pPk](?:\{[^}]*\}|<[^>]*>)|[\s\S])/y;
 const COUNT = /\{(\d{1,6})(?:(,)(\d{0,6}))?\}(\??)/y;
 const SIMPLE = /[*+?]\??/y;
 
-/** The pattern without counts, or null where they come to too much. `source` compiles without the linear engine. */
+/** The pattern with counts expanded, or null if too large. `source` must compile with the default engine. */
 export function writeOut(source: string): string | null {
   const reader = { source, at: 0, copies: 0 };
   const out = alternatives(reader);
@@ -74,7 +71,7 @@ function found(pattern: RegExp, source: string, at: number): RegExpExecArray | n
   return pattern.exec(source);
 }
 
-/** The atom with what follows it, a count written out. @param inner copies that it holds already */
+/** Applies the quantifier that follows the atom, expanding a count. @param inner copies already in the atom */
 function repetition(reader: Reader, atom: string, inner: number): string | null {
   const simple = found(SIMPLE, reader.source, reader.at)?.[0];
   if (simple !== undefined) {
@@ -103,7 +100,7 @@ function copies(atom: string, least: number, most: number, lazy: string): string
   return `${optional.repeat(most - least)}${plain.repeat(least - 1)}${atom}`;
 }
 
-/** The same with groups that capture nothing. */
+/** The atom with all groups made non-capturing. */
 function withoutCapture(atom: string): string {
   if (!atom.includes('(')) return atom;
   let out = '';

@@ -1,6 +1,6 @@
-// Bridges that come as JSON documents at run time (REST, `ctl bridge add`): read by the same schema and checks as a
+// Reads bridges given as JSON documents at run time (REST, `ctl bridge add`). Uses the same schema and checks as for a
 // file. Called by gateway/bridges.ts. Pure. A document is a bridge's block; a bare number has the key's unit, as in a
-// file, and a secret that reads "***" keeps the value it has now.
+// file, and "***" leaves a secret unchanged.
 import type {
   ForwardRuleConfig,
   MqttBridgeConfig,
@@ -32,7 +32,7 @@ import { withUnits } from './schema/units.ts';
 import { Sink } from './sink.ts';
 import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, type Member, type Node, textNode } from './text/node.ts';
 
-/** What is wrong with a document: a JSON pointer into it (RFC 6901) and a sentence that names the key. */
+/** An error in a document: a JSON pointer (RFC 6901) and a message that names the key. */
 export interface DocumentProblem {
   readonly pointer: string;
   readonly message: string;
@@ -44,14 +44,14 @@ export type Read<T> =
       readonly tree: Tree;
       readonly masked: Tree;
       readonly warnings: readonly string[];
-      /** The document as it would be written in a file: only what it says, present secrets in the place of "***". */
+      /** The document as it would be written to a file: no defaults, "***" replaced by the current secrets. */
       readonly node: Node;
     }
   | { readonly ok: false; readonly problems: readonly DocumentProblem[] };
 
 const PLACE = { file: 'document', line: 0, column: 0 };
 
-/** `current`: the tree of the bridge that is changed, secrets in clear; null for a new one. */
+/** `current`: the unmasked tree of the bridge being changed; null for a new one. */
 export function readNngPub(name: string, document: Tree, compat: NngCompat, current: Tree | null): Read<NngPubConfig> {
   return read(NNG_PUB, document, current, (block, sink) => buildPub(name, block, compat, sink));
 }
@@ -90,7 +90,7 @@ export function readMqttBridge(name: string, document: Tree, current: Tree | nul
   return read(MQTT_BRIDGE, document, current, (block, sink) => buildMqttBridge(name, block, sink));
 }
 
-/** The key of a bridge's block. */
+/** The schema key for each bridge type. */
 export const BRIDGE_KEYS = {
   pub: NNG_PUB,
   sub: NNG_SUB,
@@ -103,19 +103,19 @@ export const BRIDGE_KEYS = {
 } as const;
 
 /**
- * A bridge's tree as a document. The tree has milliseconds, and a bare number of a document has the unit of its key:
- * where that is seconds, the time is written with its unit.
+ * Converts a bridge's tree to a document. The tree uses milliseconds, but a bare number in a document has its key's
+ * unit, so durations of keys in seconds get an explicit unit.
  */
 export function documentOf(type: NngBridgeType | 'mqtt', tree: Tree): Tree {
   return withUnits(BRIDGE_KEYS[type], tree, false, inSeconds) as Tree;
 }
 
-/** Whole seconds as such: forms show "60s", not "1m". */
+/** Whole seconds stay in seconds: forms show "60s", not "1m". */
 function inSeconds(ms: number): string {
   return ms % 1000 === 0 ? `${ms / 1000}s` : `${ms}ms`;
 }
 
-/** A rule's tree as a document, as documentOf() has it for bridges. */
+/** Like documentOf(), for a rule. */
 export function ruleDocument(tree: Tree): Tree {
   return withUnits(RULE, tree, false, inSeconds) as Tree;
 }
@@ -125,7 +125,7 @@ export function readRule(name: string, document: Tree): Read<RuleConfig> {
   return read(RULE, document, null, (block, sink) => buildRule(name, block, sink));
 }
 
-/** One rule of a pub bridge, for "what would this rule do". Pointers are relative to the rule. */
+/** One rule of a pub bridge, for a dry run. Pointers are relative to the rule. */
 export function readForward(rule: Tree, compat: NngCompat): Read<ForwardRuleConfig> {
   const whole = { enable: true, pub_url: 'inproc://trial', forwards: [rule] };
   return ofRule(readNngPub('trial', whole, compat, null), (bridge) => bridge.forwards[0]);
@@ -187,11 +187,11 @@ function isList(value: TreeValue | undefined): value is readonly TreeValue[] {
   return Array.isArray(value);
 }
 
-/** Puts the present secrets in the place of "***". */
+/** Replaces "***" with the current secrets. */
 function keepSecrets(node: Node, key: Key<unknown>, current: TreeValue | undefined): Node {
   if (node.kind === 'scalar') {
     if (node.value !== '***' || typeof current !== 'string') return node;
-    // Also a key that is secret by what it holds.
+    // Includes keys that are secret only for some values.
     const isMask = key.doc.secret === true || key.show(current, true) === '***';
     return isMask ? textNode(current, node.at) : node;
   }

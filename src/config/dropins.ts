@@ -1,6 +1,6 @@
-// tidegate.d: files beside the main configuration file that are read after it, in the order of their names. Called by
-// load.ts and, for the name of the file that the gateway itself writes, by gateway/kept.ts. Reads names only, no
-// contents. Bounds: MAX_FILES; the bytes of all of them count with those of the main file.
+// tidegate.d: drop-in files next to the main file, read after it in name order. Called by load.ts and, for the name of
+// the file that the gateway itself writes, by gateway/kept.ts. Reads names only, not contents. Bounds: MAX_FILES; the
+// files share the main file's size limit.
 import { readdirSync } from 'node:fs';
 import { GatewayError } from '../base/errors.ts';
 import { fileError } from './problem.ts';
@@ -9,14 +9,14 @@ import { put, type Raw, type RawBlock } from './text/raw.ts';
 
 /** Beside the main file. */
 export const FOLDER = 'tidegate.d';
-/** Written by the gateway for changes that are to stay; files of higher names win over it. */
+/** Written by the gateway for persistent changes; files that sort later override it. */
 export const KEPT_NAME = '50-console.conf';
-/** More is a folder that was meant for something else. */
+/** A folder with more files was probably meant for something else. */
 const MAX_FILES = 100;
 
 /**
- * Names of the files to read, ascending; none when there is no such folder. With `kept`, KEPT_NAME is among them
- * whether it is there or not. Throws CFG-READ when the folder cannot be read: what it says must not be left out unseen.
+ * Sorted names of the files to read; empty if the folder does not exist. With `kept`, KEPT_NAME is always included.
+ * Throws CFG-READ if the folder is unreadable: its settings must not be skipped silently.
  */
 export function dropInNames(folder: string, kept: string | undefined): string[] {
   const names = new Set(listed(folder).filter((name) => name.endsWith('.conf') && !name.startsWith('.')));
@@ -34,12 +34,12 @@ function listed(folder: string): string[] {
   }
 }
 
-/** Puts everything of `over` on top of `root`: blocks come together, values hide what was there. */
+/** Overlays `over` on `root`: blocks are merged, values override. */
 export function layOver(root: RawBlock, over: RawBlock): void {
   for (const [key, field] of over.fields) for (const entry of field.entries) put(root, [key], entry, field.at);
 }
 
-/** A tree without references in the form in which files are laid over each other. */
+/** Converts a resolved tree to the raw form used for overlaying files. */
 export function rawOf(block: BlockNode): RawBlock {
   const fields: RawBlock['fields'] = new Map();
   for (const [key, { at, value }] of block.fields) fields.set(key, { at, entries: [rawValue(value)] });

@@ -1,13 +1,13 @@
-// What the engine aedes cannot do: a configuration that asks for it is refused where it asks. Called by
-// config/build/build.ts. Data and predicates; knows nothing of the engine but its limits.
+// Refuses settings that the aedes engine does not support, at their position. Called by config/build/build.ts. Data and
+// predicates; knows only the engine's limits.
 import { listenerBlocks } from './build/listeners.ts';
 import type { CheckedRoot } from './schema/schema.ts';
 import type { Sink } from './sink.ts';
 
-/** Topics and filters of more levels cannot be matched there. */
+/** aedes cannot match topics or filters with more levels. */
 const MOST_LEVELS = 100;
 const KEEPALIVE_MULTIPLIER = 1.5;
-/** Bounds of the native engine on what clients make it keep. */
+/** The native engine's limits on state that clients create. */
 const BOUNDS = [
   'max_sessions',
   'max_subscriptions',

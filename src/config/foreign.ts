@@ -1,5 +1,5 @@
-// Recognises configurations of other brokers: those that only `tidegate convert` reads: mosquitto.conf, and the old
-// key=value form of NanoMQ. Called by load.ts, so that check and start say what a file is, and by converting.ts.
+// Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value. Called by load.ts, so
+// that check and start can name the format, and by converting.ts.
 import { looksLikeMosquitto } from './mosquitto/mosquitto.ts';
 import { looksLikeKeyValue } from './nanomq/keyvalue.ts';
 import { ConfigError } from './problem.ts';
@@ -16,7 +16,7 @@ const CALLED: Readonly<Record<ForeignForm, string>> = {
   keyvalue: 'this is a nanomq.conf in its old key=value form',
 };
 
-/** Throws ConfigError when a text is in another broker's form: it says which, and the command that takes it over. */
+/** Throws ConfigError if the text is in another broker's format, naming the format and the command to convert it. */
 export function refuseForeign(text: string, file: string): void {
   const form = foreignForm(text);
   if (form === null) return;

@@ -1,6 +1,5 @@
-// tidegate.d/50-console.conf as a tree: what of a change has to be written so that files say it, and the text of the
-// file. Called by gateway/kept.ts and gateway/bridges.ts at run time only. Reads that one file; writing it is
-// gateway/kept.ts.
+// tidegate.d/50-console.conf as a tree: computes what to write to persist a change. Also renders the file's text.
+// Called by gateway/kept.ts and gateway/bridges.ts at run time only. Reads only that file; gateway/kept.ts writes it.
 import { existsSync } from 'node:fs';
 import type { Tree, TreeValue } from './config.ts';
 import { treeOf } from './load.ts';
@@ -20,7 +19,7 @@ export function keptText(tree: BlockNode): string {
 }
 
 /**
- * What the file says, nothing where it is not there. Throws ConfigError and CFG-READ; and where writing it anew would
+ * The file's tree, empty if it does not exist. Throws ConfigError and CFG-READ; also throws if rewriting the file would
  * lose something.
  */
 export function readKept(path: string): BlockNode {
@@ -32,7 +31,7 @@ export function readKept(path: string): BlockNode {
   };
   const tree = treeOf(path, '/', lookup, files, []);
   if (files.length === 1 && !refers) return tree;
-  // What they lead to, perhaps a secret, would be written in their place, or lost.
+  // Includes and references would be lost, or replaced by their values, which may be secrets.
   const message = 'a file that the gateway writes cannot contain includes or outside references';
   throw new ConfigError([{ at: { file: path, line: 1, column: 1 }, key: 'syntax', message }]);
 }
@@ -41,7 +40,7 @@ export function flagNode(value: boolean): ScalarNode {
   return { kind: 'scalar', value, text: String(value), quoted: false, at: PLACE };
 }
 
-/** The tree with `node` at the path, whatever was there. */
+/** The tree with `node` at the path, replacing any existing value. */
 export function withNode(block: BlockNode, path: readonly string[], node: Node): BlockNode {
   const [key, ...rest] = path;
   if (key === undefined) return node.kind === 'block' ? node : block;
@@ -51,7 +50,7 @@ export function withNode(block: BlockNode, path: readonly string[], node: Node):
   return { ...block, fields: new Map([...block.fields, [key, { at: PLACE, value }]]) };
 }
 
-/** The tree without what is at the path, and without blocks that are empty then. */
+/** The tree without the node at the path and without any blocks this leaves empty. */
 export function withoutNode(block: BlockNode, path: readonly string[]): BlockNode {
   const [key, ...rest] = path;
   const below = key === undefined ? undefined : block.fields.get(key)?.value;
@@ -75,7 +74,7 @@ export function isTree(value: TreeValue | undefined): value is Tree {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** Whether two values of effective trees say the same. */
+/** Deep equality for values of effective trees. */
 export function same(a: TreeValue | undefined, b: TreeValue | undefined): boolean {
   if (Array.isArray(a) && Array.isArray(b)) return a.length === b.length && a.every((item, i) => same(item, b[i]));
   if (!isTree(a) || !isTree(b)) return Object.is(a, b);
@@ -84,10 +83,9 @@ export function same(a: TreeValue | undefined, b: TreeValue | undefined): boolea
 }
 
 /**
- * What has to be written over files that give `base`, so that they give `wanted`: members of the document that are not
- * as they are already, and null, which stands for the default, for what the document leaves out. A secret that stays
- * where it is is not copied.
- * @param document the block as written; `wanted` is what it comes to, defaults included
+ * The overlay that turns `base` into `wanted`: the document's members that differ, and null (= the default) for those
+ * it omits. An unchanged secret is not copied.
+ * @param document the block as written; `wanted` is its effective value, defaults included
  */
 export function difference(document: BlockNode, wanted: Tree, base: Tree): BlockNode {
   const fields = new Map<string, Member>();

@@ -1,7 +1,7 @@
-// Reads a configuration: finds the file, parses it and its tidegate.d, lays the environment and --set over it, checks
-// it, builds the frozen Config. Called by cli/, index.ts and tests. Touches nothing but the configuration file,
-// tidegate.d beside it, what they include and files named by TIDEGATE__..._FILE. Bounds: MAX_FILE_BYTES for the file
-// and all it includes; includes only from below the folder of the main file.
+// Loads a configuration: finds, parses and checks the files and builds the frozen Config. The environment and --set
+// override the file and its tidegate.d. Called by cli/, index.ts and tests. Reads only the configuration file,
+// tidegate.d next to it, their includes and files named by TIDEGATE__..._FILE. Bounds: MAX_FILE_BYTES for the file and
+// all includes; includes must be under the main file's folder.
 import { closeSync, openSync, readSync, realpathSync } from 'node:fs';
 import { dirname, extname, isAbsolute, join, resolve, sep } from 'node:path';
 import { GatewayError } from '../base/errors.ts';
@@ -49,8 +49,8 @@ export function loadConfig(options: LoadOptions): Loaded {
 }
 
 /**
- * Reads a tree that is in this gateway's form into a Config, with every check there is; warnings go to the sink.
- * Throws ConfigError with every problem found.
+ * Builds a Config from a tree in this gateway's format, running all checks; warnings go to the sink. Throws ConfigError
+ * with every problem found.
  */
 export function checkTree(tree: BlockNode, env: Env, sink: Sink): { root: CheckedRoot; config: Config } {
   const root = ROOT.read(withListeners(tree), '', sink);
@@ -60,7 +60,7 @@ export function checkTree(tree: BlockNode, env: Env, sink: Sink): { root: Checke
   return { root, config };
 }
 
-/** What was odd before the first mistake is told with it: a value that a comment has cut often is the cause. */
+/** Earlier warnings are reported with the first error: a value cut short by a comment is often the cause. */
 function readMain(
   main: Parameters<typeof treeOf>[0],
   cwd: string,
@@ -81,8 +81,8 @@ function readMain(
 }
 
 /**
- * The tree of a file, or of a text that includes nothing, with references resolved: no defaults, no environment on top.
- * `files` gets the paths that were read. Throws ConfigError, and CFG-READ when the file cannot be read.
+ * The tree of a file, or of a text without includes, with references resolved but no defaults or overrides. `files`
+ * collects the paths read. Throws ConfigError, and CFG-READ when the file cannot be read.
  */
 export function treeOf(
   source: string | { readonly text: string; readonly dialect: 'hocon' | 'toml' },
@@ -101,9 +101,8 @@ export function treeOf(
 }
 
 /**
- * The tree of the main file with every tidegate.d/*.conf beside it, in the order of their names, as if it included them
- * at its end.
- * @param kept stands in the place of tidegate.d/50-console.conf; "" = as if that was not there
+ * The tree of the main file plus every tidegate.d/*.conf next to it, in name order, as if included at its end.
+ * @param kept replaces tidegate.d/50-console.conf; "" = as if that file did not exist
  */
 function wholeTree(
   file: string,
@@ -130,7 +129,7 @@ function wholeTree(
   return resolveTree(root, env);
 }
 
-/** The text of a file, UTF-8 and within bounds. Throws like treeOf(). */
+/** Reads a UTF-8 file within the size limit. Throws like treeOf(). */
 export function readText(file: string, cwd: string): string {
   return new Reader(resolve(cwd, file), file, []).main();
 }
@@ -146,7 +145,7 @@ function findFile(cwd: string): string | null {
       closeSync(openSync(file, 'r'));
       return place;
     } catch (error) {
-      // Only a file that is not there is passed over: one that cannot be read must not be replaced by another.
+      // Skip only missing files: an unreadable one must not fall back to another.
       const code = (error as NodeJS.ErrnoException).code;
       if (code !== 'ENOENT' && code !== 'ENOTDIR')
         throw new GatewayError('CFG-READ', `${file}: ${fileError(error)}`, error);
@@ -155,7 +154,7 @@ function findFile(cwd: string): string | null {
   return null;
 }
 
-/** Without a listeners block MQTT is on 127.0.0.1:1883, unless this is a proxy that never leads to the broker here. */
+/** Without a listeners block, MQTT is on 127.0.0.1:1883, except for a proxy that never routes to the local broker. */
 function withListeners(tree: BlockNode): BlockNode {
   if (tree.fields.has('listeners') || (tree.fields.has('proxy') && !mentionsLocal(tree))) return tree;
   const listeners = blockNode(DEFAULTS);
@@ -224,12 +223,12 @@ class Reader implements IncludeSource {
   dropIn(path: string): string {
     const at = { file: path, line: 1, column: 1 };
     const text = this.open(path, at, 'syntax');
-    // It was there when the folder was listed: a configuration without it must not come into force.
+    // It existed when the folder was listed: do not apply a configuration without it.
     if (text === null) throw new ConfigError([{ at, key: 'syntax', message: 'the file is gone' }]);
     return text;
   }
 
-  /** A text in the place of a file: it counts as if it had been read. */
+  /** Text that replaces a file; counts towards the size limit. */
   given(path: string, text: string): string {
     this.bytesLeft -= Buffer.byteLength(text);
     if (this.bytesLeft < 0) throw tooLarge(path);

@@ -1,7 +1,6 @@
-// Loop detection for NNG bridges.
-// Finds NNG bridges whose frames could come back: what a sub bridge publishes, a pub bridge forwards to where the sub
-// bridge listens. Called by config/build/build.ts. Warns only: such loops are sometimes meant, and a message never goes
-// back through the bridge of its own name.
+// Loop detection for NNG bridges. Finds cases where a pub bridge forwards a sub bridge's messages back to that sub
+// bridge's address. Called by config/build/build.ts. Only warns: such loops can be intentional, and a message never
+// goes back through a bridge of the same name.
 import type {
   ForwardRuleConfig,
   NngConfig,
@@ -15,7 +14,7 @@ import { nngBridges } from './nngbridges.ts';
 import type { Sink } from './sink.ts';
 import { filtersMeet } from './values.ts';
 
-/** Pairs of rules looked at for two bridges: a second of work at most, for a hint. */
+/** Maximum rule pairs compared for two bridges: at most a second of work for a hint. */
 const MAX_PAIRS = 200_000;
 
 export function warnLoops(nng: NngConfig, sink: Sink): void {

@@ -2,7 +2,7 @@
 // Called by config/build/build.ts, loops.ts, gateway/bridging.ts and gateway/options.ts. Pure.
 import type { NngBridgeConfig, NngConfig } from './bridges.ts';
 
-/** In the order in which they start: who sends comes first, so that nothing that comes in finds a bridge missing. */
+/** In start order: senders first, so that incoming messages never find a bridge missing. */
 export function nngBridges(nng: NngConfig): NngBridgeConfig[] {
   return [...nng.pub, ...nng.push, ...nng.pair, ...nng.req, ...nng.sub, ...nng.pull, ...nng.rep];
 }

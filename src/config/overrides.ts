@@ -1,7 +1,6 @@
-// Overrides from the environment and the command line.
-// Lays the environment (TIDEGATE__a__b=value, TIDEGATE__a__b_FILE=path) and `--set a.b=value` over a tree; values are
-// literal texts. Called by load.ts after the file was read. Trees may share nodes, so the way to a changed value is
-// copied.
+// Overrides from the environment and the command line. Applies the environment (TIDEGATE__a__b=value,
+// TIDEGATE__a__b_FILE=path) and `--set a.b=value` to a tree; values are literal strings. Called by load.ts after
+// reading the file. Trees may share nodes, so the path to a changed value is copied.
 import { closeSync, openSync, readSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { fileError, type Position, type Problem } from './problem.ts';
@@ -9,7 +8,7 @@ import { parsePath } from './text/hocon.ts';
 import { type BlockNode, blockNode, FORBIDDEN_KEY, formatPath, textNode } from './text/node.ts';
 
 const PREFIX = 'TIDEGATE__';
-/** A secret is short; more is a wrong path. */
+/** Secrets are short; a larger file means the path is wrong. */
 const MAX_SECRET_BYTES = 1024 * 1024;
 
 interface Override {
@@ -18,7 +17,7 @@ interface Override {
   readonly at: Position;
 }
 
-/** The tree with environment, then `--set`, on top. Mistakes go to `problems`. */
+/** Applies the environment, then `--set`. Errors go to `problems`. */
 export function applyOverrides(
   tree: BlockNode,
   env: Readonly<Record<string, string | undefined>>,
@@ -67,7 +66,7 @@ function fromSet(set: readonly string[], problems: Problem[]): Override[] {
   return found;
 }
 
-/** The text of a file without its last line end. */
+/** The file's text without its trailing newline. */
 function readSecret(path: string): { text: string } | { error: string } {
   try {
     const bytes = Buffer.alloc(MAX_SECRET_BYTES + 1);

@@ -1,7 +1,7 @@
-// Regular expressions that users write: compiled for V8's linear engine, whose time is bounded by the length of the
-// text it reads, which is bounded as well (base/linearpattern.ts). Called by build code for routes. What that engine
-// lacks (back references, look-around) is refused when the configuration is read; counts are written out (counts.ts).
-// It lacks the flag i as well, so ignoring case is done by writing both cases into the pattern.
+// Compiles user-supplied regular expressions for V8's linear engine. Its run time is bounded by the input length, which
+// is itself limited (base/linearpattern.ts). Called by build code for routes. Features the engine lacks (back
+// references, look-around) are refused when the configuration is read; counts are expanded (counts.ts). It has no i
+// flag either, so case is ignored by writing both cases into the pattern.
 import { setFlagsFromString } from 'node:v8';
 import { LinearPattern, statesOf } from '../base/linearpattern.ts';
 import { writeOut } from './counts.ts';
@@ -10,7 +10,7 @@ const MAX_LENGTH = 1000;
 const UNBOUNDED =
   'this pattern could take unbounded time: no back references, no look-around, no counts above 512 in all';
 
-/** The compiled pattern, or what is wrong with it. */
+/** The compiled pattern, or an error message. */
 export function compilePattern(source: string, ignoreCase: boolean): RegExp | string {
   if (source.length > MAX_LENGTH) return `the pattern is longer than ${MAX_LENGTH} characters`;
   try {
@@ -19,11 +19,11 @@ export function compilePattern(source: string, ignoreCase: boolean): RegExp | st
     const text = error instanceof Error ? error.message : '';
     return `not a regular expression (pattern): ${text.slice(text.lastIndexOf(': ') + 2).toLowerCase()}`;
   }
-  // Newer versions of V8 run it, older ones do not: a configuration is right or wrong everywhere.
+  // Only newer V8 versions support look-behind; a configuration's validity must not depend on the version.
   if (looksBehind(source)) return UNBOUNDED;
   setFlagsFromString('--enable-experimental-regexp-engine');
   const text = ignoreCase ? bothCases(source) : source;
-  // Its counts written out say how much it can have to do, whether the engine runs them as they are or not.
+  // The expanded form gives the worst-case cost, even if the engine can run the counts directly.
   const written = writeOut(text);
   if (written === null) return UNBOUNDED;
   const states = statesOf(written);
@@ -57,14 +57,14 @@ const ATOM = new RegExp(String.raw`(\(\?<[^>]*>|\\k<)|\[(?:\\.|[^\\\]])*\]|${ESC
 const BEYOND_ASCII = /[\x80-\uffff]|\\[ux23]/;
 
 /**
- * a -> [A-Aa], [a-c] -> [A-Ca-c]. Each atom gets the letters on which the flag i makes a difference to the usual
- * engine. They stand in front as whole ranges, where they cannot join a "-" of the class.
+ * a -> [A-Aa], [a-c] -> [A-Ca-c]. Each atom gains the letters for which the i flag changes the default engine's result.
+ * They go first, as complete ranges, so they cannot combine with a "-" in the class.
  */
 function bothCases(source: string): string {
   const letters = casedBelow(BEYOND_ASCII.test(source) ? 0x10000 : 0x80);
   return source.replace(ATOM, (atom, name: string | undefined) => {
     if (name !== undefined) return atom;
-    // Without a letter behind it, this is a backslash and a c.
+    // Without a following letter, this is a literal backslash and a c.
     if (atom === '\\c') return '\\\\[cC]';
     const [exact, folded] = [new RegExp(atom), new RegExp(atom, 'i')];
     const more = ranges(letters.filter((letter) => exact.test(letter) !== folded.test(letter)));
@@ -73,7 +73,7 @@ function bothCases(source: string): string {
   });
 }
 
-/** The characters below a code that have another case, in order. */
+/** The cased characters below code point `end`, in order. */
 function casedBelow(end: number): string[] {
   const all = Buffer.from(new Uint16Array(end).map((_, code) => code).buffer).toString('utf16le');
   return all.match(/\p{Changes_When_Casemapped}/gu) ?? [];

@@ -1,5 +1,5 @@
-// What is wrong with a configuration, and where: the positions, problems and the one error that config/ throws. Made by
-// every file of config/, printed by cli/ and by a failed reload. A message never shows a value that may be a secret.
+// Configuration problems, their positions, and the error that config/ throws. Made by every file of config/, printed by
+// cli/ and by a failed reload. A message never shows a value that may be a secret.
 import { errorText, GatewayError } from '../base/errors.ts';
 
 /** Where a value was written: 1-based line and column; line 0 for the environment, `--set` and defaults. */
@@ -9,7 +9,7 @@ export interface Position {
   readonly column: number;
 }
 
-/** One thing to tell about a configuration. */
+/** One error or warning about a configuration. */
 export interface Problem {
   readonly at: Position;
   /** Full key path, `bridges.nng.pub.p.forwards[0].qos`; `syntax` where the text could not be read at all. */
@@ -21,7 +21,7 @@ export interface Problem {
 export function formatProblem(problem: Problem): string {
   const { file, line, column } = problem.at;
   const place = line > 0 ? `${file}:${line}:${column}` : file;
-  // Names come from the file: nothing in them may reach a terminal as a control sequence.
+  // Names come from the file: escape them so that no control sequence reaches a terminal.
   return `${place}: ${problem.key}: ${problem.message}`.replace(
     /[\p{Cc}\u2028\u2029]/gu,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
@@ -36,7 +36,7 @@ const FILE_ERRORS: ReadonlyMap<string, string> = new Map([
   ['ELOOP', 'too many levels of symbolic links'],
 ]);
 
-/** Why a file could not be read, in words. */
+/** A readable reason why a file could not be read. */
 export function fileError(error: unknown): string {
   const code = error instanceof Error && 'code' in error ? String(error.code) : '';
   return FILE_ERRORS.get(code) ?? errorText(error);

@@ -1,7 +1,6 @@
-// The effective configuration of the CONNECT-aware proxy: proxy.<name>, its routes and filters, and upstreams.<name>.
-// Made by config/build/proxy.ts; read by the wiring (gateway/options.ts), which gives it to proxy/. Types alone. Keys,
-// their types and texts stand in config/schema/proxy.ts; here is only what is not a key: names, and what several keys
-// make together.
+// Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>. Made by
+// config/build/proxy.ts; read by the wiring (gateway/options.ts), which passes it to proxy/. Keys, their types and
+// descriptions are in config/schema/proxy.ts; this file adds only names and derived fields.
 import type { AddressTest } from '../base/networks.ts';
 import type { TlsClientConfig, TlsNameConfig, TlsServerConfig } from './listeners.ts';
 import type { Position } from './problem.ts';
@@ -15,7 +14,7 @@ import type { UPSTREAMS } from './schema/upstreams.ts';
 type ProxyKeys = Effective<ValueOf<typeof PROXY.item>>;
 type UpstreamKeys = Effective<ValueOf<typeof UPSTREAMS.item>>;
 
-/** Where something was written. */
+/** Carries a source position. */
 interface Placed {
   readonly source: Position;
 }
@@ -24,21 +23,21 @@ export type ProxyFilterConfig = ProxyKeys['filter'];
 
 export type RouteConfig = Omit<ProxyKeys['routes'][number], 'match'> &
   Placed & {
-    /** All have to fit. */
+    /** All must match. */
     readonly match: readonly RouteCondition[];
   };
 
 export interface MapEntry {
-  /** A text, "*.suffix" or "prefix.*"; patterns without their marks. */
+  /** As written: a literal, "*.suffix", "prefix.*", a network or a "~pattern". */
   readonly key: string;
-  /** null for texts and masks. */
+  /** null for literals and masks. */
   readonly pattern: RegExp | null;
-  /** Of a key that is a network; null for all others. */
+  /** Set if the key is a network, otherwise null. */
   readonly network: { readonly bits: number; readonly has: AddressTest } | null;
   readonly upstream: string;
 }
 
-/** Its values are in the order of the file. */
+/** Values are in file order. */
 export type ProxyMapConfig = Omit<NonNullable<ProxyKeys['map']>, 'values'> & { readonly values: readonly MapEntry[] };
 
 export type ProxyConfig = Omit<
@@ -64,7 +63,7 @@ export type ProxyConfig = Omit<
     } | null;
     readonly routes: readonly RouteConfig[];
     readonly map: ProxyMapConfig | null;
-    /** Each a list of conditions that all have to fit. */
+    /** Each entry is a list of conditions that must all match. */
     readonly deny: readonly (readonly RouteCondition[])[];
     readonly allow: readonly (readonly RouteCondition[])[];
     /** Set with inspect = true. */

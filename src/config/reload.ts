@@ -1,6 +1,5 @@
-// What is different between two configurations, and what it takes to get from one to the other. Called by
-// gateway/running.ts for each change while the gateway runs. Pure. Where something was written does not count, only
-// what it says.
+// Diffs two configurations and determines what applying each change requires. Called by gateway/running.ts for every
+// run-time change. Pure. Source positions are ignored.
 import type { Config, Loaded } from './config.ts';
 import type { ListenerConfig } from './listeners.ts';
 import type { Key } from './schema/key.ts';
@@ -39,16 +38,16 @@ export interface Change {
     | 'log'
     | 'broker'
     | 'preset';
-  /** Of a listener, bridge, proxy or upstream; null for whole sections. */
+  /** Name of the listener, bridge, proxy or upstream; null for whole sections. */
   readonly name: string | null;
   readonly kind: ChangeKind;
-  /** Takes effect at the next start only. */
+  /** Requires a restart. */
   readonly restart: boolean;
-  /** Only for listeners: the socket has to be opened again; false = only who may use it has changed. */
+  /** Listeners only: the socket must be reopened; false = only access settings changed. */
   readonly rebind: boolean;
 }
 
-/** Sections as a whole, as the file and as the configuration name them. */
+/** Sections compared as a whole: name in the file, name in Config. */
 const WHOLE = [
   ['mqtt', 'mqtt'],
   ['auth', 'auth'],
@@ -66,7 +65,7 @@ const WHOLE = [
   ['log', 'log'],
 ] as const satisfies readonly (readonly [Change['part'], keyof Config])[];
 
-/** A configuration and the tree it was made of. */
+/** A configuration and the tree it was built from. */
 type Side = Pick<Loaded, 'config' | 'tree'>;
 
 /** Every difference, listeners first, then sections, bridges, proxies and upstreams. */
@@ -96,20 +95,18 @@ export function diffConfig({ config: before, tree: was }: Side, { config: after,
   ];
 }
 
-/** Whether a section that has changed holds a key whose change takes a restart, and that key is not as it was. */
+/** Whether any changed key of the section requires a restart. */
 function needsRestart(section: Key<unknown>, before: TreeValue | undefined, after: TreeValue | undefined): boolean {
   const keys = [...changedKeys(section, before, after)];
-  // What no key of the section says comes from another one (sqlite for persistence): any key may be meant.
+  // If no key differs, the change came from another section (sqlite for persistence): assume all changed.
   const meant = keys.length > 0 ? keys : [...changedKeys(section, undefined, null)];
   return meant.some((key) => key.doc.restart === true);
 }
 
-/** What says where something was written. */
+/** Fields that hold source positions. */
 const PLACES: ReadonlySet<string> = new Set(['source', 'places']);
 
-/**
- * The keys that hold a value, inside of `key`, whose values differ; where a block is on one side only, all of its keys.
- */
+/** The leaf keys under `key` whose values differ; all keys of a block that exists on one side only. */
 function* changedKeys(
   key: Key<unknown>,
   before: TreeValue | undefined,
@@ -129,7 +126,7 @@ function isTree(value: TreeValue | undefined): value is Tree {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** What of a listener is asked for at every CONNECT and needs no new socket. */
+/** Listener settings that are read at every CONNECT and need no new socket. */
 const ACCESS: readonly string[] = [
   'allowAnonymous',
   'passwordFile',
@@ -175,7 +172,7 @@ function named<T extends { readonly name: string }>(
   return [...removed, ...changes];
 }
 
-/** Deep equality without what says where something was written. O(size). */
+/** Deep equality, ignoring source positions. O(size). */
 function same(a: unknown, b: unknown): boolean {
   if (Object.is(a, b)) return true;
   if (typeof a !== 'object' || typeof b !== 'object' || a === null || b === null) return false;

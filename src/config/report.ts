@@ -1,17 +1,16 @@
-// What an import has to tell: what is changed or left out, what is refused because security would be weaker, what is
-// wrong. Filled by the imports in config/mosquitto/ and config/nanomq/, given out by config/converting.ts. Holds no
-// values that may be secret.
+// The report of an import: settings changed, omitted, refused as less secure, or invalid. Filled by the imports in
+// config/mosquitto/ and config/nanomq/, returned by config/converting.ts. Holds no values that may be secret.
 import type { Position, Problem } from './problem.ts';
 
-/** Lines about one import, in the order they were found. */
+/** The findings of one import, in the order found. */
 export class Report {
   /** Carried over with another meaning, or left out: each with its consequence. */
   readonly changes: Problem[] = [];
-  /** What would weaken security; nothing is written unless that is asked for. */
+  /** Would weaken security; nothing is written unless the user overrides this. */
   readonly refused: Problem[] = [];
-  /** The same, where asking does not help. */
+  /** Like `refused`, but cannot be overridden. */
   readonly impossible: Problem[] = [];
-  /** What the other broker does not start with either, and has no plain meaning. */
+  /** Invalid for the other broker too, and without an obvious meaning. */
   readonly wrong: Problem[] = [];
   private readonly needless: { at: Position; key: string }[] = [];
 
@@ -19,7 +18,7 @@ export class Report {
     this.changes.push({ at, key, message });
   }
 
-  /** @param consequence what holds without it */
+  /** @param consequence the behaviour without the setting */
   refuse(at: Position, key: string, consequence: string): void {
     this.refused.push({ at, key, message: `cannot be carried over: ${consequence}` });
   }
@@ -37,7 +36,7 @@ export class Report {
     this.needless.push({ at, key });
   }
 
-  /** All lines to print; one for everything cosmetic. */
+  /** All lines to print; cosmetic items share one line. */
   lines(): Problem[] {
     return [...this.changes, ...this.cosmetics()];
   }

@@ -1,5 +1,5 @@
-// The effective configuration of the rules, as config.ts hands it out. Made by config/build/rules.ts; read by
-// gateway/rules.ts. Types alone. Keys, their types and texts stand in config/schema/rules.ts.
+// Types of the effective rule configuration, as exported by config.ts. Made by config/build/rules.ts; read by
+// gateway/rules.ts. Keys, their types and descriptions are in config/schema/rules.ts.
 import type { Position } from './problem.ts';
 import type { Effective } from './schema/effective.ts';
 import type { ValueOf } from './schema/key.ts';
@@ -7,9 +7,9 @@ import type { RULE } from './schema/rules.ts';
 
 export type RuleConfig = Effective<ValueOf<typeof RULE>> & {
   readonly name: string;
-  /** NanoMQ's SQL: what is missing is left out or false, and no error. */
+  /** For NanoMQ's SQL: a missing field is omitted or false instead of an error. */
   readonly lenient: boolean;
-  /** Where the keys with expressions and topics were written. */
+  /** Source positions of the keys that hold expressions and topics. */
   readonly places: Readonly<Record<string, Position>>;
   readonly source: Position;
 };

@@ -1,22 +1,22 @@
-// Where the checks of a configuration put what they find, and how they know where a checked block was written.
-// Made by load.ts and documents.ts; filled by config/schema/keys.ts, config/schema/blocks.ts and build*.ts.
+// Collects configuration problems and tracks the source position of checked blocks. Made by load.ts and documents.ts;
+// filled by config/schema/keys.ts, config/schema/blocks.ts and build*.ts.
 
 import type { Position, Problem } from './problem.ts';
 import { type BlockNode, isNull, joinPath } from './text/node.ts';
 
-/** The position of what nobody has written. */
+/** The position of default values. */
 export const DEFAULTS: Position = { file: 'defaults', line: 0, column: 0 };
 
-/** More would help nobody, and a file may hold half a million mistakes. */
+/** Reporting more would not help, and a file may contain half a million errors. */
 const MAX_TOLD = 200;
-/** Names in the line of needless keys. */
+/** Maximum names in the warning about needless keys. */
 const MAX_NAMED = 20;
 
-/** Where a reading puts what it finds. */
+/** Collects the problems and warnings of one read. */
 export class Sink {
   readonly problems: Problem[] = [];
   readonly warnings: Problem[] = [];
-  /** Problems and warnings that were not kept. */
+  /** Count of discarded problems and warnings. */
   private more = 0;
   private readonly needlessKeys: { at: Position; key: string }[] = [];
   private readonly places = new WeakMap<object, { node: BlockNode; path: string }>();
@@ -32,12 +32,12 @@ export class Sink {
     else this.more++;
   }
 
-  /** A key without effect that nobody misses: all of them make one line. */
+  /** Records a key that is harmless to ignore; all share one warning. */
   needless(at: Position, key: string): void {
     this.needlessKeys.push({ at, key });
   }
 
-  /** That line, or nothing. */
+  /** The warning about needless keys, if any. */
   needlessLine(): Problem[] {
     const [first] = this.needlessKeys;
     if (first === undefined) return [];
@@ -46,12 +46,12 @@ export class Sink {
     return [{ at: first.at, key: 'needless here', message: `no effect, and not needed: ${shown.join(', ')}` }];
   }
 
-  /** Whether more would not be kept: what is only looked up to be told may be left out. */
+  /** True when further problems would be discarded, so costly hints can be skipped. */
   get full(): boolean {
     return this.problems.length >= MAX_TOLD || this.warnings.length >= MAX_TOLD;
   }
 
-  /** A last line that tells how many are missing, or nothing. */
+  /** A final line with the count of discarded problems, if any. */
   rest(): Problem[] {
     if (this.more === 0) return [];
     return [{ at: { file: 'configuration', line: 0, column: 0 }, key: 'and', message: `${this.more} more` }];
@@ -62,7 +62,7 @@ export class Sink {
     this.places.set(value, { node, path });
   }
 
-  /** Position of a key of a checked block, of the block itself where the key is not written. */
+  /** Position of a key in a checked block, or of the block if the key is absent. */
   at(value: object, key?: string): Position {
     const node = this.places.get(value)?.node;
     const member = key === undefined ? undefined : node?.fields.get(key);

@@ -1,6 +1,5 @@
-// The effective configuration of topics, payload checks and quotas, as config.ts hands it out. Made by
-// config/build/topics.ts, handed on by config.ts. Types alone. Keys, their types and texts stand in
-// config/schema/topics.ts.
+// Types of the effective configuration of topics, payload checks and quotas. Made by config/build/topics.ts,
+// re-exported by config.ts. Keys, their types and descriptions are in config/schema/topics.ts.
 import type { Position } from './problem.ts';
 import type { Effective } from './schema/effective.ts';
 import type { ValueOf } from './schema/key.ts';

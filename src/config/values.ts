@@ -1,7 +1,7 @@
-// The small languages inside values: sizes, durations, addresses, URLs, topic filters. Called by config/schema/keys.ts,
-// schema*.ts and build*.ts. A function parse...() gives the value or null, a function check...() what is wrong or null.
-// Messages here never repeat a value, which might be a secret. Pure. Sources: MQTT 5.0 section 4.7 (filters); NanoMQ's
-// units (1024, `m` is minutes).
+// Parsers for value syntax: sizes, durations, addresses, URLs, topic filters. Called by config/schema/keys.ts,
+// schema*.ts and build*.ts. parse...() returns the value or null, check...() an error message or null. Messages never
+// echo a value, which might be a secret. Pure. Sources: MQTT 5.0 section 4.7 (filters); NanoMQ's units (1024, `m` is
+// minutes).
 import { networkTest } from '../base/networks.ts';
 import { parseSpUrl } from '../base/spurl.ts';
 
@@ -15,7 +15,7 @@ const UNIT_MS: ReadonlyMap<string, number> = new Map([
   ['d', 86_400_000],
 ]);
 
-/** "8MB", "512 KB", "1048576" -> bytes; null when it is no size. */
+/** "8MB", "512 KB", "1048576" -> bytes; null if invalid. */
 export function parseSize(text: string): number | null {
   const found = SIZE.exec(text.trim());
   if (found === null) return null;
@@ -24,7 +24,7 @@ export function parseSize(text: string): number | null {
   return Number.isSafeInteger(bytes) ? bytes : null;
 }
 
-/** "500ms", "5 s", "10m", "2d", "7" -> milliseconds; a bare number is in `unit`. Null when it is no duration. */
+/** "500ms", "5 s", "10m", "2d", "7" -> milliseconds; a bare number is in `unit`. Null if invalid. */
 export function parseDuration(text: string, unit: 's' | 'ms'): number | null {
   const found = DURATION.exec(text.trim());
   if (found === null) return null;
@@ -32,7 +32,7 @@ export function parseDuration(text: string, unit: 's' | 'ms'): number | null {
   return Number.isSafeInteger(ms) ? ms : null;
 }
 
-/** Bytes as one would write them: 8388608 -> "8MB". */
+/** Formats bytes: 8388608 -> "8MB". */
 export function formatSize(bytes: number): string {
   const units = ['', 'KB', 'MB', 'GB'];
   let i = 0;
@@ -43,7 +43,7 @@ export function formatSize(bytes: number): string {
   return `${bytes}${units[i]}`;
 }
 
-/** Milliseconds as one would write them: 60000 -> "1m", 250 -> "250ms". */
+/** Formats milliseconds: 60000 -> "1m", 250 -> "250ms". */
 export function formatDuration(ms: number): string {
   if (ms === 0) return '0s';
   for (const unit of ['d', 'h', 'm', 's']) {
@@ -63,7 +63,7 @@ export interface ConfiguredAddress {
 
 const ADDRESS = /^(?:\[([0-9a-fA-F:.%a-zA-Z0-9]{2,60})\]|([^\s:/[\]@]{0,253})):(\d{1,9})(\/\S{0,1000})?$/;
 
-/** "host:port", "[::1]:port", "*:port", with "/path" -> its pieces, or what is wrong with it. */
+/** Parses "host:port", "[::1]:port" or "*:port", with an optional "/path"; a string result is an error message. */
 export function parseAddress(text: string): ConfiguredAddress | string {
   const found = ADDRESS.exec(text);
   if (found === null) return 'host:port expected, as in "127.0.0.1:1883" or "[::1]:1883"';
@@ -73,7 +73,7 @@ export function parseAddress(text: string): ConfiguredAddress | string {
   return { host: name === '*' || name === '' ? '0.0.0.0' : name, port, path: found[4] ?? '' };
 }
 
-/** What is wrong with an address or network such as 10.0.0.0/8. */
+/** Validates an address or network such as 10.0.0.0/8. */
 export function checkNetwork(text: string): string | null {
   return networkTest([text]) !== null ? null : 'an address or network expected, such as 10.0.0.0/8';
 }
@@ -83,7 +83,7 @@ export function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(?:\.\d{1,3}){3}$/.test(host);
 }
 
-/** sockaddr_un.sun_path holds 108 bytes with its end mark (unix(7)). */
+/** sockaddr_un.sun_path holds 108 bytes including the terminator (unix(7)). */
 const MAX_SOCKET_PATH = 107;
 
 export function checkSocketPath(path: string): string | null {
@@ -95,16 +95,16 @@ export function checkSocketPath(path: string): string | null {
 const NNG_SCHEMES =
   'tcp://host:port, ipc:///path, abstract://name, inproc://name, tls+tcp://host:port, ws:// or wss://';
 
-/** What is wrong with the URL of an SP socket. */
+/** Validates the URL of an SP socket. */
 export function checkNngUrl(url: string): string | null {
   const wrong = checkNngForm(url);
   if (wrong !== null) return wrong;
-  // The socket's own parser has the last word: what passes here must not fail at the start.
+  // Also run the socket's own parser: a URL accepted here must not fail at startup.
   try {
     parseSpUrl(url);
     return null;
   } catch (error) {
-    // Without the URL that the message begins with.
+    // Strip the URL from the start of the message.
     return (error as Error).message.replace(/^.*": /s, '');
   }
 }
@@ -143,7 +143,7 @@ export function nngScheme(url: string): string {
   return url.slice(0, url.indexOf('://'));
 }
 
-/** What is wrong with a Topic Filter [MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.3-1]. */
+/** Validates a Topic Filter [MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.3-1]. */
 export function checkTopicFilter(filter: string): string | null {
   const levels = filter.split('/');
   for (let i = 0; i < levels.length; i++) {
@@ -157,7 +157,7 @@ export function checkTopicFilter(filter: string): string | null {
   return checkTopicText(filter);
 }
 
-/** What is wrong with a Topic Name [MQTT-4.7.1-1] [MQTT-4.7.3-1]. */
+/** Validates a Topic Name [MQTT-4.7.1-1] [MQTT-4.7.3-1]. */
 export function checkTopicName(topic: string): string | null {
   return /[#+]/.test(topic) ? 'a topic to publish to cannot contain "#" or "+"' : checkTopicText(topic);
 }
@@ -181,7 +181,7 @@ export function filtersMeet(a: string, b: string): boolean {
   return true;
 }
 
-/** The closest of `words`, if it is close enough to be meant. */
+/** The closest of `words`, if it is close enough to suggest. */
 export function nearest(word: string, words: Iterable<string>): string | null {
   let best: string | null = null;
   let bestDistance = (word.length < 4 ? 1 : Math.max(2, Math.floor(word.length / 3))) + 1;
@@ -197,9 +197,7 @@ export function nearest(word: string, words: Iterable<string>): string | null {
   return best;
 }
 
-/**
- * Edits from one word to the other; two neighbours swapped are one edit (optimal string alignment). O(length squared).
- */
+/** Edit distance; swapping two adjacent characters is one edit (optimal string alignment). O(length squared). */
 function distance(a: string, b: string): number {
   const rows: number[][] = [Array.from({ length: b.length + 1 }, (_, j) => j)];
   for (let i = 1; i <= a.length; i++) {
@@ -215,7 +213,7 @@ function distance(a: string, b: string): number {
   return rows[a.length][b.length];
 }
 
-/** The text of a URL with the password in it hidden: redis://user:***@host. */
+/** Masks the password in a URL: redis://user:***@host. */
 export function maskUrl(url: string): string {
   return url
     .replace(/^([a-z0-9+.-]*:\/\/)([^/@]*):[^/]*@/i, '$1$2:***@')

@@ -1,6 +1,6 @@
-// Who may use console and REST API: http_server.username and http_server.users as one list. Called by
-// config/build/core.ts. Pure: problems go to the sink and never repeat a password. A hash is read here only for its
-// form; auth/hash.ts compares.
+// Console and REST API users: http_server.username and http_server.users as one list. Called by config/build/core.ts.
+// Pure: problems go to the sink and never echo a password. Only the format of a hash is checked here; auth/hash.ts
+// verifies it.
 import { looksHashed, parseHash } from '../base/passwordhash.ts';
 import type { WebUserConfig } from './config.ts';
 import type { HTTP_SERVER } from './schema/httpserver.ts';
@@ -9,10 +9,10 @@ import type { Sink } from './sink.ts';
 
 type HttpKeys = NonNullable<ValueOf<typeof HTTP_SERVER>>;
 
-/** Characters of a name or password: Basic credentials and the login page take no longer ones. */
+/** Maximum characters in a name or password accepted by Basic credentials and the login page. */
 const LONGEST = 512;
 
-/** What Basic credentials cannot carry (RFC 7617 section 2), or nobody can type. */
+/** Rejects names that Basic credentials cannot carry (RFC 7617 section 2) or that cannot be typed. */
 function wrongName(name: string): string | null {
   if (name === '' || name.length > LONGEST) return `a user name must have 1 to ${LONGEST} characters`;
   if (name.includes(':')) return 'a user name must not contain a colon';
@@ -20,7 +20,7 @@ function wrongName(name: string): string | null {
   return /[\u0000-\u001f\u007f]/.test(name) ? 'a user name must not contain control characters' : null;
 }
 
-/** A damaged hash is never taken for a plain password. */
+/** A malformed hash is never treated as a plain password. */
 function wrongPassword(password: string): string | null {
   if (password === '') return 'an empty password is not allowed';
   if (password.length > LONGEST) return `longer than ${LONGEST} characters`;
@@ -28,7 +28,7 @@ function wrongPassword(password: string): string | null {
   return typeof hash === 'string' ? `this is not a complete hash: ${hash}` : null;
 }
 
-/** The users that are let in, http_server.username first. */
+/** The users that may log in, http_server.username first. */
 export function buildWebUsers(http: HttpKeys, sink: Sink): WebUserConfig[] {
   const users: WebUserConfig[] = [];
   const { username, password } = http;

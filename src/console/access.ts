@@ -1,7 +1,7 @@
-// Who is calling and whether he may: Basic (RFC 7617), Bearer (RFC 6750), session cookie; roles; pages of other origins
-// kept out. Made by http.ts; asked by app.ts for every route that is not public, before a body is read. Answers with a
-// Caller or with the refusal. Nothing fails open: what is not understood is refused. Failures are counted by address;
-// passwords.ts compares.
+// Authenticates and authorizes HTTP callers. Covers Basic (RFC 7617), Bearer (RFC 6750), session cookies, roles and
+// cross-origin checks. Made by http.ts; app.ts calls it for every non-public route, before the body is read. Returns a
+// Caller or the refusal. Fails closed: anything not understood is refused. Failures are counted per address;
+// passwords.ts compares passwords.
 import { createHmac, randomBytes } from 'node:crypto';
 import { strictBase64 } from '../base/base64.ts';
 import type { Clock } from '../base/clock.ts';
@@ -17,7 +17,7 @@ import type { Caller, RequestHead } from './route.ts';
 import { asText } from './text.ts';
 
 export const COOKIE = 'tidegate_session';
-/** Longest Authorization value looked at; a JWT with many claims is about 2 KB. */
+/** Maximum length of an Authorization value; a JWT with many claims is about 2 KB. */
 const MAX_AUTHORIZATION = 8192;
 /** Characters of user and password in Basic credentials. */
 const MAX_CREDENTIALS = 2048;
@@ -43,9 +43,8 @@ function cookieToken(header: string | undefined): string | null {
 }
 
 /**
- * True when a browser says that the request comes from a page of somebody else. Sec-Fetch-Site (Fetch Metadata) is the
- * browser's own word and holds behind a reverse proxy too, where Host is not what the page knows; without it Origin
- * (RFC 6454) has to be this host.
+ * True when the browser reports a cross-origin request. Sec-Fetch-Site (Fetch Metadata) is set by the browser and also
+ * works behind a reverse proxy, where Host differs from the page's host; without it, Origin (RFC 6454) must match Host.
  */
 function foreign({ headers }: RequestHead): boolean {
   const site = headers['sec-fetch-site'];
@@ -59,7 +58,7 @@ function foreign({ headers }: RequestHead): boolean {
   }
 }
 
-/** No credentials at all are configured: only a server bound to loopback may run like that. */
+/** Whether no credentials are configured, which is allowed only on loopback. */
 export function isOpen(settings: HttpSettings): boolean {
   return settings.authType === 'no_auth' || (settings.authType === 'basic' && settings.users.length === 0);
 }
@@ -76,7 +75,7 @@ export class WebAccess {
   private readonly log: Log;
   private readonly deniedLog: Log;
   private readonly failures: Cell;
-  /** Makes a session depend on the credentials it was opened with, without keeping them. */
+  /** Binds a session to its credentials without storing them. */
   private pepper = randomBytes(PEPPER_BYTES);
 
   constructor(settings: () => HttpSettings, clock: Clock, log: Log, metrics: Metrics, matchesHash?: MatchesHash) {
@@ -96,12 +95,12 @@ export class WebAccess {
     });
   }
 
-  /** What keeps people logged in over a restart. */
+  /** The state that keeps users logged in across a restart. */
   keptLogins(): KeptLogins {
     return { pepper: this.pepper.toString('base64'), sessions: this.sessions.dump() };
   }
 
-  /** To be called before anybody logs in. */
+  /** Call before the first login. */
   restoreLogins({ pepper, sessions }: KeptLogins): void {
     const bytes = Buffer.from(pepper, 'base64');
     if (bytes.length !== PEPPER_BYTES) return;
@@ -109,7 +108,7 @@ export class WebAccess {
     this.sessions.restore(sessions);
   }
 
-  /** The caller of a request, or why it is refused. `changes`: it is not a mere read. */
+  /** The caller of a request, or the refusal. `changes`: the request is a write. */
   async admit(asking: RequestHead, needed: Role, changes: boolean): Promise<Caller | Answer> {
     if (changes && foreign(asking)) return fail('origin');
     const caller = await this.identify(asking, changes);
@@ -117,7 +116,7 @@ export class WebAccess {
     return ROLES.indexOf(caller.role) >= ROLES.indexOf(needed) ? caller : fail('role', `${needed} is needed`);
   }
 
-  /** For writes that need no credentials (logging in): not for pages of other origins. */
+  /** For writes that need no credentials (login); refuses cross-origin requests. */
   admitPublic(asking: RequestHead): Caller | Answer {
     return foreign(asking) ? fail('origin') : { username: '', role: 'viewer', via: 'open' };
   }
@@ -134,7 +133,7 @@ export class WebAccess {
     return found;
   }
 
-  /** Tells later whether a caller would still be let in as he was: for answers that stay open. */
+  /** Returns a check of whether the caller is still authorized, for long-lived responses. */
   ticket(asking: RequestHead, { username, via, lifeMs, trust = '' }: Caller): () => boolean {
     if (via === 'socket') return () => true;
     if (via === 'open') return () => isOpen(this.settings());
@@ -158,7 +157,7 @@ export class WebAccess {
     return current !== undefined && sameText(this.credentialsOf(current), credentials);
   }
 
-  /** What ties a session to credentials: it changes when the user's password does. */
+  /** The fingerprint that binds a session to credentials; changes with the user's password or role. */
   credentialsOf(user: WebUser): string {
     const { username, role, password } = user;
     return createHmac('sha256', this.pepper)
@@ -171,7 +170,7 @@ export class WebAccess {
     return cookieToken(headers.cookie);
   }
 
-  /** What the page has to send with changes, null for callers without a session. */
+  /** The CSRF token the page must send with writes; null without a session. */
   csrfOf(asking: RequestHead): string | null {
     const token = this.tokenOf(asking);
     return token === null ? null : (this.sessions.find(token)?.csrf ?? null);
@@ -198,10 +197,7 @@ export class WebAccess {
     return this.refused(asking, 'credentials', 'scheme');
   }
 
-  /**
-   * Without credentials only requests that name this machine are served: a foreign name that resolves to it is DNS
-   * rebinding.
-   */
+  /** Without credentials, Host must name this machine: another name that resolves to it indicates DNS rebinding. */
   private openCaller(asking: RequestHead, settings: HttpSettings): Caller | Answer {
     if (!isLoopback(settings.host) || !isLoopback(asking.remote))
       return fail('anonymous', undefined, '', this.challenge(asking));
@@ -260,7 +256,7 @@ export class WebAccess {
     return fail('tooMany', undefined, '', { 'retry-after': String(waitSeconds) });
   }
 
-  /** A script of the console names itself, so that the browser leaves the question to the page. */
+  /** Console scripts identify themselves, so that the page prompts for the login instead of the browser. */
   private challenge(asking: RequestHead): Record<string, string> {
     if (asking.headers['x-requested-with'] !== undefined) return { 'www-authenticate': 'Session' };
     const scheme = this.settings().authType === 'jwt' ? 'Bearer' : 'Basic';

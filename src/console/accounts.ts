@@ -1,7 +1,7 @@
-// REST: MQTT users, groups and roles at run time (auth.dynamic_security): list, get, put, delete, set a password,
-// import and export. Called by routes.ts. For admins. Documents have the keys of mosquitto's dynamic security; what
-// they may hold is checked by auth/, and a document is done whole or not at all. Passwords come in clear and are never
-// sent back.
+// REST: managing MQTT users, groups and roles at run time (auth.dynamic_security). List, get, put, delete, set a
+// password, import and export. Called by routes.ts. Admins only. Documents use the keys of mosquitto's dynamic
+// security; auth/ validates them, and each is applied atomically. Passwords arrive in plain text and are never
+// returned.
 import { type Answer, data, done, fail, isObject } from './answer.ts';
 import type { AccountsCaller, AccountsControl, AccountsOutcome, ConsoleOptions, Json, JsonObject } from './console.ts';
 import { collect, NAME_LIST_QUERY, readPage } from './page.ts';
@@ -9,7 +9,7 @@ import { type ApiRoute, type Call, get, param, write } from './route.ts';
 
 type Act = (accounts: AccountsControl, call: Call) => Answer | Promise<Answer>;
 
-/** What is listed: names, one document, the commands that change it. */
+/** A kind of entry: its names, its document and the commands that change it. */
 interface Kind {
   readonly plural: string;
   readonly text: string;
@@ -22,7 +22,7 @@ interface Kind {
   one(accounts: AccountsControl, name: string): JsonObject | undefined;
 }
 
-/** In one request. */
+/** Per request. */
 const MOST_COMMANDS = 1000;
 const TEXTS = ['textname', 'textdescription'];
 const KINDS: readonly Kind[] = [
@@ -59,7 +59,7 @@ function callerOf({ caller, asking }: Call): AccountsCaller {
   return { user: caller.username, remote: asking.remote };
 }
 
-/** What came of commands that belong together. */
+/** The response to an atomic group of commands. */
 function outcomeOf(outcome: AccountsOutcome, missing: boolean, status = 200): Answer {
   if (!outcome.ok) return fail(outcome.why === 'invalid' ? 'value' : 'unavailable', outcome.message);
   const error = outcome.responses.find((response) => response.error !== undefined)?.error;
@@ -81,7 +81,7 @@ async function list(kind: Kind, accounts: AccountsControl, call: Call): Promise<
   return data(rows, { meta });
 }
 
-/** "admin" as { rolename: "admin" }: a list may hold names. */
+/** Lists may hold bare names: "admin" becomes { rolename: "admin" }. */
 function named(value: Json, key: string): Json {
   return Array.isArray(value) ? value.map((one: Json) => (typeof one === 'string' ? { [key]: one } : one)) : value;
 }
@@ -92,7 +92,7 @@ const LISTED: ReadonlyMap<string, string> = new Map([
   ['clients', 'username'],
 ]);
 
-/** The commands that a document stands for; keys that are absent stay as they are. */
+/** Translates a document into commands; absent keys are left unchanged. */
 function commandsOf(kind: Kind, name: string, document: JsonObject, isNew: boolean): JsonObject[] | Answer {
   const { disabled, ...rest } = document;
   const keys: Record<string, Json> = {};
@@ -146,7 +146,7 @@ async function putDefaults(accounts: AccountsControl, call: Call): Promise<Answe
   return outcomeOf(await accounts.run(commands, callerOf(call), true), false);
 }
 
-/** Commands as they come over MQTT; each answers for itself. */
+/** Runs commands in their MQTT format; each gets its own response. */
 async function run(accounts: AccountsControl, call: Call): Promise<Answer> {
   const commands = isObject(call.body) ? call.body.commands : undefined;
   if (!Array.isArray(commands) || commands.length > MOST_COMMANDS)

@@ -1,11 +1,10 @@
-// REST beyond NanoMQ for people who run the gateway: who may do what, store, proxy, log lines, audit. Called by
-// routes.ts.
+// REST calls for operators, beyond NanoMQ's: permissions, store, certificates, log, audit. Called by routes.ts.
 import { type Answer, data, fail } from './answer.ts';
 import type { Audit } from './audit.ts';
 import type { CertificateView, ConsoleOptions, Json, JsonObject } from './console.ts';
 import { type ApiRoute, type Call, get } from './route.ts';
 
-/** Log lines of one answer. */
+/** Maximum log lines per response. */
 const MAX_LINES = 1000;
 
 /** An address without its port and brackets. */
@@ -23,7 +22,7 @@ function explain(options: ConsoleOptions, call: Call): Answer {
   if (action !== 'publish' && action !== 'subscribe' && action !== 'deliver' && action !== 'connect') {
     return fail('query', 'action is publish, subscribe, deliver or connect');
   }
-  // What is not said is taken from the client if it is known.
+  // Omitted parameters default to the client's own, if it is known.
   const known = options.broker.client(clientId);
   const connected = known?.connected === true;
   const username = call.query.get('username') ?? known?.username ?? null;
@@ -33,7 +32,7 @@ function explain(options: ConsoleOptions, call: Call): Answer {
   return data({ allowed, rule, connected, as: { username, address, listener } });
 }
 
-/** Dates as numbers of milliseconds, names as in the other answers. */
+/** Dates in milliseconds, field names as in the other responses. */
 function certificateRow({ validFrom, validTo, ...rest }: CertificateView): JsonObject {
   const dates = validFrom === undefined || validTo === undefined ? {} : { valid_from: validFrom, valid_to: validTo };
   return JSON.parse(JSON.stringify({ ...rest, ...dates })) as JsonObject;

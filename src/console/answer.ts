@@ -1,6 +1,5 @@
-// What a handler gives back, and the codes of failed calls. Made by the route files, sent by app.ts.
-// Numbers below 200 are NanoMQ's (its REST documentation, "code"); every failure carries {code, message, pointer}.
-// Nothing here knows HTTP servers.
+// Handler results and error codes. Made by the route files, sent by app.ts. Codes below 200 are NanoMQ's (its REST
+// documentation, "code"); every failure carries {code, message, pointer}. Independent of the HTTP server.
 
 import type { ServerResponse } from 'node:http';
 import { snakeKeys } from '../base/snakekeys.ts';
@@ -8,12 +7,12 @@ import type { ApiProblem, ChangeResult, Json, JsonObject } from './console.ts';
 
 interface CodeRow {
   readonly code: number;
-  /** The HTTP status it goes with unless a call says otherwise. */
+  /** The default HTTP status. */
   readonly status: number;
   readonly text: string;
 }
 
-/** Every failure an answer can name. Listed in docs/rest-api.md; a test keeps both equal. */
+/** All error codes. Listed in docs/rest-api.md; a test keeps the two in sync. */
 export const CODES = {
   internal: { code: 101, status: 500, text: 'the call failed inside the gateway' },
   section: { code: 101, status: 404, text: 'no such section' },
@@ -63,7 +62,7 @@ export interface Answer {
   readonly contentType: string;
   readonly body: string | Uint8Array;
   readonly headers?: Readonly<Record<string, string>>;
-  /** Takes the response over: status and body above are not used. */
+  /** Takes over the response after its headers are sent; `body` is not used. */
   readonly stream?: (response: ServerResponse, lastEventId: string | null) => void;
 }
 
@@ -73,7 +72,7 @@ export function json(value: Json, status = 200, headers?: Readonly<Record<string
   return { status, contentType: JSON_TYPE, body: JSON.stringify(value), headers };
 }
 
-/** {"code":0,"data":...}, with more top-level members beside them when given. */
+/** {"code":0,"data":...}, plus any extra top-level members. */
 export function data(value: Json, more?: JsonObject): Answer {
   return json({ code: 0, data: value, ...more });
 }
@@ -85,8 +84,8 @@ export function done(status = 200): Answer {
 
 /**
  * A failed call.
- * @param detail what exactly; follows the text of the code
- * @param pointer JSON pointer (RFC 6901) into the body, "" for the whole
+ * @param detail appended to the code's text
+ * @param pointer JSON pointer (RFC 6901) into the body, "" for the whole body
  */
 export function fail(
   name: CodeName,
@@ -99,7 +98,7 @@ export function fail(
   return json({ code: row.code, message, pointer }, row.status, headers);
 }
 
-/** The answer for a document that the schema refuses: the first problem leads, all are listed (at most 20). */
+/** The response to an invalid document: the first problem is the message, and up to 20 are listed. */
 export function refuse(problems: readonly ApiProblem[]): Answer {
   const first = problems[0];
   const row = CODES.value;
@@ -108,7 +107,7 @@ export function refuse(problems: readonly ApiProblem[]): Answer {
   return json({ code: row.code, message, pointer: first?.pointer ?? '', problems: listed }, row.status);
 }
 
-/** The answer for a change to something named: `done` with `status` if it went through. */
+/** The response to a change of a named item: `done` with `status` on success. */
 export function changed(result: ChangeResult, missing: CodeName, status = 200): Answer {
   if (result.ok)
     return result.report === undefined

@@ -1,5 +1,5 @@
-// REST: what NanoMQ tells about itself: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus. Called by routes.ts.
-// Shapes are those of NanoMQ 0.25 (its REST documentation); members beyond them come after.
+// REST: NanoMQ's status calls: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus. Called by routes.ts. Shapes
+// follow NanoMQ 0.25 (its REST documentation); extra members come last.
 import { version as nodeVersion } from 'node:process';
 import type { SubscriptionView } from '../broker/broker.ts';
 import { type Answer, data, json } from './answer.ts';
@@ -10,7 +10,7 @@ import { type ProcessMetrics, residentBytes } from './process.ts';
 import { type ApiRoute, get } from './route.ts';
 import { dateText, uptimeText } from './text.ts';
 
-/** Nodes and client ids that one topic tree shows; above it the answer says that it is cut. */
+/** Maximum nodes and client ids in a topic tree; beyond that the response is marked as cut. */
 const MAX_TREE_NODES = 20_000;
 const MAX_TREE_IDS = 50_000;
 
@@ -47,7 +47,7 @@ interface TreeNode {
   readonly clientIds: string[];
 }
 
-/** Puts one subscription into the tree; false when the tree is full. A shared one stands below its own filter. */
+/** Adds a subscription to the tree; false if the tree is full. A shared one is placed under its own filter. */
 function plant(root: TreeNode, subscription: SubscriptionView, room: { nodes: number; ids: number }): boolean {
   let node = root;
   for (const level of subscription.topicFilter.split('/')) {
@@ -99,7 +99,7 @@ function metricsPage({ metrics }: ConsoleOptions, process: ProcessMetrics): Answ
   });
 }
 
-/** Highest values seen when somebody looked: NanoMQ's `_max` series. */
+/** The highest values seen at scrape time, for NanoMQ's `_max` series. */
 class Highest {
   private readonly values = new Map<string, number>();
 
@@ -110,7 +110,7 @@ class Highest {
   }
 }
 
-/** NanoMQ's own page for Prometheus, under its names. The gateway's own is /metrics. */
+/** The Prometheus page with NanoMQ's metric names. The gateway's own page is /metrics. */
 function nanomqPage({ metrics }: ConsoleOptions, process: ProcessMetrics, highest: Highest): Answer {
   const lines: string[] = [];
   const add = (name: string, type: 'gauge' | 'counter', text: string, value: number): void => {
@@ -153,7 +153,7 @@ function index(routes: readonly ApiRoute[]): Answer {
   );
 }
 
-/** @param all gives the finished list of routes, for the index of them */
+/** @param all returns the complete route list, for the index */
 export function apiRoutes(
   options: ConsoleOptions,
   process: ProcessMetrics,

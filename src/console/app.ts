@@ -1,7 +1,6 @@
-// From an HTTP request to an Answer and back: target, route, who is calling, query, body, handler, headers. Called by
-// http.ts. Routing is hono's, loaded here and only here; the response is written by this file, so that every byte of
-// its head is ours. Every failure leaves as {code, message, pointer}; nothing of an internal error is shown to the
-// caller.
+// The HTTP request pipeline: target, route, caller, query, body, handler, headers. Called by http.ts. Routing uses
+// hono, which is loaded only here; this file writes the response itself, to control every header byte. Every failure is
+// sent as {code, message, pointer}; details of internal errors are never shown to the caller.
 import type { IncomingHttpHeaders, IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
@@ -18,7 +17,7 @@ import type { ApiRoute, Call, Caller, RequestHead } from './route.ts';
 import type { RouteParts } from './routes.ts';
 import { type RequestTarget, readQuery, readTarget } from './target.ts';
 
-/** Sent with every answer. The pages are all of one origin and hold no inline script. */
+/** Sent with every response. The pages share one origin and have no inline scripts. */
 const SECURITY_HEADERS: Readonly<Record<string, string>> = {
   'content-security-policy':
     "default-src 'none'; script-src 'self'; style-src 'self'; " +
@@ -32,7 +31,7 @@ const SECURITY_HEADERS: Readonly<Record<string, string>> = {
   'permissions-policy': 'camera=(), geolocation=(), microphone=()',
 };
 
-/** What stands at / where the pages were left out of the build. */
+/** Served at / if the build has no pages. */
 const NO_PAGES: Answer = {
   status: 404,
   contentType: 'text/plain; charset=utf-8',
@@ -56,13 +55,13 @@ function takesGzip(header: string | string[] | undefined): boolean {
   });
 }
 
-/** Body and time of a call that nobody has to log in for: credentials are short and sent at once. */
+/** Size and time limits for unauthenticated bodies: credentials are short and sent at once. */
 const PUBLIC_BODY_BYTES = 16 * 1024;
 const PUBLIC_BODY_MS = 5000;
 
 const BUSY = fail('unavailable', 'too many requests at once', '', { 'retry-after': '1' });
 
-/** A route as the server looks it up: its query names ready, its answer to a wrong method. */
+/** A route with the set of its query parameter names. */
 interface Served {
   readonly route: ApiRoute;
   readonly known: ReadonlySet<string>;
@@ -75,7 +74,7 @@ function askingOf({ socket, headers }: IncomingMessage, locals: WeakSet<Socket>)
   return { headers, remote: address.startsWith('::ffff:') ? address.slice(7) : address, secure };
 }
 
-/** Writes an answer. HEAD gets the head only (Node leaves the body out). */
+/** Writes a response. HEAD gets only the headers (Node omits the body). */
 export function send(response: ServerResponse, answer: Answer, lastEventId: string | null): void {
   if (response.headersSent || response.destroyed) return;
   const headers: Record<string, string | number> = {
@@ -100,11 +99,11 @@ export function send(response: ServerResponse, answer: Answer, lastEventId: stri
 export class App {
   private readonly parts: RouteParts;
   private readonly options: ConsoleOptions;
-  /** Requests whose answer has not left yet, event streams left out: what has to be held in memory at once. */
+  /** Bounds the requests with a pending response, and thus their memory. Excludes event streams. */
   private readonly rooms = new Rooms();
   private readonly counted = new WeakMap<ServerResponse, () => void>();
   private readonly streams: OpenStreams;
-  /** Sockets that came in by the control socket. */
+  /** Connections accepted on the control socket. */
   readonly locals = new WeakSet<Socket>();
 
   constructor(parts: RouteParts) {
@@ -117,7 +116,7 @@ export class App {
     );
   }
 
-  /** Loads the router and gives the function that a node:http server calls. */
+  /** Loads the router and returns the request listener for a node:http server. */
   async listener(routes: readonly ApiRoute[]): Promise<RequestListener> {
     const { Hono } = await import('hono');
     const { getRequestListener } = await import('@hono/node-server');
@@ -155,7 +154,7 @@ export class App {
     return (incoming, outgoing) => this.receive(toApp, incoming, outgoing);
   }
 
-  /** The gate in front of the router: well-formed targets only, and not too many at once. */
+  /** Runs before the router: rejects malformed targets and limits concurrency. */
   private receive(toApp: RequestListener, incoming: IncomingMessage, outgoing: ServerResponse): void {
     // The connection may have ended while the router was loading: no 'close' would release the slot.
     if (outgoing.destroyed) return;
@@ -175,7 +174,7 @@ export class App {
     Promise.resolve(toApp(incoming, outgoing))
       .catch((error: unknown) => this.finish(this.internal(error), incoming, outgoing))
       .finally(() => {
-        // Nobody has answered: the router could not make a request of it (a Host that is no host).
+        // No response was sent: the router could not build a request (invalid Host header).
         if (!outgoing.headersSent) this.finish(fail('escape'), incoming, outgoing);
       });
   }
@@ -219,7 +218,7 @@ export class App {
 
   private async admit(asking: RequestHead, route: ApiRoute): Promise<Caller | Answer> {
     if (route.role !== 'public') return this.parts.access.admit(asking, route.role, route.method !== 'GET');
-    // Logging in is a write too: a page of somebody else may not do it for the user.
+    // Logging in is a write too: a cross-origin page must not do it for the user.
     if (route.method !== 'GET') return this.parts.access.admitPublic(asking);
     return { username: '', role: 'viewer', via: 'open' };
   }
@@ -254,7 +253,7 @@ export class App {
     return route.handle(call);
   }
 
-  /** Who has not logged in gets a small body, little time and a share of the places. */
+  /** Unauthenticated callers get a small body limit, a short timeout and a share of the slots. */
   private async bodyOf(
     { role }: ApiRoute,
     { remote }: RequestHead,
@@ -274,15 +273,15 @@ export class App {
     }
   }
 
-  /** A known path with a method it does not take: only callers who may see the API learn that. */
+  /** Sends a wrong-method or unknown-path error, but only to callers who may see the API. */
   private async turnAway(answer: Answer, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     const admitted = await this.parts.access.admit(askingOf(incoming, this.locals), 'viewer', false);
     this.finish('status' in admitted ? admitted : answer, incoming, outgoing);
   }
 
   /**
-   * Pages of the console and its documentation, open to all as they hold nothing; everything else
-   * is an unknown path, told after the credentials.
+   * Console and documentation pages are public, as they contain no data. Any other path is reported as unknown, after
+   * authentication.
    */
   private async serveOther(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     const target = readTarget(incoming.url ?? '');
@@ -317,7 +316,7 @@ export class App {
     if (answer.stream !== undefined) this.release(outgoing);
     const { method, headers } = incoming;
     const lastEventId = headers['last-event-id'];
-    // HEAD of a stream is its head.
+    // HEAD on a stream returns only the headers.
     const sent = method === 'HEAD' ? { ...answer, stream: undefined } : answer;
     send(outgoing, sent, typeof lastEventId === 'string' ? lastEventId : null);
     discardBody(incoming, this.options.clock);

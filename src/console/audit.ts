@@ -1,10 +1,10 @@
-// Who did what through the HTTP API: a log line each, and the last of them for the console. Made by http.ts; app.ts
-// tells it each write, session.ts each login. Never what a body held: bodies have passwords and payloads in them.
+// Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Made by http.ts; app.ts
+// reports each write, session.ts each login. Bodies are never recorded: they contain passwords and payloads.
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { Json } from './console.ts';
 
-/** Of each kind: a script that publishes through the API does not push out who changed the configuration. */
+/** Per kind, so that a script publishing through the API cannot evict configuration changes. */
 const KEPT = 500;
 /** Characters of a path that are kept. */
 const PATH_CHARACTERS = 300;
@@ -34,12 +34,12 @@ export class Audit {
 
   note(kind: AuditKind, user: string, remote: string, method: string, path: string, status: number): void {
     const entry = this.keep(kind, user, remote, method, path, status);
-    // What was changed is in the log at its usual level; attempts and use only in a more talkative one.
+    // Successful changes appear at the default log level; failed attempts and routine use only at info.
     const level = kind === 'setup' && status < 400 ? 'warn' : 'info';
     this.log(level, 'WEB-CHANGE', { user, remote, method, path: entry.path, status });
   }
 
-  /** A login; the log has a line of its own. */
+  /** Records a login, which has its own log message. */
   loggedIn(user: string, remote: string): void {
     this.keep('use', user, remote, 'POST', '/api/v4/login', 200);
     this.log('info', 'WEB-LOGIN', { user, remote });
@@ -52,7 +52,7 @@ export class Audit {
     return all.map((entry) => ({ ...entry }));
   }
 
-  /** Keeps an entry that has its line in the log already. */
+  /** Stores an entry without logging it. */
   keep(kind: AuditKind, user: string, remote: string, method: string, path: string, status: number) {
     const entry = { time: this.clock.now(), user, remote, method, path: path.slice(0, PATH_CHARACTERS), status };
     const list = this.entries[kind];

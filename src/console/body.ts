@@ -1,37 +1,34 @@
-// Request bodies: read up to a limit, parsed as JSON, and the rest of refused ones thrown away in bounded time. Called
-// by app.ts. A body that says it is too large is refused before a byte of it is read.
+// Request bodies: bounded reading, JSON parsing, and time-limited draining of refused ones. Called by app.ts. A body
+// whose declared length is too large is refused unread.
 import type { IncomingMessage } from 'node:http';
 import type { Clock } from '../base/clock.ts';
 import type { HttpSettings, Json } from './console.ts';
 
-/**
- * How long and how much of a refused body is still read, so that the peer sees the answer instead of a reset
- * connection.
- */
+/** Time and byte limits for draining a refused body, so that the peer sees the response instead of a reset. */
 const DISCARD_MS = 2000;
 const DISCARD_BYTES = 64 * 1024 * 1024;
 /** Each piece of a body costs time and memory, however small: this many, and one more for each 256 bytes. */
 const MOST_PIECES = 4096;
-/** Nesting of JSON that is looked into: no document of the API comes near. */
+/** Maximum JSON nesting; no API document comes close. */
 const MAX_DEPTH = 64;
 
-/** Bytes that a body without a configured limit may have: a JSON text of more is no document of this API. */
+/** Hard body limit when none is configured; no API document is larger. */
 const NO_LIMIT_BYTES = 256 * 1024 * 1024;
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: false });
 
-/** Bytes that a request's body may have. */
+/** Maximum size of a request body, in bytes. */
 export function bodyLimit({ maxBodyBytes }: Pick<HttpSettings, 'maxBodyBytes'>): number {
   return maxBodyBytes === 0 ? NO_LIMIT_BYTES : maxBodyBytes;
 }
 
-/** Whether the header already says that the body is larger than `limit`. */
+/** Whether Content-Length exceeds `limit`. */
 export function announcesMore(incoming: IncomingMessage, limit: number): boolean {
   const length = incoming.headers['content-length'];
   return length !== undefined && Number(length) > limit;
 }
 
-/** How a body is read that is not there in full: 'slow' = not within its time. */
+/** Why a body could not be read in full; 'slow' = timed out. */
 export type BodyFault = 'too-large' | 'gone' | 'slow' | 'no-memory';
 
 /** Time for the whole body; 0 = the server's limit for requests. */
@@ -40,12 +37,12 @@ export interface BodyTime {
   readonly ms: number;
 }
 
-/** Asked for each piece of a body; false = there is no memory for it. */
+/** Called for each chunk of a body; false = no memory for it. */
 export type BodyRoom = (bytes: number) => boolean;
 
 /**
- * The whole body; 'too-large' past `limit` bytes, 'gone' when the peer leaves before its end, 'slow' past its time,
- * 'no-memory' when `room` says so.
+ * The whole body; 'too-large' past `limit` bytes, 'gone' if the peer disconnects early, 'slow' on timeout, 'no-memory'
+ * if `room` refuses.
  */
 export function readBody(
   incoming: IncomingMessage,
@@ -61,7 +58,7 @@ export function readBody(
     const settle = (result: Buffer | BodyFault): void => {
       timer?.cancel();
       incoming.off('data', onData).off('end', onEnd).off('close', onClose).off('error', onClose);
-      // Whatever comes after this is nobody's error.
+      // Ignore later errors.
       incoming.on('error', () => {});
       resolve(result);
     };
@@ -81,7 +78,7 @@ function isSplintered(pieces: number, bytes: number): boolean {
   return pieces > MOST_PIECES + bytes / 256;
 }
 
-/** Throws away what is left of a body; a peer that sends on and on loses its connection. */
+/** Discards the rest of a body; a peer that keeps sending is disconnected. */
 export function discardBody(incoming: IncomingMessage, clock: Clock): void {
   if (incoming.complete || incoming.destroyed) return;
   let bytes = 0;
@@ -96,7 +93,7 @@ export function discardBody(incoming: IncomingMessage, clock: Clock): void {
   incoming.resume();
 }
 
-/** Whether brackets outside strings stand deeper than MAX_DEPTH. O(n). */
+/** Whether brackets outside strings nest deeper than MAX_DEPTH. O(n). */
 function tooDeep(text: string): boolean {
   let depth = 0;
   let inString = false;
@@ -113,7 +110,7 @@ function tooDeep(text: string): boolean {
   return false;
 }
 
-/** The document in a body, or what is wrong with it. */
+/** The parsed body, or an error message. */
 export function parseJson(body: Uint8Array): { readonly value: Json } | { readonly problem: string } {
   try {
     const text = utf8.decode(body);

@@ -1,34 +1,31 @@
 // REST: bridges of one kind at run time: list, create, read, change, remove, enable, disable. Called by nngapi.ts and
-// mqttbridge.ts. A document has the keys of the bridge's block and its `name`; the schema decides what is right, not
-// this file. What fails changes nothing.
+// mqttbridge.ts. A document has the keys of the bridge's block plus its `name`; validation is left to the schema. A
+// failed call changes nothing.
 import { type Answer, changed, data, fail, isObject } from './answer.ts';
 import { wantedBlock } from './bridgedocument.ts';
 import type { BridgeRef, BridgeView, ConsoleOptions, Json, JsonObject } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
 import { type ApiRoute, type Call, get, type QueryParameter, write } from './route.ts';
 
-/** A name that may stand in a configuration file, a metric label and a URL. */
+/** A name that is safe in a configuration file, a metric label and a URL. */
 const NAME = /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/;
 
-/** What tells the bridges of one kind from others. */
+/** The parts specific to one kind of bridge. */
 export interface BridgeKind {
   readonly kind: BridgeRef['kind'];
   /** Path of the list. */
   readonly path: string;
-  /** In the texts of the routes. */
+  /** Used in route descriptions. */
   readonly words: string;
-  /** Which one a path names. */
+  /** Finds the bridge named by the path. */
   readonly find: (call: Call) => BridgeView | Answer;
-  /** Which block of the configuration a new one stands in. */
+  /** The configuration block that a new bridge belongs in. */
   readonly place: (document: JsonObject) => Pick<BridgeRef, 'direction'> | Answer;
-  /** What `find` reads of a query. */
+  /** The query parameters `find` reads. */
   readonly query: readonly QueryParameter[];
 }
 
-/**
- * One bridge: what its block says, then what it is doing. Counters come first, so that they never hide a key of the
- * block.
- */
+/** A bridge's configuration and state. Counters come first, so that they never overwrite a key of the block. */
 export function shown(view: BridgeView): JsonObject {
   return {
     ...view.status,
@@ -41,7 +38,7 @@ export function shown(view: BridgeView): JsonObject {
   };
 }
 
-/** What is wrong with the name of a new bridge. */
+/** Validates the name of a new bridge. */
 export function wrongName(name: Json | undefined, pointer: string): Answer | null {
   if (name === undefined) return fail('missing', 'name', pointer);
   if (typeof name === 'string' && NAME.test(name)) return null;
@@ -62,7 +59,7 @@ async function create({ bridges }: ConsoleOptions, { kind, place }: BridgeKind, 
   if (wrong !== null) return wrong;
   const keep = keepOf(call);
   if (typeof keep === 'object') return keep;
-  // A block in a file may be off without `enable`; who creates one now wants it to run.
+  // In a file, a missing `enable` may mean off; a bridge created through the API is meant to run.
   const block = wantedBlock(document, true, null);
   return changed(await bridges.add({ kind, ...where, name: String(name) }, block, keep), 'bridge', 201);
 }

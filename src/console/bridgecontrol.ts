@@ -1,5 +1,5 @@
-// Bridges at run time as REST and console ask for them: views, documents, trials, tests of a connection. Types alone,
-// for console.ts; gateway/bridges.ts does the work. Secrets in views are masked.
+// Run-time bridge control for REST and console: views, documents, trials, connection tests. Types only, for console.ts;
+// gateway/bridges.ts implements them. Secrets in views are masked.
 
 import type { BridgeState } from '../bridge/bridge.ts';
 import type { Qos } from '../mqtt/packet.ts';
@@ -11,7 +11,7 @@ import type { ApiProblem, ChangeResult, JsonObject } from './console.ts';
 export type NngDirection = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';
 export interface BridgeRef {
   readonly kind: 'nng' | 'mqtt';
-  /** Which block of bridges.nng it stands in; null for MQTT bridges. */
+  /** Its block in bridges.nng; null for MQTT bridges. */
   readonly direction: NngDirection | null;
   readonly name: string;
 }
@@ -24,16 +24,13 @@ export interface BridgeView extends BridgeRef {
    * masked.
    */
   readonly config: JsonObject;
-  /**
-   * The same as a document, which can be changed and sent back: times whose bare number would be read as seconds have
-   * their unit.
-   */
+  /** `config` as a document that can be edited and sent back: durations that would be read as seconds carry a unit. */
   readonly document: JsonObject;
-  /** What else is known: endpoints, peers, counters by bridge and by rule. Its keys are not keys of the block. */
+  /** Run-time state: endpoints, peers, counters per bridge and rule. Its keys are distinct from the block's. */
   readonly status: JsonObject;
 }
 
-/** One rule and one input, for "what would this rule do". Bytes, because frames are. */
+/** One rule and one input for a dry run. Binary, like frames. */
 export interface Trial {
   readonly direction: 'pub' | 'sub';
   readonly rule: JsonObject;
@@ -58,16 +55,15 @@ export type TrialResult =
       readonly payload: Uint8Array;
       readonly qos: number;
       readonly retain: boolean;
-      /** What the trace header of the frame says, as the User Property has it. */
+      /** The frame's trace header in User Property form. */
       readonly traceparent?: string;
     };
 
 /**
- * Bridges at run time. Documents are read like the block in a file (a bare number has the key's unit) and checked by
- * the same schema; a secret that reads "***" keeps its present value. Pointers of problems are relative to the
- * document. A change that fails leaves the running bridge as it was. Promises never reject for what a document holds.
- * `keep`: the change is written to tidegate.d too, or refused if that is not possible; without it, it holds until the
- * next start or reload.
+ * Bridges at run time. Documents are read like a block in a file (a bare number has the key's unit) and checked by the
+ * same schema; "***" leaves a secret unchanged. Problem pointers are relative to the document. A failed change leaves
+ * the running bridge untouched. Promises never reject because of a document's content. `keep`: also write the change to
+ * tidegate.d, or refuse it if that is not possible; otherwise it lasts until the next restart or reload.
  */
 export interface BridgeControl {
   list(): Iterable<BridgeView>;
@@ -75,34 +71,37 @@ export interface BridgeControl {
   add(ref: BridgeRef, document: JsonObject, keep?: boolean): Promise<ChangeResult>;
   /** Replaces its configuration: the bridge restarts with it. */
   change(ref: BridgeRef, document: JsonObject, keep?: boolean): Promise<ChangeResult>;
-  /** Kept, a bridge that other files define is disabled: a file can take nothing away. The report's `note` says so. */
+  /**
+   * With `keep`, a bridge defined in other files is only disabled, as a file cannot delete; the report's `note` says
+   * so.
+   */
   remove(ref: BridgeRef, keep?: boolean): Promise<ChangeResult>;
   /** Enables or disables. */
   switch(ref: BridgeRef, on: boolean, keep?: boolean): Promise<ChangeResult>;
   test(trial: Trial): TrialResult;
-  /** Tries to reach the other side of a bridge, there or not yet; changes nothing. */
+  /** Tests the connection of an existing or planned bridge; changes nothing. */
   probe(wanted: ProbeRequest): Promise<ProbeResult>;
 }
 
 /** A bridge whose connection is to be tested. */
 export interface ProbeRequest {
-  /** With a name: that of a bridge there is, whose secrets a document may keep. */
+  /** If named: an existing bridge whose secrets the document may reuse. */
   readonly ref: BridgeRef;
-  /** null: as the bridge of this name is. */
+  /** null = use the named bridge's current configuration. */
   readonly document: JsonObject | null;
-  /** Topic of one empty message to a remote broker; null: none is sent. */
+  /** Topic for one empty test message to a remote broker; null = send none. */
   readonly publishTo: string | null;
 }
-/** One step of a test. `pointer`: the key of the document that it hangs on. */
+/** One step of a test. `pointer`: the document key it depends on. */
 export interface ProbeStep {
   readonly step: 'resolve' | 'connect' | 'tls' | 'mqtt' | 'subscribe' | 'publish' | 'sp' | 'listen';
   readonly outcome: 'ok' | 'warning' | 'failed' | 'skipped';
-  /** What it was about: an address, a topic filter. */
+  /** The subject of the step: an address, a topic filter. */
   readonly about?: string;
   readonly text: string;
   readonly ms?: number;
   readonly pointer?: string;
-  /** Of CONNACK or SUBACK. */
+  /** The CONNACK or SUBACK code. */
   readonly code?: number;
   readonly certificate?: CertificateFacts;
 }

@@ -1,12 +1,12 @@
-// The document of a bridge on its way in: what is shown can be changed and sent back. Called by bridgeapi.ts and
-// mqttbridge.ts. Which keys a block has is not known here: the schema reads it.
+// Cleans up an incoming bridge document, so that GET output can be edited and sent back. Called by bridgeapi.ts and
+// mqttbridge.ts. Does not know a block's keys: the schema reads them.
 import { isObject } from './answer.ts';
 import type { BridgeView, Json, JsonObject } from './console.ts';
 
-/** What a shown bridge has beside its block. */
+/** Fields shown with a bridge that are not part of its block. */
 const SHOWN = new Set(['type', 'name', 'state', 'last_error']);
 
-/** Without members that are null: they stand for the default, which is what leaving them out means. */
+/** Removes null members: like omitted ones, they mean the default. */
 function withoutNulls(value: Json): Json {
   if (Array.isArray(value)) return value.map(withoutNulls);
   if (!isObject(value)) return value;
@@ -16,10 +16,9 @@ function withoutNulls(value: Json): Json {
 }
 
 /**
- * The block that a document asks for.
- * @param enable whether it runs where the document does not say
- * @param view the bridge that is changed: what only tells its state is left out, so that a shown bridge can be sent
- *   back
+ * The configuration block for a document.
+ * @param enable the default if the document has no `enable`
+ * @param view the bridge being changed: its status fields are dropped, so that GET output can be sent back
  */
 export function wantedBlock(document: JsonObject, enable: boolean, view: BridgeView | null): JsonObject {
   const block: Record<string, Json> = Object.create(null);

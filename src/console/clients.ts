@@ -1,5 +1,5 @@
-// REST: clients and subscriptions in NanoMQ's shapes, and what goes beyond them (search, pages, kick).
-// Called by routes.ts. Rows are built only for the page that is shown; the will's payload only for admins.
+// REST: clients and subscriptions in NanoMQ's shapes, plus search, paging and kick. Called by routes.ts. Rows are built
+// only for the requested page; only admins see the will's payload.
 import type { ClientView, SubscriptionView } from '../broker/broker.ts';
 import { isTopicName, matches, parseShare } from '../mqtt/topic.ts';
 import { type Answer, data, done, fail } from './answer.ts';
@@ -21,7 +21,7 @@ const CLIENT_QUERY: readonly QueryParameter[] = [
   ...PAGE_QUERY,
 ];
 
-/** What rows can be ordered by. */
+/** The sortable fields. */
 const ORDERS: ReadonlyMap<string, (client: ClientView) => string | number> = new Map<
   string,
   (client: ClientView) => string | number
@@ -43,7 +43,7 @@ const ORDERS: ReadonlyMap<string, (client: ClientView) => string | number> = new
 ]);
 type Order = (a: ClientView, b: ClientView) => number;
 
-/** The order that `sort` asks for, null without it; equal rows are in the order of their ids. */
+/** The comparator for `sort`, null if absent; ties are ordered by client id. */
 function readOrder(sort: string | undefined): Order | null | Answer {
   if (sort === undefined) return null;
   const down = sort.startsWith('-');
@@ -93,7 +93,7 @@ function clientRow(client: ClientView, withPayload: boolean): Json {
 
 type Test = (client: ClientView) => boolean;
 
-/** What a client has to be to pass the query; an answer when a value makes no sense. */
+/** The client predicate for a query, or an error response for an invalid value. */
 function clientTest(query: ReadonlyMap<string, string>): Test | Answer {
   const tests: Test[] = [];
   for (const [key, value] of query) {
@@ -142,7 +142,7 @@ async function listClients(options: ConsoleOptions, call: Call, more: Test | nul
   const test = clientTest(call.query);
   if (typeof test !== 'function') return test;
   const admin = call.caller.role === 'admin';
-  // One id is a look-up, not a walk over all clients.
+  // A single id needs a lookup, not a scan.
   const clientId = call.query.get('clientid');
   const one = clientId === undefined ? undefined : options.broker.client(clientId);
   const from = clientId === undefined ? options.broker.clients() : one === undefined ? [] : [one];

@@ -1,5 +1,5 @@
 // REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading. Called by routes.ts.
-// No secret leaves: passwords read "***", keys are named by their file, whoever asks.
+// Secrets are never returned to any caller: passwords appear as "***", keys as their file name.
 import { holdsPrivateKey } from '../base/pem.ts';
 import { snakeKeys } from '../base/snakekeys.ts';
 import type { ListenerConfig } from '../config/config.ts';
@@ -9,7 +9,7 @@ import { KEEP, keepOf } from './keeping.ts';
 import { bridgeNode } from './mqttbridge.ts';
 import { type ApiRoute, type Call, get, param, write } from './route.ts';
 
-/** What stands where a secret is. */
+/** The placeholder for a secret. */
 export const MASK = '***';
 
 function masked(secret: string | null): string | null {
@@ -34,7 +34,7 @@ function urlOf(listener: Listener | undefined): string | null {
   return listener === undefined ? null : `${SCHEMES[listener.kind] ?? listener.kind}://${listener.bind}`;
 }
 
-/** A number of the effective tree, by its path; null when it has none there. */
+/** The number at a path of the effective tree, or null. */
 function treeNumber(tree: JsonObject, ...path: string[]): number | null {
   let at: Json | undefined = tree;
   for (const key of path) at = isObject(at) ? at[key] : undefined;
@@ -84,7 +84,7 @@ function tlsSection(listener: Listener | undefined): JsonObject {
   };
 }
 
-/** Only where and how it asks: headers and parameters hold tokens. */
+/** Requests show only URL and method: headers and parameters contain tokens. */
 function httpAuthSection({ auth }: ShownConfig): JsonObject {
   const { httpAuth } = auth;
   if (httpAuth === null) return { enable: false };
@@ -190,7 +190,7 @@ const packet: Setting = (value) => {
   return typeof kilobytes === 'number' ? kilobytes * 1024 : null;
 };
 
-/** What POST /reload takes: NanoMQ's name, our key, the value in the key's form (null = wrong). */
+/** Settings accepted by POST /reload: NanoMQ's name, our key, and a value converter (null = invalid). */
 const SETTINGS: ReadonlyMap<string, { readonly key: string; readonly read: Setting }> = new Map([
   ['max_packet_size', { key: 'mqtt.max_packet_size', read: packet }],
   ['client_max_packet_size', { key: 'mqtt.max_packet_size', read: packet }],
@@ -204,7 +204,7 @@ const SETTINGS: ReadonlyMap<string, { readonly key: string; readonly read: Setti
   ['property_size', { key: '', read: whole }],
 ]);
 
-/** A reload that left something as it was says so in its code, with the report all the same. */
+/** A partly applied reload has its own code and still includes the report. */
 function reloaded(result: ChangeResult): Answer {
   const report = result.ok ? result.report : undefined;
   if (report === undefined) return changed(result, 'unavailable');
@@ -222,7 +222,7 @@ function names(list: Json | undefined): string {
   return Array.isArray(list) ? list.join(', ') : '';
 }
 
-/** NanoMQ's form {"data":{...}} sets limits in memory or keeps them; an empty body reads the file again. */
+/** NanoMQ's form {"data":{...}} sets limits, optionally persisting them; an empty body rereads the file. */
 async function reload({ config }: ConsoleOptions, call: Call): Promise<Answer> {
   const keep = keepOf(call);
   if (typeof keep === 'object') return keep;

@@ -3,69 +3,69 @@
 // from stand-ins. What comes back from here is shown to people: no secret may be in it, masked values read "***".
 //
 // Map (made by `make docs`):
-//   access.ts          Who is calling and whether he may: Basic (RFC 7617), Bearer (RFC 6750), session cookie; roles
-//   accounts.ts        REST: MQTT users, groups and roles at run time (auth.dynamic_security): list, get, put, delete
-//   admin.ts           REST beyond NanoMQ for people who run the gateway: who may do what, store, proxy, log lines
-//   answer.ts          What a handler gives back, and the codes of failed calls
-//   api.ts             REST: what NanoMQ tells about itself: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus
-//   app.ts             From an HTTP request to an Answer and back: target, route, who is calling, query, body, handler
-//   audit.ts           Who did what through the HTTP API: a log line each, and the last of them for the console
-//   body.ts            Request bodies: read up to a limit
+//   access.ts          Authenticates and authorizes HTTP callers
+//   accounts.ts        REST: managing MQTT users, groups and roles at run time (auth.dynamic_security)
+//   admin.ts           REST calls for operators, beyond NanoMQ's: permissions, store, certificates, log, audit
+//   answer.ts          Handler results and error codes
+//   api.ts             REST: NanoMQ's status calls: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus
+//   app.ts             The HTTP request pipeline: target, route, caller, query, body, handler, headers
+//   audit.ts           Audit trail of the HTTP API: one log line per action, plus recent entries for the console
+//   body.ts            Request bodies: bounded reading, JSON parsing, and time-limited draining of refused ones
 //   bridgeapi.ts       REST: bridges of one kind at run time: list, create, read, change, remove, enable, disable
-//   bridgecontrol.ts   Bridges at run time as REST and console ask for them: views, documents, trials
-//   bridgedocument.ts  The document of a bridge on its way in: what is shown can be changed and sent back
-//   clients.ts         REST: clients and subscriptions in NanoMQ's shapes, and what goes beyond them
+//   bridgecontrol.ts   Run-time bridge control for REST and console: views, documents, trials, connection tests
+//   bridgedocument.ts  Cleans up an incoming bridge document, so that GET output can be edited and sent back
+//   clients.ts         REST: clients and subscriptions in NanoMQ's shapes, plus search, paging and kick
 //   configuration.ts   REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading
-//   controlsocket.ts   The control socket
-//   delayed.ts         REST: delayed messages ($delayed/<seconds>/<topic>): list, and take one back
-//   download.ts        Long answers as files: rows are asked for page by page and written as the reader takes them
-//   events.ts          Server-sent events (HTML Living Standard, section 9.2): what happens in the gateway, live
-//   health.ts          /healthz and /readyz
-//   heldbody.ts        The memory of one request body, from its first piece to the answer
+//   controlsocket.ts   The control socket: the REST API over a Unix socket, for a local `tidegate ctl`
+//   delayed.ts         REST: listing and cancelling delayed messages ($delayed/<seconds>/<topic>)
+//   download.ts        Streams large results as JSON Lines or CSV downloads, page by page with back-pressure
+//   events.ts          Live gateway events for the console and `ctl top`, as server-sent events
+//   health.ts          /healthz and /readyz: liveness and readiness
+//   heldbody.ts        Accounts for a request body's memory, from its first chunk to the response
 //   http.ts            The HTTP server of `http_server`: REST API, events, console pages
-//   jwt.ts             Bearer tokens for http_server.auth_type = jwt: signed by somebody else
-//   keeping.ts         `?keep=true`: whether a change is to be written to tidegate.d or holds until the next start
-//   keptlogins.ts      Console sessions that survive a restart: hashes of their tokens in a file beside the store
-//   latency.ts         How long what is read takes to leave
-//   limiter.ts         Failed logins by address: after a handful the address has to wait
-//   listening.ts       A node:http or node:https server that is bound: limits of every HTTP server of the gateway
-//   login.ts           Sessions of people at the console: a random token in a cookie that scripts cannot read
-//   messages.ts        Server-sent messages: what is published on topics, live, for the console's message page
+//   jwt.ts             Verifies externally issued bearer tokens for http_server.auth_type = jwt with a public key
+//   keeping.ts         `?keep=true`: whether a change is written to tidegate.d or lasts only until a restart
+//   keptlogins.ts      Persists console sessions across restarts: token hashes in a 0600 file next to the store
+//   latency.ts         Gateway latency: the histogram of turn durations and its recent percentiles
+//   limiter.ts         Locks out an address temporarily after repeated failed logins
+//   listening.ts       A bound node:http or node:https server: common limits, binding and shutdown
+//   login.ts           Console login sessions: a random token in an HttpOnly cookie, stored here only as a hash
+//   messages.ts        Streams published messages to the console's message page as server-sent events
 //   metrics.ts         The registry of base/metrics.ts as Prometheus text
-//   metricsserver.ts   The small server of `metrics`: one page for Prometheus on a bind of its own, plain node:http
+//   metricsserver.ts   The `metrics` server: one Prometheus page on its own address, using plain node:http
 //   mqttbridge.ts      REST: bridges to remote brokers: /mqtt/bridges as for NNG bridges
-//   nngapi.ts          REST: NNG bridges at run time (bridgeapi.ts), told apart by their type, and trying a rule
-//   openapi.ts         The description of the API (OpenAPI 3.1), made from the list of routes
-//   openstreams.ts     Answers that stay open (event streams): ended when their reader would not be let in any more
-//   page.ts            Long lists in pages
-//   pages.ts           The built pages of the console (dist/web) and of its documentation (dist/docs) as a PageSource
-//   passwords.ts       Compares the passwords people send with those that are configured, plain or hashed
-//   pastapi.ts         REST: figures over time, and what happened
-//   pastcontrol.ts     What is kept of the past as REST and console ask for it: figures, events
+//   nngapi.ts          REST: NNG bridges at run time (bridgeapi.ts), by type, and rule dry runs
+//   openapi.ts         The OpenAPI 3.1 description, generated from the route list so that the two always agree
+//   openstreams.ts     Ends long-lived responses (event streams) whose reader is no longer authorized
+//   page.ts            Pagination: parses `page` and `limit`, and scans long lists without blocking the event loop
+//   pages.ts           The built console (dist/web) and documentation (dist/docs) as a PageSource
+//   passwords.ts       Verifies submitted passwords against the configured ones, plain or hashed
+//   pastapi.ts         REST: metric history and past events
+//   pastcontrol.ts     History as REST and console query it: figures, events, recorded messages, replay
 //   pipelining.ts      Pipelined HTTP requests (RFC 9112 section 9.3.2)
-//   probeapi.ts        REST: tests whether a bridge reaches its other side, before or after it is added
-//   process.ts         Metrics of the process itself: memory, processor time, event-loop lag, file descriptors, uptime
+//   probeapi.ts        REST: tests a bridge's connection, before or after it is added
+//   process.ts         Process metrics: memory, CPU time, event-loop lag, file descriptors, uptime
 //   proxyapi.ts        REST: the proxy's upstream pools, and taking a server out of its pool for maintenance
-//   publish.ts         REST: POST /mqtt/publish and /mqtt/publish_batch, NanoMQ's fields
-//   quotas.ts          REST: quotas: their limits, how often each was exceeded, and what their scopes use
-//   recordingapi.ts    REST: recorded messages: found, thinned out, exported, published again
+//   publish.ts         REST: POST /mqtt/publish and /mqtt/publish_batch, with NanoMQ's fields
+//   quotas.ts          REST: quotas with their limits, violation counts and usage per scope
+//   recordingapi.ts    REST: querying, downsampling, exporting and replaying recorded messages
 //   retained.ts        REST: retained messages: list, read, clear
-//   rooms.ts           Places for requests that are being worked on
-//   route.ts           A route: method, path, who may call it, what it takes, what it does
-//   routes.ts          The one list of everything the HTTP server answers to
-//   routeshapes.ts     What each call of the REST API takes and answers: shapes by method and path, for openapi.ts
-//   ruleapi.ts         REST: rules at run time: list, put, remove, and trying one on a sample or on live messages
-//   security.ts        REST: who may come in through which listener, and what decides on rights there
-//   session.ts         REST: logging in and out at the console
-//   settings.ts        REST: every key of the configuration with its text and default; checking and setting single keys
-//   shape.ts           The words that the shapes of REST bodies are written in: JSON Schema 2020-12
-//   shapes.ts          The shapes that several calls of the REST API share, by name: components of the OpenAPI document
-//   sparkplugapi.ts    REST: Sparkplug B edge nodes, devices, their metrics
-//   target.ts          The request target: checked before any router sees it
-//   text.ts            Bytes and times as people and scripts read them
-//   timerange.ts       The query parameters `from` and `to` of calls that look back
-//   topics.ts          REST: what is published topic by topic, with rates
-//   users.ts           REST: who may use console and REST API, with which role; adding
+//   rooms.ts           Concurrency slots for HTTP requests
+//   route.ts           A route: method, path, required role, inputs and handler
+//   routes.ts          The single list of all HTTP routes
+//   routeshapes.ts     Request and response shapes of the REST API by method and path, for openapi.ts
+//   ruleapi.ts         REST: rules at run time: list, put, remove, and test on a sample or on live messages
+//   security.ts        REST: the authentication and authorization sources of each listener
+//   session.ts         REST: console login and logout
+//   settings.ts        REST: lists configuration keys with description and default; validates and sets keys
+//   shape.ts           Builders for REST body shapes in JSON Schema 2020-12, as used by OpenAPI 3.1
+//   shapes.ts          Named shapes shared by REST calls: the components of the OpenAPI document
+//   sparkplugapi.ts    REST: Sparkplug B edge nodes, devices, metrics, host applications and message decoding
+//   target.ts          Validates the request target before routing
+//   text.ts            Formats bytes and times for responses
+//   timerange.ts       Parses the `from` and `to` query parameters of history calls
+//   topics.ts          REST: per-topic traffic and rates
+//   users.ts           REST: listing, adding, changing and removing console and API users
 
 import type { RealmView } from '../auth/auth.ts';
 import type { Clock } from '../base/clock.ts';
@@ -98,10 +98,7 @@ export interface JsonObject {
   readonly [key: string]: Json;
 }
 
-/**
- * What a user of the API may do: read; also act on clients, messages and switches; also change bridges and
- * configuration.
- */
+/** viewer reads; operator also acts on clients, messages and switches; admin also changes bridges and configuration. */
 export const ROLES = ['viewer', 'operator', 'admin'] as const;
 export type Role = (typeof ROLES)[number];
 
@@ -109,36 +106,35 @@ export interface WebUser {
   readonly username: string;
   readonly password: string;
   readonly role: Role;
-  /** The password is a hash: ConsoleOptions.matchesHash compares. */
+  /** The password is a hash, verified by ConsoleOptions.matchesHash. */
   readonly hashed?: boolean;
 }
 
 /**
- * Whether a password is the one of a hash. Never throws; a hash that cannot be read fits nothing. Takes milliseconds,
- * not on this thread.
+ * Verifies a password against a hash. Never throws; a malformed hash matches nothing. Takes milliseconds, off-thread.
  */
 export type MatchesHash = (hash: string, password: string) => Promise<boolean>;
 
 export interface JwtSettings {
-  /** PEM file with the public key; only signatures by asymmetric keys are taken. */
+  /** PEM file with the public key; only asymmetric signatures are accepted. */
   readonly publicKeyFile: string;
-  /** Claims that have to be there, null = not looked at. */
+  /** Required claims; null = not checked. */
   readonly issuer: string | null;
   readonly audience: string | null;
 }
 
-/** `http_server`, read again for each request where a reload may change it. */
+/** `http_server`; settings that a reload can change are reread for each request. */
 export interface HttpSettings {
   readonly host: string;
-  /** 0 = any free one. */
+  /** 0 = any free port. */
   readonly port: number;
   readonly tls: TlsServerOptions | null;
-  /** 0 = no limit (a hard one of 256 MB stays). */
+  /** 0 = only the hard limit of 256 MB. */
   readonly maxBodyBytes: number;
-  /** Requests worked on at once, event streams not counted; more get 503. 0 = no limit. */
+  /** Maximum concurrent requests, excluding event streams; further ones get 503. 0 = no limit. */
   readonly maxRequests: number;
   readonly authType: 'basic' | 'jwt' | 'no_auth';
-  /** None and authType basic: only loopback may be bound and everybody there is admin. */
+  /** If empty with authType basic, only loopback may be bound and every caller is admin. */
   readonly users: readonly WebUser[];
   readonly jwt: JwtSettings | null;
 }
@@ -151,31 +147,31 @@ export interface MetricsSettings {
   readonly users: readonly WebUser[];
 }
 
-/** What is wrong with a document: a JSON pointer into it (RFC 6901) and a sentence that names the key. */
+/** An error in a document: a JSON pointer (RFC 6901) and a message that names the key. */
 export interface ApiProblem {
   readonly pointer: string;
   readonly message: string;
 }
 export type ChangeResult =
-  /** `report`: what a reload did, for people. */
+  /** `report`: a readable summary of a reload. */
   | { readonly ok: true; readonly report?: JsonObject }
   | { readonly ok: false; readonly why: 'missing' }
   | { readonly ok: false; readonly why: 'exists' }
-  /** Nothing is wrong with what was asked for: a disk, for one, did not take it. */
+  /** The request was valid but could not be carried out, e.g. because of a disk error. */
   | { readonly ok: false; readonly why: 'unavailable'; readonly message: string }
   | { readonly ok: false; readonly why: 'invalid'; readonly problems: readonly ApiProblem[] };
 
-/** One certificate key of the configuration: what its file says, or why it cannot be read. */
+/** One certificate key of the configuration: the certificate's details, or the read error. */
 export interface CertificateView extends Partial<CertificateFacts> {
   readonly key: string;
-  /** "" for a pasted text. */
+  /** "" for inline PEM text. */
   readonly file: string;
-  /** A certificate of this gateway; false: an authority. */
+  /** true = this gateway's certificate; false = a CA. */
   readonly own: boolean;
   readonly error?: string;
 }
 
-/** A rule that runs. */
+/** A running rule. */
 export interface RunningRuleView extends RuleStatus {
   /** Its block, with the keys of the file. */
   readonly config: JsonObject;
@@ -185,10 +181,10 @@ export interface RuleSampleTrial {
   readonly rule: string | JsonObject;
   readonly sample: RuleSample;
 }
-/** Rules at run time; as BridgeControl has it for bridges. */
+/** Rules at run time; analogous to BridgeControl. */
 export interface RuleControl {
   list(): RunningRuleView[];
-  /** Adds a rule or takes another one's place. */
+  /** Adds or replaces a rule. */
   put(name: string, document: JsonObject, keep?: boolean): Promise<ChangeResult>;
   remove(name: string, keep?: boolean): Promise<ChangeResult>;
   test(
@@ -196,7 +192,7 @@ export interface RuleControl {
   ): Promise<
     { readonly ok: true; readonly result: RuleTrial } | { readonly ok: false; readonly problems: readonly ApiProblem[] }
   >;
-  /** Tries a rule on messages that come within `ms`, at most `most` of them. */
+  /** Tries a rule on up to `most` messages that arrive within `ms`. */
   watch(
     rule: string | JsonObject,
     ms: number,
@@ -207,7 +203,7 @@ export interface RuleControl {
   >;
 }
 
-/** The parts of the configuration that NanoMQ's calls show in their own shape. A Config fits. */
+/** The subset of Config that NanoMQ's calls show in their own shape. */
 export interface ShownConfig {
   readonly listeners: readonly Pick<ListenerConfig, 'name' | 'kind' | 'bind' | 'tls'>[];
   readonly mqtt: Pick<MqttConfig, 'maxPacketSize' | 'maxMqueueLen' | 'keepaliveMultiplier'>;
@@ -217,13 +213,13 @@ export interface ShownConfig {
 }
 
 export interface ConfigControl {
-  /** The running configuration; what is secret in it is left out by whoever shows it. */
+  /** The running configuration; the caller must mask its secrets. */
   current(): ShownConfig;
   /**
    * The effective configuration as `check --print` shows it: defaults included, bytes and milliseconds, secrets masked.
    */
   view(): JsonObject;
-  /** Reads the file again and applies it; nothing changes when it is wrong. */
+  /** Rereads and applies the file; an invalid file changes nothing. */
   reload(): Promise<ChangeResult>;
   /**
    * Sets single keys ("mqtt.max_packet_size") until the next restart, or with `keep` in tidegate.d too; all or nothing.
@@ -231,23 +227,23 @@ export interface ConfigControl {
   set(values: ReadonlyMap<string, string | number | boolean>, keep?: boolean): Promise<ChangeResult>;
   /** The file that kept changes are written to; null or absent where nothing can be kept. */
   keptFile?(): string | null;
-  /** What set() would say to these values, without setting them; absent where it cannot be told. */
+  /** Validates values like set() without applying them; absent if unsupported. */
   check?(values: ReadonlyMap<string, string | number | boolean>): ChangeResult;
-  /** Every key there is; absent where the schema is not at hand. */
+  /** All keys; absent if the schema is not available. */
   keys?(): readonly ConfigKey[];
 }
 
-/** One key of the configuration, for people who look at it or change it. */
+/** Describes one configuration key for display and editing. */
 export interface ConfigKey {
   /** "mqtt.max_packet_size"; `*` stands for a name that the user chose, `[]` for an entry of a list. */
   readonly key: string;
-  /** What may be written. */
+  /** The accepted values. */
   readonly type: string;
   readonly text: string;
-  /** As ConfigControl.view() shows it; absent where it has to be given. */
+  /** As ConfigControl.view() shows it; absent for required keys. */
   readonly default?: Json;
   readonly unit: string | null;
-  /** A change takes a restart. */
+  /** A change requires a restart. */
   readonly restart: boolean;
   readonly secret: boolean;
 }
@@ -260,7 +256,7 @@ export interface LogLine {
   readonly text: string;
   readonly fields: JsonObject;
 }
-/** The last log lines, kept in memory in a bounded number. */
+/** A bounded in-memory buffer of recent log lines. */
 export interface LogTailView {
   /** Newest last. */
   recent(limit: number): readonly LogLine[];
@@ -278,7 +274,7 @@ export interface ExplainQuery {
   /** Empty for connect. */
   readonly topic: string;
 }
-/** What came of commands: an answer for each, in their order; `error` in it where one was refused. */
+/** The result of commands: one response each, in order, with `error` set if it was refused. */
 export type AccountsOutcome =
   | { readonly ok: true; readonly responses: readonly JsonObject[] }
   | { readonly ok: false; readonly why: 'busy' | 'unwritable' | 'invalid'; readonly message: string };
@@ -286,9 +282,9 @@ export interface AccountsCaller {
   readonly user: string;
   readonly remote: string;
 }
-/** MQTT users, groups and roles at run time, in the words of mosquitto's dynamic security. Hashes only in text(). */
+/** MQTT users, groups and roles at run time, in mosquitto's dynamic security format. Only text() has hashes. */
 export interface AccountsControl {
-  /** The file that keeps them. */
+  /** The file that stores them. */
   readonly path: string;
   users(): Iterable<string>;
   user(name: string): JsonObject | undefined;
@@ -296,9 +292,9 @@ export interface AccountsControl {
   group(name: string): JsonObject | undefined;
   roles(): Iterable<string>;
   role(name: string): JsonObject | undefined;
-  /** What holds where no role says anything, and the group of clients without a user name. */
+  /** Default access when no role matches, and the group of anonymous clients. */
   defaults(): JsonObject;
-  /** `whole`: one command that is refused undoes them all. */
+  /** `whole`: if one command is refused, all are rolled back. */
   run(commands: readonly JsonObject[], by: AccountsCaller, whole: boolean): Promise<AccountsOutcome>;
   /** The whole file, with its hashes. */
   text(): string;
@@ -308,10 +304,10 @@ export interface AccountsControl {
 /** Which rule of the ACL decides. */
 export type Explain = (query: ExplainQuery) => { readonly allowed: boolean; readonly rule: string };
 
-/** Where each upstream pool of the proxy stands. */
+/** The state of the proxy's upstream pools. */
 export interface ProxyControl {
   upstreams(): JsonObject[];
-  /** Takes a server out of its pool (connections it has go on) or puts it back; absent where that is not possible. */
+  /** Takes a server out of its pool (existing connections continue) or puts it back; absent if unsupported. */
   drain?(upstream: string, server: string, on: boolean): ChangeResult;
 }
 
@@ -321,12 +317,12 @@ export interface PageFile {
   readonly contentType: string;
   /** Quoted, as in the ETag header. */
   readonly etag: string;
-  /** Whether its name changes with its content, so that browsers may keep it. */
+  /** Whether its name changes with its content, so that browsers may cache it. */
   readonly immutable: boolean;
-  /** The same packed by gzip, for whoever takes it; absent where it would not be smaller. */
+  /** The gzipped body, for clients that accept it; absent if not smaller. */
   readonly gzip?: Uint8Array;
 }
-/** The console pages by exact path ("/", "/assets/app.js"): no path of a file is made from a request. */
+/** The console pages by exact path ("/", "/assets/app.js"); file paths are never derived from a request. */
 export interface PageSource {
   page(path: string): PageFile | undefined | Promise<PageFile | undefined>;
 }
@@ -337,45 +333,45 @@ export interface ConsoleOptions {
   readonly clock: Clock;
   readonly log: Log;
   readonly metrics: Metrics;
-  /** Counts the memory of bodies and of readers of events; absent: nobody counts it. */
+  /** Accounts for the memory of bodies and event readers; absent = not counted. */
   readonly ledger?: Pick<Ledger, 'add' | 'watch' | 'isFull'>;
   readonly broker: Broker;
   readonly bridges: BridgeControl;
   /** Absent where there are none. */
   readonly rules?: RuleControl;
-  /** null: none are configured now; absent where the gateway has none. */
+  /** Returns null if none are currently configured; absent if the gateway has none. */
   readonly accounts?: () => AccountsControl | null;
-  /** Schemas of the documents of bridges and rules, for the description of the API. */
+  /** Schemas of bridge and rule documents, for the API description. */
   readonly documents?: () => Readonly<Record<string, JsonObject>>;
-  /** Where logins of the console are kept over a restart; absent or null: nowhere. */
+  /** File that persists console logins across restarts; absent or null = not persisted. */
   readonly loginsFile?: string | null;
-  /** What is kept of the past; absent or null: nothing is. */
+  /** Stored history; absent or null = none. */
   readonly past?: () => PastControl | null;
   readonly sparkplug?: SparkplugAccess;
   /** Reads the files of http_server.tls. Rejects with TRANSPORT-TLS. */
   httpsContext(tls: TlsServerOptions): Promise<HttpsContext>;
-  /** Certificates that the configuration names; absent: nobody looks. */
+  /** The certificates named in the configuration; absent = not inspected. */
   readonly certificates?: () => readonly CertificateView[];
-  /** Where the control socket is made; absent or null: there is none. */
+  /** Folder of the control socket; absent or null = no socket. */
   readonly controlFolder?: string | null;
-  /** Calls back for each change of them that came over MQTT; absent where none can come. */
+  /** Calls back for each account change made over MQTT; absent if there can be none. */
   readonly followAccounts?: (note: (by: AccountsCaller, done: string) => void) => () => void;
   readonly config: ConfigControl;
   readonly explain: Explain;
-  /** Who may come in where; absent where that is not known. */
+  /** Access settings per listener; absent if unknown. */
   readonly security?: () => readonly RealmView[];
   /** null: this gateway has no proxy, keeps no log lines, persists nothing, has no pages. */
   readonly proxy: ProxyControl | null;
   readonly logTail: LogTailView | null;
   readonly store: (() => JsonObject) | null;
   readonly pages: PageSource | null;
-  /** True from GW-READY until stop begins: what /readyz tells first. */
+  /** True from GW-READY until shutdown begins; the first condition of /readyz. */
   ready(): boolean;
   /** Whether every configured listener is open; absent where that is not known. */
   readonly listening?: () => boolean;
   settings(): HttpSettings;
-  /** Absent: users with hashed passwords are not let in. */
+  /** If absent, users with hashed passwords cannot log in. */
   readonly matchesHash?: MatchesHash;
-  /** A hash that matchesHash takes; absent: users cannot be added at run time. */
+  /** Creates a hash for matchesHash; if absent, users cannot be added at run time. */
   readonly makeHash?: (password: string) => Promise<string>;
 }

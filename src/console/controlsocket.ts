@@ -1,7 +1,7 @@
-// The control socket: the REST API over a Unix socket in a folder that only the gateway's user and root can write, so
-// that `tidegate ctl` on this machine needs neither address nor password. Made by http.ts where the command has named a
-// folder. Connecting takes write permission on the socket file, which is mode 0600: a process that has it could read
-// the configuration with its passwords as well. Source: unix(7), "Pathname socket ownership and permissions".
+// The control socket: the REST API over a Unix socket, for a local `tidegate ctl`. It needs no address or password, and
+// only the gateway's user and root can write to its folder. Made by http.ts if the command named a folder. Connecting
+// requires write permission on the socket file (mode 0600); a process that has it could also read the passwords in the
+// configuration. Source: unix(7), "Pathname socket ownership and permissions".
 import { chmodSync, lstatSync, mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync, type Stats } from 'node:fs';
 import { createServer, type RequestListener } from 'node:http';
 import { connect, type Server, type Socket } from 'node:net';
@@ -10,7 +10,7 @@ import { SOCKET_NAME } from '../base/runfolder.ts';
 import { systemErrorText } from '../base/systemerror.ts';
 import { SERVER_OPTIONS } from './listening.ts';
 
-/** Scripts of one machine, one call at a time each. */
+/** Enough for local scripts, each making one call at a time. */
 const MAX_CONNECTIONS = 64;
 
 export class ControlSocket {
@@ -20,14 +20,14 @@ export class ControlSocket {
   private server: Server | null = null;
   private made: Stats | null = null;
 
-  /** @param locals gets every socket that came in here */
+  /** @param locals collects every connection accepted here */
   constructor(folder: string, locals: WeakSet<Socket>) {
     this.folder = folder;
     this.locals = locals;
     this.path = join(folder, `${process.pid}.sock`);
   }
 
-  /** Binds. Throws an Error that says why it cannot be done. */
+  /** Binds. Throws an Error with the reason on failure. */
   async start(listener: RequestListener): Promise<void> {
     const { folder, locals } = this;
     mkdirSync(folder, { recursive: true, mode: 0o700 });
@@ -37,7 +37,7 @@ export class ControlSocket {
     const server = createServer(SERVER_OPTIONS, listener);
     server.maxConnections = MAX_CONNECTIONS;
     server.prependListener('connection', (socket: Socket) => locals.add(socket));
-    // Nobody reaches it before it has its mode.
+    // Bind in a private folder, so that the socket is unreachable until its mode is set.
     const hidden = mkdtempSync(join(folder, '.'));
     try {
       await listen(server, join(hidden, 's'));
@@ -64,7 +64,7 @@ export class ControlSocket {
   }
 }
 
-/** Why sockets in a folder could be somebody else's; null when they cannot. */
+/** Why another user could place sockets in the folder; null if it is safe. */
 function unsafeFolder(stats: Stats, uid: number = process.getuid?.() ?? -1): string | null {
   if (!stats.isDirectory()) return 'is not a folder';
   if (stats.uid !== uid && stats.uid !== 0) return 'belongs to another user';
@@ -76,14 +76,14 @@ function listen(server: Server, path: string): Promise<void> {
     server.once('error', (error) => reject(new Error(`${path}: ${systemErrorText(error)}`)));
     server.listen({ path }, () => {
       server.removeAllListeners('error');
-      // Accepting goes on after an error.
+      // Keep accepting after an error.
       server.on('error', () => {});
       resolve();
     });
   });
 }
 
-/** Takes away what gateways that were killed have left. */
+/** Removes stale sockets left by killed gateways. */
 async function sweep(folder: string): Promise<void> {
   for (const name of readdirSync(folder)) {
     const path = join(folder, name);
@@ -92,7 +92,7 @@ async function sweep(folder: string): Promise<void> {
   }
 }
 
-/** Whether nobody listens behind a socket file. */
+/** Whether nothing is listening on a socket file. */
 function isDead(path: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ path });

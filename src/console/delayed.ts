@@ -1,4 +1,4 @@
-// REST: delayed messages ($delayed/<seconds>/<topic>): list, and take one back. Called by routes.ts.
+// REST: listing and cancelling delayed messages ($delayed/<seconds>/<topic>). Called by routes.ts.
 import type { DelayedView } from '../broker/broker.ts';
 import { type Answer, data, done, fail } from './answer.ts';
 import type { ConsoleOptions, Json } from './console.ts';

@@ -1,5 +1,5 @@
-// Long answers as files: rows are asked for page by page and written as the reader takes them, as JSON lines or CSV.
-// Called by pastapi.ts and recordingapi.ts. Holds one page; ends when the reader goes.
+// Streams large results as JSON Lines or CSV downloads, page by page with back-pressure. Called by pastapi.ts and
+// recordingapi.ts. Buffers one page; stops when the reader disconnects.
 import type { ServerResponse } from 'node:http';
 import { errorText } from '../base/errors.ts';
 import { type Answer, fail } from './answer.ts';
@@ -11,7 +11,7 @@ export interface RowPage {
   readonly more: boolean;
 }
 
-/** A field as RFC 4180 has it; one that a spreadsheet would take for a formula is led by an apostrophe. */
+/** An RFC 4180 field; text that a spreadsheet would treat as a formula gets a leading apostrophe. */
 export function csvField(value: unknown): string {
   if (value === null || value === undefined) return '';
   const text = typeof value === 'object' ? JSON.stringify(value) : String(value);
@@ -33,8 +33,8 @@ async function taken(response: ServerResponse, text: string): Promise<void> {
 }
 
 /**
- * @param columns of CSV, in order @param next gives the next page; when it rejects the download is cut, so that nobody
- * takes a part for the whole
+ * @param columns the CSV columns, in order
+ * @param next returns the next page; if it rejects, the download is aborted so that it cannot look complete
  */
 export function download(
   name: string,

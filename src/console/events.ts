@@ -1,6 +1,6 @@
-// Server-sent events (HTML Living Standard, section 9.2): what happens in the gateway, live, for the console and `ctl
-// top`. Called by routes.ts (GET /api/v4/events) and fed by the broker's events and the log tail. Every reader is
-// bounded in bytes: one that does not keep up is cut off and counted, it never holds memory or anybody else.
+// Live gateway events for the console and `ctl top`, as server-sent events. See the HTML Living Standard, section 9.2.
+// Called by routes.ts (GET /api/v4/events) and fed by the broker's events and the log tail. Every reader's buffer is
+// bounded: a slow one is disconnected and counted, so it never ties up memory or delays others.
 import type { ServerResponse } from 'node:http';
 import { brief } from '../base/brief.ts';
 import type { Timer } from '../base/clock.ts';
@@ -15,17 +15,17 @@ import { type ProcessMetrics, residentBytes } from './process.ts';
 import { type ApiRoute, type Call, get } from './route.ts';
 
 const MAX_READERS = 32;
-/** Unsent bytes of a reader past which it is cut off: about 1,000 events. */
+/** A reader with more unsent bytes is disconnected: about 1,000 events. */
 const MAX_UNSENT_BYTES = 256 * 1024;
-/** Past events that a reader who comes back with Last-Event-ID gets. */
+/** Events replayed to a reader that reconnects with Last-Event-ID. */
 const REPLAYED = 256;
-/** Their bytes: half of what a reader may leave unsent, so that all of them fit behind the first answer. */
+/** Byte limit of the replay: half a reader's unsent limit, so that it all fits after the initial response. */
 const REPLAYED_BYTES = MAX_UNSENT_BYTES / 2;
-/** Characters of one text in an event: a name may be 64 KB and six times that in JSON. */
+/** Maximum characters per string in an event: a name may be 64 KB, and six times that in JSON. */
 const TEXT_CHARACTERS = 512;
-/** A comment goes out this often, so that proxies and dead peers are noticed. */
+/** Interval of heartbeat comments, which keep proxies open and detect dead peers. */
 const HEARTBEAT_MS = 15_000;
-/** How often counters are told to whoever wants them. */
+/** Interval of stats events. */
 const STATS_MS = 2000;
 
 const KINDS = [
@@ -41,7 +41,7 @@ const KINDS = [
   'log',
 ] as const;
 type Kind = (typeof KINDS)[number];
-/** What a reader gets that names no kinds. */
+/** For readers that specify no kinds. */
 const DEFAULT_KINDS: ReadonlySet<Kind> = new Set(['connected', 'disconnected', 'refused', 'dropped', 'bridge']);
 
 interface Reader {
@@ -87,7 +87,7 @@ function eventFields(event: BrokerEvent): JsonObject {
   }
 }
 
-/** For JSON.stringify: texts of clients are cut. */
+/** JSON.stringify replacer that truncates client-supplied strings. */
 function bounded(_key: string, value: unknown): unknown {
   return typeof value === 'string' ? brief(value, TEXT_CHARACTERS) : value;
 }
@@ -102,7 +102,7 @@ export class EventFeed {
   private readonly timers: Timer[] = [];
   private readonly dropped: Cell;
   private readonly slowLog: ConsoleOptions['log'];
-  /** States of bridges at the last look, null before the first. */
+  /** Bridge states at the last poll; null before the first. */
   private states: Map<string, string> | null = null;
   private lastId = 0;
   private pastBytes = 0;
@@ -146,7 +146,7 @@ export class EventFeed {
     this.timers.push(clock.every(STATS_MS, () => this.tellStats()));
   }
 
-  /** Memory of past events, and of what readers have not taken yet. */
+  /** Memory used by past events and unsent output. */
   private get bytes(): number {
     let bytes = this.pastBytes;
     for (const { response } of this.readers) bytes += response.writableLength;
@@ -161,7 +161,7 @@ export class EventFeed {
     this.readers.clear();
   }
 
-  /** The answer to a request for the stream: what it wants, or why it cannot have it. */
+  /** Responds with the requested stream, or with an error. */
   open(call: Call): Answer {
     const asked = call.query.get('kinds');
     let kinds = DEFAULT_KINDS;
@@ -186,7 +186,7 @@ export class EventFeed {
     this.readers.add(reader);
     response.on('close', () => this.readers.delete(reader));
     response.on('error', () => this.readers.delete(reader));
-    // An id of another run of the gateway is ahead of ours or unknown: then nothing is replayed.
+    // An id from another run of the gateway is ahead of ours or unknown; nothing is replayed then.
     const after = lastEventId !== null && /^\d{1,15}$/.test(lastEventId) ? Number(lastEventId) : this.lastId;
     response.write('retry: 3000\n\n');
     for (const past of this.past) {
@@ -197,7 +197,7 @@ export class EventFeed {
   private tell(kind: Kind, fields: JsonObject): void {
     const id = ++this.lastId;
     const time = this.options.clock.now();
-    // JSON holds no raw line end, so one data line is enough.
+    // JSON contains no raw newline, so one data line is enough.
     const text = `id: ${id}\nevent: ${kind}\ndata: ${JSON.stringify({ event: kind, time, ...fields }, bounded)}\n\n`;
     const bytes = Buffer.byteLength(text);
     if (kind !== 'stats' && kind !== 'log' && kind !== 'bridges') {
@@ -237,7 +237,7 @@ export class EventFeed {
     return false;
   }
 
-  /** Bridges whose state is another one than at the last look, and all of them for whoever wants that. */
+  /** Emits state changes since the last poll, and the full bridge list if a reader wants it. */
   private tellBridges(): void {
     const views = [...this.options.bridges.list()];
     const states = new Map<string, string>();
@@ -269,7 +269,7 @@ export class EventFeed {
     });
   }
 
-  /** The numbers of stats(). */
+  /** The numeric fields of stats(). */
   figures(): Record<string, number> {
     const numbers: Record<string, number> = {};
     for (const [name, value] of Object.entries(this.stats())) if (typeof value === 'number') numbers[name] = value;

@@ -1,6 +1,5 @@
-// /healthz and /readyz: whether the process lives, and whether the gateway does what it is configured for. Called by
-// routes.ts. Public, so nothing is named: which bridge, listener or file it is stands in the API. Reads flags that are
-// kept anyway; costs nothing.
+// /healthz and /readyz: liveness and readiness. Called by routes.ts. Public, so they reveal no names: use the API to
+// find the failing bridge, listener or file. Cheap: reads only existing flags.
 import { type Answer, json } from './answer.ts';
 import type { BridgeView, ConsoleOptions } from './console.ts';
 import { type ApiRoute, type Call, get } from './route.ts';
@@ -16,10 +15,7 @@ function bridgesUp({ bridges }: ConsoleOptions): boolean {
   return true;
 }
 
-/**
- * Ready: started and not stopping, every listener open, the store takes messages, every enabled bridge listens or is
- * connected.
- */
+/** Ready = started and not stopping, all listeners open, store writable, all enabled bridges listening or connected. */
 function readiness(options: ConsoleOptions, call: Call): Answer {
   const { metrics, ready, listening } = options;
   const parts: Record<Part, boolean> = {

@@ -1,10 +1,9 @@
-// The memory of one request body, from its first piece to the answer. Used by app.ts. Counted with all else that peers
-// make the gateway keep; when everything together is too much, small requests still pass: they are how an administrator
-// makes room.
+// Accounts for a request body's memory, from its first chunk to the response. Used by app.ts. Counts towards the total
+// memory held for peers. Small requests pass even over the limit, because administrators need them to free memory.
 import type { BodyRoom } from './body.ts';
 import type { ConsoleOptions } from './console.ts';
 
-/** A request to change or remove something is smaller. */
+/** Requests that change or remove something are smaller than this. */
 const SMALL_BYTES = 65_536;
 
 export class HeldBody {
@@ -16,7 +15,7 @@ export class HeldBody {
     this.ledger = ledger;
   }
 
-  /** The request has been answered, or its body is not read any further. */
+  /** Call once the request is answered or its body is abandoned. */
   letGo(): void {
     this.ledger?.add('http', -this.bytes);
     this.bytes = 0;

@@ -1,7 +1,7 @@
 // The HTTP server of `http_server`: REST API, events, console pages. Built and started by gateway/console.ts only when
-// the block is present. hono is loaded by the first request, not before. Limits: size of heads and bodies,
-// connections, requests at once, time for each part of a request. A server without credentials refuses to bind anything
-// but loopback, whatever the configuration says.
+// the block is present. hono is loaded on the first request. Limits: header and body size, connections, concurrent
+// requests, time for each phase of a request. Without credentials it binds only to loopback, regardless of the
+// configuration.
 import { createServer, type RequestListener } from 'node:http';
 import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
 import type { Timer } from '../base/clock.ts';
@@ -23,15 +23,15 @@ import type { ProcessMetrics } from './process.ts';
 import type { ApiRoute } from './route.ts';
 import { allRoutes } from './routes.ts';
 
-/** Connections at once, each costing about 20 KB; for one more the oldest that waits for no answer is closed. */
+/** Maximum connections, about 20 KB each; at the limit the oldest idle one is closed. */
 const MAX_CONNECTIONS = 512;
-/** Silence after which a connection is cut (event streams have a heartbeat). */
+/** Idle timeout of a connection (event streams have a heartbeat). */
 const SILENT_MS = 60_000;
-/** A crash loses logins of this time. */
+/** Interval for persisting logins; a crash loses newer ones. */
 const KEEP_LOGINS_MS = 5000;
 
 export class HttpServer implements Service {
-  /** All that is served; openapi.ts and tests read it. */
+  /** All routes; openapi.ts and tests read them. */
   readonly routes: readonly ApiRoute[];
   private readonly options: ConsoleOptions;
   private readonly access: WebAccess;
@@ -67,7 +67,7 @@ export class HttpServer implements Service {
     return this.listening?.port ?? 0;
   }
 
-  /** What the console shows as numbers, now. */
+  /** The current values of the console's statistics. */
   figures(): Readonly<Record<string, number>> {
     return this.feed.figures();
   }
@@ -93,8 +93,8 @@ export class HttpServer implements Service {
   }
 
   /**
-   * Takes up renewed certificate and key files. Throws GatewayError TRANSPORT-TLS and keeps the old ones when they are
-   * wrong.
+   * Reloads the certificate and key files. If they are invalid, throws GatewayError TRANSPORT-TLS and keeps the old
+   * ones.
    */
   async reload(): Promise<void> {
     this.access.tokens.reload();
@@ -104,7 +104,7 @@ export class HttpServer implements Service {
     server.setSecureContext((await this.readTls(tls)).options);
   }
 
-  /** What it has read holds for the next handshakes. */
+  /** The new context applies to subsequent handshakes. */
   private async readTls(tls: TlsServerOptions): Promise<HttpsContext> {
     try {
       this.https = await this.options.httpsContext(tls);
@@ -135,7 +135,7 @@ export class HttpServer implements Service {
     await listening.close(deadlineMs);
   }
 
-  /** Whoever was logged in before a restart still is. */
+  /** Restores the logins from before a restart. */
   private async takeUpLogins(): Promise<void> {
     const { logins, access } = this;
     if (logins === null) return;
@@ -146,7 +146,7 @@ export class HttpServer implements Service {
     access.sessions.onClosed = keep;
   }
 
-  /** Without it `ctl` needs address and password; nothing else changes. */
+  /** Failure is harmless: `ctl` then needs an address and password. */
   private async openControl(listener: RequestListener): Promise<void> {
     const { controlFolder = null, log } = this.options;
     if (controlFolder === null) return;
@@ -159,7 +159,7 @@ export class HttpServer implements Service {
     }
   }
 
-  /** A gateway whose console nobody opens does without the router and what comes with it: 40 ms and 9 MB. */
+  /** Loads the router lazily, saving 40 ms and 9 MB if the console is never opened. */
   private whenAsked(load: () => Promise<RequestListener>): RequestListener {
     let loading: Promise<RequestListener> | null = null;
     return (incoming, outgoing) => {

@@ -1,7 +1,6 @@
-// Bearer tokens for http_server.auth_type = jwt: signed by somebody else, checked here with a public key. Called by
-// access.ts. The library is loaded at the first token. Only asymmetric algorithms: a public key must never serve as a
-// shared secret (RFC 8725 3.1). Source: RFC 7519. A token needs `exp`; its role is the claim `role`, viewer when it has
-// none.
+// Verifies externally issued bearer tokens for http_server.auth_type = jwt with a public key. Called by access.ts. The
+// library is loaded on the first token. Asymmetric algorithms only: a public key must never serve as a shared secret
+// (RFC 8725 3.1). Source: RFC 7519. A token needs `exp`; its role is the `role` claim, viewer by default.
 import { createHash, createPublicKey, type KeyObject } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
@@ -18,7 +17,7 @@ const ALGORITHMS = ['RS256', 'RS384', 'RS512', 'PS256', 'PS384', 'PS512', 'ES256
 export interface TokenOwner {
   readonly username: string;
   readonly role: Role;
-  /** How long the token still holds, in milliseconds. */
+  /** Remaining lifetime of the token, in milliseconds. */
   readonly lifeMs: number;
   /** Digest of the key, issuer and audience that the token was checked against. */
   readonly trust: string;
@@ -33,7 +32,7 @@ export class TokenChecker {
     this.clock = clock;
   }
 
-  /** Reads the key now, so that a wrong file is known at the start. Throws GatewayError AUTH-SOURCE. */
+  /** Reads the key now, so that a bad file fails at startup. Throws GatewayError AUTH-SOURCE. */
   prepare(settings: JwtSettings): void {
     this.keyOf(settings.publicKeyFile);
   }
@@ -43,7 +42,7 @@ export class TokenChecker {
     this.key = null;
   }
 
-  /** Whose token it is, or null when it is not valid. */
+  /** The token's owner, or null if it is invalid. */
   async check(token: string, settings: JwtSettings): Promise<TokenOwner | null> {
     const { jwtVerify } = await import('jose');
     try {
@@ -56,7 +55,7 @@ export class TokenChecker {
         ...(settings.issuer === null ? {} : { issuer: settings.issuer }),
         ...(settings.audience === null ? {} : { audience: settings.audience }),
       });
-      // A role that is not ours is a mistake of the issuer, not a viewer.
+      // An unknown role is an issuer error; do not fall back to viewer.
       const role = payload.role === undefined ? 'viewer' : ROLES.find((known) => known === payload.role);
       const lifeMs = Math.max(0, (payload.exp ?? 0) * 1000 - this.clock.now());
       return role === undefined ? null : { username: payload.sub ?? 'token', role, lifeMs, trust };

@@ -1,5 +1,5 @@
-// `?keep=true`: whether a change is to be written to tidegate.d or holds until the next start. Called by the routes
-// that change bridges and keys. Writing configuration is for admins, also where operators may make the change itself.
+// `?keep=true`: whether a change is written to tidegate.d or lasts only until a restart. Called by the routes that
+// change bridges and keys. Keeping a change requires the admin role, even where an operator may make it.
 import { type Answer, fail } from './answer.ts';
 import type { Call, QueryParameter } from './route.ts';
 
@@ -9,7 +9,7 @@ export const KEEP: QueryParameter = {
   type: 'boolean',
 };
 
-/** What the caller wants, or why that cannot be. */
+/** The value of `keep`, or an error response. */
 export function keepOf(call: Call): boolean | Answer {
   const text = call.query.get('keep') ?? 'false';
   if (text !== 'true' && text !== 'false') return fail('query', 'keep must be true or false');

@@ -1,11 +1,11 @@
-// Console sessions that survive a restart: hashes of their tokens in a file beside the store, mode 0600. Used by
-// http.ts where there is a store. What cannot be read or written costs people a login and nothing else.
+// Persists console sessions across restarts: token hashes in a 0600 file next to the store. Used by http.ts if there is
+// a store. A read or write failure only means that users must log in again.
 import { readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { errorText } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import type { KeptLogins } from './login.ts';
 
-/** 256 sessions with long names are less. */
+/** More than 256 sessions with long names need. */
 const MOST_BYTES = 1 << 20;
 
 export class LoginFile {
@@ -19,7 +19,7 @@ export class LoginFile {
     this.log = log;
   }
 
-  /** null: there is none, or it is of no use. */
+  /** null if the file is missing or unusable. */
   async read(): Promise<KeptLogins | null> {
     try {
       const text = await readFile(this.file, 'utf8');
@@ -30,13 +30,13 @@ export class LoginFile {
     }
   }
 
-  /** One after the other; what is already there is not written again. Never rejects. */
+  /** Writes are serialized and skipped if nothing changed. Never rejects. */
   write(logins: KeptLogins): Promise<void> {
     const text = JSON.stringify(logins);
     this.writing = this.writing.then(async () => {
       if (text === this.written) return;
       try {
-        // One that was left by a crash may be readable for others.
+        // A file left by a crash may be readable by others.
         await rm(`${this.file}.new`, { force: true });
         await writeFile(`${this.file}.new`, text, { mode: 0o600, flag: 'wx' });
         await rename(`${this.file}.new`, this.file);
@@ -59,7 +59,7 @@ function isTexts(value: unknown, names: readonly string[]): value is Record<stri
   );
 }
 
-/** Only what has the shape that write() gives. */
+/** Accepts only the shape that write() produces. */
 function asLogins(value: unknown): KeptLogins | null {
   if (!isTexts(value, ['pepper'])) return null;
   const found: unknown = Reflect.get(value, 'sessions');

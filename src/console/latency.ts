@@ -1,6 +1,5 @@
-// How long what is read takes to leave: the histogram that turns are measured into, and its percentiles of the last
-// minute or two. Declared by gateway/console.ts when somebody can look at it; read by events.ts. Costs nothing between
-// two looks.
+// Gateway latency: the histogram of turn durations and its recent percentiles. Percentiles cover the last one to two
+// minutes. Declared by gateway/console.ts if it can be viewed; read by events.ts. Costs nothing between reads.
 import type { Clock } from '../base/clock.ts';
 import type { Histogram, Metrics } from '../base/metrics.ts';
 
@@ -10,12 +9,12 @@ const SPEC = {
   type: 'histogram',
   unit: 'seconds',
 } as const;
-/** From a turn of one small message to one that everybody notices. */
+/** From a turn with one small message to a clearly noticeable delay. */
 const BOUNDS = [
   ...[0.000_01, 0.000_025, 0.000_05, 0.000_1, 0.000_25, 0.000_5],
   ...[0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 1],
 ];
-/** Percentiles are of what came since one or two of these ago. */
+/** Percentiles cover the last one to two windows. */
 const WINDOW_MS = 60_000;
 
 export function latencyHistogram(metrics: Metrics): Histogram {
@@ -38,8 +37,8 @@ export class Latency {
   }
 
   /**
-   * p-th percentile in seconds, even within a bucket; 0 when nothing was measured. The last bucket has no end: its
-   * begin is given.
+   * The percentile in seconds, interpolated within its bucket; 0 without samples. For the unbounded last bucket,
+   * returns its lower bound.
    */
   seconds(percent: number): number {
     this.roll();
@@ -59,10 +58,7 @@ export class Latency {
     return all === 0 ? 0 : bounds[bounds.length - 1];
   }
 
-  /**
-   * What was measured in the last minute or two: how many up to each bound (in seconds), and behind them those above
-   * the last.
-   */
+  /** Sample counts of the last one to two minutes: one per bound (in seconds), then the overflow bucket. */
   distribution(): { readonly bounds: readonly number[]; readonly counts: readonly number[] } {
     this.roll();
     const { counts, bounds } = this.histogram;

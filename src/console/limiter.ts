@@ -1,5 +1,5 @@
-// Failed logins by address: after a handful the address has to wait. Called by access.ts. Bounded: the table forgets
-// the oldest address; an IPv6 network of /64 counts as one address. Attempts while locked do not lengthen the lock.
+// Locks out an address temporarily after repeated failed logins. Called by access.ts. Bounded: the oldest address is
+// evicted; an IPv6 /64 counts as one address. Attempts while locked do not extend the lock.
 import type { Clock } from '../base/clock.ts';
 import { ownerOf } from '../base/networks.ts';
 
@@ -11,7 +11,7 @@ const MAX_ADDRESSES = 4096;
 
 interface Entry {
   failures: number;
-  /** Monotonic: when the window ends, or the lock. */
+  /** Monotonic end time of the window or lock. */
   until: number;
   locked: boolean;
 }
@@ -32,14 +32,14 @@ export class LoginLimiter {
     return Math.max(0, Math.ceil((entry.until - this.clock.mono()) / 1000));
   }
 
-  /** Notes a failure; true when it is the one that locks the address. */
+  /** Records a failure; true if it locks the address. */
   failed(address: string): boolean {
     const key = ownerOf(address);
     const nowMs = this.clock.mono();
     let entry = this.entries.get(key);
     if (entry === undefined || nowMs >= entry.until) entry = { failures: 0, until: nowMs + WINDOW_MS, locked: false };
     if (entry.locked) return false;
-    // Put last, so that the first of the map is the one longest without a failure.
+    // Move to the end, so that the map is ordered by last failure.
     this.entries.delete(key);
     this.entries.set(key, entry);
     if (this.entries.size > MAX_ADDRESSES) this.forgetOldest();

@@ -1,5 +1,5 @@
-// A node:http or node:https server that is bound: limits of every HTTP server of the gateway, binding, and an end that
-// does not wait for peers who say nothing. Used by http.ts and metricsserver.ts.
+// A bound node:http or node:https server: common limits, binding and shutdown. Shutdown does not wait for idle peers.
+// Used by http.ts and metricsserver.ts.
 import type { Server } from 'node:http';
 import type { Server as TlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
@@ -7,10 +7,7 @@ import { GatewayError } from '../base/errors.ts';
 import { listenErrorText } from '../base/systemerror.ts';
 import { CountedResponse, oneAtATime } from './pipelining.ts';
 
-/**
- * In Node's terms: bytes of request line and headers (more is 431), time for the head, for the whole request, between
- * two of them.
- */
+/** Node's limits: bytes of request line and headers (431 beyond), then header, request and keep-alive timeouts. */
 export const SERVER_OPTIONS = {
   maxHeaderSize: 16 * 1024,
   headersTimeout: 10_000,
@@ -26,7 +23,7 @@ export function addressText(host: string, port: number): string {
   return `${host.includes(':') ? `[${host}]` : host}:${port}`;
 }
 
-/** The name of a connection's other end: the same for a TLS socket and the one below it. */
+/** Identifies the peer; the same for a TLS socket and its underlying socket. */
 function peerKey({ remoteAddress, remotePort }: Socket): string {
   return addressText(remoteAddress ?? '', remotePort ?? 0);
 }
@@ -34,11 +31,11 @@ function peerKey({ remoteAddress, remotePort }: Socket): string {
 export class Listening {
   readonly server: Server | TlsServer;
   readonly port: number;
-  /** Requests whose answer is not out yet. */
+  /** Requests with a pending response. */
   private active = 0;
   private closing = false;
   private readonly most: number;
-  /** Open connections, the oldest first, and the requests each is waiting for. */
+  /** Open connections, oldest first, with their pending request counts. */
   private readonly open = new Map<string, { readonly socket: Socket; requests: number }>();
 
   private constructor(server: Server | TlsServer, port: number, most: number) {
@@ -59,10 +56,7 @@ export class Listening {
     server.on('request', count);
   }
 
-  /**
-   * Where there are too many connections, one that waits for no answer makes room: who only holds a place keeps nobody
-   * out.
-   */
+  /** At the connection limit, evicts an idle connection, so that idle peers cannot lock others out. */
   private admit(socket: Socket): void {
     const key = peerKey(socket);
     if (this.open.size >= this.most) {
@@ -84,7 +78,7 @@ export class Listening {
   /**
    * Binds. Throws GatewayError TRANSPORT-BIND.
    * @param what names the block in the error
-   * @param most connections at once
+   * @param most maximum concurrent connections
    */
   static open(server: Server | TlsServer, host: string, port: number, what: string, most: number): Promise<Listening> {
     return new Promise((resolve, reject) => {
@@ -95,7 +89,7 @@ export class Listening {
       server.once('error', onError);
       server.listen({ host, port, exclusive: true }, () => {
         server.off('error', onError);
-        // An error while accepting (no descriptors left) is not the end of the gateway: accepting goes on.
+        // An accept error (out of descriptors) is not fatal: keep accepting.
         server.on('error', () => {});
         const { port: bound } = server.address() as AddressInfo;
         resolve(new Listening(server, bound, most));
@@ -103,7 +97,7 @@ export class Listening {
     });
   }
 
-  /** Stops accepting; connections end with their running request, all of them after `deadlineMs`. */
+  /** Stops accepting; closes connections once running requests finish, or after `deadlineMs`. */
   close(deadlineMs: number): Promise<void> {
     return new Promise((resolve) => {
       const cut = setTimeout(() => this.server.closeAllConnections(), Math.max(0, deadlineMs));
@@ -116,7 +110,7 @@ export class Listening {
     });
   }
 
-  /** Connections without a running request have nothing to lose, those that never sent one included. */
+  /** Idle connections are safe to close, including those that never sent a request. */
   private cutIfDone(): void {
     if (this.closing && this.active === 0) this.server.closeAllConnections();
   }

@@ -1,12 +1,12 @@
-// Sessions of people at the console: a random token in a cookie that scripts cannot read, kept here only as its hash.
-// Called by access.ts (cookie -> who) and by session.ts's routes (login, logout). Bounded in number and time;
-// kept over a restart by keptlogins.ts where there is a store.
+// Console login sessions: a random token in an HttpOnly cookie, stored here only as a hash. Called by access.ts (cookie
+// -> user) and by session.ts's routes (login, logout). Bounded in number and lifetime; keptlogins.ts persists them if
+// there is a store.
 import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 import type { Role } from './console.ts';
 
 const MAX_SESSIONS = 256;
-/** Of one user: one more ends the one that was used longest ago, and nobody else's. */
+/** Per user; a further session evicts that user's least recently used one. */
 const MAX_OF_USER = 16;
 const IDLE_MS = 30 * 60_000;
 const LIFE_MS = 12 * 3600_000;
@@ -17,7 +17,7 @@ export const BY_TOKEN = 'jwt:';
 export interface LoginSession {
   readonly username: string;
   readonly role: Role;
-  /** What the page has to send as X-CSRF-Token with every change. */
+  /** The page must send this as X-CSRF-Token with every write. */
   readonly csrf: string;
   /** Hash of the credentials it was opened with: a changed password, or JWT key, issuer or audience, ends it. */
   readonly credentials: string;
@@ -28,9 +28,9 @@ interface Entry {
   usedMs: number;
 }
 
-/** What is kept over a restart; times are of the wall clock. */
+/** Persisted across restarts; times are wall-clock. */
 export interface KeptLogins {
-  /** What credentials are hashed with, base64. */
+  /** The key for hashing credentials, base64. */
   readonly pepper: string;
   readonly sessions: readonly (LoginSession & {
     /** Hash of the token. */
@@ -44,7 +44,7 @@ function keyOf(token: string): string {
   return createHash('sha256').update(token).digest('base64');
 }
 
-/** Compares two texts in a time that does not depend on where they differ. */
+/** Constant-time string comparison. */
 export function sameText(a: string, b: string): boolean {
   const hash = (text: string): Buffer => createHash('sha256').update(text).digest();
   return timingSafeEqual(hash(a), hash(b));
@@ -60,20 +60,20 @@ export class LoginSessions {
     this.clock = clock;
   }
 
-  /** Sessions as they are kept, those that have ended left out. */
+  /** The unexpired sessions, in persistent form. */
   dump(): KeptLogins['sessions'] {
     const [wallMs, monoMs] = [this.clock.now(), this.clock.mono()];
     const all: KeptLogins['sessions'][number][] = [];
     for (const [key, { session, endsMs, usedMs }] of this.entries) {
       if (monoMs > endsMs || monoMs - usedMs > IDLE_MS || session.credentials.startsWith(BY_TOKEN)) continue;
-      // To the minute, so that reading pages does not change the file each time.
+      // Rounded to the minute, so that page views do not rewrite the file each time.
       const usedAt = Math.floor((wallMs - (monoMs - usedMs)) / 60_000) * 60_000;
       all.push({ key, ...session, endsAt: Math.round((wallMs + endsMs - monoMs) / 1000) * 1000, usedAt });
     }
     return all;
   }
 
-  /** Takes up what was kept. A clock that was set back makes none last longer than a new one. */
+  /** Restores persisted sessions. Even if the clock was set back, none outlasts a new one. */
   restore(kept: KeptLogins['sessions']): void {
     const [wallMs, monoMs] = [this.clock.now(), this.clock.mono()];
     for (const { key, endsAt, usedAt, username, role, csrf, credentials } of kept.slice(0, MAX_SESSIONS)) {
@@ -86,8 +86,8 @@ export class LoginSessions {
   }
 
   /**
-   * Opens a session and gives the token for the cookie.
-   * @param lifeMs it ends after this at the latest
+   * Opens a session and returns the token for the cookie.
+   * @param lifeMs maximum lifetime
    */
   open(username: string, role: Role, credentials: string, lifeMs = LIFE_MS): { token: string; session: LoginSession } {
     const token = randomBytes(TOKEN_BYTES).toString('base64url');
@@ -98,7 +98,7 @@ export class LoginSessions {
     return { token, session };
   }
 
-  /** The session of a token while it lasts; using it keeps it alive. */
+  /** The token's session, if unexpired; resets its idle timer. */
   find(token: string): LoginSession | undefined {
     const key = keyOf(token);
     const entry = this.entries.get(key);
@@ -112,7 +112,7 @@ export class LoginSessions {
     return entry.session;
   }
 
-  /** The session of a token without using it: one that nobody has used for long is still given. */
+  /** Like find(), but neither checks nor resets the idle timer. */
   peek(token: string): LoginSession | undefined {
     const entry = this.entries.get(keyOf(token));
     return entry === undefined || this.clock.mono() > entry.endsMs ? undefined : entry.session;
@@ -122,7 +122,7 @@ export class LoginSessions {
     if (this.entries.delete(keyOf(token))) this.onClosed();
   }
 
-  /** Ends a session of the same user, or of whoever has the most of them, where there is no room for one more. */
+  /** At a limit, evicts a session of the same user, or of the user who has the most. */
   private makeRoom(username: string): void {
     const counts = new Map<string, number>();
     for (const { session } of this.entries.values())

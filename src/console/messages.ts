@@ -1,7 +1,6 @@
-// Server-sent messages: what is published on topics, live, for the console's message page. Called by routes.ts (GET
-// /api/v4/mqtt/messages). A reader costs little whatever the traffic: past a rate, or while it does not read, messages
-// are only counted and the number of those left out is told, never hidden. A stream ends by itself, so that rights are
-// looked at again.
+// Streams published messages to the console's message page as server-sent events. Called by routes.ts (GET
+// /api/v4/mqtt/messages). A reader is cheap regardless of traffic: above a rate limit, or while it is not reading,
+// messages are skipped and their count is reported. Streams expire, so that rights are rechecked.
 import type { ServerResponse } from 'node:http';
 import type { Clock, Timer } from '../base/clock.ts';
 import type { LocalClient } from '../broker/broker.ts';
@@ -15,14 +14,14 @@ import { payloadFields } from './text.ts';
 
 const MAX_STREAMS = 16;
 const MAX_FILTERS = 32;
-/** Messages a second that one stream shows: more is no reading matter, and each costs about 10 us. */
+/** Messages per second per stream: more would be unreadable, and each costs about 10 us. */
 const MAX_RATE = 200;
-/** Unsent bytes of a stream past which messages are only counted. */
+/** Above this many unsent bytes, messages are only counted. */
 const MAX_UNSENT_BYTES = 512 * 1024;
 /** Bytes of a payload that are shown. */
 const MAX_PAYLOAD = 16 * 1024;
 const TICK_MS = 1000;
-/** The page opens the stream anew after this, with the rights that its user has by then. */
+/** After this the page reopens the stream, with its user's current rights. */
 const LIFE_MS = 10 * 60_000;
 const HEARTBEAT_TICKS = 15;
 
@@ -93,7 +92,7 @@ class MessageStream {
   }
 }
 
-/** The filters of a query, or what is wrong with them. */
+/** The filters of a query, or an error response. */
 function readFilters(query: ReadonlyMap<string, string>): string[] | Answer {
   const topic = query.get('topic');
   const topics = query.get('topics');

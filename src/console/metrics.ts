@@ -5,11 +5,11 @@ import type { Family, Labels, Metrics } from '../base/metrics.ts';
 
 export const PROMETHEUS_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
 
-/** Families that do not carry the product's name get it; these are names of their own by convention. */
+/** Prepended to family names, except those with a conventional prefix (OWN). */
 const PREFIX = 'tidegate_';
 const OWN = ['tidegate_', 'process_', 'nodejs_'];
 
-/** The name a family is shown under. */
+/** The exported name of a family. */
 export function shownName(name: string): string {
   return OWN.some((prefix) => name.startsWith(prefix)) ? name : PREFIX + name;
 }
@@ -52,14 +52,14 @@ function appendFamily(lines: string[], family: Family): void {
   }
 }
 
-/** Everything the registry holds, one family after the other, as a page for Prometheus. */
+/** Renders the whole registry as a Prometheus page. */
 export function renderMetrics(metrics: Metrics): string {
   const lines: string[] = [];
   for (const family of metrics.all()) appendFamily(lines, family);
   return lines.length === 0 ? '' : `${lines.join('\n')}\n`;
 }
 
-/** The sum over all series of a family whichever way its name is written; 0 when there is none. */
+/** The sum of a family's series, named with or without prefix; 0 if there are none. */
 export function total(metrics: Metrics, name: string): number {
   let sum = 0;
   for (const family of metrics.all()) {

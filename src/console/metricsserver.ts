@@ -1,6 +1,5 @@
-// The small server of `metrics`: one page for Prometheus on a bind of its own, plain node:http. Built by
-// gateway/console.ts when the block is present. It serves /metrics and nothing else. With auth = basic it wants the
-// credentials of http_server.
+// The `metrics` server: one Prometheus page on its own address, using plain node:http. Built by gateway/console.ts when
+// the block is present. Serves only /metrics. With auth = basic it requires the credentials of http_server.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
@@ -26,7 +25,7 @@ export interface MetricsServerOptions {
   readonly matchesHash?: MatchesHash;
 }
 
-/** The metrics server's settings as access.ts reads them: it never is open unless `auth` says so. */
+/** Adapts the metrics settings for access.ts; only `auth` can make the server open. */
 function asHttp({ host, port, users }: MetricsSettings): HttpSettings {
   return { host, port, users, tls: null, maxBodyBytes: 0, maxRequests: 0, authType: 'basic', jwt: null };
 }
@@ -77,7 +76,7 @@ export class MetricsServer implements Service {
     if (incoming.method !== 'GET' && incoming.method !== 'HEAD') return fail('method', undefined, '', { allow: 'GET' });
     const { auth, users } = this.options.settings();
     if (auth === 'basic') {
-      // Without users there is nobody to let in.
+      // Without users, refuse everyone.
       if (users.length === 0) return fail('anonymous');
       const asking = { headers: incoming.headers, remote: incoming.socket.remoteAddress ?? '', secure: false };
       const caller = await this.access.admit(asking, 'viewer', false);
@@ -87,7 +86,7 @@ export class MetricsServer implements Service {
   }
 
   private finish(answer: Answer, incoming: IncomingMessage, outgoing: ServerResponse): void {
-    // Nobody has a reason to send a body here.
+    // No request here should have a body.
     if (!incoming.complete) outgoing.shouldKeepAlive = false;
     discardBody(incoming, this.options.clock);
     send(outgoing, answer, null);

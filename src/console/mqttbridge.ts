@@ -1,5 +1,5 @@
 // REST: bridges to remote brokers: /mqtt/bridges as for NNG bridges (bridgeapi.ts), and /bridges in NanoMQ's shapes.
-// Called by routes.ts. Documents have the keys of bridges.mqtt.<name>; the schema decides, not this file.
+// Called by routes.ts. Documents have the keys of bridges.mqtt.<name>; validation is left to the schema.
 import { type Answer, changed, data, fail, isObject, refuse } from './answer.ts';
 import { type BridgeKind, bridgeRoutes, wrongName } from './bridgeapi.ts';
 import { wantedBlock } from './bridgedocument.ts';
@@ -20,7 +20,7 @@ function plain(value: Json | undefined): Json {
   return value ?? null;
 }
 
-/** One bridge as NanoMQ shows it, its state beside. */
+/** One bridge in NanoMQ's shape, plus its state. */
 export function bridgeNode(view: BridgeView): JsonObject {
   const { config } = view;
   const connector = {
@@ -69,13 +69,13 @@ function blockIn(body: Json, name: string): { document: JsonObject; pointer: str
   return isObject(document) ? { document, pointer } : fail('value', `${name} must be an object`, pointer);
 }
 
-/** The outcome, pointers being those of the block. */
+/** The response, with problem pointers prefixed by the block's pointer. */
 function outcome(result: ChangeResult, pointer: string, status: number): Answer {
   if (result.ok || result.why !== 'invalid') return changed(result, 'bridge', status);
   return refuse(result.problems.map((p) => ({ pointer: pointer + p.pointer, message: p.message })));
 }
 
-/** PUT {"<name>": {...}}: the whole block anew. */
+/** PUT {"<name>": {...}}: replaces the whole block. */
 async function replace({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
   const name = param(call, 'name');
   const found = blockIn(call.body, name);
@@ -88,7 +88,7 @@ async function replace({ bridges }: ConsoleOptions, call: Call): Promise<Answer>
   return outcome(await bridges.change(view, block, keep), found.pointer, 200);
 }
 
-/** POST {"<name>": {...}}: a new one, in the shape of the change. */
+/** POST {"<name>": {...}}: creates a bridge; same body as PUT. */
 async function create({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
   const name = isObject(call.body) ? Object.keys(call.body)[0] : undefined;
   const found = blockIn(call.body, name ?? 'name');

@@ -1,5 +1,5 @@
-// REST: NNG bridges at run time (bridgeapi.ts), told apart by their type, and trying a rule. Called by routes.ts.
-// Documents have the keys of bridges.nng.<type>.<name>, plus `type` and `name`; the schema decides, not this file.
+// REST: NNG bridges at run time (bridgeapi.ts), by type, and rule dry runs. Called by routes.ts. Documents have the
+// keys of bridges.nng.<type>.<name>, plus `type` and `name`; validation is left to the schema.
 
 import { strictBase64 } from '../base/base64.ts';
 import type { Properties } from '../mqtt/property.ts';
@@ -24,7 +24,7 @@ function reference(direction: NngDirection, name: string): BridgeRef {
   return { kind: 'nng', direction, name };
 }
 
-/** The bridge a path names; `type` tells where several share a name. */
+/** The bridge named by the path; `type` disambiguates a shared name. */
 function find({ bridges }: ConsoleOptions, call: Call): BridgeView | Answer {
   const name = param(call, 'name');
   const type = call.query.get('type');
@@ -55,7 +55,7 @@ function readTrial(document: Json): Trial | Answer {
   if (type === undefined) return fail('value', TYPES, '/type');
   if (!isObject(rule)) return fail('missing', 'rule, an object', '/rule');
   const none = new Uint8Array(0);
-  // A pair has rules of both kinds: the input tells which is meant.
+  // A pair has both kinds of rule; the input determines which is meant.
   if (type === 'sub' || type === 'pull' || (type === 'pair' && topic === undefined)) {
     const frame = inputBytes(document, 'frame');
     if ('status' in frame) return frame;
@@ -74,7 +74,7 @@ function readTrial(document: Json): Trial | Answer {
   return { direction: 'pub', rule, frame: none, topic, payload, qos, retain, properties };
 }
 
-/** What one rule would do with one input; nothing is sent. */
+/** Dry run of one rule on one input; nothing is sent. */
 function test({ bridges }: ConsoleOptions, call: Call): Answer {
   const trial = readTrial(call.body);
   if ('status' in trial) return trial;

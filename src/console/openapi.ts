@@ -1,5 +1,5 @@
-// The description of the API (OpenAPI 3.1), made from the list of routes, so that both always agree; shapes of bodies
-// from routeshapes.ts. Called by routes.ts.
+// The OpenAPI 3.1 description, generated from the route list so that the two always agree. Body shapes come from
+// routeshapes.ts. Called by routes.ts.
 import { CODES } from './answer.ts';
 import type { Json, JsonObject } from './console.ts';
 import type { ApiRoute } from './route.ts';
@@ -7,7 +7,7 @@ import { ROUTE_SHAPES, type RouteShape } from './routeshapes.ts';
 import { object, ref } from './shape.ts';
 import { SHAPES } from './shapes.ts';
 
-/** Names of the failures that a call may end in, by status, told by what it takes and who may call. */
+/** A route's possible error statuses, derived from its inputs and role. */
 function failuresOf(route: ApiRoute): readonly number[] {
   const found = [500];
   if (route.role !== 'public') found.push(401, 403, 429);
@@ -35,7 +35,7 @@ function failure(description: string): JsonObject {
   return { description, content: { 'application/json': { schema: ref('Error') } } };
 }
 
-/** What stands in an answer that is good. */
+/** The schema of a successful response. */
 function successSchema({ data, whole, paged }: RouteShape): JsonObject {
   if (whole !== undefined) return whole;
   const code: JsonObject = { type: 'integer' };
@@ -47,7 +47,7 @@ function successSchema({ data, whole, paged }: RouteShape): JsonObject {
   });
 }
 
-/** Where nothing is kept, there is nothing to tell. */
+/** `data` may be absent, as when a change is not kept. */
 function isOptional(data: JsonObject): boolean {
   return data.$ref === ref('Kept').$ref || data.additionalProperties === true;
 }

@@ -1,9 +1,9 @@
-// Answers that stay open (event streams): ended when their reader would not be let in any more. Used by app.ts. A user
-// who is removed, or has another password or role, sees nothing after a few seconds, whatever he had open before.
+// Ends long-lived responses (event streams) whose reader is no longer authorized. Used by app.ts. A user's streams stop
+// within seconds of removal or a change of password or role.
 import type { ServerResponse } from 'node:http';
 import type { Clock, Timer } from '../base/clock.ts';
 
-/** How long somebody who lost his right may go on reading. */
+/** Recheck interval: how long a revoked user can keep reading. */
 const LOOK_MS = 2000;
 
 export class OpenStreams {
@@ -15,7 +15,7 @@ export class OpenStreams {
     this.clock = clock;
   }
 
-  /** @param mayRead asked again and again while the response is open */
+  /** @param mayRead polled while the response is open */
   watch(response: ServerResponse, mayRead: () => boolean): void {
     if (response.destroyed) return;
     this.streams.set(response, mayRead);

@@ -1,16 +1,16 @@
-// Long lists in pages: what `page` and `limit` ask for, and a walk over any number of things that never holds the event
-// loop for long. Called by the route files. Nothing is collected beyond one page.
+// Pagination: parses `page` and `limit`, and scans long lists without blocking the event loop. Called by the route
+// files. Unsorted lists are collected only for the requested page.
 import type { Answer } from './answer.ts';
 import { fail } from './answer.ts';
 import type { JsonObject } from './console.ts';
 import type { QueryParameter } from './route.ts';
 
-/** Rows of a page when the caller does not say, and at most. 1,000 rows of clients are about 600 KB. */
+/** Default and maximum rows per page. 1,000 client rows are about 600 KB. */
 const DEFAULT_LIMIT = 1000;
 const MAX_LIMIT = 10_000;
-/** Pages past this are not looked up: 10,000 rows of 100,000 pages are more than any gateway holds. */
+/** Highest page number: 100,000 pages of 10,000 rows exceed any gateway. */
 const MAX_PAGE = 100_000;
-/** Things looked at before other work gets its turn: about 1 ms. */
+/** Items scanned before yielding to the event loop: about 1 ms. */
 const STRIDE = 2000;
 
 export const PAGE_QUERY: readonly QueryParameter[] = [
@@ -30,7 +30,7 @@ function whole(text: string | undefined, fallback: number, max: number): number 
   return value >= 1 && value <= max ? value : null;
 }
 
-/** Reads `page` and `limit`; an answer when they are wrong. */
+/** Parses `page` and `limit`; returns an error response if they are invalid. */
 export function readPage(query: ReadonlyMap<string, string>): PageRequest | Answer {
   const page = whole(query.get('page'), 1, MAX_PAGE);
   if (page === null) return fail('query', `page must be a number from 1 to ${MAX_PAGE}`);
@@ -39,7 +39,7 @@ export function readPage(query: ReadonlyMap<string, string>): PageRequest | Answ
   return { page, limit };
 }
 
-/** Calls `visit` for each thing until it returns false; lets other work in between. O(n). */
+/** Calls `visit` for each item until it returns false, yielding periodically. O(n). */
 export async function walk<T>(things: Iterable<T>, visit: (thing: T) => boolean): Promise<void> {
   let seen = 0;
   for (const thing of things) {
@@ -53,10 +53,7 @@ export interface PageOf<Row> {
   readonly meta: JsonObject;
 }
 
-/**
- * The asked page of the things that pass `keep`, each turned into a row only if it is on that page. O(n), memory of one
- * page.
- */
+/** The requested page of the items that pass `keep`; only those on it become rows. O(n), memory for one page. */
 export async function collect<T, Row>(
   things: Iterable<T>,
   keep: (thing: T) => boolean,
@@ -76,7 +73,7 @@ export async function collect<T, Row>(
   return { rows, meta: { page, limit, count: found, hasnext: found > first + rows.length } };
 }
 
-/** The same in an order of its own. O(n log n), memory of all things that pass `keep`. */
+/** Like collect(), but sorted. O(n log n), memory for all items that pass `keep`. */
 export async function collectSorted<T, Row>(
   things: Iterable<T>,
   keep: (thing: T) => boolean,

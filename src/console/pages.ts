@@ -1,6 +1,6 @@
-// The built pages of the console (dist/web) and of its documentation (dist/docs) as a PageSource; the build lists them
-// in pages.json. Called by gateway/console.ts when http_server is configured. Files are read when they are asked for,
-// those of the console stay in memory. Only files that are listed are known; no path is made from a request.
+// The built console (dist/web) and documentation (dist/docs) as a PageSource. The build lists the files in pages.json.
+// Called by gateway/console.ts when http_server is configured. Files are read on demand; the console's are cached in
+// memory. Only listed files are served; no path is derived from a request.
 import { readFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
 import type { PageFile, PageSource } from './console.ts';
@@ -13,11 +13,11 @@ interface Listed {
   readonly contentType: string;
   readonly etag: string;
   readonly immutable: boolean;
-  /** File with the same packed, null where that is not smaller. */
+  /** The gzipped file; null if it would not be smaller. */
   readonly gzip: string | null;
 }
 
-/** Beside the bundle of the command; for a gateway run from its sources, in the folder that the build writes to. */
+/** Next to the bundle or, when running from source, in the build output folder. */
 const PLACES = ['./', '../../dist/'];
 
 interface Found {
@@ -44,7 +44,7 @@ async function readPage(base: URL, listed: Listed): Promise<PageFile> {
   return { body, contentType, etag, immutable, ...(gzip === null ? {} : { gzip: await read(gzip) }) };
 }
 
-/** All pages, or null when those of the console are not built. Pages reject when a listed file cannot be read. */
+/** All pages, or null if the console is not built. page() rejects if a listed file cannot be read. */
 export async function loadPages(): Promise<PageSource | null> {
   const [web, docs] = await Promise.all([readList('web/'), readList('docs/')]);
   if (web === null) return null;

@@ -1,15 +1,15 @@
-// Compares the passwords people send with those that are configured, plain or hashed. Called by access.ts. Hashing is
-// slow on purpose, so what strangers can make it cost is bounded: two at a time, a short queue, and a right password
-// that was checked is remembered (as a keyed digest, in memory only) until the user changes.
+// Verifies submitted passwords against the configured ones, plain or hashed. Called by access.ts. Hashing is
+// deliberately slow, so the cost an attacker can cause is bounded: two at a time, a short queue, and verified passwords
+// are cached (as a keyed digest, in memory only) until the user changes.
 import { createHmac, randomBytes } from 'node:crypto';
 import type { MatchesHash, WebUser } from './console.ts';
 import { sameText } from './login.ts';
 
 /** argon2id takes 46 MB each. */
 const AT_ONCE = 2;
-/** Longest queue: at 5 ms (pbkdf2) to 100 ms (argon2id) each a second or two. */
+/** Maximum queue length: a second or two at 5 ms (pbkdf2) to 100 ms (argon2id) each. */
 const MOST_WAITING = 32;
-/** Right passwords that are remembered. */
+/** Size of the cache of verified passwords. */
 const MOST_KNOWN = 256;
 
 /** busy: too many passwords are being compared. */
@@ -26,7 +26,7 @@ export class Passwords {
     this.matchesHash = matchesHash;
   }
 
-  /** The user of these credentials. `stop` is asked after waiting: whether it is too late to look. */
+  /** The user with these credentials. `stop` is called after queueing; true skips the check. */
   async find(
     users: readonly WebUser[],
     username: string,
@@ -35,7 +35,7 @@ export class Passwords {
   ): Promise<PasswordResult> {
     let plain: WebUser | null = null;
     let hashed: WebUser | null = null;
-    // Every user is compared, so that the time does not tell which names exist.
+    // Compare every user, so that timing does not reveal which names exist.
     for (const user of users) {
       const sameName = sameText(user.username, username);
       if (user.hashed === true) {
@@ -86,7 +86,7 @@ export class Passwords {
     return true;
   }
 
-  /** Whoever waits longest takes the place over. */
+  /** Hands the slot to the oldest waiter. */
   private leave(): void {
     const next = this.waiting.shift();
     if (next === undefined) this.running--;

@@ -1,4 +1,4 @@
-// REST: figures over time, and what happened. Called by routes.ts.
+// REST: metric history and past events. Called by routes.ts.
 import { type Answer, data, fail } from './answer.ts';
 import type { ConsoleOptions, JsonObject, PastControl } from './console.ts';
 import { download } from './download.ts';
@@ -8,7 +8,7 @@ import { rangeQuery, readRange, readWhole, type TimeRange } from './timerange.ts
 const EVENT_KINDS = ['gateway', 'configuration', 'bridge', 'alarm', 'login', 'clients'];
 const MOST_FIGURES = 40;
 const FIGURE_NAME = /^[a-z0-9_]{1,40}$/;
-/** What is shown unless asked for. */
+/** The default figures. */
 const FIGURES = [
   'received',
   'sent',
@@ -34,7 +34,7 @@ const EVENT_COLUMNS = ['time', 'at', 'kind', 'level', 'text', 'fields'];
 type EventQuery = Parameters<PastControl['events']>[0];
 type EventOf = Awaited<ReturnType<PastControl['events']>>['rows'][number];
 
-/** Runs `work`; what the file of the past has against it is an answer for people. */
+/** Runs `work`, turning an archive error into an error response. */
 export async function asked(work: () => Promise<Answer>): Promise<Answer> {
   try {
     return await work();

@@ -1,5 +1,5 @@
-// What is kept of the past as REST and console ask for it: figures, events, recorded messages and their replay. Types
-// alone, for console.ts; gateway/archive.ts does the work.
+// History as REST and console query it: figures, events, recorded messages, replay. Types only, for console.ts;
+// gateway/archive.ts implements them.
 import type {
   EventQuery,
   EventRow,
@@ -12,9 +12,9 @@ import type {
   TopicRow,
 } from '../archive/archive.ts';
 
-/** What is kept of the past. Promises reject with a text for people where its file does not answer. */
+/** The stored history. Promises reject with a readable message if the archive is unavailable. */
 export interface PastControl {
-  /** Means over steps of at least `stepMs`, of figures by name; times are wall-clock milliseconds. */
+  /** Means of the named figures over steps of at least `stepMs`; times are wall-clock milliseconds. */
   figures(
     names: readonly string[],
     from: number,
@@ -35,11 +35,11 @@ export interface RecordingControl {
     readonly topics: readonly string[];
     readonly keepMs: number;
     readonly maxSize: number;
-    /** Messages that should have been recorded and were not, since the start. */
+    /** Messages that failed to be recorded since startup. */
     readonly missed: number;
     /** Why nothing can be written now. */
     readonly problem: string | null;
-    /** null where the file does not answer. */
+    /** null if the archive is unavailable. */
     readonly sizes: {
       readonly bytes: number;
       readonly messages: number;
@@ -60,6 +60,6 @@ export interface RecordingControl {
   replays(): readonly ReplayView[];
   /** null: too many are running. */
   replay(request: ReplayRequest, username: string): ReplayView | null;
-  /** Whether there was one. */
+  /** Returns whether the replay existed. */
   stopReplay(id: number): boolean;
 }

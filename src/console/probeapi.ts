@@ -1,5 +1,5 @@
-// REST: tests whether a bridge reaches its other side, before or after it is added. Called by routes.ts. For admins:
-// the gateway connects to what the document names, as it would if they added the bridge. Changes nothing.
+// REST: tests a bridge's connection, before or after it is added. Called by routes.ts. Admins only: the gateway
+// connects to the address in the document, as it would for a real bridge. Changes nothing.
 import { isTopicName } from '../mqtt/topic.ts';
 import { type Answer, data, fail, isObject, refuse } from './answer.ts';
 import { wrongName } from './bridgeapi.ts';
@@ -9,7 +9,7 @@ import { type ApiRoute, type Call, write } from './route.ts';
 
 const TYPES: readonly (NngDirection | 'mqtt')[] = ['mqtt', 'pub', 'sub', 'push', 'pull', 'pair', 'req', 'rep'];
 
-/** Which bridge the body is about, or what is wrong with it. */
+/** The bridge the body refers to, or an error response. */
 function refOf({ type, name = 'test' }: JsonObject): BridgeRef | Answer {
   const known = TYPES.find((one) => one === type);
   if (known === undefined) return fail('value', `type must be one of ${TYPES.join(', ')}`, '/type');
@@ -20,7 +20,7 @@ function refOf({ type, name = 'test' }: JsonObject): BridgeRef | Answer {
     : { kind: 'nng', direction: known, name: String(name) };
 }
 
-/** Names as in the other answers. */
+/** Field names as in the other responses. */
 function stepRow({ certificate, ...step }: ProbeStep): Json {
   if (certificate === undefined) return { ...step };
   const { validFrom, validTo, names, ...rest } = certificate;

@@ -1,7 +1,6 @@
-// Metrics of the process itself: memory, processor time, event-loop lag, file descriptors, uptime. Declared once by
-// gateway/console.ts. Values are read when somebody scrapes; the only thing that runs between is Node's own event-loop
-// histogram. Names follow Prometheus' client conventions. Nothing is ever negative: monotonic clocks, values clamped at
-// 0.
+// Process metrics: memory, CPU time, event-loop lag, file descriptors, uptime. Declared once by gateway/console.ts.
+// Values are read at scrape time; only Node's event-loop histogram runs in between. Names follow Prometheus client
+// conventions. Never negative: clocks are monotonic and values are clamped at 0.
 import { readdirSync, readFileSync } from 'node:fs';
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { getHeapStatistics } from 'node:v8';
@@ -11,11 +10,11 @@ import type { Service } from '../base/service.ts';
 
 /** Sampling of the event loop: 20 ms costs under 0.1 % of a core. */
 const LAG_RESOLUTION_MS = 20;
-/** Old delays are forgotten this often. */
+/** Reset interval of the lag histogram. */
 const LAG_WINDOW_MS = 60_000;
-/** Counting descriptors reads a directory; scrapes closer together share one count. */
+/** Counting descriptors reads a directory, so the count is cached for this long. */
 const FD_CACHE_MS = 1000;
-/** The shortest time a processor share is computed over. */
+/** Minimum window for computing CPU usage. */
 const CPU_WINDOW_MS = 500;
 
 function gauge(name: string, text: string, unit: MetricSpec['unit']): MetricSpec {
@@ -95,7 +94,7 @@ export class ProcessMetrics implements Service {
     return Math.max(0, this.clock.mono() - this.startedMono);
   }
 
-  /** Share of one processor used since the last look, in percent; two looks close together give the same. */
+  /** Percent of one CPU used since the last call; calls in quick succession return the same value. */
   cpuPercent(): number {
     const nowMs = this.clock.mono();
     const passedMs = nowMs - this.cpuAt;
@@ -114,7 +113,7 @@ export class ProcessMetrics implements Service {
     return this.highestShare;
   }
 
-  /** p-th percentile of the event loop's delay in seconds, the sampling interval itself taken off. */
+  /** A percentile of the event-loop delay in seconds, minus the sampling interval. */
   lagSeconds(percent: number): number {
     const ns = this.lag.count === 0 ? 0 : this.lag.percentile(percent);
     return Math.max(0, ns / 1e9 - LAG_RESOLUTION_MS / 1000);
@@ -125,7 +124,7 @@ export class ProcessMetrics implements Service {
     if (nowMs - this.fdsAt >= FD_CACHE_MS) {
       this.fdsAt = nowMs;
       try {
-        // The directory being read is one of them.
+        // Exclude the descriptor of the directory being read.
         this.fds = Math.max(0, readdirSync('/proc/self/fd').length - 1);
       } catch {
         this.fds = 0;
@@ -135,7 +134,7 @@ export class ProcessMetrics implements Service {
   }
 }
 
-/** The soft limit, which may be raised while the process runs; 0 where it cannot be told. */
+/** The soft limit, which may be raised at run time; 0 if unknown. */
 function maxDescriptors(): number {
   try {
     const found = /^Max open files +(\d+|unlimited)/m.exec(readFileSync('/proc/self/limits', 'latin1'));
@@ -147,8 +146,8 @@ function maxDescriptors(): number {
 }
 
 /**
- * Resident memory in bytes; 0 where it cannot be told. Reading it takes a file descriptor: a gateway that has run out
- * of them must go on, and this is asked for by a timer.
+ * Resident memory in bytes; 0 if unknown. Reading it needs a file descriptor, and a timer calls this, so it must not
+ * throw when descriptors run out.
  */
 export function residentBytes(): number {
   try {

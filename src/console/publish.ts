@@ -1,6 +1,6 @@
-// REST: POST /mqtt/publish and /mqtt/publish_batch, NanoMQ's fields. Called by routes.ts. A publish goes through the
-// broker as an internal client; at QoS 1 and 2 the answer waits until the message is accepted for good. Source: NanoMQ
-// 0.25 REST API, "Publish message"; MQTT 5.0 sections 3.3.2.1 (Topic Name) and 3.3.2.3 (properties).
+// REST: POST /mqtt/publish and /mqtt/publish_batch, with NanoMQ's fields. Called by routes.ts. Publishes through the
+// broker as an internal client; at QoS 1 and 2 the response waits for final acceptance. Source: NanoMQ 0.25 REST API,
+// "Publish message"; MQTT 5.0 sections 3.3.2.1 (Topic Name) and 3.3.2.3 (properties).
 
 import { setImmediate as nextRound } from 'node:timers/promises';
 import { strictBase64 } from '../base/base64.ts';
@@ -16,14 +16,14 @@ import { type ApiRoute, type Call, write } from './route.ts';
 
 /** The client id that subscribers' ACL and logs see when the call names none. */
 const CLIENT_ID = 'tidegate-http';
-/** Topics of one call, and calls of one batch. */
+/** Maximum topics per call, and calls per batch. */
 const MAX_TOPICS = 1000;
 const MAX_BATCH = 1000;
 /** A batch lets others use the event loop after this long. */
 const SLICE_MS = 4;
 /** Bytes of a Topic Name [MQTT-4.7.3-3]. */
 const MAX_TOPIC_BYTES = 65535;
-/** How long an answer waits for a slow bridge or disk before it says that it does not know. */
+/** How long to wait for a slow bridge or disk before reporting the outcome as unknown. */
 const ACCEPT_MS = 10_000;
 
 interface PublishRequest {
@@ -130,7 +130,7 @@ function readProperties(value: Json | undefined): Read<Properties | null> {
         break;
       }
       case 'subscription_identifier':
-        // NanoMQ lists it; a publisher cannot send one [MQTT-3.3.4-6], receivers get that of their own subscription.
+        // NanoMQ lists it, but a publisher cannot send one [MQTT-3.3.4-6]; receivers get their subscription's.
         break;
       default:
         return bad(`unknown property ${key}`, at);

@@ -1,4 +1,4 @@
-// REST: quotas: their limits, how often each was exceeded, and what their scopes use. Called by routes.ts.
+// REST: quotas with their limits, violation counts and usage per scope. Called by routes.ts.
 import { snakeKeys } from '../base/snakekeys.ts';
 import { data } from './answer.ts';
 import type { ConsoleOptions, JsonObject } from './console.ts';

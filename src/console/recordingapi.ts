@@ -1,4 +1,4 @@
-// REST: recorded messages: found, thinned out, exported, published again. Called by routes.ts.
+// REST: querying, downsampling, exporting and replaying recorded messages. Called by routes.ts.
 
 import type { ReplayRequest, ReplayView } from '../archive/archive.ts';
 import { isShared, isTopicFilter, isTopicName } from '../mqtt/topic.ts';
@@ -16,7 +16,7 @@ const DEFAULT_POINTS = 300;
 const MOST_POINTS = 2000;
 const MOST_TOPICS = 1000;
 const EXPORT_ROWS = 1000;
-/** Bytes of a payload in a list; a file has all of it. */
+/** Payload bytes shown in a list; exports contain the full payload. */
 const SHOWN_BYTES = 16 * 1024;
 const LONGEST_FIELD = 256;
 const LONGEST_PREFIX = 256;
@@ -54,7 +54,7 @@ function readFilter(query: ReadonlyMap<string, string>): string | Answer {
   return isTopicFilter(filter) && !isShared(filter) ? filter : fail('query', `${filter} is not a topic filter`);
 }
 
-/** Filter and time of a call. */
+/** The call's topic filter and time range. */
 function readAsked(call: Call, nowMs: number): { readonly filter: string; readonly range: TimeRange } | Answer {
   const filter = readFilter(call.query);
   if (typeof filter !== 'string') return filter;
@@ -142,7 +142,7 @@ function replayRow({ filter, position, error, ...view }: ReplayView): JsonObject
 
 const REPLAY_KEYS = new Set(['topic', 'from', 'to', 'prefix', 'speed', 'retain']);
 
-/** The body of a replay, or what is wrong with it. */
+/** Parses a replay request, or returns an error response. */
 function readReplay(body: Json, nowMs: number): ReplayRequest | Answer {
   if (typeof body !== 'object' || body === null || Array.isArray(body))
     return fail('value', 'a JSON object is expected');
@@ -164,7 +164,7 @@ function readReplay(body: Json, nowMs: number): ReplayRequest | Answer {
   if (typeof speed !== 'number' || !(speed >= 0 && speed <= FASTEST))
     return fail('value', `speed must be a number from 0 (no waiting) to ${FASTEST}`);
   if (typeof retain !== 'boolean') return fail('value', 'retain must be true or false');
-  // What is recorded from here on is not played: with an empty prefix it is what the replay itself publishes.
+  // Stop at the present: with an empty prefix, the replay would otherwise replay its own output.
   return { filter: topic, from: first, to: Math.min(last, nowMs), prefix, speed, retain };
 }
 

@@ -1,5 +1,5 @@
-// REST: retained messages: list, read, clear. Called by routes.ts. Clearing is what MQTT does: an empty retained
-// publish. Source: MQTT 5.0 section 3.3.1.3 [MQTT-3.3.1-6].
+// REST: retained messages: list, read, clear. Called by routes.ts. Clearing publishes an empty retained message, as in
+// MQTT. Source: MQTT 5.0 section 3.3.1.3 [MQTT-3.3.1-6].
 import type { Message } from '../mqtt/message.ts';
 import { type Answer, data, done, fail } from './answer.ts';
 import type { ConsoleOptions, Json } from './console.ts';
@@ -7,7 +7,7 @@ import { collect, PAGE_QUERY, readPage } from './page.ts';
 import { type ApiRoute, type Call, get, param, write } from './route.ts';
 import { payloadFields } from './text.ts';
 
-/** Bytes of a payload that a list shows; one message shows all up to the second figure. */
+/** Largest payload shown in a list, and for a single message, in bytes. */
 const SHOWN_IN_LIST = 256;
 const SHOWN_ALONE = 1024 * 1024;
 
@@ -24,7 +24,7 @@ function messageRow({ clock }: ConsoleOptions, message: Message, shown: number):
   };
 }
 
-/** `#` does not match topics that begin with $ [MQTT-4.7.2-1]; they are asked for by their own filter. */
+/** `#` does not match topics that begin with $ [MQTT-4.7.2-1]; they need an explicit filter. */
 async function list(options: ConsoleOptions, call: Call): Promise<Answer> {
   const page = readPage(call.query);
   if ('status' in page) return page;

@@ -1,26 +1,24 @@
-// Places for requests that are being worked on: health checks and metrics have their own, and callers who have not
-// logged in a share. Used by app.ts, which answers 503 to whoever finds none. Counts only; waits for nobody.
+// Concurrency slots for HTTP requests. Health checks and metrics have their own, and unauthenticated callers get only a
+// share. Used by app.ts, which responds with 503 if no slot is free. Only counts; never queues.
 
-/** Paths that monitoring asks for: whatever else is going on, they are answered. */
+/** Monitoring paths, served regardless of other load. */
 const PROBES: ReadonlySet<string> = new Set(['/healthz', '/readyz', '/metrics']);
 const PROBE_PLACES = 16;
-/** The part of all places that bodies of unknown callers may take; half of it for one address. */
+/** Share of the slots available to unauthenticated bodies; one address may use half of it. */
 const UNKNOWN_SHARE = 1 / 4;
 const UNKNOWN_PLACES = 8;
 
-/** Gives the place back; to be called once. */
+/** Releases the slot; call once. */
 export type Leave = () => void;
 
 export class Rooms {
-  /** Requests under way, probes left out. */
+  /** Requests in progress, excluding probes. */
   running = 0;
   private probes = 0;
   private unknown = 0;
   private readonly byAddress = new Map<string, number>();
 
-  /**
-   * A place for a request of this path; null when there is none. @param most places for all but probes, 0 = no limit
-   */
+  /** Acquires a slot for this path; null if none is free. @param most slots for non-probes, 0 = no limit */
   enter(path: string, most: number): Leave | null {
     if (PROBES.has(path)) {
       if (this.probes >= PROBE_PLACES) return null;
@@ -36,10 +34,7 @@ export class Rooms {
     };
   }
 
-  /**
-   * A place for the body of a caller who is not known yet; null when all such places, or those of this address, are
-   * taken.
-   */
+  /** Acquires a slot for an unauthenticated body; null if all such slots, or this address's share, are taken. */
   enterUnknown(address: string, most: number): Leave | null {
     const places = most > 0 ? Math.max(2, Math.floor(most * UNKNOWN_SHARE)) : UNKNOWN_PLACES;
     const mine = this.byAddress.get(address) ?? 0;

@@ -1,22 +1,21 @@
-// A route: method, path, who may call it, what it takes, what it does. The one list of them (routes.ts) feeds the
-// server (app.ts), the description (openapi.ts) and its tests. Handlers are plain functions of a Call and know nothing
-// of HTTP.
+// A route: method, path, required role, inputs and handler. The single route list (routes.ts) feeds the server
+// (app.ts), the description (openapi.ts) and its tests. Handlers are plain functions of a Call and independent of HTTP.
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Answer } from './answer.ts';
 import type { Json, Role } from './console.ts';
 
-/** Who calls. `open`: no credentials are configured and the server is bound to loopback. */
+/** The caller. `open`: no credentials are configured and the server is bound to loopback. */
 export interface Caller {
   readonly username: string;
   readonly role: Role;
   readonly via: 'open' | 'basic' | 'jwt' | 'session' | 'socket';
-  /** Of a token: how long it still holds, in milliseconds. */
+  /** Remaining lifetime of the caller's token, in milliseconds. */
   readonly lifeMs?: number;
   /** For a token: see TokenOwner. */
   readonly trust?: string;
 }
 
-/** What is known of a request before anything of its body is read. */
+/** Request data available before the body is read. */
 export interface RequestHead {
   readonly headers: IncomingHttpHeaders;
   /** Address without port. */
@@ -46,15 +45,15 @@ export interface QueryParameter {
 
 export interface ApiRoute {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
-  /** As OpenAPI writes it: /api/v4/clients/{id}. */
+  /** In OpenAPI notation: /api/v4/clients/{id}. */
   readonly path: string;
-  /** The least role that may call it; public: no credentials are asked for. */
+  /** The minimum role; public = no credentials required. */
   readonly role: Role | 'public';
   readonly text: string;
   readonly query: readonly QueryParameter[];
   /** none: a body is not read; optional: an empty one is null; json: it must be JSON. */
   readonly body: 'none' | 'optional' | 'json';
-  /** Not in the audit log although it is no GET: it changes nothing, or it has an entry of its own. */
+  /** Keeps a non-GET route out of the audit log: it changes nothing, or writes its own entry. */
   readonly quiet?: boolean;
   handle(call: Call): Answer | Promise<Answer>;
 }
@@ -83,7 +82,7 @@ export function write(
   return { method, path, role, text, query, body, handle };
 }
 
-/** A path parameter; the router has it or the route does not match. */
+/** A path parameter; always present if the route matched. */
 export function param(call: Call, name: string): string {
   return call.params.get(name) ?? '';
 }

@@ -1,5 +1,4 @@
-// The one list of everything the HTTP server answers to. Built by http.ts; served by app.ts, described by openapi.ts,
-// tested as a whole.
+// The single list of all HTTP routes. Built by http.ts; served by app.ts, described by openapi.ts, tested as a whole.
 import type { WebAccess } from './access.ts';
 import { accountRoutes } from './accounts.ts';
 import { adminRoutes } from './admin.ts';
@@ -33,7 +32,7 @@ import { sparkplugRoutes } from './sparkplugapi.ts';
 import { topicRoutes } from './topics.ts';
 import { userRoutes } from './users.ts';
 
-/** What the routes work on, each made once by http.ts. */
+/** The routes' dependencies, each created once by http.ts. */
 export interface RouteParts {
   readonly options: ConsoleOptions;
   readonly access: WebAccess;
@@ -42,7 +41,7 @@ export interface RouteParts {
   readonly process: ProcessMetrics;
 }
 
-/** Bridges and rules without shapes: what tests without a configuration see. */
+/** No bridge or rule schemas: for tests without a configuration. */
 const NO_DOCUMENTS = {};
 
 export function allRoutes({ options, access, audit, feed, process }: RouteParts): readonly ApiRoute[] {

@@ -1,27 +1,27 @@
-// What each call of the REST API takes and answers: shapes by method and path, for openapi.ts. A call without a row is
-// described without shapes. A test asks a gateway and compares; to add a call, add its row.
+// Request and response shapes of the REST API by method and path, for openapi.ts. A call without a row is described
+// without shapes. A test compares them with a live gateway; to add a call, add its row.
 import type { JsonObject } from './console.ts';
 import { ANY, ANY_OBJECT, FLAG, INT, list, mapOf, NUMBER, nullable, object, ref, TEXT, words } from './shape.ts';
 import { SPARKPLUG_SHAPES } from './sparkplugapi.ts';
 
 export interface RouteShape {
-  /** The `data` of the answer; absent: {"code":0} alone. */
+  /** The response's `data`; absent = just {"code":0}. */
   readonly data?: JsonObject;
-  /** The whole answer, where it is no {"code","data"}. */
+  /** The whole response, if it is not of the form {"code","data"}. */
   readonly whole?: JsonObject;
-  /** The list comes in pages: `meta` stands beside it. */
+  /** The list is paginated and accompanied by `meta`. */
   readonly paged?: boolean;
-  /** Of the request. */
+  /** The request body. */
   readonly body?: JsonObject;
-  /** Of success; 200 unless it says so. */
+  /** The success status; 200 by default. */
   readonly status?: 200 | 201;
-  /** What it names need not be there: then the status is 201. */
+  /** Creates the resource if it is missing, with status 201. */
   readonly creates?: true;
 }
 
 const KEPT: RouteShape = { data: ref('Kept') };
 
-/** Calls that bridges of one kind have. @param document names the schema of one, @param row what is listed */
+/** The calls for one kind of bridge. @param document the schema of its document */
 function bridgeShapes(path: string, document: JsonObject): [string, RouteShape][] {
   const row: JsonObject = { allOf: [ref('BridgeStatus')] };
   const one = `${path}/{name}`;

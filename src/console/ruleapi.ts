@@ -1,5 +1,5 @@
-// REST: rules at run time: list, put, remove, and trying one on a sample or on live messages. Called by routes.ts.
-// A document has the keys of rules.<name>; the schema and the engine decide what is right, not this file.
+// REST: rules at run time: list, put, remove, and test on a sample or on live messages. Called by routes.ts. A document
+// has the keys of rules.<name>; validation is left to the schema and the engine.
 
 import { strictBase64 } from '../base/base64.ts';
 import { type Answer, changed, data, fail, isObject } from './answer.ts';
@@ -22,7 +22,7 @@ function shown({ name, enabled, from, to, matched, passed, dropped, lastError, c
   return { matched, passed, dropped: { ...dropped }, last_error: error, ...document, name, enable: enabled };
 }
 
-/** A document without what only tells how the rule is doing: a shown rule can be sent back. */
+/** Drops the status fields, so that GET output can be sent back. */
 function wanted(document: JsonObject): JsonObject {
   const { name: _n, matched: _m, passed: _p, dropped: _d, last_error: _l, ...block } = document;
   return Object.fromEntries(Object.entries(block).filter(([, value]) => value !== null));
@@ -71,7 +71,7 @@ function triedFields(result: Tried): JsonObject {
   return { outcome, topic, qos, retain, ...payloadFields(payload, 'payload') };
 }
 
-/** What a rule would do with a message, or with the next ones that come; nothing is published. */
+/** Dry run of a rule on a sample or on the next live messages; nothing is published. */
 async function test(rules: RuleControl, call: Call): Promise<Answer> {
   if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const { rule, live } = call.body;

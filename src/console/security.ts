@@ -1,10 +1,9 @@
-// REST: who may come in through which listener, and what decides on rights there. Called by routes.ts. Names only,
-// never a secret.
+// REST: the authentication and authorization sources of each listener. Called by routes.ts. Names only, never a secret.
 import { data } from './answer.ts';
 import type { ConsoleOptions, Json } from './console.ts';
 import { type ApiRoute, get } from './route.ts';
 
-/** User names that one answer shows of one listener. */
+/** Maximum user names shown per listener. */
 const MAX_USERS = 5000;
 
 export function securityRoutes(options: ConsoleOptions): ApiRoute[] {

@@ -1,5 +1,5 @@
-// REST: logging in and out at the console. Called by routes.ts; sessions and checks are access.ts's.
-// The cookie is HttpOnly and SameSite=Strict, Secure over TLS; changes also need the token given here (X-CSRF-Token).
+// REST: console login and logout. Called by routes.ts; sessions and checks are in access.ts. The cookie is HttpOnly and
+// SameSite=Strict, and Secure over TLS; writes also need the token issued here (X-CSRF-Token).
 import { COOKIE, type WebAccess } from './access.ts';
 import { type Answer, data, done, fail, isObject, json } from './answer.ts';
 import type { Audit } from './audit.ts';

@@ -1,12 +1,12 @@
-// REST: every key of the configuration with its text and default; checking and setting single keys. Called by
-// routes.ts. What is set holds until the next start unless it is kept; the schema decides, all or nothing. Secrets can
-// be set here, and are never shown.
+// REST: lists configuration keys with description and default; validates and sets keys. Called by routes.ts. A change
+// lasts until the next restart unless it is kept; it is validated by the schema and applied atomically. Secrets can be
+// set here but are never shown.
 import { type Answer, changed, data, done, fail, isObject } from './answer.ts';
 import type { ConsoleOptions, Json, JsonObject } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
 import { type ApiRoute, type Call, get, write } from './route.ts';
 
-/** Keys of one call, and bytes of one of their values. */
+/** Maximum keys per call, and characters per value. */
 const MAX_KEYS = 256;
 const MAX_VALUE = 8192;
 /** A path of keys as `--set` takes it. */

@@ -1,12 +1,12 @@
-// The words that the shapes of REST bodies are written in: JSON Schema 2020-12, which OpenAPI 3.1 takes as it is. Used
-// by shapes.ts and routeshapes.ts. Pure.
+// Builders for REST body shapes in JSON Schema 2020-12, as used by OpenAPI 3.1. Used by shapes.ts and routeshapes.ts.
+// Pure.
 import type { Json, JsonObject } from './console.ts';
 
 export const TEXT: JsonObject = { type: 'string' };
 export const INT: JsonObject = { type: 'integer' };
 export const NUMBER: JsonObject = { type: 'number' };
 export const FLAG: JsonObject = { type: 'boolean' };
-/** Anything that JSON has. */
+/** Any JSON value. */
 export const ANY: JsonObject = {};
 export const ANY_OBJECT: JsonObject = { type: 'object', additionalProperties: true };
 
@@ -22,7 +22,7 @@ export function words(...values: readonly string[]): JsonObject {
   return { type: 'string', enum: [...values] };
 }
 
-/** The same, or null. */
+/** Makes a schema also accept null. */
 export function nullable(schema: JsonObject): JsonObject {
   const { type } = schema;
   if (typeof type === 'string' && schema.enum === undefined) return { ...schema, type: [type, 'null'] };

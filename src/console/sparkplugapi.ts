@@ -1,5 +1,5 @@
-// REST: Sparkplug B edge nodes, devices, their metrics, host applications, and single messages decoded, with the shapes
-// of these calls. Called by routes.ts and routeshapes.ts.
+// REST: Sparkplug B edge nodes, devices, metrics, host applications and message decoding. Includes the shapes of these
+// calls. Called by routes.ts and routeshapes.ts.
 import type { Listed, NodeAddress, SparkplugControl } from '../sparkplug/sparkplug.ts';
 import { type Answer, data, done, fail } from './answer.ts';
 import type { ConsoleOptions, Json, JsonObject } from './console.ts';

@@ -1,5 +1,5 @@
-// The request target: checked before any router sees it. Called by app.ts. A path that is not plain is refused, never
-// repaired. Source: RFC 3986 sections 2.1 (escapes) and 3.3 (path), RFC 9112 section 3.2.1 (origin form).
+// Validates the request target before routing. Called by app.ts. An irregular path is refused, never repaired. Source:
+// RFC 3986 sections 2.1 (escapes) and 3.3 (path), RFC 9112 section 3.2.1 (origin form).
 
 export interface RequestTarget {
   /** As sent, still escaped. */
@@ -10,7 +10,7 @@ export interface RequestTarget {
   readonly query: string;
 }
 
-/** null: not origin form, bad escapes, control characters, a backslash, an empty or dot segment. */
+/** null for anything but origin form, and for bad escapes, NUL, a backslash, or an empty or dot segment. */
 export function readTarget(url: string): RequestTarget | null {
   const mark = url.indexOf('?');
   const path = mark < 0 ? url : url.slice(0, mark);
@@ -23,7 +23,7 @@ export function readTarget(url: string): RequestTarget | null {
   } catch {
     return null;
   }
-  // Dot segments in any spelling: a path is compared as it stands, so one with dots is a mistake or an attack.
+  // Dot segments in any encoding: paths are compared literally, so these are a mistake or an attack.
   for (const segment of path.split('/')) {
     const plain = decodeURIComponent(segment);
     if (plain === '.' || plain === '..' || plain.includes('\0')) return null;
@@ -31,7 +31,7 @@ export function readTarget(url: string): RequestTarget | null {
   return { path, decoded, query };
 }
 
-/** The parameters of a query; a name that comes twice or an unknown one is returned as the problem. */
+/** The query parameters, or an error message for a duplicate or unknown name. */
 export function readQuery(query: string, known: ReadonlySet<string>): ReadonlyMap<string, string> | string {
   const found = new Map<string, string>();
   if (query === '') return found;

@@ -1,4 +1,4 @@
-// Bytes and times as people and scripts read them. Called by the route files; pure.
+// Formats bytes and times for responses. Called by the route files; pure.
 import type { JsonObject } from './console.ts';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
@@ -19,7 +19,7 @@ export function payloadFields(bytes: Uint8Array, name: string): JsonObject {
   return text === null ? { [`${name}_base64`]: base64 } : { [name]: text, [`${name}_base64`]: base64 };
 }
 
-/** "3 Hours, 2 minutes, 1 seconds", NanoMQ's words. */
+/** "3 Hours, 2 minutes, 1 seconds", in NanoMQ's wording. */
 export function uptimeText(ms: number): string {
   const seconds = Math.max(0, Math.floor(ms / 1000));
   return `${Math.floor(seconds / 3600)} Hours, ${Math.floor(seconds / 60) % 60} minutes, ${seconds % 60} seconds`;

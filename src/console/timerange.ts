@@ -1,5 +1,5 @@
-// The query parameters `from` and `to` of calls that look back: a moment as milliseconds since the epoch, as ISO 8601,
-// or as a time before now ("-10m"). Called by pastapi.ts and recordingapi.ts. Pure.
+// Parses the `from` and `to` query parameters of history calls. A time is milliseconds since the epoch, ISO 8601, or
+// relative to now ("-10m"). Called by pastapi.ts and recordingapi.ts. Pure.
 import { type Answer, fail } from './answer.ts';
 import type { QueryParameter } from './route.ts';
 
@@ -20,12 +20,12 @@ export function rangeQuery(since = '-1h'): QueryParameter[] {
 }
 
 export interface TimeRange {
-  /** Wall-clock milliseconds, both included. */
+  /** Wall-clock milliseconds, both inclusive. */
   readonly from: number;
   readonly to: number;
 }
 
-/** null: it is none of the three. */
+/** null if the text is in none of the three formats. */
 export function readMoment(text: string, nowMs: number): number | null {
   const before = /^-(\d{1,9})([smhd])$/.exec(text);
   if (before !== null) return nowMs - Number(before[1]) * UNITS[before[2]];
@@ -34,7 +34,7 @@ export function readMoment(text: string, nowMs: number): number | null {
   return Number.isNaN(time) ? null : time;
 }
 
-/** @param since `from` where it is absent */
+/** @param since the default for `from` */
 export function readRange(query: ReadonlyMap<string, string>, nowMs: number, since = '-1h'): TimeRange | Answer {
   const from = readMoment(query.get('from') ?? since, nowMs);
   const to = query.has('to') ? readMoment(query.get('to') ?? '', nowMs) : nowMs;
@@ -46,7 +46,7 @@ export function readRange(query: ReadonlyMap<string, string>, nowMs: number, sin
   return from <= to ? { from, to } : fail('query', 'from must not be after to');
 }
 
-/** A whole number of the query; an answer when it is wrong. */
+/** An integer query parameter, or an error response. */
 export function readWhole(
   query: ReadonlyMap<string, string>,
   name: string,

@@ -1,5 +1,5 @@
-// REST: what is published topic by topic, with rates. Called by routes.ts. The engine counts; nothing is kept here and
-// nothing is looked at while nobody asks.
+// REST: per-topic traffic and rates. Called by routes.ts. The engine does the counting; this file keeps no state and
+// works only on request.
 import { isTopicFilter, matches } from '../mqtt/topic.ts';
 import type { TopicView } from '../router/router.ts';
 import { type Answer, data, fail } from './answer.ts';
@@ -13,7 +13,7 @@ const PREVIEW_BYTES = 64;
 
 type Order = (a: TopicView, b: TopicView) => number;
 
-/** What rows can be ordered by besides the topic. */
+/** Sortable fields other than the topic. */
 const NUMBERS: ReadonlyMap<string, (view: TopicView) => number> = new Map<string, (view: TopicView) => number>([
   ['messages', (view) => view.messages],
   ['bytes', (view) => view.bytes],
@@ -25,10 +25,7 @@ function byTopic(a: TopicView, b: TopicView): number {
   return a.topic < b.topic ? -1 : 1;
 }
 
-/**
- * The order that `sort` asks for; of equal numbers the topic that came first is first: most are 0, and comparing topics
- * is what takes time.
- */
+/** The comparator for `sort`. Ties keep first-seen order: most values are 0, and comparing topics is slow. */
 function readOrder(sort = 'topic'): Order | Answer {
   const sign = sort.startsWith('-') ? -1 : 1;
   const name = sign < 0 ? sort.slice(1) : sort;
@@ -38,10 +35,7 @@ function readOrder(sort = 'topic'): Order | Answer {
   return (a, b) => sign * (by(a) - by(b));
 }
 
-/**
- * The test that the query asks for; topics that begin with $ are asked for by their own filter or prefix
- * [MQTT-4.7.2-1].
- */
+/** The query's topic predicate; topics that begin with $ need an explicit filter or prefix [MQTT-4.7.2-1]. */
 function readTest(query: ReadonlyMap<string, string>): ((view: TopicView) => boolean) | Answer {
   const prefix = query.get('prefix') ?? '';
   const search = query.get('search')?.toLowerCase() ?? '';
@@ -55,7 +49,7 @@ function readTest(query: ReadonlyMap<string, string>): ((view: TopicView) => boo
   };
 }
 
-/** Rates with three digits behind the point: a message in a quarter of an hour is still more than none. */
+/** Three decimals, so that one message in 15 minutes is still non-zero. */
 function rate(value: number): number {
   return Math.round(value * 1000) / 1000;
 }
@@ -75,7 +69,7 @@ function preview({ broker }: ConsoleOptions, topic: string): string | null {
   if (last === null) return null;
   const bytes = Buffer.from(last.payload);
   const cut = last.bytes > bytes.length;
-  // The cut may lie inside a character.
+  // The cut may split a character.
   const text = cut ? bytes.toString().replace(/\uFFFD$/, '') : bytes.toString();
   const line = text.replace(/[\t\r\n]+/g, ' ');
   return `${/[\p{Cc}\uFFFD]/u.test(line) ? `0x${bytes.toString('hex')}` : line}${cut ? '…' : ''}`;

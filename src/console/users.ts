@@ -1,6 +1,6 @@
-// REST: who may use console and REST API, with which role; adding, changing and removing such users. Called by
-// routes.ts. For admins. Users are keys of http_server.users, so the schema decides. Passwords come in clear, are kept
-// as hashes and never sent back.
+// REST: listing, adding, changing and removing console and API users. Called by routes.ts. Admins only. Users are keys
+// of http_server.users, so the schema validates them. Passwords arrive in plain text, are stored as hashes and are
+// never returned.
 import { type Answer, changed, data, fail, isObject } from './answer.ts';
 import { type ConsoleOptions, type Json, ROLES, type Role, type WebUser } from './console.ts';
 import { KEEP, keepOf } from './keeping.ts';
@@ -22,12 +22,12 @@ function list({ config, settings }: ConsoleOptions): Answer {
   return data(rows, { auth_type: authType });
 }
 
-/** Whether somebody could still administer the gateway when `name` is `role`, null = gone. */
+/** Whether an admin remains if `name` gets `role` (null = removed). */
 function leavesAdmin({ settings }: ConsoleOptions, name: string, role: Role | null): boolean {
   return role === 'admin' || settings().users.some((user) => user.role === 'admin' && user.username !== name);
 }
 
-/** The user a path names: changed here only where http_server.users has it. */
+/** The user named by the path; only those in http_server.users can be changed here. */
 function named(options: ConsoleOptions, call: Call): { name: string; user: WebUser | undefined } | Answer {
   const name = param(call, 'name');
   if (!NAME.test(name)) return fail('value', 'a name must consist of at most 64 letters, digits, _ and -');
@@ -68,7 +68,7 @@ async function put(options: ConsoleOptions, call: Call): Promise<Answer> {
   return refused ?? changed(await options.config.set(values, keep), 'user', user === undefined ? 201 : 200);
 }
 
-/** A file can take nothing away: the user stands there, not enabled. */
+/** An overlay file cannot delete, so the user is disabled instead. */
 async function remove(options: ConsoleOptions, call: Call): Promise<Answer> {
   const keep = keepOf(call);
   if (typeof keep === 'object') return keep;

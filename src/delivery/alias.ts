@@ -1,6 +1,6 @@
-// Topic aliases towards one client (MQTT 5.0 section 3.3.2.3.4): the first topics get one each, for as long as the
-// connection lasts. Used by sender.ts for clients that offer aliases. Must never be used before the alias has been sent
-// with its topic [MQTT-3.3.2-8].
+// Outgoing topic aliases for one client (MQTT 5.0 section 3.3.2.3.4). The first topics get one each for the life of the
+// connection. Used by sender.ts for clients that accept aliases. An alias must be sent with its topic before it is used
+// alone [MQTT-3.3.2-8].
 
 const LONG_CHARACTERS = 256;
 
@@ -17,12 +17,12 @@ export class AliasTable {
     return this.aliases.get(topic) ?? 0;
   }
 
-  /** An alias that is not used yet, 0 when all are or the topic is long: a connection remembers little. */
+  /** The next unused alias; 0 if none is left or the topic is too long to keep in memory. */
   nextFree(topic: string): number {
     return this.aliases.size < this.maximum && topic.length <= LONG_CHARACTERS ? this.aliases.size + 1 : 0;
   }
 
-  /** The PUBLISH that tells the client has been written. */
+  /** Call after writing the PUBLISH that announces the alias. */
   assign(topic: string, alias: number): void {
     this.aliases.set(topic, alias);
   }

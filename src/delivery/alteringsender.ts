@@ -1,6 +1,6 @@
-// The packets that go to a client whose messages are altered: the mount point is taken off each topic, and a hook of
-// the embedding program may put another payload in, or leave the message out. Made by outbox.ts in the place of a
-// Sender, only for such clients. What is outside of the mount point is not for this client and is not sent.
+// A Sender for clients with a mount point or a delivery hook. Strips the mount point from each topic; the embedding
+// program's hook may replace the payload or drop the message. Made by outbox.ts for such clients only. Messages outside
+// the mount point are not sent.
 import type { Clock } from '../base/clock.ts';
 import type { Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
@@ -20,7 +20,7 @@ export class AlteringSender extends TracedSender {
     this.losses = tally;
   }
 
-  /** No packet goes out as it came in. */
+  /** Packets can never be forwarded verbatim. */
   override run(): boolean {
     return false;
   }
@@ -45,7 +45,7 @@ export class AlteringSender extends TracedSender {
       publication.packetStart = -1;
     }
     const sent = this.altered(publication, qos, retain, dup, packetId, identifiers);
-    // For this packet alone: others get the message as it is.
+    // Restore the publication for the other receivers.
     publication.topic = topic;
     publication.topicUtf8 = topicUtf8;
     publication.packetStart = packetStart;

@@ -1,34 +1,32 @@
-// Stored messages that new subscriptions of one session are still owed: pulled one at a time, in slices, as the client
-// takes them. Used by outbox.ts. A hundred thousand of them must not stall the loop nor fill memory.
+// Retained messages still to be sent to a session's new subscriptions. They are pulled one at a time, in slices, at the
+// client's pace, so that even 100,000 neither stall the event loop nor fill memory. Used by outbox.ts.
 import type { Message } from '../mqtt/message.ts';
 import type { Backlog, Target } from './delivery.ts';
 
-/** Messages sent in a row before others get their turn. */
+/** Messages sent before yielding. */
 const SLICE = 256;
-/** What a search without a find counts among them. */
+/** A search step that finds nothing counts as this many messages. */
 const SEARCH = 32;
 
-/** One of them: the search under way, its target, its place. */
+/** Memory of one backlog: its search state, target and map entry. */
 const BACKLOG_BYTES = 900;
 
 export class Backlogs {
   /**
-   * By filter, in the order of the subscriptions: a filter that is subscribed again is owed all of them again, so what
-   * was left of the first time is not needed.
+   * By filter, in subscription order. Resubscribing sends all messages again, so it replaces the filter's earlier
+   * backlog.
    */
   private readonly list = new Map<string, Backlog>();
   private scheduled = false;
-  /** The first of the list waits for a verdict; nothing of the others goes before it. */
+  /** The first backlog, while it awaits a verdict and blocks the others. */
   private waiting: Backlog | null = null;
-  /** What it has waited for. */
+  /** The message whose verdict has just arrived. */
   private known: Message | null = null;
   private readonly later: (go: () => void) => void;
   private readonly pump: () => void;
   private readonly weigh: (bytes: number) => void;
 
-  /**
-   * `pump` is called when it is this session's turn again, as `later` has it; `weigh` when the list grows or shrinks.
-   */
+  /** `later` schedules the next call to `pump`; `weigh` reports changes in memory use. */
   constructor(later: (go: () => void) => void, pump: () => void, weigh: (bytes: number) => void) {
     this.later = later;
     this.pump = pump;
@@ -39,7 +37,7 @@ export class Backlogs {
     return this.list.size === 0;
   }
 
-  /** Nothing is owed and no turn is booked. */
+  /** Nothing is pending or scheduled. */
   get idle(): boolean {
     return this.empty && !this.scheduled;
   }
@@ -50,7 +48,7 @@ export class Backlogs {
     this.weigh(BACKLOG_BYTES);
   }
 
-  /** The filter is subscribed no more: what is left of its messages is not sent. True when others were behind it. */
+  /** Discards a filter's backlog. Returns true if it was first and others were waiting. */
   drop(filter: string): boolean {
     const backlog = this.list.get(filter);
     if (backlog === undefined) return false;
@@ -75,9 +73,9 @@ export class Backlogs {
     this.known = null;
   }
 
-  /** Hands messages to `deliver` while `hasRoom` says so; what is left after a slice goes on later. */
+  /** Passes messages to `deliver` while `hasRoom` is true, yielding after each slice. */
   send(hasRoom: () => boolean, deliver: (message: Message, target: Target) => void): void {
-    // What goes on later is on its way: new subscriptions do not give this session more turns than others have.
+    // Already scheduled: new subscriptions must not earn this session extra turns.
     if (this.scheduled) return;
     let left = SLICE;
     for (let backlog = this.first(); backlog !== undefined; backlog = this.first()) {
@@ -103,13 +101,13 @@ export class Backlogs {
   private wait(backlog: Backlog, verdict: Promise<Message | undefined>): void {
     this.waiting = backlog;
     const known = (message: Message | undefined): void => {
-      // The session may have ended, or have begun again, meanwhile.
+      // The session may have ended or restarted meanwhile.
       if (this.waiting !== backlog) return;
       this.waiting = null;
       this.known = message ?? null;
       this.pump();
     };
-    // Where nobody could say, it is left out.
+    // Skip the message if the check failed.
     verdict.then(known, () => known(undefined));
   }
 

@@ -1,21 +1,20 @@
-// SEAM of delivery/: the outbound half. router/ finds Targets for a topic and hands each publication to their
-// Receivers; an Outbox (one per session) is the receiver that speaks MQTT. Nothing here knows subscriptions, sockets or
-// files. Contract: deliver() and deliverRun() return at once and never throw; what a receiver does not take it counts.
-// Bytes of a publication are valid only during the call. Order: what is delivered first leaves first, per topic and QoS
-// [MQTT-4.6.0-6].
+// SEAM of delivery/: the outbound path. router/ finds the Targets for a topic and passes each publication to their
+// Receivers; an Outbox (one per session) is the receiver that speaks MQTT. Independent of subscriptions, sockets and
+// files. Contract: deliver() and deliverRun() never block or throw, and receivers count what they drop. A publication's
+// bytes are valid only during the call. Order is preserved per topic and QoS [MQTT-4.6.0-6].
 //
 // Map (made by `make docs`):
-//   alias.ts           Topic aliases towards one client (MQTT 5.0 section 3.3.2.3.4): the first topics get one each
-//   alteringsender.ts  The packets that go to a client whose messages are altered
-//   backlogs.ts        Stored messages that new subscriptions of one session are still owed: pulled one at a time
-//   entry.ts           One outgoing message that has to be remembered
-//   flight.ts          The sending half of QoS 1 and 2: each exchange of one session
-//   inflight.ts        Packet Identifiers of one session's outgoing QoS 1 and 2 messages and what each waits for
-//   outbox.ts          What one session is to be sent: its queue, its flow control and, while a client is connected
-//   sender.ts          The packets that go to one connected client: PUBLISH in the form its version
-//   tally.ts           What one session has been sent and what it has lost
-//   tracedsender.ts    The packets that go to a client whose deliveries are watched
-//   waiting.ts         Messages of one session that wait to be sent, in order, with the bytes of their payloads
+//   alias.ts           Outgoing topic aliases for one client (MQTT 5.0 section 3.3.2.3.4)
+//   alteringsender.ts  A Sender for clients with a mount point or a delivery hook
+//   backlogs.ts        Retained messages still to be sent to a session's new subscriptions
+//   entry.ts           An outgoing message that is queued, or in flight in a resumable session
+//   flight.ts          The sending side of a session's QoS 1 and 2 exchanges
+//   inflight.ts        Packet Identifiers and states of a session's outgoing QoS 1 and 2 messages
+//   outbox.ts          A session's outgoing messages: queue, flow control and, while connected, output bytes
+//   sender.ts          Encodes PUBLISH and PUBREL for one connected client
+//   tally.ts           Counts sent and dropped messages, per session and globally
+//   tracedsender.ts    A Sender that reports each message the first time it is written
+//   waiting.ts         A session's queue of unsent messages, with its size in bytes
 import type { Clock } from '../base/clock.ts';
 import type { Writer } from '../base/writer.ts';
 import type { Message, Publication } from '../mqtt/message.ts';
@@ -30,10 +29,7 @@ export interface Target {
   readonly retainAsPublished: boolean;
   /** Every matching Subscription Identifier [MQTT-3.3.4-3], null = none. */
   readonly subscriptionIdentifiers: readonly number[] | null;
-  /**
-   * What the receiver gets of its own messages: this target less its No Local subscriptions [MQTT-3.8.3-3]; null =
-   * nothing.
-   */
+  /** The target for the receiver's own messages, excluding No Local subscriptions [MQTT-3.8.3-3]; null = none. */
   own: Target | null;
   /** The shared subscription through which it matched ($share/<name>/<filter>), if any. */
   readonly share: string | null;
@@ -48,9 +44,9 @@ export interface Receiver {
   readonly ready: boolean;
   /** Keeps messages of QoS 1 and 2 in the store, so it takes new ones only while the store does. */
   readonly stores: boolean;
-  /** Of a client inside the process: the bridge ("nng:<name>"), or the client id. Absent: an MQTT session. */
+  /** For a local client: its bridge ("nng:<name>") or client id. Absent for an MQTT session. */
   readonly local?: string;
-  /** Takes commands below $CONTROL/, which go to nobody else; absent: it does not. */
+  /** Handles commands: only such receivers get messages below $CONTROL/. */
   readonly control?: boolean;
   /** Decodes each payload: it gets short runs, so that their publisher can be interrupted between them. */
   readonly costly?: boolean;
@@ -58,9 +54,9 @@ export interface Receiver {
   mayReceive(topic: string): boolean;
   deliver(publication: Publication, target: Target): void;
   /**
-   * Takes `count` whole QoS 0 PUBLISH packets at once: publication.buffer[start, end), all of publication.wireVersion,
-   * without RETAIN and without properties. They are of one topic unless publication.names is set: step() then finds the
-   * topic of each. `longest` is the size of the largest of them.
+   * Delivers `count` complete QoS 0 PUBLISH packets from publication.buffer[start, end), all in
+   * publication.wireVersion, without RETAIN or properties. They share one topic unless publication.names is set, in
+   * which case step() finds each topic. `longest` is the size of the largest packet.
    */
   deliverRun(
     publication: Publication,
@@ -72,7 +68,7 @@ export interface Receiver {
   ): void;
 }
 
-/** Counters of the whole outbound half, changed in place; declared as metrics by broker/. */
+/** Counters for the whole outbound path, updated in place; broker/ exposes them as metrics. */
 export interface DeliveryStats {
   sent: number;
   sentBytes: number;
@@ -82,14 +78,14 @@ export interface DeliveryStats {
   droppedTooLarge: number;
   droppedExpired: number;
   droppedForbidden: number;
-  /** A function of the embedding program or a plugin said so. */
+  /** Dropped by a plugin or a hook of the embedding program. */
   droppedByHook: number;
-  /** Not taken for a durable session because the store is full or failing. */
+  /** Refused for a durable session because the store is full or failing. */
   refusedStore: number;
   /** Bytes of messages in queues and in flight, all sessions together. */
   queuedBytes: number;
   queuedMessages: number;
-  /** Nothing more is queued: memory of all kinds together is at its bound. */
+  /** The total memory limit is reached, so nothing more is queued. */
   full: boolean;
 }
 
@@ -111,36 +107,36 @@ export function newDeliveryStats(): DeliveryStats {
   };
 }
 
-/** Bounds of one outbox. 0 = no limit. */
+/** Limits of one outbox. 0 = no limit. */
 export interface OutboxLimits {
   /** Unacknowledged QoS 1 and 2 messages at once (max_inflight_window); the client's Receive Maximum lowers it. */
   readonly inflight: number;
-  /** Messages that wait (max_mqueue_len) and their bytes (max_mqueue_bytes). */
+  /** Queued messages (max_mqueue_len) and their bytes (max_mqueue_bytes). */
   readonly queueLength: number;
   readonly queueBytes: number;
-  /** Bytes of all sessions together past which no queue takes more; absent = no bound. */
+  /** Limit on queued bytes across all sessions; absent = no limit. */
   readonly totalBytes?: number;
-  /** Whether QoS 0 waits for an offline session (queue_qos0). */
+  /** Whether QoS 0 is queued for offline sessions (queue_qos0). */
   readonly queueQos0: boolean;
   /** Unsent bytes of a slow reader (max_client_write_buffer). */
   readonly writeBuffer: number;
-  /** Topic aliases assigned towards a client that offers them (max_topic_alias_out). */
+  /** Outgoing topic aliases for a client that accepts them (max_topic_alias_out). */
   readonly topicAliases: number;
 }
 
-/** What goes to one client in the place of a message. */
+/** Replacement content for a message to one client. */
 export interface Altered {
   readonly payload: Uint8Array;
   readonly properties: Properties | null;
 }
 
-/** null = the message as it is, false = nothing. Must not throw, and must not change the publication. */
+/** Returns null to send the message unchanged, false to drop it. Must not throw or modify the publication. */
 export type Alter = (publication: Publication, qos: Qos, retain: boolean) => Altered | false | null;
 
-/** Told of each message that was written to a client for the first time, as it was written. Must not throw. */
+/** Called with each message as written to a client, excluding retransmissions. Must not throw. */
 export type Sent = (publication: Publication, qos: Qos, retain: boolean) => void;
 
-/** The client at the other end, while there is one. */
+/** The connected client. */
 export interface Peer {
   readonly writer: Writer;
   readonly version: Version;
@@ -150,23 +146,23 @@ export interface Peer {
   readonly maximumPacketSize: number;
   /** Topic Alias Maximum of the client. */
   readonly topicAliasMaximum: number;
-  /** What is taken off the beginning of each topic; "" = nothing. */
+  /** Prefix stripped from each topic; "" = none. */
   readonly mount?: string;
-  /** Asked for each message before it is written; absent or null: every message goes as it is. */
+  /** Optional hook called before each message is written. */
   readonly alter?: Alter | null;
-  /** Absent or null: nobody is told. */
+  /** Optional hook called after a message is first written. */
   readonly sent?: Sent | null;
 }
 
-/** Stored messages still to be sent to a new subscription: pulled as there is room, so any number costs little. */
+/** Retained messages still to be sent to a new subscription. Pulled on demand, so any number is cheap. */
 export interface Backlog {
   /**
-   * The next message, null when there are no more, undefined when a while was spent and none found yet; a promise never
-   * rejects.
+   * Returns the next message, null at the end, or undefined if the search paused without a result. A returned promise
+   * never rejects.
    */
   next(): Message | null | undefined | Promise<Message | undefined>;
   readonly target: Target;
-  /** Of the subscription: another one with the same takes its place. */
+  /** The subscription's filter; a new backlog for the same filter replaces this one. */
   readonly filter: string;
 }
 
@@ -181,31 +177,26 @@ export interface OutboxOptions {
 
 /** The session, as its outbox sees it. */
 export interface OutboxOwner {
-  /**
-   * Read right of the session's present user for a topic; asked again for what waited: rights are those of the moment
-   * of delivery.
-   */
+  /** Whether the session's current user may read a topic. Rechecked for queued messages at delivery time. */
   mayReceive(topic: string): boolean;
   /**
-   * Gives a message that this session cannot finish to another member of its shared subscription (MQTT 5.0 section
-   * 4.8.2). True when the journal was told of it there.
+   * Hands an undeliverable message to another member of its shared subscription (MQTT 5.0 section 4.8.2). Returns true
+   * if it was journaled there.
    */
   redeliver(share: string, message: Message, except: Receiver): boolean;
-  /**
-   * Called when a message is dropped because the queue is full or the reader too slow; at most once until that is over.
-   */
+  /** Called when a full queue or slow reader causes a drop; at most once until the condition clears. */
   trouble(reason: 'queue-full' | 'slow'): void;
-  /** Calls back when it is this session's turn again: for stored messages, of which there may be many. */
+  /** Calls back on this session's next turn; paces large backlogs of retained messages. */
   later(go: () => void): void;
 }
 
-/** Takes a client's answers to the messages that it was sent (flight.ts). */
+/** Handles a client's acknowledgements (flight.ts). */
 export interface Acknowledgements {
-  /** PUBACK; false when the identifier waits for none. */
+  /** PUBACK; false if none is expected for this identifier. */
   acknowledge(packetId: number): boolean;
-  /** PUBREC; false when the identifier waits for another acknowledgement. */
+  /** PUBREC; false if a different acknowledgement is expected. */
   received(packetId: number, reasonCode: number): boolean;
-  /** PUBCOMP; false when the identifier waits for none. */
+  /** PUBCOMP; false if none is expected for this identifier. */
   complete(packetId: number): boolean;
   /** Whether the identifier waits for an acknowledgement of any kind. */
   waits(packetId: number): boolean;
@@ -219,24 +210,24 @@ export interface SessionOutbox extends Receiver {
   readonly inflightCount: number;
   readonly queuedCount: number;
   readonly queuedBytes: number;
-  /** True when the session outlives its connection: what is not acknowledged is kept. */
+  /** True if the session outlives its connection, so unacknowledged messages are kept. */
   resumable: boolean;
-  /** True when the journal is told. */
+  /** True if changes are reported to the journal. */
   durable: boolean;
   limits: OutboxLimits;
   readonly flight: Acknowledgements;
-  /** A client has connected: what was not acknowledged is sent again, then what waited. */
+  /** A client has connected: resends unacknowledged messages, then sends the queue. */
   attach(peer: Peer): void;
-  /** The client has gone. */
+  /** The client has disconnected. */
   detach(): void;
   /** The session has ended. */
   end(): void;
-  /** Takes over the messages of a session found in the store. */
+  /** Restores a session's messages from the store. */
   restore(messages: readonly StoredMessage[]): void;
-  /** Sends what waits while there is room. */
+  /** Sends pending messages while there is room. */
   pump(): void;
   deliverBacklog(backlog: Backlog, now?: boolean): void;
-  /** The filter is subscribed no more: stored messages still owed for it are not sent. */
+  /** Discards the pending retained messages of an unsubscribed filter. */
   dropBacklog(filter: string): void;
 }
 

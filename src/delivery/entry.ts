@@ -1,6 +1,5 @@
-// One outgoing message that has to be remembered: queued for a session, or in flight in a session that can be resumed.
-// Made and owned by outbox.ts; restored from store/. It is what the journal is told as well: one object a message, not
-// two.
+// An outgoing message that is queued, or in flight in a resumable session. Made and owned by outbox.ts; restored from
+// store/. The same object is passed to the journal, which saves an allocation per message.
 import type { Message } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { QueuedState, StoredMessage } from '../store/store.ts';
@@ -9,15 +8,15 @@ import type { Target } from './delivery.ts';
 export interface Entry extends StoredMessage {
   /** 'queued' until PUBLISH has been sent once: the next time it carries DUP [MQTT-3.3.1-1]. */
   state: QueuedState;
-  /** 0 while it only waits. */
+  /** 0 until first sent. */
   packetId: number;
-  /** The journal knows it. */
+  /** Recorded in the journal. */
   readonly stored: boolean;
 }
 
 const NO_IDENTIFIERS: readonly number[] = Object.freeze([]);
 
-/** The entry of a message that has just come. QoS 0 is never stored. */
+/** Creates the entry for a new message. QoS 0 is never stored. */
 export function newEntry(
   sequence: number,
   message: Message,
@@ -54,7 +53,7 @@ export function entryOf(stored: StoredMessage): Entry {
   };
 }
 
-/** As a PUBLISH is written with: null where there are none. */
+/** The Subscription Identifiers for encoding a PUBLISH; null if there are none. */
 export function identifiersOf({ subscriptionIdentifiers }: Entry): readonly number[] | null {
   return subscriptionIdentifiers.length > 0 ? subscriptionIdentifiers : null;
 }

@@ -1,6 +1,6 @@
-// The sending half of QoS 1 and 2: each exchange of one session, from PUBLISH to its last acknowledgement. Made by
-// outbox.ts, which decides what is sent and when. Must not let a packet leave before the state that it depends on is
-// durable. Sources: MQTT 5.0 and 3.1.1 sections 4.3.2, 4.3.3 and 4.4.
+// The sending side of a session's QoS 1 and 2 exchanges. Tracks each from PUBLISH to its last acknowledgement. Made by
+// outbox.ts, which decides what is sent and when. A packet must not be sent until the state it depends on is durable.
+// Sources: MQTT 5.0 and 3.1.1 sections 4.3.2, 4.3.3 and 4.4.
 import { Hold, type Message, type Publication } from '../mqtt/message.ts';
 import { PACKET_IDENTIFIER_NOT_FOUND, SUCCESS } from '../mqtt/reason.ts';
 import type { Journal } from '../store/store.ts';
@@ -23,7 +23,7 @@ export class Flight implements Acknowledgements {
   private readonly owner: FlightOwner;
   private readonly inflight: Inflight;
   private readonly journal: Journal;
-  /** Messages that have their Packet Identifier and wait for its commit. */
+  /** Messages waiting for their Packet Identifier to be committed. */
   private unsettled = 0;
 
   constructor(owner: FlightOwner, inflight: Inflight, journal: Journal) {
@@ -34,7 +34,7 @@ export class Flight implements Acknowledgements {
 
   // ---- from the client
 
-  /** PUBACK. False when the identifier waits for none. */
+  /** PUBACK. Returns false if none is expected for this identifier. */
   acknowledge(packetId: number): boolean {
     if (this.inflight.state(packetId) !== SENT_QOS1) return false;
     this.finish(packetId);
@@ -57,8 +57,7 @@ export class Flight implements Acknowledgements {
       const entry = this.inflight.entry(packetId);
       if (entry !== null) entry.state = 'received';
       if (entry?.stored === true) {
-        // PUBREL frees the identifier at the client: from then on a PUBLISH under it would be another message, also
-        // after a crash.
+        // PUBREL frees the identifier at the client, so a PUBLISH resent after a crash would count as a new message.
         this.journal.messageState(this.owner.clientId, entry.sequence, 'received', packetId);
         this.releaseWhenStored(peer, packetId);
         return true;
@@ -74,7 +73,7 @@ export class Flight implements Acknowledgements {
     return this.inflight.state(packetId) !== FREE;
   }
 
-  /** PUBCOMP. False when the identifier waits for none. */
+  /** PUBCOMP. Returns false if none is expected for this identifier. */
   complete(packetId: number): boolean {
     if (this.inflight.state(packetId) !== RELEASED) return false;
     this.finish(packetId);
@@ -98,7 +97,7 @@ export class Flight implements Acknowledgements {
     return this.write(peer, publication, entry, false);
   }
 
-  /** Sends an entry of QoS 1 or 2 that has waited; one that was sent before keeps its identifier and gets DUP. */
+  /** Sends a queued QoS 1 or 2 entry; a retransmission keeps its identifier and gets DUP. */
   sendQueued(peer: Sender, entry: Entry): void {
     const again = entry.state !== 'queued';
     const state = entry.qos === 1 ? SENT_QOS1 : SENT_QOS2;
@@ -112,8 +111,8 @@ export class Flight implements Acknowledgements {
   }
 
   /**
-   * Sends again what was not acknowledged, in the original order [MQTT-4.4.0-1]. Returns the entries that exceed
-   * `window`, the client's present Receive Maximum: they are in flight no longer and belong at the front of the queue.
+   * Resends unacknowledged messages in their original order [MQTT-4.4.0-1]. Returns the entries beyond `window`, the
+   * client's current Receive Maximum: they are no longer in flight and belong at the front of the queue.
    */
   resume(peer: Sender, window: number): Entry[] {
     let under = 0;
@@ -134,9 +133,8 @@ export class Flight implements Acknowledgements {
   // ---- inside
 
   /**
-   * A QoS 2 PUBLISH leaves when its Packet Identifier is durable: after a crash it has to come again under the same
-   * one, or the client would take it for another message. What comes behind such a message waits with it: order is kept
-   * over QoS levels.
+   * A QoS 2 PUBLISH waits until its Packet Identifier is durable: after a crash it must be resent with the same one, or
+   * the client would see a new message. Later messages wait too, to preserve order across QoS levels.
    */
   private mustWait(entry: Entry): boolean {
     return entry.stored && (entry.qos === 2 || this.unsettled > 0);
@@ -158,25 +156,25 @@ export class Flight implements Acknowledgements {
     });
   }
 
-  /** In a method of its own: a function made in received() would cost every message memory, stored or not. */
+  /** A separate method: a closure in received() would allocate for every message, stored or not. */
   private releaseWhenStored(peer: Sender | null, packetId: number): void {
     this.whenStored(() => {
       if (this.owner.peer === peer) peer?.release(packetId, SUCCESS);
     });
   }
 
-  /** Calls `then` when every change so far is durable, or cannot be made so. */
+  /** Calls `then` once all changes so far are durable, or the commit has failed. */
   private whenStored(then: () => void): void {
     const hold = new Hold();
     this.journal.barrierAll(hold);
     hold.whenDone(then);
   }
 
-  /** One that is too large for the client counts as done, and is another member's if it is of a shared subscription. */
+  /** A message too large for the client counts as done; in a shared subscription it goes to another member. */
   private write(peer: Sender, publication: Publication, entry: Entry, dup: boolean): boolean {
     const { qos, retain, packetId, share } = entry;
     if (peer.publish(publication, qos, retain, dup, packetId, identifiersOf(entry))) return false;
-    // A QoS 2 message that this member may have received before is for no other [MQTT-4.8.2-5].
+    // A QoS 2 message that this member may have received must not go to another [MQTT-4.8.2-5].
     const stored = !(dup && qos === 2) && this.owner.pass(share, entry.message);
     this.finish(packetId);
     return stored;

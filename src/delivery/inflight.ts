@@ -1,9 +1,8 @@
-// Packet Identifiers of one session's outgoing QoS 1 and 2 messages and what each waits for (MQTT 5.0 section 4.3,
-// 3.1.1 section 4.3). Used by outbox.ts and flight.ts: no object per message unless one has to be kept. Ring
-// indexed by identifier.
+// Packet Identifiers and states of a session's outgoing QoS 1 and 2 messages. A ring indexed by identifier, with no
+// object per message unless one must be kept. Used by outbox.ts and flight.ts. Sources: MQTT 5.0 and 3.1.1 section 4.3.
 import type { Entry } from './entry.ts';
 
-/** What a slot waits for. */
+/** Slot states: free, or the acknowledgement expected. */
 export const FREE = 0;
 /** PUBACK of a QoS 1 PUBLISH. */
 export const SENT_QOS1 = 1;
@@ -34,7 +33,7 @@ export class Inflight {
       const packetId = this.next;
       this.next = packetId === 65_535 ? 1 : packetId + 1;
       const i = packetId & mask;
-      // A slot that is still taken belongs to an older identifier that was never acknowledged: it is passed over.
+      // Skip slots still occupied by an older, unacknowledged identifier.
       if (this.states[i] === FREE) {
         this.set(i, packetId, state, entry);
         return packetId;
@@ -42,7 +41,7 @@ export class Inflight {
     }
   }
 
-  /** Puts back a message of a restored session under the identifier it had. */
+  /** Restores a message under its original identifier. */
   restore(packetId: number, state: SlotState, entry: Entry): void {
     while (this.count * 4 >= this.states.length * 3 || this.states[packetId & (this.states.length - 1)] !== FREE) {
       if (this.states.length >= LARGEST) break;
@@ -65,7 +64,7 @@ export class Inflight {
     return this.entries[packetId & (this.states.length - 1)];
   }
 
-  /** Frees the identifier; the slot must be taken by it. */
+  /** Frees the identifier, which must be in use. */
   free(packetId: number): Entry | null {
     const i = packetId & (this.states.length - 1);
     const entry = this.entries[i];
@@ -99,14 +98,14 @@ export class Inflight {
     this.count++;
   }
 
-  /** Doubling keeps slots apart: identifiers that differ modulo n differ modulo 2n. */
+  /** Doubling causes no collisions: identifiers that differ modulo n also differ modulo 2n. */
   private grow(): void {
     const size = Math.max(SMALLEST, this.states.length * 2);
     const states = new Uint8Array(size);
     const ids = new Uint16Array(size);
     const entries: (Entry | null)[] = new Array(size).fill(null);
     for (let i = 0; i < this.states.length; i++) {
-      // A free slot has no identifier of its own: a stale or zero one would fall on the place of another.
+      // A free slot's stale or zero identifier could overwrite a live slot.
       if (this.states[i] === FREE) continue;
       const j = this.ids[i] & (size - 1);
       states[j] = this.states[i];

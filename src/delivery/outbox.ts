@@ -1,7 +1,6 @@
-// What one session is to be sent: its queue, its flow control and, while a client is connected, its output bytes. One
-// per session, made by the engines; router/ delivers to it, session/ attaches, detaches and acknowledges, its writer
-// says when there is room. Must not know subscriptions or sockets. Sources: MQTT 5.0 sections 4.3 to 4.6 and 4.9, 3.1.1
-// sections 4.3 to 4.6.
+// A session's outgoing messages: queue, flow control and, while connected, output bytes. One per session, made by the
+// engines. router/ delivers to it; session/ attaches, detaches and acknowledges; its writer signals free space. Must
+// not depend on subscriptions or sockets. Sources: MQTT 5.0 sections 4.3 to 4.6 and 4.9, 3.1.1 sections 4.3 to 4.6.
 import type { Clock } from '../base/clock.ts';
 import { Hold, type Message, type Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
@@ -19,12 +18,12 @@ import { Tally } from './tally.ts';
 import { TracedSender } from './tracedsender.ts';
 import { Waiting } from './waiting.ts';
 
-/** A message behind this many others may wait for long. */
+/** A message behind this many others may wait a long time. */
 const SHORT_QUEUE = 64;
 
 export class Outbox implements SessionOutbox, FlightOwner {
   readonly clientId: string;
-  /** True when the session outlives its connection: what is not acknowledged is kept. */
+  /** True if the session outlives its connection, so unacknowledged messages are kept. */
   resumable: boolean;
   /** True when changes are reported to the journal. */
   durable = false;
@@ -39,7 +38,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   private readonly queue = new Waiting();
   private readonly inflight = new Inflight();
   private nextSequence = 1;
-  /** Only while retained messages are owed. */
+  /** Set only while retained messages are pending. */
   private backlogs: Backlogs | null = null;
   private window = 0;
   /** An unsendable message ends its exchange inside pump(), which must not recurse once for each of them. */
@@ -109,8 +108,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
     const direct = peer !== null && this.queue.length === 0 && this.inflight.count < this.window && this.hasRoom(peer);
     if (direct && !this.resumable && target.share === null) {
-      // The session ends with this connection and nothing is ever sent again on it [MQTT-4.4.0-1]: only the identifier
-      // is kept.
+      // The session ends with this connection and never resends [MQTT-4.4.0-1], so keep only the identifier.
       const packetId = this.inflight.take(qos === 1 ? SENT_QOS1 : SENT_QOS2, null);
       if (!peer.publish(publication, qos, retain, false, packetId, target.subscriptionIdentifiers))
         this.inflight.free(packetId);
@@ -157,7 +155,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
   }
 
-  /** Sends what a new subscription is owed of stored messages, as fast as the client takes them. */
+  /** Sends retained messages to a new subscription, at the client's pace. */
   deliverBacklog(backlog: Backlog, now = true): void {
     this.backlogs ??= new Backlogs(
       (go) => this.owner.later(go),
@@ -174,17 +172,14 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   // ---- from the session
 
-  /**
-   * A client has connected: sends again what was not acknowledged, in the original order [MQTT-4.4.0-1] [MQTT-4.6.0-1],
-   * then what waited.
-   */
+  /** On connect: resends unacknowledged messages in order [MQTT-4.4.0-1] [MQTT-4.6.0-1], then the queue. */
   attach(client: Peer): void {
     const plain = (client.mount ?? '') === '' && (client.alter ?? null) === null;
     const watched = (client.sent ?? null) !== null;
     const Kind = !plain ? AlteringSender : watched ? TracedSender : Sender;
     const peer = new Kind(client, this.limits.topicAliases, this.clock, this.tally);
     this.peer = peer;
-    // Nothing from the queue may overtake what is sent again: the window opens when that is done.
+    // Keep the window closed so that queued messages cannot overtake retransmissions.
     this.window = 0;
     const window = Math.min(client.receiveMaximum, this.limits.inflight === 0 ? 65_534 : this.limits.inflight, 65_534);
     this.tally.recovered();
@@ -193,7 +188,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.pump();
   }
 
-  /** The client has gone. What a session that goes on has not seen acknowledged stays. */
+  /** The client has disconnected. A resumable session keeps its unacknowledged messages. */
   detach(): void {
     this.peer = null;
     if (!this.resumable) {
@@ -204,7 +199,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     for (const entry of this.queue) entry.message.settle();
   }
 
-  /** The session has ended: everything is forgotten, and messages of shared subscriptions go to other members. */
+  /** The session has ended: discards everything, and hands shared subscription messages to other members. */
   end(): void {
     this.peer = null;
     this.backlogs?.clear();
@@ -212,18 +207,18 @@ export class Outbox implements SessionOutbox, FlightOwner {
     for (const entries of [this.inflight.kept(), this.queue]) {
       for (const entry of entries) {
         this.tally.hold(entry.message, -1);
-        // A QoS 2 message that was sent to this member is for no other [MQTT-4.8.2-5].
+        // A QoS 2 message sent to this member must not go to another [MQTT-4.8.2-5].
         if (entry.share !== null && !(entry.qos === 2 && entry.state !== 'queued')) shared.push(entry);
       }
     }
     this.inflight.clear();
     this.queue.clear();
     for (const { share, message } of shared) if (share !== null) this.redeliver(share, message);
-    // Their new places are written before this session's end, which follows, can be.
+    // Persist the reassigned messages before this session's removal.
     if (shared.length > 0 && this.journal.durable) this.journal.barrierAll(new Hold());
   }
 
-  /** Takes over the messages of a session found in the store. */
+  /** Restores a session's messages from the store. */
   restore(messages: readonly StoredMessage[]): void {
     for (const stored of messages) {
       const entry = entryOf(stored);
@@ -237,7 +232,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
   }
 
-  /** Sends from the queue and the backlogs while the client takes more. Called whenever room may have come. */
+  /** Sends from the queue and backlogs while there is room. Called whenever space may have been freed. */
   pump(): void {
     const peer = this.peer;
     if (peer === null || this.window === 0) return;
@@ -253,20 +248,15 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   // ---- from flight.ts
 
-  /**
-   * Leaves a message that the client cannot take to another member of the shared subscription. True when it was stored
-   * there.
-   */
+  /** Hands an undeliverable message to another member of the shared subscription. True if stored there. */
   pass(share: string | null, message: Message): boolean {
     if (share === null || !this.redeliver(share, message)) return false;
-    // Its new place is written before it is gone from here.
+    // Persist the new entry before this one is deleted.
     this.journal.barrierAll(new Hold());
     return true;
   }
 
-  /**
-   * Whether a message that waited may still go out: not expired [MQTT-3.3.2-5], and the user may still read the topic.
-   */
+  /** Whether a queued message may still be sent: not expired [MQTT-3.3.2-5] and still permitted. */
   deliverable(entry: Entry): boolean {
     const message = entry.message;
     if (message.expiresAt > 0 && message.expiresAt <= this.clock.steady() && entry.state === 'queued') {
@@ -278,7 +268,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     return false;
   }
 
-  /** The entry was delivered or given up. */
+  /** Releases an entry that was delivered or dropped. */
   forget(entry: Entry): void {
     this.tally.hold(entry.message, -1);
     if (entry.stored) this.journal.messageDone(this.clientId, entry.sequence);
@@ -312,7 +302,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
     } else if (this.fits(publication)) this.enqueue(this.entryFor(publication.message(), 0, retain, target, false));
   }
 
-  /** Whether the queue takes one more; counts the drop when not. */
+  /** Whether the message fits in the queue; counts a drop if not. */
   private fits(publication: Publication): boolean {
     const { limits } = this;
     const bytes = publication.payloadEnd - publication.payloadStart + propertiesMemory(publication.properties);

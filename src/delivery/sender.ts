@@ -1,6 +1,6 @@
-// The packets that go to one connected client: PUBLISH in the form its version, aliases and limits want, and PUBREL.
-// Made by outbox.ts when a client comes, gone with it. Writes into the client's output buffer; knows no queue and no
-// session. Sources: MQTT 5.0 sections 3.1.2.11.4, 3.3 and 3.6, 3.1.1 sections 3.3 and 3.6.
+// Encodes PUBLISH and PUBREL for one connected client. Respects its version, aliases and limits. Made by outbox.ts for
+// each connection. Writes to the client's output buffer; independent of queues and sessions. Sources: MQTT 5.0 sections
+// 3.1.2.11.4, 3.3 and 3.6, 3.1.1 sections 3.3 and 3.6.
 import type { Clock } from '../base/clock.ts';
 import type { Writer } from '../base/writer.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../codec/ack.ts';
@@ -22,7 +22,7 @@ export class Sender {
   private readonly tally: Tally;
   private readonly aliases: AliasTable | null;
   private readonly version: Version;
-  /** Both are made on first use: most clients only get packets as they came in. */
+  /** Both are created lazily: most clients only get verbatim packets. */
   private parts: PublishParts | null = null;
   private stored: Publication | null = null;
 
@@ -45,7 +45,7 @@ export class Sender {
     return this.stored;
   }
 
-  /** Appends a run of QoS 0 packets as they came; false when they have to be written one by one in another form. */
+  /** Appends a run of QoS 0 packets verbatim; returns false if they must be encoded individually. */
   run(publication: Publication, target: Target, start: number, end: number, count: number, longest: number): boolean {
     if (
       this.five !== (publication.wireVersion === 5) ||
@@ -60,7 +60,7 @@ export class Sender {
     return true;
   }
 
-  /** Appends one PUBLISH. False when it is larger than the client takes: it is then treated as sent [MQTT-3.1.2-25]. */
+  /** Appends a PUBLISH. Returns false if it is too large for the client; it then counts as sent [MQTT-3.1.2-25]. */
   publish(
     publication: Publication,
     qos: Qos,
@@ -79,7 +79,7 @@ export class Sender {
     ) {
       return this.encode(publication, qos, retain, dup, packetId, identifiers);
     }
-    // The bytes that came in go out: only flags and identifier differ.
+    // Forward the received bytes, patching only the flags and identifier.
     const bytes = publication.payloadEnd - start;
     if (bytes > this.maximumPacketSize) return this.tooLarge();
     const writer = this.writer;
@@ -163,7 +163,7 @@ export class Sender {
     const own = publication.properties;
     if (identifiers === null && alias === 0 && publication.expiresAt === 0) return own;
     const properties: Properties = own === null ? {} : { ...own };
-    // The time left, not the time given [MQTT-3.3.2-6].
+    // Send the remaining lifetime, not the original interval [MQTT-3.3.2-6].
     if (publication.expiresAt > 0) {
       properties.messageExpiryInterval = Math.max(0, Math.ceil((publication.expiresAt - this.clock.steady()) / 1000));
     }

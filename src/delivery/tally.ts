@@ -1,5 +1,5 @@
-// What one session has been sent and what it has lost, counted for itself and for all sessions together. Used by
-// outbox.ts and sender.ts: whatever is dropped goes through here, each reason under its own name. Logs nothing itself.
+// Counts sent and dropped messages, per session and globally. Used by outbox.ts and sender.ts: every drop is counted
+// here, by reason. Does not log.
 import type { Message } from '../mqtt/message.ts';
 import type { DeliveryStats, OutboxOwner } from './delivery.ts';
 
@@ -9,12 +9,12 @@ const ENTRY_BYTES = 112;
 export type Trouble = 'queue-full' | 'slow';
 
 export class Tally {
-  /** Messages of this session alone. */
+  /** Counts for this session only. */
   sent = 0;
   dropped = 0;
   private readonly stats: DeliveryStats;
   private readonly owner: OutboxOwner;
-  /** Told already and not over yet. */
+  /** The ongoing condition that has already been reported. */
   private troubled: Trouble | null = null;
 
   constructor(stats: DeliveryStats, owner: OutboxOwner) {
@@ -22,7 +22,7 @@ export class Tally {
     this.owner = owner;
   }
 
-  /** Messages have been written: `bytes` are those of their whole packets. */
+  /** Counts written messages; `bytes` is their total packet size. */
   wrote(messages: number, bytes: number): void {
     this.sent += messages;
     this.stats.sent += messages;
@@ -42,7 +42,7 @@ export class Tally {
     this.trouble('queue-full');
   }
 
-  /** QoS 0 for a session whose client is away. */
+  /** QoS 0 for an offline session. */
   offline(count: number): void {
     this.dropped += count;
     this.stats.droppedOffline += count;
@@ -74,14 +74,14 @@ export class Tally {
     this.stats.refusedStore++;
   }
 
-  /** Whether all sessions together hold so many bytes; 0 = no bound. */
+  /** Whether memory is full or all sessions together have reached `totalBytes` (0 = no limit). */
   crowded(totalBytes: number): boolean {
     return this.stats.full || (totalBytes > 0 && this.stats.queuedBytes >= totalBytes);
   }
 
   /**
-   * A message waits or is in flight (1), or is not any more (-1). One that several sessions hold counts once, its
-   * entries each.
+   * Accounts for a message being queued or sent (1), or released (-1). A shared message counts once, plus one entry per
+   * session.
    */
   hold(message: Message, sign: 1 | -1): void {
     const { stats } = this;
@@ -90,12 +90,12 @@ export class Tally {
     stats.queuedMessages += sign;
   }
 
-  /** Memory of the session's own lists has grown, or shrunk. */
+  /** Accounts for a change in the memory of the session's own lists. */
   weigh(bytes: number): void {
     this.stats.queuedBytes += bytes;
   }
 
-  /** The trouble is over, any or this one: the next time it is told again. */
+  /** Clears the given condition (null = any), so that it is reported again next time. */
   recovered(reason: Trouble | null = null): void {
     if (reason === null || this.troubled === reason) this.troubled = null;
   }

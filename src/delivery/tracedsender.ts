@@ -1,6 +1,5 @@
-// The packets that go to a client whose deliveries are watched: tells of each message that was written for the first
-// time. Made by outbox.ts in the place of a Sender, only where somebody wants to know. A run of packets goes out as it
-// came: none of them is traced.
+// A Sender that reports each message the first time it is written. Made by outbox.ts only when deliveries are observed.
+// Runs of packets are forwarded verbatim and are not traced.
 import type { Clock } from '../base/clock.ts';
 import type { Publication } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';

@@ -1,11 +1,11 @@
-// Messages of one session that wait to be sent, in order, with the bytes of their payloads. Used by outbox.ts.
-// Its bounds are max_mqueue_len and max_mqueue_bytes; what does not fit is the outbox's to count.
+// A session's queue of unsent messages, with its size in bytes. Used by outbox.ts, which counts drops. Limited by
+// max_mqueue_len and max_mqueue_bytes.
 import { Fifo } from '../base/queue.ts';
 import type { OutboxLimits } from './delivery.ts';
 import type { Entry } from './entry.ts';
 
 export class Waiting {
-  /** Payload bytes of all entries. */
+  /** Memory of all queued messages (Message.bytes). */
   bytes = 0;
   /** Entries at QoS 0: while there are any, a new message at QoS 0 goes behind them [MQTT-4.6.0-5]. */
   qos0Count = 0;
@@ -15,7 +15,7 @@ export class Waiting {
     return this.entries.length;
   }
 
-  /** Whether one more message of so many bytes is taken. */
+  /** Whether another message of this size fits. */
   fits(limits: OutboxLimits, bytes: number): boolean {
     const { queueLength, queueBytes } = limits;
     return (
@@ -39,7 +39,7 @@ export class Waiting {
     return this.entries.peek();
   }
 
-  /** Takes the first one out. */
+  /** Removes the first entry. */
   shift(): void {
     const entry = this.entries.shift();
     if (entry !== undefined) this.bytes -= entry.message.bytes;

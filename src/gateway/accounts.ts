@@ -1,6 +1,6 @@
-// Users, groups and roles at run time, as the rest of the gateway has them: commands over MQTT
-// ($CONTROL/dynamic-security/v1) and REST go in, and what a change takes away ends at once. Made by gateway.ts; the
-// rules are auth/accounts/'s. Source: the interface of mosquitto's dynamic security plugin.
+// Wires run-time users, groups and roles into the gateway. Accepts commands over MQTT ($CONTROL/dynamic-security/v1)
+// and REST, and enforces revocations immediately. Made by gateway.ts; the logic is in auth/accounts/. Source: the
+// interface of mosquitto's dynamic security plugin.
 import type { Accounts, AccountsChange, Changer, CommandsOutcome } from '../auth/accounts/accounts.ts';
 import { MOST_COMMANDS, MOST_REQUEST_BYTES } from '../auth/accounts/accounts.ts';
 import { members } from '../auth/accounts/commands.ts';
@@ -32,7 +32,7 @@ export class AccountsService {
     this.warn = limitLog(log, monoMs, 1000);
   }
 
-  /** Takes up what is configured now; called at start and after each reload. */
+  /** Applies the current configuration; called at start and after each reload. */
   renew(): void {
     this.followDirectory();
     const { accounts } = this.access;
@@ -56,7 +56,7 @@ export class AccountsService {
     this.client = null;
   }
 
-  /** For the REST API; null where nothing is configured now. */
+  /** For the REST API; null if accounts are not configured. */
   control(): AccountsControl | null {
     const { accounts } = this.access;
     if (accounts === null) return null;
@@ -104,7 +104,7 @@ export class AccountsService {
 
   // ---- inside
 
-  /** What a user loses in the LDAP directory ends like what it loses by a change of accounts. */
+  /** Enforces revocations in the LDAP directory like account changes. */
   private followDirectory(): void {
     const { directory } = this.access;
     const { broker } = this;
@@ -120,7 +120,7 @@ export class AccountsService {
     await enforced;
   }
 
-  /** What a change takes away ends now: connections, subscriptions, rights that were remembered. */
+  /** Applies revocations to connections, subscriptions and cached permissions. */
   private async enforce(revoked: Parameters<Engine['dropRevoked']>[0]): Promise<void> {
     const { access, broker } = this;
     access.accountsChanged();
@@ -135,7 +135,7 @@ export class AccountsService {
     if (origin.kind !== 'client' || accounts === null) return;
     const bytes = publication.payloadEnd - publication.payloadStart;
     const by: Changer = { user: origin.username ?? '', remote: origin.arrival?.remoteAddress ?? '', via: 'mqtt' };
-    // A will, or somebody else by now.
+    // Ignore wills, and client ids that now belong to another user.
     if (this.broker.client(origin.clientId)?.username !== origin.username) return;
     if (bytes > MOST_REQUEST_BYTES) {
       this.reply(origin.clientId, failed(`Payload larger than ${MOST_REQUEST_BYTES} bytes`));
@@ -178,7 +178,7 @@ function failed(error: string): object {
   return { responses: [{ command: 'Unknown command', error }] };
 }
 
-/** The commands of a request, or the answer to what holds none. */
+/** Returns a request's commands, or an error response. */
 function commandsOf(text: string): unknown[] | object {
   let root: unknown;
   try {

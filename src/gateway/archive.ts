@@ -1,6 +1,5 @@
-// The wiring of what is kept of the past: recorded messages, figures, what happened. Loaded by ondemand.ts where there
-// is something to record or a console to show it. Opens no file where none is configured: then the last hour and the
-// last thousand events are kept in memory.
+// Wires up the history: recorded messages, metrics and events. Loaded by ondemand.ts if recording or the console is
+// configured. Without a configured file, the last hour and the last thousand events are kept in memory.
 
 import type { ReplayRequest, ReplayView } from '../archive/archive.ts';
 import type { Happenings } from '../archive/happenings.ts';
@@ -17,7 +16,7 @@ import type { Config, RecordConfig } from '../config/config.ts';
 import type { PastControl } from '../console/console.ts';
 import { archivePath } from './options.ts';
 
-/** Replays that run at once, and that are listed. */
+/** Limits on concurrent and on listed replays. */
 const MOST_RUNNING = 4;
 const MOST_LISTED = 20;
 
@@ -59,7 +58,7 @@ export class ArchiveWiring {
     this.apply(this.config);
   }
 
-  /** What is recorded from now on; the path takes a restart. */
+  /** Applies new recording settings; changing the path requires a restart. */
   apply(config: RecordConfig): void {
     this.config = config;
     const { keepMs, maxSize: maxBytes } = config;
@@ -70,7 +69,7 @@ export class ArchiveWiring {
     this.recorder?.record(config.topics);
   }
 
-  /** Figures of the console, looked at from now on. */
+  /** Starts sampling the console's metrics. */
   sample(source: FigureSource): void {
     this.sampler = new FigureSampler(this.parts.clock, source);
     this.sampler.start(this.thread);

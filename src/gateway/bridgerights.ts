@@ -1,6 +1,6 @@
-// Whether bridges may publish what they bring in, told before the first message is denied. Called by `tidegate check`.
-// Looks at the global ACL file and acl.rules only; a bridge's user is BRIDGE_USERS. What depends on the message is not
-// judged.
+// Warns in advance about bridges that lack permission to publish their incoming messages. Called by `tidegate check`.
+// Checks only the global ACL file and acl.rules, for the users in BRIDGE_USERS. Skips topics that depend on the
+// message.
 import { type AclFile, loadAclFile } from '../auth/aclfile.ts';
 import type { Identity } from '../auth/auth.ts';
 import { AclRules } from '../auth/rules.ts';
@@ -18,14 +18,11 @@ interface Inbound {
   readonly at: Position;
   readonly username: string;
   readonly clientId: string;
-  /** Topics that are known as they stand. */
+  /** The literal topics in its rules. */
   readonly topics: readonly string[];
 }
 
-/**
- * A warning for each bridge that brings messages in and may publish none of them, or not on a topic that its rules
- * name.
- */
+/** Returns a warning for each receiving bridge that cannot publish at all, or on a topic in its rules. */
 export async function bridgeRights(config: Config): Promise<Problem[]> {
   const { aclFile, acl, noMatch } = config.auth;
   const file = aclFile === null ? null : await loadAclFile(aclFile).catch(() => null);
@@ -64,7 +61,7 @@ function inbound({ bridges }: Config): Inbound[] {
   return [...nng, ...mqtt];
 }
 
-/** A topic as it stands: nothing is put in, and it is not that of the message. */
+/** Whether the topic is a literal, independent of the message. */
 function isPlain(topic: string | null): topic is string {
   return topic !== null && topic !== '' && isTopicName(topic) && !/[{}$]/.test(topic);
 }

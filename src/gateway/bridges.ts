@@ -1,6 +1,6 @@
-// Bridges as REST, console and `ctl` see and change them: documents in, checked views out, secrets masked. Built by
-// gateway.ts; console/ asks it. A change that is not valid changes nothing and says where in the document it is wrong;
-// one that is to be kept is written to tidegate.d (kept.ts) before it comes into force.
+// Bridge management for REST, console and `ctl`: validates documents, returns masked views. Built by gateway.ts; serves
+// console/. An invalid change has no effect and reports where the document is wrong. A change to be kept is written to
+// tidegate.d (kept.ts) before it takes effect.
 import { snakeKeys } from '../base/snakekeys.ts';
 import type { BridgeOptions, BridgeStatus, BridgeType } from '../bridge/bridge.ts';
 import { publishOf } from '../bridge/nng/incoming.ts';
@@ -31,28 +31,28 @@ import { bridgeOptions, mqttBridgeOptions } from './options.ts';
 interface Block {
   readonly tree: Tree;
   readonly masked: Tree;
-  /** The document it was made from at run time; null: files say so. */
+  /** The document submitted at run time; null if defined by files. */
   readonly node: BlockNode | null;
 }
 
-/** Whoever writes changes that are to stay. */
+/** Persists changes. */
 export interface ChangeWriter {
   keep(what: string, planner: Planner): Promise<ChangeResult>;
 }
 
-/** Where the block of a bridge stands. */
+/** Configuration path of a bridge's block. */
 function pathOf(type: BridgeType, name: string): string[] {
   return type === 'mqtt' ? ['bridges', 'mqtt', name] : ['bridges', 'nng', type, name];
 }
 
-/** Tests of connections at once. */
+/** Limit on concurrent connection tests. */
 const MOST_PROBES = 4;
 
 const REMAINS = 'other files define this bridge, so it cannot be removed: it is kept disabled';
 
 const key = (type: BridgeType | null, name: string): string => `${type}:${name}`;
 
-/** Which bridges a reference is about; null = none. */
+/** The bridge type of a reference; null = none. */
 function typeOf(ref: BridgeRef): BridgeType | null {
   return ref.kind === 'mqtt' ? 'mqtt' : ref.direction;
 }
@@ -69,7 +69,7 @@ export class BridgesControl implements BridgeControl {
     this.keeper = keeper;
   }
 
-  /** Takes the blocks of a configuration that was just loaded. */
+  /** Adopts the bridge blocks of a newly loaded configuration. */
   take(tree: Tree, masked: Tree, compat: NngCompat): void {
     this.compat = compat;
     this.blocks.clear();
@@ -145,7 +145,7 @@ export class BridgesControl implements BridgeControl {
       const wanted = { ...block.tree, enable: on };
       const now = valueAt(load([]).tree, path);
       const inFiles = isTree(now) && same({ ...now, enable: on }, wanted);
-      // A bridge that files do not know as it is now is kept as a whole.
+      // If the running bridge differs from the files, persist its whole block.
       if (!inFiles && block.node !== null) {
         const node = withNode(block.node, ['enable'], flagNode(on));
         return { ...planBlock(path, node, wanted, kept, load([], '').tree), apply };
@@ -235,7 +235,7 @@ export class BridgesControl implements BridgeControl {
     });
   }
 
-  /** Makes a bridge that runs what a configuration says. */
+  /** Updates a running bridge to match a configuration. */
   private async follow(type: BridgeType, name: string, next: Loaded): Promise<ChangeResult> {
     const options = bridgeOptions(next.config).find((one) => one.type === type && one.name === name);
     if (options === undefined) return { ok: false, why: 'missing' };
@@ -275,7 +275,7 @@ export class BridgesControl implements BridgeControl {
   }
 }
 
-/** Loaded when somebody tests. */
+/** Loads the probe code on first use. */
 async function probeBridge(
   options: BridgeOptions,
   running: BridgeStatus | null,
@@ -285,7 +285,7 @@ async function probeBridge(
   return (await import('./nngprobe.ts')).probeNngBridge(options, running);
 }
 
-/** @param base what files give without the one that is written */
+/** @param base the configuration without the file being written */
 function planBlock(
   path: readonly string[],
   node: BlockNode,

@@ -1,5 +1,5 @@
-// The wiring of bridges: the supervisor with what NNG bridges and bridges to remote brokers are made of, and what $SYS
-// and the log say of them. Called by gateway.ts. Nothing is dialled before Supervisor.start().
+// Wires up the bridge supervisor and its dependencies; reports bridges to $SYS and the log. Called by gateway.ts.
+// Nothing is dialled before Supervisor.start().
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
@@ -24,9 +24,9 @@ export interface BridgingParts {
   readonly log: Log;
   readonly metrics: Metrics;
   readonly taps: Taps;
-  /** The SP sockets of the gateway itself. */
+  /** The built-in SP driver. */
   readonly native: SpDriver;
-  /** The limit that holds now, in bytes. */
+  /** The current limit, in bytes. */
   readonly maxPacketSize: () => number;
   readonly maxQueueBytes: () => number;
 }
@@ -49,13 +49,13 @@ export function makeBridges(config: Config, parts: BridgingParts): Supervisor {
   return new Supervisor({ ...shared, retained, driver, spools, mqtt, taps }, bridgeOptions(config));
 }
 
-/** The C library's driver, loaded when a bridge first asks for it; a failure is that bridge's state. */
+/** The C library's driver, loaded on first use; a failure shows in that bridge's state. */
 async function foreignDriver({ clock, turn }: BridgingParts): Promise<SpDriver> {
   const { nanomsgDriver } = await import('../sp/nanomsg.ts');
   return nanomsgDriver({ clock, turn });
 }
 
-/** What $SYS has of each bridge: name below $SYS and text. */
+/** Each bridge's $SYS entries: relative topic and value. */
 export function* bridgeValues(bridges: Supervisor): Generator<[string, string]> {
   for (const bridge of bridges.list()) {
     const base = `bridges/${bridge.type}/${bridge.name.replace(/[+#/\0]/g, '_')}`;
@@ -70,7 +70,7 @@ export function* bridgeValues(bridges: Supervisor): Generator<[string, string]> 
   }
 }
 
-/** The bridges that are on, by type; undefined where there are none. */
+/** Names of the enabled bridges by type; undefined if there are none. */
 export function namesByType(bridges: Supervisor): Record<string, string[]> | undefined {
   const names: Record<string, string[]> = {};
   for (const { type, name, enabled } of bridges.list()) {

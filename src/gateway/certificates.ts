@@ -1,6 +1,5 @@
-// The certificates that a configuration names: whose they are and until when they hold. Called by gateway.ts, which
-// logs what expires soon and has a metric for each, by REST (/certificates) and by `tidegate doctor`. Reads files;
-// changes nothing. A private key is never read here.
+// Subjects and expiry dates of the configured certificates. Called by gateway.ts, which logs upcoming expiry and
+// exports a metric for each, by REST (/certificates) and by `tidegate doctor`. Read-only; never reads a private key.
 import { X509Certificate } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
@@ -14,15 +13,15 @@ import type { Tree, TreeValue } from '../config/config.ts';
 import type { CertificateView } from '../console/console.ts';
 import { certificateFacts } from '../transport/examine.ts';
 
-/** Keys whose value is a certificate of this gateway, and one or more authorities. */
+/** Keys that hold the gateway's own certificates, and keys that hold CAs. */
 const OWN = new Set(['certfile', 'cert', 'jwks_certfile']);
 const AUTHORITIES = new Set(['cacertfile', 'ca', 'jwks_cacertfile']);
 
 const DAY_MS = 86_400_000;
-/** Warned from here on. */
+/** Warn this long before expiry. */
 export const SOON_MS = 30 * DAY_MS;
 const LOOK_MS = DAY_MS / 4;
-/** Certificates of one file: a bundle of the system has about 150. */
+/** Limit per file; a system bundle has about 150. */
 const MAX_CERTIFICATES = 400;
 
 const PEM = /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----/g;
@@ -42,7 +41,7 @@ interface Named {
   readonly own: boolean;
 }
 
-/** Every certificate key of the tree that is in use: blocks with `enable = false` are left out. */
+/** All certificate keys in the tree, skipping blocks with `enable = false`. */
 function* named(value: TreeValue, path: string): Generator<Named> {
   if (Array.isArray(value)) {
     for (const [i, item] of value.entries()) yield* named(item, `${path}[${i}]`);
@@ -65,13 +64,13 @@ function look({ key, value, own }: Named, cwd: string, nowMs: number): Certifica
   const base = { key, file, own };
   try {
     const path = resolve(cwd, value);
-    // Folders of hashed names are the system's matter.
+    // Hashed certificate folders are managed by the system.
     if (!isText && statSync(path).isDirectory()) return null;
     const texts = (isText ? value : readRegularFile(path).toString('latin1')).match(PEM) ?? [];
     if (texts.length === 0) return { ...base, error: 'contains no certificate' };
     const all = texts.slice(0, MAX_CERTIFICATES).map((text) => certificateFacts(new X509Certificate(text)));
     const sorted = [...all].sort((a, b) => a.validTo - b.validTo);
-    // A chain is as good as its weakest part; of authorities one that is over is not missed.
+    // A chain expires with its earliest certificate; in a CA bundle, expired ones are ignored.
     const first = own ? sorted[0] : (sorted.find(({ validTo }) => validTo > nowMs) ?? sorted[sorted.length - 1]);
     return { ...base, ...first };
   } catch (error) {
@@ -79,12 +78,12 @@ function look({ key, value, own }: Named, cwd: string, nowMs: number): Certifica
   }
 }
 
-/** @param tree with secrets in clear, because a pasted text is read from it */
+/** @param tree unmasked, because inline PEM text is read from it */
 export function certificatesOf(tree: Tree, cwd: string, nowMs: number): CertificateView[] {
   return [...named(tree, '')].flatMap((one) => look(one, cwd, nowMs) ?? []);
 }
 
-/** Whole days from now until a certificate ends; negative when it has. */
+/** Whole days until expiry; negative once expired. */
 export function daysLeft(validTo: number, nowMs: number): number {
   return Math.floor((validTo - nowMs) / DAY_MS);
 }
@@ -97,13 +96,13 @@ export interface CertificateWatchParts {
   readonly cwd: string;
 }
 
-/** Looks at start, at each reload and four times a day. */
+/** Checks at start, on each reload and four times a day. */
 export class CertificateWatch {
   private readonly parts: CertificateWatchParts;
   private timer: Timer | null = null;
-  /** Keys in the registry. */
+  /** Keys that currently have a metric. */
   private shown = new Set<string>();
-  /** When each key was last warned of, wall-clock milliseconds. */
+  /** Time of the last warning per key, in wall-clock milliseconds. */
   private readonly warned = new Map<string, number>();
 
   constructor(parts: CertificateWatchParts) {

@@ -1,6 +1,5 @@
-// The wiring of what speaks HTTP: console and REST API (http_server), Prometheus (metrics). Loaded by gateway.ts when
-// one is configured. Hands console/ the parts of a running gateway as its seam wants them. Decides nothing: who may do
-// what is console/'s matter.
+// Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics). Loaded by gateway.ts when one is
+// configured. Adapts the running gateway to the seam of console/, which makes all authorization decisions.
 
 import { hostname } from 'node:os';
 import type { Clock } from '../base/clock.ts';
@@ -28,25 +27,25 @@ export interface WebParts {
   readonly metrics: Metrics;
   readonly ledger: Ledger;
   readonly turn: Turn;
-  /** null where no log lines are kept to be shown. */
+  /** null if no log lines are kept for display. */
   readonly tail: LogTail | null;
   readonly current: RunningConfig;
   readonly running: Running;
-  /** Whatever is started goes behind what is there: its owner stops it in reverse. */
+  /** Started parts are appended here; the owner stops them in reverse order. */
   readonly started: Part[];
-  /** null while no proxy is configured; may come with a reload. */
+  /** null while no proxy is configured; a reload may add one. */
   readonly proxies: () => Proxies | null;
   /** Whether everything has been started and nothing is being stopped. */
   readonly ready: () => boolean;
-  /** Of the control socket; null: there is none. */
+  /** Folder of the control socket; null = no socket. */
   readonly controlFolder: string | null;
   readonly certificates: () => readonly CertificateView[];
-  /** null: nothing of the past is kept. */
+  /** null: no history is kept. */
   readonly past: () => ArchiveWiring | null;
   readonly sparkplug: SparkplugAccess;
 }
 
-/** Figures that only rise, of those that are kept over time. */
+/** The sampled metrics that are monotonic counters. */
 const COUNTERS = [
   'received',
   'sent',
@@ -58,7 +57,7 @@ const COUNTERS = [
   'denied',
 ] as const;
 
-/** Bound addresses, of what is configured. */
+/** Bound addresses of the configured servers. */
 export interface WebAddresses {
   readonly http?: string;
   readonly metrics?: string;
@@ -72,12 +71,12 @@ export class Web {
     this.parts = parts;
   }
 
-  /** Takes up renewed certificates and keys. */
+  /** Reloads certificates and keys. */
   async reload(): Promise<void> {
     await this.server?.reload();
   }
 
-  /** Starts http_server and metrics, as far as they are configured. Throws TRANSPORT-BIND when an address is in use. */
+  /** Starts http_server and metrics, if configured. Throws TRANSPORT-BIND when an address is in use. */
   async start(config: Config): Promise<WebAddresses> {
     const { clock, log, metrics, turn, current, started } = this.parts;
     const addresses: { http?: string; metrics?: string } = {};

@@ -1,5 +1,5 @@
-// The broker of a gateway: which engine the configuration asks for, on which journal. Called once by gateway.ts at
-// start. Code that only one engine needs is loaded for it. Starts nothing that outlives a failed start.
+// Creates the configured broker engine and its journal. Called once by gateway.ts at start. Engine-specific code is
+// loaded on demand. A failed start leaves nothing running.
 import type { AccessControl } from '../auth/chain.ts';
 import { processCpuMs, type ResumedClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
@@ -30,13 +30,13 @@ export interface EngineParts {
   readonly access: AccessControl;
   readonly policies: Policies | null;
   readonly hooks: ProgramHooks | null;
-  /** What tracing adds to the native engine. */
+  /** Tracing options for the native engine. */
   readonly traced?: Pick<EngineOptions, 'newRoutes' | 'sentFor'>;
-  /** Further values below $SYS: name and text. */
+  /** Additional $SYS entries: relative topic and value. */
   readonly sysValues: () => Iterable<[string, string]>;
 }
 
-/** The engine, started. Throws CFG-INVALID for hooks that the engine cannot ask. */
+/** Returns the started engine. Throws CFG-INVALID for hooks that it does not support. */
 export async function startEngine(config: Config, parts: EngineParts): Promise<Engine> {
   const { clock, turn, pool, ledger, log, metrics, access, policies, hooks } = parts;
   const common = {

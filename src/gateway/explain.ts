@@ -1,6 +1,5 @@
-// Why a client may do something or not, for `ctl explain` and the console. Called by console.ts for the REST API. A
-// client that has a session is judged as it is, with what its token brought, whether it is here or away. Changes
-// nothing.
+// Explains why a client's action is allowed or denied, for `ctl explain` and the console. Called by console.ts for the
+// REST API. A client with a session, online or not, is evaluated with its real identity and token claims. Read-only.
 import type { Identity } from '../auth/auth.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import type { Engine } from '../broker/broker.ts';
@@ -8,7 +7,7 @@ import type { Explain, ExplainQuery } from '../console/console.ts';
 
 type Explanation = ReturnType<Explain>;
 
-/** @param owner whose a session is, auth.session_owner as it is now */
+/** @param owner returns the current auth.session_owner */
 export function explainer(broker: Engine, access: AccessControl, owner: () => 'user' | 'client_id'): Explain {
   return (query) => {
     const { action, topic, ...asked } = query;
@@ -21,7 +20,7 @@ export function explainer(broker: Engine, access: AccessControl, owner: () => 'u
   };
 }
 
-/** Whether the client id is free for this user; passwords are not asked for. */
+/** Whether this user may use the client id; does not check passwords. */
 function connecting(
   { username, listener }: ExplainQuery,
   known: Identity | undefined,

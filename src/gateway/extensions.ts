@@ -1,5 +1,5 @@
-// Code of others in the gateway: the hooks of plugins and of an embedding program as one, and whose an error is that
-// nothing has caught. Built by gateway.ts. The code of plugins is loaded only when some are configured.
+// Third-party code: merges the hooks of plugins and an embedding program. Also attributes uncaught errors to plugins.
+// Built by gateway.ts. Plugin support is loaded only if plugins are configured.
 import path from 'node:path';
 import type { HookDeps } from '../auth/hooks.ts';
 import { errorText } from '../base/errors.ts';
@@ -13,13 +13,13 @@ export class Extensions {
   private readonly deps: HookDeps;
   private readonly plugins: Plugin[] = [];
 
-  /** `own`: those of the embedding program. */
+  /** `own`: the embedding program's hooks. */
   constructor(own: GatewayHooks | null, deps: HookDeps) {
     this.own = own;
     this.deps = deps;
   }
 
-  /** Those of plugins first, then those of the embedding program; null: there are none. */
+  /** Plugin hooks run first, then the embedding program's. Returns null if there are none. */
   async load({ config, file }: Loaded): Promise<ProgramHooks | null> {
     const { own, deps } = this;
     if (config.plugins.length === 0) return own === null ? null : new ProgramHooks(own, deps);
@@ -32,7 +32,7 @@ export class Extensions {
     return all === null ? null : new ProgramHooks(all, deps);
   }
 
-  /** Whether an error that nothing has caught is a plugin's, which says nothing of the state of the gateway. */
+  /** True if an uncaught error came from a plugin, and so does not imply corrupt gateway state. */
   survives(error: unknown): boolean {
     const plugin = this.plugins.find(({ file, scope }) => scope.getStore() || isOfFile(error, file));
     if (plugin === undefined) return false;

@@ -1,5 +1,5 @@
-// How auth/ fetches the keys of tokens: one bounded GET over the transport layer. Handed to AccessControl by
-// gateway.ts. A server without a certificate that holds is never believed: there is no way to switch that off.
+// Fetches token keys for auth/: one bounded GET over the transport layer. Passed to AccessControl by gateway.ts. The
+// server certificate is always verified; this cannot be disabled.
 import type { FetchKeys } from '../auth/remotekeys.ts';
 import { SYSTEM_TLS } from '../base/systemtls.ts';
 

@@ -1,42 +1,41 @@
-// The wiring: builds every stage left to right, starts them in that order, stops them in reverse. Used by cli/start.ts
-// and index.ts. Decides nothing about MQTT, SP or HTTP; knows only who needs whom. Optional parts are loaded when the
-// configuration asks for them.
+// The wiring: builds and starts the stages in order, and stops them in reverse. Used by cli/start.ts and index.ts.
+// Knows only their dependencies, nothing about MQTT, SP or HTTP. Optional parts are loaded when configured.
 //
 // Map (made by `make docs`):
-//   accounts.ts          Users, groups and roles at run time, as the rest of the gateway has them: commands over MQTT
-//   archive.ts           The wiring of what is kept of the past: recorded messages, figures, what happened
-//   bridgerights.ts      Whether bridges may publish what they bring in, told before the first message is denied
-//   bridges.ts           Bridges as REST, console and `ctl` see and change them: documents in, checked views out
-//   bridging.ts          The wiring of bridges
-//   certificates.ts      The certificates that a configuration names: whose they are and until when they hold
-//   console.ts           The wiring of what speaks HTTP: console and REST API (http_server), Prometheus (metrics)
-//   engine.ts            The broker of a gateway: which engine the configuration asks for, on which journal
-//   explain.ts           Why a client may do something or not, for `ctl explain` and the console
-//   extensions.ts        Code of others in the gateway
-//   fetchkeys.ts         How auth/ fetches the keys of tokens: one bounded GET over the transport layer
-//   hooks.ts             The functions of a program that embeds the gateway
-//   kept.ts              Keeps changes made at run time
-//   keys.ts              The configuration's schema as a flat list of keys, for the console
-//   keyschema.ts         The configuration's schema as JSON Schema: what a bridge's or a rule's document may hold
-//   listeners.ts         The MQTT listeners of a gateway: opens what is configured
-//   nngprobe.ts          "Test connection" of an NNG bridge: for each URL the connection
-//   ondemand.ts          Parts of a gateway that are loaded when the configuration first asks for them
-//   options.ts           From the configuration to what each stage is built from: the only place that knows both
-//   ownerror.ts          Whose an error is that nothing has caught: by the file on top of its stack
-//   plugins.ts           Plugins of the command (`plugins = ["./mine.mjs"]`): modules that give hooks
-//   plugintrust.ts       Who may have written the code of a plugin: only root and the user of this process
-//   policies.ts          From the configuration to what holds for topics, payloads and quotas of clients (policy/)
-//   probe.ts             "Test connection" of a bridge: name lookup, connection
-//   probewords.ts        What a test of a connection found, in words: why a certificate is not trusted, what CONNACK
-//   programtransport.ts  SP transports of a program that embeds the gateway
-//   rules.ts             Rules as the gateway has them: the engine, loaded when the first rule is configured
-//   running.ts           The configuration of a running gateway: what holds now, and how another one comes into force
-//   storeview.ts         What the store on disk is doing, for REST and the console: its size, room on the disk
-//   tidy.ts              Gives memory back after a crowd has gone
-//   tracing.ts           Traces and metrics for an OpenTelemetry collector, as the gateway has them
-//   transports.ts        The transports as the listeners, sp/, bridge/ and proxy/ ask for them: one case for each kind
-//   watchedfiles.ts      Files that the proxy reads its servers from: when they have changed
-//   webhash.ts           Passwords of http_server that are kept as hashes: comparing them for console/
+//   accounts.ts          Wires run-time users, groups and roles into the gateway
+//   archive.ts           Wires up the history: recorded messages, metrics and events
+//   bridgerights.ts      Warns in advance about bridges that lack permission to publish their incoming messages
+//   bridges.ts           Bridge management for REST, console and `ctl`: validates documents, returns masked views
+//   bridging.ts          Wires up the bridge supervisor and its dependencies; reports bridges to $SYS and the log
+//   certificates.ts      Subjects and expiry dates of the configured certificates
+//   console.ts           Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics)
+//   engine.ts            Creates the configured broker engine and its journal
+//   explain.ts           Explains why a client's action is allowed or denied, for `ctl explain` and the console
+//   extensions.ts        Third-party code: merges the hooks of plugins and an embedding program
+//   fetchkeys.ts         Fetches token keys for auth/: one bounded GET over the transport layer
+//   hooks.ts             Hooks of an embedding program: validates them and dispatches events
+//   kept.ts              Persists run-time changes atomically to tidegate.d/50-console.conf, next to the main file
+//   keys.ts              The configuration schema as a flat list of keys, for the console
+//   keyschema.ts         JSON Schemas of bridge and rule documents, for the OpenAPI description
+//   listeners.ts         The gateway's MQTT listeners: opens them, updates them on reload, counts rejections
+//   nngprobe.ts          "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL
+//   ondemand.ts          Parts loaded on demand, at start or on reload: webhook, proxies, Sparkplug and history
+//   options.ts           Maps the configuration to each stage's options; the only place that knows both
+//   ownerror.ts          Attributes an uncaught error to a file by its top stack frame
+//   plugins.ts           Plugins (`plugins = ["./mine.mjs"]`): modules that export hooks
+//   plugintrust.ts       Verifies that only root and the process user can modify a plugin's code
+//   policies.ts          Builds the topic, payload and quota policies (policy/) from the configuration
+//   probe.ts             "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
+//   probewords.ts        Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
+//   programtransport.ts  Custom SP transports: program://name runs over streams from the embedding program
+//   rules.ts             Wires the rule engine to the broker, NNG bridges and the webhook
+//   running.ts           A running gateway's configuration, and how a new one is applied (SIGHUP, REST)
+//   storeview.ts         Store status for REST and the console: size, free disk space, whether it accepts writes
+//   tidy.ts              Releases memory after a load peak
+//   tracing.ts           Wires up traces and metrics for an OpenTelemetry collector
+//   transports.ts        Adapts the transports for the listeners, sp/, bridge/ and proxy/
+//   watchedfiles.ts      Server list files of the proxy: change detection, reading and parsing
+//   webhash.ts           Verifies hashed http_server passwords for console/, which knows no hash formats
 import { Happenings } from '../archive/happenings.ts';
 import { AccessControl } from '../auth/chain.ts';
 import { type Clock, ResumedClock } from '../base/clock.ts';
@@ -79,32 +78,30 @@ import { type Part, type Running, RunningConfig } from './running.ts';
 import { startTracing } from './tracing.ts';
 import { checkDescriptors, spTransports } from './transports.ts';
 
-/** For connections of a program: as listeners have it unless told. */
+/** For an embedding program's connections; same as the listener default. */
 const CONNECT_TIMEOUT_MS = 10_000;
-/** The part of the time for a stop that clients may wait for their last acknowledgements. */
+/** Share of the stop deadline allowed for clients' final acknowledgements. */
 const CLIENTS_SHARE = 0.4;
 
 export interface GatewayParts {
   readonly log: Log;
   readonly clock: Clock;
-  /**
-   * Reads the configuration of this start again, `set` on top, `kept` as LoadOptions has it. Throws like loadConfig.
-   */
+  /** Rereads the startup configuration with `set` overrides; `kept` as in LoadOptions. Throws like loadConfig. */
   readonly load: (set?: readonly string[], kept?: string) => Loaded;
   /** Applies log settings that may change while running. */
   readonly relog: (log: LogConfig) => void;
-  /** Functions of an embedding program; absent or null: none. */
+  /** Hooks of an embedding program; absent or null = none. */
   readonly hooks?: GatewayHooks | null;
-  /** SP transports of an embedding program, by the name behind program://. */
+  /** SP transports of an embedding program, by the name after program://. */
   readonly transports?: ProgramTransports;
-  /** Where `tidegate ctl` finds this gateway; absent or null: it does not. */
+  /** Folder of the control socket for `tidegate ctl`; absent or null = no socket. */
   readonly controlFolder?: string | null;
 }
 
 export class Gateway implements Service {
   readonly metrics = new Metrics();
   readonly turn = new Turn();
-  /** Where inproc names live: shared with the SP sockets of an embedding program. */
+  /** The inproc namespace, shared with the SP sockets of an embedding program. */
   readonly network = new MemoryNetwork();
   readonly native: SpDriver;
   private state: 'new' | 'starting' | 'ready' | 'stopping' = 'new';
@@ -116,14 +113,14 @@ export class Gateway implements Service {
   private readonly clock: ResumedClock;
   private readonly pool = new BlockPool();
   private budget: { readonly config: Config; readonly bytes: number } | null = null;
-  /** What everything costs that clients and peers make this process keep. */
+  /** Accounts for all memory held on behalf of clients and peers. */
   readonly ledger = new Ledger();
   /** Started, in order; stopped in reverse. */
   private readonly started: Part[] = [];
   private running: Running | null = null;
   private readonly extensions: Extensions;
   private readonly taps = new Taps();
-  /** There once bridges start. */
+  /** Set when the bridges start. */
   private supervisor: Supervisor | null = null;
   private web: Web | null = null;
   private readonly happenings: Happenings;
@@ -189,7 +186,7 @@ export class Gateway implements Service {
     return this.runs().listeners.bound;
   }
 
-  /** Throws when a part that cannot be done without fails: an address in use, a file that cannot be read. */
+  /** Throws if an essential part fails, e.g. on an address in use or an unreadable file. */
   async start(): Promise<void> {
     if (this.state !== 'new') throw new GatewayError('GW-STATE', 'the gateway was already started');
     this.state = 'starting';
@@ -215,7 +212,7 @@ export class Gateway implements Service {
     const accounts = new AccountsService(access, broker, log, () => clock.mono());
     accounts.renew();
     this.started.push({ name: 'accounts', stop: async () => accounts.stop() });
-    // Stopped last but for the broker: what bridges bring in while they stop is recorded too.
+    // Stopped after the bridges, so that messages they receive while stopping are recorded too.
     this.started.push({ name: 'record', stop: async (deadlineMs) => onDemand.past?.stop(deadlineMs) });
     if (config.httpServer !== null || config.record.topics.length > 0) await onDemand.startPast(config, broker);
     await onDemand.startSparkplug(config, broker);
@@ -227,12 +224,12 @@ export class Gateway implements Service {
     this.running = { access, accounts, broker, bridges, control, listeners, rules };
     this.certificates.start();
     this.started.push({ name: 'certificates', stop: async () => this.certificates.stop() });
-    // Its place in the order of the stop is the same for one that a reload brings.
+    // Always registered, so a webhook added by a reload stops at the same point.
     this.started.push({ name: 'webhook', stop: async (ms) => onDemand.webhook?.stop(ms) });
     await onDemand.applyWebhook(config);
     broker.releaseDue?.();
     const web = await this.startWeb(config, this.running);
-    // Stopped in the order of the data: nobody new, then clients, then bridges, then the store.
+    // Stopped in data-flow order: listeners, clients, bridges, then the store.
     this.started.push({ name: 'clients', stop: (deadlineMs) => broker.stopClients(deadlineMs * CLIENTS_SHARE) });
     this.started.push({ name: 'listeners', stop: () => listeners.stop() });
     await listeners.start(config.listeners, config.mqtt.maxPacketSize);
@@ -246,7 +243,7 @@ export class Gateway implements Service {
     const nng = bridges.list().flatMap((b) => b.endpoints.flatMap((e) => e.bound ?? []));
     const proxy = onDemand.proxies?.bound.map(({ kind, address }) => `${kind}://${address}`);
     const ms = Math.round(clock.mono() - startedMs);
-    // The logger writes it at every level: scripts and people wait for it.
+    // Logged regardless of level: scripts and people wait for it.
     log('info', 'GW-READY', { mqtt, nng, bridges: namesByType(bridges), proxy, ...web, ms, pid: process.pid });
   }
 
@@ -268,10 +265,7 @@ export class Gateway implements Service {
     log('info', 'GW-STOPPED');
   }
 
-  /**
-   * Reads the configuration again and applies what differs. A file that is wrong changes nothing; the outcome is
-   * logged.
-   */
+  /** Reloads the configuration, applies the differences and logs the outcome. An invalid file changes nothing. */
   reload(): Promise<ChangeResult> {
     return this.current.reload();
   }
@@ -284,8 +278,8 @@ export class Gateway implements Service {
   }
 
   /**
-   * Serves a connection that an embedding program has made. `listener` is the name its clients have for rights, quotas
-   * and topics: that of a configured one, or another.
+   * Serves a connection supplied by an embedding program. `listener` is the name used for permissions, quotas and
+   * topics; it need not be a configured listener.
    */
   accept(connection: Connection, listener: string): void {
     const { access, broker } = this.runs();
@@ -298,7 +292,7 @@ export class Gateway implements Service {
     });
   }
 
-  /** An error that nothing has caught: whether it is a plugin's, which says nothing of the state of the gateway. */
+  /** True if an uncaught error came from a plugin, and so does not imply corrupt gateway state. */
   survives(error: unknown): boolean {
     return this.extensions.survives(error);
   }
@@ -313,7 +307,7 @@ export class Gateway implements Service {
     const sysValues = (): Iterable<[string, string]> =>
       this.running === null ? [] : bridgeValues(this.running.bridges);
     const tracing = await startTracing(config.tracing, { clock, log, metrics, version });
-    // Stopped behind the broker: its last spans are exported too.
+    // Stopped after the broker, so that its last spans are exported too.
     if (tracing !== null) this.started.push({ name: 'tracing', stop: (ms) => tracing.service.stop(ms) });
     const traced = tracing?.options;
     const parts = { clock, turn, pool, ledger, log, metrics, access, policies, hooks, traced, sysValues };
@@ -322,14 +316,14 @@ export class Gateway implements Service {
     return broker;
   }
 
-  /** Before anybody comes, until everybody has gone. */
+  /** Hooks start before the first client connects and stop after the last has gone. */
   private tellHooks(hooks: ProgramHooks | null, broker: Engine): void {
     if (hooks === null) return;
     hooks.start(broker);
     this.started.push({ name: 'hooks', stop: async () => hooks.stop() });
   }
 
-  /** Rules take messages before any bridge or listener brings them. */
+  /** Rules subscribe before any bridge or listener delivers messages. */
   private async startRules(config: Config, broker: Engine): Promise<RulesControl> {
     const { log, metrics, turn, taps } = this;
     const rules = new RulesControl({
@@ -362,7 +356,7 @@ export class Gateway implements Service {
     return bridges;
   }
 
-  /** Asked for each frame that comes in pieces; finding it out would ask the system each time. */
+  /** Cached: it is needed for each fragmented frame, and computing it queries the operating system. */
   private budgetBytes(): number {
     const { config } = this.current;
     if (this.budget?.config !== config) this.budget = { config, bytes: sessionLimits(config).memoryBudget };

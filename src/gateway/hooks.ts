@@ -1,6 +1,5 @@
-// The functions of a program that embeds the gateway: checks what was given, and tells it what happens. Called by
-// gateway.ts and index.ts. Those that decide are asked by auth/hooks.ts. Here nobody waits for an answer; what goes
-// wrong in one is counted and logged.
+// Hooks of an embedding program: validates them and dispatches events. Called by gateway.ts and index.ts. Hooks that
+// decide access run in auth/hooks.ts. Nothing is awaited here; hook errors are counted and logged.
 import type { Identity } from '../auth/auth.ts';
 import { type AuthHooks, type HookClient, type HookDeps, Hooks, hookClient } from '../auth/hooks.ts';
 import { GatewayError } from '../base/errors.ts';
@@ -11,7 +10,7 @@ import { isMessageProperty } from '../mqtt/messageproperty.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 
-/** A message that was accepted; the bytes are its own. */
+/** An accepted message; the payload is a copy. */
 export interface PublishedMessage {
   readonly topic: string;
   readonly payload: Uint8Array;
@@ -21,7 +20,7 @@ export interface PublishedMessage {
   readonly properties: Properties | null;
 }
 
-/** Who published it: a client, a bridge, a program inside the gateway, or the gateway. */
+/** The publisher: a client, a bridge, an in-process program, or the gateway. */
 export interface Publisher {
   readonly kind: 'client' | 'bridge' | 'api' | 'server';
   readonly clientId: string;
@@ -30,21 +29,21 @@ export interface Publisher {
   readonly bridge: string | null;
 }
 
-/** What a client is to get in the place of a message; what is left out stays as it is. */
+/** Replaces parts of a message for one client; omitted fields are unchanged. */
 export interface DeliveredInstead {
   readonly payload?: Uint8Array | string;
-  /** For MQTT 5.0 clients: in the place of all that the message has. */
+  /** For MQTT 5.0 clients: replaces all of the message's properties. */
   readonly properties?: Properties | null;
 }
 
-/** Functions of the embedding program, each optional. They may be async; what decides has 5 seconds. */
+/** The embedding program's hooks, all optional. They may be async; decisions time out after 5 seconds. */
 export interface GatewayHooks extends AuthHooks {
   /**
-   * A message is about to be sent to a client: true or nothing = as it is, false = not at all, an object = with another
-   * payload or other properties. Answers at once: delivery does not wait. `qos` and `retain` are those of the delivery.
+   * Called before a message is sent to a client. Return true or nothing to send it unchanged, false to drop it, or an
+   * object to replace its payload or properties. Must be synchronous. `qos` and `retain` are those of the delivery.
    */
   deliver?(message: PublishedMessage, client: HookClient): boolean | DeliveredInstead | undefined;
-  /** A message was accepted. Topics that begin with `$` are not told. */
+  /** Called when a message is accepted, except on topics that begin with `$`. */
   published?(message: PublishedMessage, publisher: Publisher): unknown;
   subscribed?(subscription: { readonly clientId: string; readonly topicFilter: string }): unknown;
   unsubscribed?(subscription: { readonly clientId: string; readonly topicFilter: string }): unknown;
@@ -65,8 +64,8 @@ const NAMES = {
 } as const satisfies Record<keyof GatewayHooks, true>;
 
 /**
- * A copy of the hooks that are set, or null when none is. Throws CFG-INVALID for anything else: a misspelt name would
- * be a check that is never made.
+ * Returns a copy of the defined hooks, or null if there are none. Throws CFG-INVALID for any other property: a misspelt
+ * name would silently disable a check.
  */
 export function checkHooks(given: unknown): GatewayHooks | null {
   if (given === undefined || given === null) return null;
@@ -94,7 +93,7 @@ export class ProgramHooks {
     this.auth = new Hooks(given, deps);
   }
 
-  /** From here on the program is told. */
+  /** Starts dispatching events. */
   start(broker: Pick<Engine, 'attach' | 'onEvent' | 'identity'>): void {
     const { published, subscribed, unsubscribed, connected, disconnected } = this.given;
     if (subscribed || unsubscribed || connected || disconnected)
@@ -112,7 +111,7 @@ export class ProgramHooks {
     this.end.push(() => client.close());
   }
 
-  /** What `deliver` makes of each message for a client; null where it is not set. */
+  /** Creates the per-client `deliver` filter; null if the hook is not set. */
   get alterFor(): ((identity: Identity) => Alter) | null {
     const { deliver } = this.given;
     if (deliver === undefined) return null;
@@ -131,7 +130,7 @@ export class ProgramHooks {
     this.end = [];
   }
 
-  /** In order, behind what the broker is doing: a hook may publish, subscribe or end a client. */
+  /** Defers a call, in order, until the broker is done: a hook may publish, subscribe or disconnect a client. */
   private later(hook: keyof GatewayHooks, call: () => unknown): void {
     queueMicrotask(() => this.auth.notify(hook, call));
   }
@@ -160,7 +159,7 @@ function tell(given: GatewayHooks, event: BrokerEvent, connection: HookClient['c
   }
 }
 
-/** A wrong answer drops the message: it may have been meant to hide something. */
+/** An invalid result drops the message: the hook may have meant to hide something. */
 function alteration(answer: unknown, message: PublishedMessage, wrong: (why: string) => void): Altered | false | null {
   if (answer === true || answer === undefined) return null;
   if (answer === false) return false;
@@ -177,7 +176,7 @@ function replacement(answer: object, message: PublishedMessage): Altered | null 
   return properties === null || areProperties(properties) ? { payload: bytes, properties } : null;
 }
 
-/** Whether these can be properties of a PUBLISH: an encoder must not meet anything else. */
+/** Validates PUBLISH properties, which the encoder does not check. */
 function areProperties(properties: unknown): properties is Properties {
   if (typeof properties !== 'object' || properties === null) return false;
   return Object.entries(properties).every(([name, value]) => isMessageProperty(name, value));

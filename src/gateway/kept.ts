@@ -1,6 +1,6 @@
-// Keeps changes made at run time: writes tidegate.d/50-console.conf beside the main configuration file, all or nothing.
-// Made by running.ts, which calls it for one change after the other. Touches no other file, and this one only with a
-// text that was read as part of the whole configuration before and says what was asked for.
+// Persists run-time changes atomically to tidegate.d/50-console.conf, next to the main file. Made by running.ts, which
+// serializes the changes. Writes no other file, and only after loading the whole configuration with the new text and
+// verifying the intended effect.
 import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { errorText } from '../base/errors.ts';
@@ -12,29 +12,29 @@ import { ConfigError, formatProblem } from '../config/problem.ts';
 import type { BlockNode } from '../config/text/node.ts';
 import type { ChangeResult } from '../console/console.ts';
 
-/** What is to be written, and how to tell that it does what it should. */
+/** A planned write, and how to verify and apply it. */
 export interface Plan {
-  /** What the file will say. */
+  /** The new contents of the file. */
   readonly tree: BlockNode;
-  /** Whether the configuration that the files give then says what was asked for. */
+  /** Whether the resulting configuration contains the requested change. */
   readonly holds: (next: Loaded, text: string) => boolean;
-  /** Brings it into force; a failure takes the file back. */
+  /** Applies the change; on failure the file is rolled back. */
   readonly apply: (next: Loaded) => Promise<ChangeResult>;
-  /** For people: what is kept in another way than they may think. */
+  /** A note for the user if the change is saved in an unexpected form. */
   readonly note?: string;
 }
 
-/** Reads the files of this start again, `kept` in the place of 50-console.conf. Throws like loadConfig. */
+/** Rereads the startup files with `kept` in place of 50-console.conf. Throws like loadConfig. */
 export type LoadKept = (set: readonly string[], kept?: string) => Loaded;
 
-/** Makes a plan from what the file says now and from what files give without it. */
+/** Builds a plan from the file's current contents and the rest of the configuration. */
 export type Planner = (kept: BlockNode, load: LoadKept) => Plan | ChangeResult;
 
 const OVERRULED = 'the environment, --set or a later file of tidegate.d overrides it: it would not survive a restart';
 const NO_FILE = 'changes can be kept only by a gateway that was started with a configuration file';
 
 export class KeptFile {
-  /** null: there is no main file to stand beside. */
+  /** null if there is no main configuration file. */
   readonly file: string | null;
   private readonly load: LoadKept;
   private readonly log: Log;
@@ -46,7 +46,7 @@ export class KeptFile {
     this.log = log;
   }
 
-  /** Writes a change and brings it into force. What fails changes nothing and says why. Never rejects. */
+  /** Writes and applies a change. On failure, nothing changes and the result says why. Never rejects. */
   async change(what: string, planner: Planner): Promise<ChangeResult> {
     const { file } = this;
     if (file === null) return invalid(NO_FILE);
@@ -115,14 +115,11 @@ async function readIfThere(file: string): Promise<string | null> {
   }
 }
 
-/**
- * Old or new, whenever the power fails: written beside it, on the disk before it takes the name. Only its owner may
- * read it.
- */
+/** Replaces the file atomically, even on power loss: write, sync, rename. Readable by its owner only. */
 async function replace(file: string, text: string): Promise<void> {
   const folder = path.dirname(file);
   await mkdir(folder, { mode: 0o700, recursive: true });
-  // Hidden files of the folder are not read as configuration.
+  // Hidden files in this folder are not loaded as configuration.
   const beside = path.join(folder, `.${path.basename(file)}.new`);
   await rm(beside, { force: true });
   try {

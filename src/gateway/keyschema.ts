@@ -1,6 +1,5 @@
-// The configuration's schema as JSON Schema: what a bridge's or a rule's document may hold, for the OpenAPI document.
-// Made from the same keys that validate a file and a document, so that both always agree. Called by console.ts when
-// somebody asks for the description. Pure.
+// JSON Schemas of bridge and rule documents, for the OpenAPI description. Generated from the same keys that validate
+// files and documents, so they always agree. Called by console.ts on request. Pure.
 import { BRIDGE_KEYS } from '../config/documents.ts';
 import type { BlockKeys, Key } from '../config/schema/key.ts';
 import { RULE } from '../config/schema/rules.ts';
@@ -8,7 +7,7 @@ import type { Json, JsonObject } from '../console/console.ts';
 
 const MASKED = 'secret: reads "***" and keeps its value when that is sent back';
 
-/** By the type that the reference shows. */
+/** Maps a type name from the reference to a schema. */
 function scalarOf(type: string): JsonObject {
   if (type === 'true | false') return { type: 'boolean' };
   if (type === 'whole number') return { type: 'integer' };
@@ -28,7 +27,7 @@ function keySchema(key: Key<unknown>): JsonObject {
   if (inside === null) return nullIfOptional({ ...scalarOf(doc.type), ...about }, doc.default);
   if (inside.kind === 'list') {
     const items = keySchema(inside.item);
-    // One that stands alone is taken as a list of one.
+    // A single value is accepted as a one-element list.
     const one = inside.item.inside === null ? [items] : [];
     return { anyOf: [{ type: 'array', items }, ...one, { type: 'null' }], ...about };
   }
@@ -57,13 +56,13 @@ function fieldsSchema(fields: BlockKeys): JsonObject {
   return { type: ['object', 'null'], properties, ...(required.length === 0 ? {} : { required }) };
 }
 
-/** A document: the block of a key, with `name` and what tells its kind beside it. */
+/** A document's schema: a key's block plus `name` and any type discriminator. */
 function documentSchema(key: Key<unknown>, more: JsonObject): JsonObject {
   const { properties, required = [], ...rest } = keySchema(key);
   return { ...rest, type: 'object', properties: { ...(properties as JsonObject), ...more }, required };
 }
 
-/** Schemas of documents by name, for the components of the description. */
+/** Document schemas by name, for the OpenAPI components. */
 export function documentSchemas(): Readonly<Record<string, JsonObject>> {
   const name: JsonObject = { type: 'string', pattern: '^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$' };
   const { mqtt, ...nngKeys } = BRIDGE_KEYS;

@@ -1,5 +1,5 @@
-// The MQTT listeners of a gateway: opens what is configured, opens and closes single ones on reload, counts what is
-// refused at the door. Built by gateway.ts. Connections belong to the broker; closing a listener does not touch them.
+// The gateway's MQTT listeners: opens them, updates them on reload, counts rejections. Built by gateway.ts. Connections
+// belong to the broker; closing a listener does not affect them.
 import type { AccessControl } from '../auth/chain.ts';
 import { systemClock } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
@@ -17,10 +17,10 @@ const REJECTED = {
   unit: 'connections',
 } as const;
 
-/** The usual ones: their series are there from the start. */
+/** Common reasons, whose series are created up front. */
 const REJECT_REASONS = ['descriptors', 'full', 'gone', 'proxy-certificate', 'proxy-untrusted'];
 
-/** A lack of descriptors that comes back after this long is another one. */
+/** After this long without one, a descriptor shortage counts as a new incident. */
 const QUIET_MS = 60_000;
 
 interface Open {
@@ -39,7 +39,7 @@ export interface ListenersParts {
 export class Listeners {
   private readonly parts: ListenersParts;
   private readonly open = new Map<string, Open>();
-  /** Monotonic ms when a lack of descriptors was last met. */
+  /** Monotonic ms of the last descriptor shortage. */
   private shortMs = Number.NEGATIVE_INFINITY;
 
   constructor(parts: ListenersParts) {
@@ -54,12 +54,12 @@ export class Listeners {
     return this.open.size;
   }
 
-  /** Opens all; throws TRANSPORT-BIND for the first that cannot be. */
+  /** Opens all listeners; throws TRANSPORT-BIND on the first failure. */
   async start(configs: readonly ListenerConfig[], maxPacketBytes: number): Promise<void> {
     for (const config of configs) await this.add(config, maxPacketBytes);
   }
 
-  /** Opens one. */
+  /** Opens one listener. */
   async add(config: ListenerConfig, maxPacketBytes: number): Promise<void> {
     const { log, metrics, broker, access } = this.parts;
     const { name } = config;
@@ -89,14 +89,14 @@ export class Listeners {
     if (config.allowAnonymous && !isLocal(config)) log('warn', 'LSN-ANONYMOUS', { listener: name, bind: config.bind });
   }
 
-  /** Stops accepting on one. */
+  /** Closes one listener. */
   async remove(name: string): Promise<void> {
     const open = this.open.get(name);
     this.open.delete(name);
     await open?.listener.stop();
   }
 
-  /** Makes the open listeners those of the list: first closes, then opens. Failures are logged and told by name. */
+  /** Reconciles the listeners with the list, closing before opening. Logs failures and returns their names. */
   async apply(
     configs: readonly ListenerConfig[],
     changed: ReadonlySet<string>,
@@ -117,10 +117,7 @@ export class Listeners {
     return failed;
   }
 
-  /**
-   * Certificates are read again; connections keep those they began with. Gives the names of listeners whose files are
-   * bad.
-   */
+  /** Reloads certificates; existing connections keep theirs. Returns the names of listeners with bad files. */
   async reloadCertificates(): Promise<string[]> {
     const failed: string[] = [];
     for (const [name, { listener }] of this.open) {
@@ -135,7 +132,7 @@ export class Listeners {
     return failed;
   }
 
-  /** Whether that is news: the first time in a minute. */
+  /** Records a shortage; returns true if it is the first in a minute. */
   private descriptorsRanOut(): boolean {
     const nowMs = systemClock.mono();
     const news = nowMs - this.shortMs >= QUIET_MS;

@@ -1,6 +1,6 @@
-// "Test connection" of an NNG bridge: for each URL the connection, TLS and the greeting of the peer; where the bridge
-// listens, whether it can. Called by bridges.ts and `tidegate doctor`. Reads the peer's greeting and sends none, so no
-// peer takes the test for a new one and sends it work. Sources: sp-tcp-mapping-01, sp-ipc-mapping-01.
+// "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL. For a listening bridge it tests the
+// bind. Called by bridges.ts and `tidegate doctor`. Sends no greeting itself, so the other side does not treat it as a
+// peer and send it work. Sources: sp-tcp-mapping-01, sp-ipc-mapping-01.
 import { connect, createServer, isIP, type Socket } from 'node:net';
 import { errorText } from '../base/errors.ts';
 import { parseSpUrl, type SpUrl } from '../base/spurl.ts';
@@ -13,9 +13,9 @@ import { PROTOCOLS } from '../sp/protocol.ts';
 import { connectStep, resolveStep, Steps, tlsStep } from './probe.ts';
 import type { Keys } from './probewords.ts';
 
-/** A peer says its greeting as soon as it is connected. */
+/** A peer sends its greeting as soon as it connects. */
 const GREETING_MS = 3000;
-/** URLs of one bridge that are tried. */
+/** Limit on URLs tested per bridge. */
 const MAX_URLS = 8;
 
 /** The SP protocol that each type of bridge speaks. */
@@ -27,7 +27,7 @@ function keysOf(options: NngBridgeOptions): Keys {
   return { place: `/${options.type}_url`, ca: '/tls/ca', cert: '/tls/cert', name: '/tls/servername' };
 }
 
-/** @param running what a bridge of this name is doing; null: there is none */
+/** @param running status of the existing bridge of this name; null = none */
 export async function probeNngBridge(options: NngBridgeOptions, running: BridgeStatus | null): Promise<ProbeStep[]> {
   const steps: ProbeStep[] = [];
   for (const url of options.urls.slice(0, MAX_URLS)) {
@@ -98,7 +98,7 @@ function unixStep(path: string, keys: Keys, steps: Steps): Promise<Socket | null
   });
 }
 
-/** The greeting under TLS: the first look ended its connection. */
+/** Reads the greeting over a new TLS connection, because the TLS step closed the first. */
 async function securedGreeting(host: string, port: number, options: NngBridgeOptions, steps: Steps): Promise<void> {
   const { secure } = await import('../transport/tls.ts');
   const socket = connect({ host, port });
@@ -173,7 +173,7 @@ async function listenUrl(url: string, running: BridgeStatus | null, keys: Keys, 
   else steps.add({ step: 'listen', outcome: 'failed', about: url, text: error, pointer: keys.place });
 }
 
-/** Why an address cannot be listened on; null when it can. It is let go at once. */
+/** Binds the address briefly; returns the error, or null on success. */
 export function bindError(host: string, port: number): Promise<string | null> {
   return new Promise((resolve) => {
     const server = createServer();

@@ -1,6 +1,5 @@
-// Parts of a gateway that are loaded when the configuration first asks for them, at start or at a reload: the webhook,
-// the proxies, Sparkplug, what is kept of the past. Built by gateway.ts; running.ts gives them their sections again.
-// Code of a part that nobody has configured is never loaded.
+// Parts loaded on demand, at start or on reload: webhook, proxies, Sparkplug and history. Built by gateway.ts;
+// running.ts reapplies their settings. The code of an unconfigured part is never loaded.
 import type { Happenings } from '../archive/happenings.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import type { Clock } from '../base/clock.ts';
@@ -18,7 +17,7 @@ import type { ArchiveWiring } from './archive.ts';
 import { proxiesOptions } from './options.ts';
 import { proxyTransports } from './transports.ts';
 
-/** Time for events that wait when a reload brings another webhook. */
+/** Drain time for queued events when a reload replaces the webhook. */
 const HOOK_DRAIN_MS = 1000;
 
 export interface OnDemandParts {
@@ -28,7 +27,7 @@ export interface OnDemandParts {
   readonly ledger: Ledger;
   readonly turn: Turn;
   readonly happenings: Happenings;
-  /** What they work on; throws while the gateway does not run. */
+  /** Throws unless the gateway is running. */
   readonly running: () => { readonly broker: Engine; readonly access: AccessControl };
 }
 
@@ -43,12 +42,12 @@ export class OnDemand {
     this.parts = parts;
   }
 
-  /** Takes the place of the webhook before, which goes on where this one is wrong. */
+  /** Replaces the webhook; the old one keeps running if the new one is invalid. */
   async applyWebhook(config: Config): Promise<void> {
     const before = this.webhook;
     const next = config.webhook === null ? null : await this.makeWebhook(config.webhook);
     this.webhook = next;
-    // The one before hears no more from here on, and gets a moment for what waits.
+    // The old one gets no new events, and a moment to drain.
     const stopped = before?.stop(HOOK_DRAIN_MS);
     await next?.start();
     await stopped;
@@ -77,7 +76,7 @@ export class OnDemand {
     this.sparkplug.start();
   }
 
-  /** For REST and console. @param current has the configuration that holds now */
+  /** For REST and console. @param current provides the current configuration */
   sparkplugAccess(current: { readonly config: Config }): SparkplugAccess {
     return {
       control: this.sparkplug,
@@ -99,7 +98,7 @@ export class OnDemand {
     if (options.proxies.some((proxy) => proxy.enable)) await this.makeProxies(options);
   }
 
-  /** Gives the names of those that failed: their errors are logged, the rest goes on. */
+  /** Returns the names of the proxies that failed; their errors are logged and the others keep running. */
   async applyProxies(config: Config): Promise<string[]> {
     const options = proxiesOptions(config);
     if (this.proxies === null && !options.proxies.some((proxy) => proxy.enable)) return [];

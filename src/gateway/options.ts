@@ -1,6 +1,6 @@
-// From the configuration to what each stage is built from: the only place that knows both. Called by gateway.ts at
-// start, by running.ts at reload, by bridges.ts and console.ts for what they own. Pure: opens nothing. Secrets pass
-// through and are never shown.
+// Maps the configuration to each stage's options; the only place that knows both. Called by gateway.ts at start, by
+// running.ts on reload, and by bridges.ts and console.ts for their parts. Pure: opens nothing. Secrets pass through and
+// are never shown.
 import { totalmem } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
@@ -18,25 +18,24 @@ import type { ProxiesOptions } from '../proxy/proxies.ts';
 import type { SessionLimits } from '../session/session.ts';
 
 /**
- * Bytes of a CONNECT: it is held in memory before anybody knows who sends it. One field may be as long as MQTT lets it
- * be (65,535 bytes), with room for the others; client id, will, user and password of 64 KB each are no client's.
+ * CONNECT size limit: it is buffered before authentication. Allows one field at MQTT's maximum (65,535 bytes) plus the
+ * rest. No real client fills client id, will, user name and password with 64 KB each.
  */
 const MAX_CONNECT_BYTES = 131_072;
 
 const MB = 1024 * 1024;
-/** broker.profile = small: bytes of one client's unsent messages and of one queue. */
+/** broker.profile = small: byte limits per client write buffer and per queue. */
 const SMALL_WRITE_BUFFER = MB / 2;
 const SMALL_QUEUE_BYTES = 2 * MB;
 
-/** A limit that may be 0 (none) and is no larger than `most` on a small machine. */
+/** Caps a limit (0 = none) at `most` in the small profile. */
 function bounded(limit: number, most: number, small: boolean): number {
   return small ? Math.min(limit === 0 ? most : limit, most) : limit;
 }
 
 /**
- * 0 chooses: a quarter of the memory of the machine or of its control group, at least 64 MB and at most 1 GB; and no
- * more than a quarter of the heap that V8 takes, since the worst of it lies there. On a small machine an eighth, 16 MB
- * to 64 MB.
+ * 0 = automatic: a quarter of machine or cgroup memory, clamped to 64 MB..1 GB, and at most a quarter of V8's heap
+ * limit, which bears the worst case. Small profile: an eighth, clamped to 16..64 MB.
  */
 function memoryBudget(configured: number, small: boolean): number {
   if (configured > 0) return configured;
@@ -48,8 +47,8 @@ function memoryBudget(configured: number, small: boolean): number {
 }
 
 /**
- * Publishers are slowed down at one memory budget; at so many of them, which only sessions that are away can reach,
- * queues count as full.
+ * Publishers are throttled at one memory budget. At this multiple, which only offline sessions can cause, every queue
+ * counts as full.
  */
 const FULL_BUDGETS = 1.5;
 
@@ -79,7 +78,7 @@ export function sessionLimits(config: Config): SessionLimits {
   };
 }
 
-/** @param folder of drop-in files, for what has no place beside a database; null: there is none */
+/** @param folder the drop-in folder, used for files if there is no database; null = none */
 export function authOptions(config: Config, folder: string | null = null): AuthOptions {
   const { auth } = config;
   return {
@@ -95,7 +94,7 @@ export function authOptions(config: Config, folder: string | null = null): AuthO
 
 const ACCOUNTS_FILE = 'dynamic-security.json';
 
-/** Where users of the control topic and the REST API are kept. Throws CFG-INVALID where there is no place. */
+/** The file for users managed by control topic and REST API. Throws CFG-INVALID if there is no location. */
 function accountsPath({ auth, persistence }: Config, folder: string | null): string {
   const file = auth.dynamicSecurity?.file ?? null;
   if (file !== null) return resolve(file);
@@ -104,18 +103,18 @@ function accountsPath({ auth, persistence }: Config, folder: string | null): str
   throw new GatewayError('CFG-INVALID', 'auth.dynamic_security.file: required when persistence is off');
 }
 
-/** Where logins of the console are kept; null = nowhere. */
+/** The file for console logins; null = none. */
 export function loginsPath({ persistence }: Config): string | null {
   return persistence.enable ? persistence.path.replace(/(?:\.[A-Za-z0-9]{1,8})?$/, '-logins.json') : null;
 }
 
-/** Where recordings and history are kept; "" = nowhere. */
+/** The file for recordings and history; "" = none. */
 export function archivePath({ record, persistence }: Config): string {
   if (record.path !== '' || !persistence.enable) return record.path;
   return persistence.path.replace(/(?:\.[A-Za-z0-9]{1,8})?$/, '-archive.db');
 }
 
-/** Where a secret of this gateway may be kept: beside its store. */
+/** The file for the gateway's SCRAM secret, next to its store. */
 export function secretPath({ persistence }: Config): string | null {
   return persistence.enable ? join(dirname(persistence.path), 'scram.secret') : null;
 }
@@ -128,7 +127,7 @@ function listenerAuth(listener: ListenerConfig): ListenerAuthOptions {
   return { ...listener, authority: listener.tls?.psk?.file ?? listener.tls?.cacertfile ?? null };
 }
 
-/** NNG bridges in file order, publishers first, then those to remote brokers. */
+/** NNG bridges in file order, publishers first; then MQTT bridges. */
 export function bridgeOptions(config: Config): BridgeOptions[] {
   const { nng, mqtt } = config.bridges;
   return [...nngBridges(nng), ...mqtt.map(mqttBridgeOptions)];
@@ -146,10 +145,7 @@ function webUsers(http: HttpServerConfig | null): WebUser[] {
   return (http?.users ?? []).map((user) => ({ ...user, hashed: looksHashed(user.password) }));
 }
 
-/**
- * @param started what the server was started with: where it listens and how it asks who comes in does not change while
- * it runs
- */
+/** @param started the startup settings: address and authentication type cannot change at run time */
 export function httpSettings(started: HttpServerConfig, now: HttpServerConfig): HttpSettings {
   const key = now.jwtPublicKeyfile;
   return {

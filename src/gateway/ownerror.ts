@@ -1,5 +1,5 @@
-// Whose an error is that nothing has caught: by the file on top of its stack. Used by extensions.ts for plugins, whose
-// errors must not end the process. Pure.
+// Attributes an uncaught error to a file by its top stack frame. Used by extensions.ts for plugins, whose errors must
+// not end the process. Pure.
 import { fileURLToPath } from 'node:url';
 
 /** True when the first frame outside of Node.js is in `file`. */

@@ -1,6 +1,6 @@
-// Plugins of the command (`plugins = ["./mine.mjs"]`): modules that give hooks, loaded at start by extensions.ts. Their
-// code runs with all rights of the gateway, so only files are loaded that nobody but root and the user of this
-// process can change. What goes wrong in one is counted and never ends the gateway; its time is measured.
+// Plugins (`plugins = ["./mine.mjs"]`): modules that export hooks. Loaded by extensions.ts at start. They run with the
+// gateway's full privileges, so their files must be writable only by root and the process user. Their errors are
+// counted and never stop the gateway; their run time is measured.
 import { AsyncLocalStorage } from 'node:async_hooks';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -10,7 +10,7 @@ import type { Metrics } from '../base/metrics.ts';
 import { checkHooks, type GatewayHooks } from './hooks.ts';
 import { trusted } from './plugintrust.ts';
 
-/** A call that holds the event loop for longer is named in the log. */
+/** Calls that block the event loop for longer are logged. */
 const SLOW_MS = 50;
 const LOG_PERIOD_MS = 10_000;
 
@@ -39,18 +39,18 @@ export interface PluginParts {
 export interface Plugin {
   readonly name: string;
   readonly file: string;
-  /** Has a value in everything that the code of the plugin has started: timers, promises, sockets. */
+  /** Set in all async work that the plugin starts: timers, promises, sockets. */
   readonly scope: AsyncLocalStorage<true>;
 }
 
-/** What a plugin that exports a function is given. */
+/** Passed to a plugin that exports a function. */
 export interface PluginContext {
   readonly name: string;
-  /** Writes a line to the log of the gateway. */
+  /** Writes a line to the gateway's log. */
   log(text: string): void;
 }
 
-/** Throws CFG-INVALID for a file that may not be loaded, or is no plugin. @param folder relative paths start here */
+/** Throws CFG-INVALID for an untrusted file or an invalid plugin. @param folder base for relative paths */
 export async function loadPlugins(
   paths: readonly string[],
   folder: string,
@@ -85,7 +85,7 @@ async function load(file: string, parts: PluginParts): Promise<GatewayHooks> {
   return measured(plugin, hooks, parts, warn);
 }
 
-/** The same hooks, with their time on the event loop measured. */
+/** Wraps the hooks to measure their time on the event loop. */
 function measured(
   { name: plugin, scope }: Plugin,
   hooks: GatewayHooks,
@@ -114,7 +114,7 @@ function measured(
 type Decision = (...args: readonly unknown[]) => boolean | PromiseLike<boolean>;
 type Told = (...args: readonly unknown[]) => unknown;
 
-/** Hooks of several as one: what decides is asked in order until one refuses, what is told is told to all. */
+/** Merges hook sets: decision hooks run in order until one refuses; notifications go to all. */
 export function together(all: readonly GatewayHooks[]): GatewayHooks | null {
   if (all.length < 2) return all[0] ?? null;
   const joined: Record<string, unknown> = {};
@@ -128,7 +128,7 @@ export function together(all: readonly GatewayHooks[]): GatewayHooks | null {
   return joined as GatewayHooks;
 }
 
-/** Answers at once where all of them do. Anything but true ends it, as the hook's own answer. */
+/** Synchronous if all hooks are. Returns the first result that is not true. */
 function eachAllows(calls: readonly Decision[]): Decision {
   const from = (index: number, args: readonly unknown[]): boolean | PromiseLike<boolean> => {
     for (let i = index; i < calls.length; i++) {
@@ -142,7 +142,7 @@ function eachAllows(calls: readonly Decision[]): Decision {
   return (...args) => from(0, args);
 }
 
-/** Each gets the message as the one before has left it. */
+/** Each hook receives the previous one's output. */
 function deliverThrough(calls: readonly NonNullable<GatewayHooks['deliver']>[]): NonNullable<GatewayHooks['deliver']> {
   return (message, client) => {
     let current = message;

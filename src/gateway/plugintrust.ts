@@ -1,5 +1,5 @@
-// Who may have written the code of a plugin: only root and the user of this process. Called by plugins.ts before any of
-// it runs. Covers the file, the files it imports by a literal name, and each node_modules that it takes a package from.
+// Verifies that only root and the process user can modify a plugin's code. Called by plugins.ts before any of it runs.
+// Covers the file, its literal imports, and each node_modules it imports a package from.
 import { existsSync, lstatSync, readdirSync, readFileSync, realpathSync, type Stats } from 'node:fs';
 import { createRequire, isBuiltin } from 'node:module';
 import path from 'node:path';
@@ -9,18 +9,18 @@ import { errorText, GatewayError } from '../base/errors.ts';
 /** Also matches in comments and strings, which checks more than necessary and never less. */
 const IMPORT = /\b(?:from|import|require)[\s(]{0,80}(['"`])([^'"`\n]{1,1024})\1/g;
 
-/** A folder like /tmp lets everybody add, and nobody replace what is another's. */
+/** In a sticky folder like /tmp, anyone can add files but not replace another user's. */
 function othersMayWrite(found: Stats): boolean {
   const sticky = found.isDirectory() && (found.mode & 0o1000) !== 0;
   return !sticky && (found.mode & 0o022) !== 0;
 }
 
-/** Every method throws with the path that others can change. */
+/** Each method throws an error naming the path that others can modify. */
 class Inspection {
   private readonly checked = new Set<string>();
   private readonly followed = new Set<string>();
 
-  /** A module and what it imports. Gives its real path. */
+  /** Checks a module and its imports. Returns its real path. */
   module(file: string): string {
     const real = this.check(realpathSync(file));
     if (!lstatSync(real).isFile()) throw new Error(`${real} is not a file`);
@@ -42,14 +42,14 @@ class Inspection {
     try {
       file = resolve(name.startsWith('file:') ? fileURLToPath(name) : name);
     } catch {
-      // A text that only looks like an import; a real one fails when the plugin is loaded.
+      // Text that only looks like an import; a real one would fail when the plugin loads.
       return;
     }
     this.module(file);
   }
 
   private tree(at: string): void {
-    // A link that leads nowhere.
+    // A dangling link.
     if (!existsSync(at)) return;
     const real = this.check(realpathSync.native(at));
     if (this.followed.has(real) || !lstatSync(real).isDirectory()) return;
@@ -57,7 +57,7 @@ class Inspection {
     for (const name of readdirSync(real)) this.tree(path.join(real, name));
   }
 
-  /** A real path and all folders above it. */
+  /** Checks a real path and all its parent folders. */
   private check(real: string): string {
     for (let at = real; !this.checked.has(at); at = path.dirname(at)) {
       const found = lstatSync(at);
@@ -69,7 +69,7 @@ class Inspection {
   }
 }
 
-/** The real path of a plugin whose code nobody else can change or replace. Throws CFG-INVALID. */
+/** Returns the plugin's real path if no other user can modify its code. Throws CFG-INVALID. */
 export function trusted(file: string): string {
   try {
     return new Inspection().module(file);

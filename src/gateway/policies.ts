@@ -1,6 +1,6 @@
-// From the configuration to what holds for topics, payloads and quotas of clients (policy/): reads and compiles the
-// schemas of validation.<name>. Called by gateway.ts at start, by running.ts before a reload changes anything, by
-// cli/check.ts. Null where nothing is configured: then nothing of policy/ is in any path.
+// Builds the topic, payload and quota policies (policy/) from the configuration. Reads and compiles the schemas of
+// validation.<name>. Called by gateway.ts at start, by running.ts before a reload changes anything, by cli/check.ts.
+// Returns null if none are configured, so that no policy/ code runs.
 import { errorText } from '../base/errors.ts';
 import { Metrics } from '../base/metrics.ts';
 import { readRegularFile } from '../base/regularfile.ts';
@@ -9,7 +9,7 @@ import { ConfigError } from '../config/problem.ts';
 import type { SchemaCheck } from '../policy/payload.ts';
 import type { Policies, Quotas } from '../policy/policy.ts';
 
-/** Throws ConfigError with everything that is wrong with the schemas of a configuration. */
+/** Throws ConfigError listing all schema problems in a configuration. */
 export async function checkPolicies(config: Config): Promise<void> {
   await buildPolicies(config, new Metrics());
 }
@@ -37,7 +37,7 @@ export async function buildPolicies(config: Config, metrics: Metrics): Promise<P
   );
 }
 
-/** null where there are none. */
+/** Returns null if no quotas are configured. */
 export async function buildQuotas({ quotas }: Config, metrics: Metrics): Promise<Quotas | null> {
   if (quotas.length === 0) return null;
   const { QuotaSet } = await import('../policy/quota.ts');
@@ -59,7 +59,7 @@ async function payloadRules(validation: readonly ValidationConfig[], metrics: Me
   return new PayloadRules(options, metrics);
 }
 
-/** null where the rule has none; a text says what is wrong. */
+/** Returns null if the rule has no schema, or a string on error. */
 async function schemaOf(rule: ValidationConfig): Promise<SchemaCheck | string | null> {
   const { schema, schemaFile } = rule;
   if (schema === null && schemaFile === null) return null;

@@ -1,7 +1,7 @@
-// "Test connection" of a bridge: name lookup, connection, TLS with the certificate, and what the other side says, each
-// as a step with a sentence for people and the key of the bridge's document it hangs on. Called by bridges.ts (REST,
-// console, `ctl bridge connect`) and by `tidegate doctor`. Takes at most PROBE_MS. Goes where the bridge itself would
-// go with the same document, and nowhere else; sends what a bridge sends, and no message unless it is asked for one.
+// "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses. Each step has a readable result
+// and points to the relevant key of the bridge document. Called by bridges.ts (REST, console, `ctl bridge connect`) and
+// by `tidegate doctor`. Aborts the MQTT exchange after PROBE_MS. Connects only where the bridge would and sends what it
+// would, but publishes only on request.
 import { lookup } from 'node:dns/promises';
 import { connect, isIP, type Socket } from 'node:net';
 import { errorText, GatewayError } from '../base/errors.ts';
@@ -15,9 +15,9 @@ import { lookAtTls, type TlsLook } from '../transport/examine.ts';
 import type { DialTarget, TlsClientOptions } from '../transport/transport.ts';
 import { connackText, filterText, type Keys, publishText, tlsTrouble } from './probewords.ts';
 
-/** For everything together. */
+/** Overall timeout. */
 export const PROBE_MS = 15_000;
-/** For one attempt to connect. */
+/** Timeout per connection attempt. */
 const CONNECT_MS = 6000;
 
 export interface ProbeAddress {
@@ -25,7 +25,7 @@ export interface ProbeAddress {
   readonly port: number;
 }
 
-/** Keys of a document that a bridge to a remote broker has for its TLS. */
+/** Pointers to the server and TLS keys of an MQTT bridge document. */
 const MQTT_KEYS: Keys = { place: '/server', ca: '/ssl/cacertfile', cert: '/ssl/certfile', name: '/ssl/servername' };
 
 /** Collects steps; the first one that fails ends the test. */
@@ -41,7 +41,7 @@ export class Steps {
   }
 }
 
-/** Addresses of a host. Gives false where there are none. */
+/** Resolves a host. Returns false on failure. */
 export async function resolveStep({ host }: ProbeAddress, keys: Keys, steps: Steps): Promise<boolean> {
   if (isIP(host) !== 0) return true;
   const startedMs = performance.now();
@@ -61,7 +61,7 @@ function since(startedMs: number): number {
   return Math.round((performance.now() - startedMs) * 10) / 10;
 }
 
-/** A connected socket, or null where it failed; the caller destroys it. */
+/** Returns a connected socket, which the caller must destroy, or null on failure. */
 export async function connectStep(place: ProbeAddress, keys: Keys, steps: Steps): Promise<Socket | null> {
   const startedMs = performance.now();
   const about = place.host.includes(':') ? `[${place.host}]:${place.port}` : `${place.host}:${place.port}`;
@@ -94,7 +94,7 @@ function connected({ host, port }: ProbeAddress): Promise<Socket> {
   });
 }
 
-/** The handshake and the certificate. Gives false where the bridge would not trust the server. */
+/** Checks the handshake and certificate. Returns false if the bridge would not trust the server. */
 export async function tlsStep(
   socket: Socket,
   tls: TlsClientOptions,
@@ -103,7 +103,7 @@ export async function tlsStep(
   keys: Keys,
   steps: Steps,
 ): Promise<boolean> {
-  // A key in the place of certificates has nothing to look at; dialling says whether it fits.
+  // With a pre-shared key there is no certificate to inspect; dialling verifies the key.
   if (tls.psk) {
     socket.destroy();
     return true;
@@ -135,7 +135,7 @@ function tlsFinding(look: TlsLook, tls: TlsClientOptions, host: string, keys: Ke
   return { ...base, outcome: 'failed', text, pointer };
 }
 
-/** Everything of a bridge to a remote broker; each server in turn until one answers. */
+/** Runs all steps for an MQTT bridge, against its primary server only. */
 export async function probeMqttBridge(options: MqttBridgeOptions, publishTo: string | null): Promise<ProbeStep[]> {
   const signal = AbortSignal.timeout(PROBE_MS);
   const tried: ProbeStep[] = [];
@@ -185,7 +185,7 @@ async function probeServer(
   return steps.list;
 }
 
-/** Host and port of a target; null for those without. */
+/** Host and port of a target; null if it has none. */
 export function placeOf(target: DialTarget): ProbeAddress | null {
   if (target.kind === 'tcp' || target.kind === 'tls') return { host: target.host, port: target.port };
   if (target.kind !== 'ws' && target.kind !== 'wss') return null;

@@ -1,11 +1,11 @@
-// What a test of a connection found, in words: why a certificate is not trusted, what CONNACK, SUBACK and PUBACK say.
-// Called by probe.ts and nngprobe.ts. Tables and pure functions; every sentence is also in the console's dictionary.
-// Sources: MQTT 5.0 sections 3.2.2.2, 3.9.3, 3.4.2.1; 3.1.1 sections 3.2.2.3, 3.9.3; X509_verify_cert_error_string(3).
+// Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes. Called by probe.ts and
+// nngprobe.ts. Tables and pure functions; every sentence is also in the console's dictionary. Sources: MQTT 5.0
+// sections 3.2.2.2, 3.9.3, 3.4.2.1; 3.1.1 sections 3.2.2.3, 3.9.3; X509_verify_cert_error_string(3).
 import type { ProbeStep } from '../console/console.ts';
 import { NO_MATCHING_SUBSCRIBERS, NOT_AUTHORIZED, reasonText } from '../mqtt/reason.ts';
 import type { CertificateFacts } from '../transport/transport.ts';
 
-/** JSON pointers to the keys that a finding hangs on. */
+/** JSON pointers to the keys that a finding refers to. */
 export interface Keys {
   readonly place: string;
   readonly ca: string;
@@ -30,7 +30,7 @@ function day(ms: number): string {
   return Number.isNaN(ms) ? '?' : new Date(ms).toISOString().slice(0, 10);
 }
 
-/** Why the certificate of a server is not accepted. */
+/** Explains why a server certificate was rejected. */
 export function tlsTrouble(code: string, certificate: CertificateFacts | null, wanted: string, keys: Keys): Finding {
   if (UNKNOWN_AUTHORITY.has(code))
     return { text: 'signed by an authority that is not trusted: provide its certificate', pointer: keys.ca };
@@ -45,7 +45,7 @@ export function tlsTrouble(code: string, certificate: CertificateFacts | null, w
   return { text: `the certificate is not accepted: ${code}`, pointer: keys.ca };
 }
 
-/** CONNACK of 5.0 (section 3.2.2.2): the sentence and the key it is about. */
+/** 5.0 CONNACK reason codes (section 3.2.2.2): text and relevant key. */
 const REASONS: ReadonlyMap<number, Finding> = new Map([
   [0x80, { text: 'refused without a reason', pointer: '/server' }],
   [0x81, { text: 'the broker cannot read CONNECT', pointer: '/proto_ver' }],
@@ -64,7 +64,7 @@ const REASONS: ReadonlyMap<number, Finding> = new Map([
   [0x9d, { text: 'the broker has moved to another server', pointer: '/server' }],
   [0x9f, { text: 'too many connections per second for the broker', pointer: '/server' }],
 ]);
-/** Return codes of 3.1 and 3.1.1 as those of 5.0. */
+/** Maps 3.1 and 3.1.1 return codes to 5.0 reason codes. */
 const RETURN_CODES: ReadonlyMap<number, number> = new Map([
   [1, 0x84],
   [2, 0x85],
@@ -85,7 +85,7 @@ export function filterText(code: number, version: 3 | 4 | 5): string {
   return reasonText(code);
 }
 
-/** What an acknowledgement is worth: before 5.0 it has no code. */
+/** Interprets a PUBACK; before 5.0 it has no reason code. */
 export function publishText(code: number, version: 3 | 4 | 5): Pick<ProbeStep, 'outcome' | 'text'> {
   if (code === NOT_AUTHORIZED) return { outcome: 'failed', text: 'not authorised' };
   if (code >= 0x80) return { outcome: 'failed', text: reasonText(code) };

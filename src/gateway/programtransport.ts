@@ -1,22 +1,21 @@
-// SP transports of a program that embeds the gateway: program://name in an NNG bridge is carried by streams that the
-// program makes. Used by transports.ts. Bytes of a stream are framed as over TCP, so both ends may be anything that
-// carries bytes in order.
+// Custom SP transports: program://name runs over streams from the embedding program. Used by transports.ts for NNG
+// bridges. Framing is the same as over TCP, so any ordered byte stream works.
 import type { Duplex } from 'node:stream';
 import { GatewayError } from '../base/errors.ts';
 import { DuplexConnection } from '../transport/duplex.ts';
 import type { Bound, Connection, Listener, ListenerOptions } from '../transport/transport.ts';
 
 export interface ProgramTransport {
-  /** A stream to the other side, asked for again whenever the last one has ended. Absent: bridges cannot dial it. */
+  /** Opens a stream to the peer; called again whenever the last one ends. If absent, bridges cannot dial. */
   dial?(): Duplex | PromiseLike<Duplex>;
   /**
-   * Begins to take peers, each by one call of `accept`, and gives what ends it. Absent: bridges cannot listen on it.
-   * @param accept `remote` is how the peer is shown
+   * Starts listening, calls `accept` for each peer, and returns a stop function. If absent, bridges cannot listen.
+   * @param accept `remote` is the peer's display name
    */
   listen?(accept: (stream: Duplex, remote?: string) => void): (() => void) | PromiseLike<() => void>;
 }
 
-/** By the name behind program://. */
+/** Keyed by the name after program://. */
 export type ProgramTransports = Readonly<Record<string, ProgramTransport>>;
 
 function transportOf(transports: ProgramTransports, name: string, call: 'dial' | 'listen'): ProgramTransport {
@@ -28,14 +27,14 @@ function transportOf(transports: ProgramTransports, name: string, call: 'dial' |
   return found;
 }
 
-/** Rejects with what the program throws, or after `timeoutMs`. */
+/** Rejects with the program's error, or after `timeoutMs`. */
 export async function dialProgram(transports: ProgramTransports, name: string, timeoutMs: number): Promise<Connection> {
   const asked = Promise.resolve(transportOf(transports, name, 'dial').dial?.());
   let timer: ReturnType<typeof setTimeout> | undefined;
   const late = new Promise<never>((_, reject) => {
     timer = setTimeout(() => reject(new Error(`program://${name}: no stream in ${timeoutMs} ms`)), timeoutMs);
   });
-  // A stream that comes too late is of no use to anybody.
+  // Destroy a stream that arrives after the timeout.
   asked.then((stream) => late.catch(() => stream?.destroy())).catch(() => {});
   try {
     const stream = await Promise.race([asked, late]);

@@ -1,6 +1,5 @@
-// Rules as the gateway has them: the engine, loaded when the first rule is configured, between the broker, NNG bridges
-// and the webhook. Made by gateway.ts; running.ts has it check a configuration before it is taken, REST and console ask
-// it for what runs and for trials.
+// Wires the rule engine to the broker, NNG bridges and the webhook. The engine is loaded with the first rule. Made by
+// gateway.ts; running.ts uses it to validate a configuration, REST and console to list and test rules.
 
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
@@ -25,7 +24,7 @@ import type { ChangeWriter } from './bridges.ts';
 
 export interface RuleWiringParts {
   readonly broker: Broker;
-  /** Those of now: they start after the rules. */
+  /** A getter, because bridges start after the rules. */
   readonly bridges: () => Supervisor | null;
   readonly taps: Taps;
   readonly decoder: PayloadDecoder | null;
@@ -38,12 +37,12 @@ export interface RuleWiringParts {
   readonly keeper: ChangeWriter;
 }
 
-/** A rule without what says where it was written. */
+/** A rule without its source positions. */
 function optionsOf({ places: _places, source: _source, ...rule }: RuleConfig): RuleOptions {
   return rule;
 }
 
-/** Problems of expressions, where they were written. `engine` may be one that runs. */
+/** Expression errors with their source positions. `engine` may be a running one. */
 export function problemsOf(engine: Pick<Rules, 'check'>, rules: readonly RuleConfig[]): Problem[] {
   return engine.check(rules.map(optionsOf)).map(({ rule, key, text }) => {
     const found = rules.find((one) => one.name === rule);
@@ -52,10 +51,7 @@ export function problemsOf(engine: Pick<Rules, 'check'>, rules: readonly RuleCon
   });
 }
 
-/**
- * Throws ConfigError with everything that is wrong with the expressions of a configuration. For `check`, before
- * anything runs.
- */
+/** Throws ConfigError listing all expression errors in a configuration. For `check`, and before anything runs. */
 export async function checkRules(config: Config): Promise<void> {
   if (config.rules.length === 0) return;
   const { RuleChecker } = await import('../rules/engine.ts');
@@ -66,14 +62,14 @@ export async function checkRules(config: Config): Promise<void> {
 export class RulesControl implements RuleControl {
   private readonly parts: RuleWiringParts;
   private engine: Rules | null = null;
-  /** Documents of the rules that run, as they were written. */
+  /** The running rules' documents, as written. */
   private readonly documents = new Map<string, JsonObject>();
 
   constructor(parts: RuleWiringParts) {
     this.parts = parts;
   }
 
-  /** Brings the rules of a configuration that checkRules() has passed into force. */
+  /** Applies rules that have passed checkRules(). */
   async apply(rules: readonly RuleConfig[], tree: Tree): Promise<void> {
     if (rules.length === 0 && this.engine === null) return;
     const engine = await this.load();
@@ -86,7 +82,7 @@ export class RulesControl implements RuleControl {
     }
   }
 
-  /** What is wrong with the rules of a configuration, as far as the engine is loaded. */
+  /** Validates rules; reports nothing if the engine is not loaded. */
   problems(rules: readonly RuleConfig[]): Problem[] {
     return this.engine === null ? [] : problemsOf(this.engine, rules);
   }
@@ -137,7 +133,7 @@ export class RulesControl implements RuleControl {
     }));
   }
 
-  /** What a rule makes of a message, by the code that runs; nothing is published. */
+  /** Dry-runs a rule on a message with the real engine; nothing is published. */
   async test({ rule, sample }: RuleSampleTrial): ReturnType<RuleControl['test']> {
     const read = this.readTrial(rule);
     if (!read.ok) return read;

@@ -1,7 +1,6 @@
-// The configuration of a running gateway: what holds now, and how another one comes into force (SIGHUP, REST) piece by
-// piece. Made by gateway.ts. A configuration that is wrong changes nothing; what could not be applied is logged,
-// counted and told. Users and rights come first and as one unit: whatever fails later, nobody keeps a right that was
-// taken away.
+// A running gateway's configuration, and how a new one is applied (SIGHUP, REST). Made by gateway.ts. An invalid
+// configuration changes nothing; parts that fail to apply are logged, counted and reported. Users and permissions are
+// applied first and atomically, so a later failure never leaves a revoked permission in place.
 import { dirname } from 'node:path';
 import type { AccessControl } from '../auth/chain.ts';
 import type { AuthOptions } from '../auth/options.ts';
@@ -26,7 +25,7 @@ import { authOptions, bridgeOptions, presets, sessionLimits } from './options.ts
 import { buildPolicies, buildQuotas } from './policies.ts';
 import { checkRules, type RulesControl } from './rules.ts';
 
-/** What exists of a gateway that runs. */
+/** The parts of a running gateway. */
 export interface Running {
   readonly access: AccessControl;
   readonly accounts: AccountsService;
@@ -37,7 +36,7 @@ export interface Running {
   readonly rules: RulesControl;
 }
 
-/** Something that was started and has to be stopped. */
+/** A started part that must be stopped. */
 export interface Part {
   readonly name: string;
   stop(deadlineMs: number): Promise<void>;
@@ -47,16 +46,16 @@ export interface RunningConfigParts {
   readonly log: Log;
   readonly metrics: Metrics;
   /**
-   * Reads the configuration again, `set` on top, `kept` as LoadOptions has it. Throws like loadConfig, and for what
-   * cannot run here.
+   * Rereads the configuration with `set` overrides; `kept` as in LoadOptions. Throws like loadConfig, and for settings
+   * that cannot run here.
    */
   readonly load: LoadKept;
   readonly relog: (log: LogConfig) => void;
   /** null while the gateway is not ready. */
   readonly running: () => Running | null;
-  /** Parts that are loaded on demand take their sections. */
+  /** Applies settings to the parts loaded on demand. */
   readonly onDemand: () => Pick<OnDemand, 'applyWebhook' | 'applyProxies' | 'applyRecord' | 'sparkplug'>;
-  /** The console takes up renewed certificates and keys. */
+  /** Reloads the console's certificates and keys. */
   readonly renewHttp: () => Promise<void>;
 }
 
@@ -82,10 +81,10 @@ export class RunningConfig {
   /** Parts that the last reload could not apply; the next one tries them again, changed or not. */
   private failed: readonly string[] = [];
   private readonly parts: RunningConfigParts;
-  /** What the parts that take a restart were started with. */
+  /** The startup configuration, still in effect for settings that require a restart. */
   private readonly started: Loaded;
   private readonly ok: Cell;
-  /** Keys set by REST, by name: on top of the file until the next start. */
+  /** Keys set through REST; they override the file until the next restart. */
   private set: ReadonlyMap<string, string> = new Map();
   private reloading: Promise<unknown> = Promise.resolve();
   private readonly kept: KeptFile;
@@ -105,25 +104,22 @@ export class RunningConfig {
     return this.loaded.config;
   }
 
-  /** Where files of this gateway may be kept beside its configuration; null: there is none. */
+  /** The drop-in folder next to the configuration file; null = none. */
   get folder(): string | null {
     return this.kept.file === null ? null : dirname(this.kept.file);
   }
 
-  /** Reads the file again and applies what differs, one reload after the other. Never rejects. */
+  /** Rereads the file and applies the differences. Reloads are serialized. Never rejects. */
   reload(): Promise<ChangeResult> {
     return this.inLine(() => this.reloadNow(this.set));
   }
 
-  /**
-   * Has a change written to tidegate.d and brought into force, in line with reloads. `what` is for the log. Never
-   * rejects.
-   */
+  /** Writes a change to tidegate.d and applies it, serialized with reloads. `what` is logged. Never rejects. */
   keep(what: string, planner: Planner): Promise<ChangeResult> {
     return this.inLine(() => this.kept.change(what, planner));
   }
 
-  /** For REST and console. `keys` stays with the caller: the schema is loaded for it alone. */
+  /** For REST and console. The caller supplies `keys`, since only it needs to load the schema. */
   control(): Omit<ConfigControl, 'keys'> {
     return {
       current: () => this.loaded.config,
@@ -151,7 +147,7 @@ export class RunningConfig {
     return set;
   }
 
-  /** Keys that are in the file need not be set any more. */
+  /** Keys written to the file no longer need their run-time overrides. */
   private planKeys(values: Values, kept: BlockNode, load: LoadKept): Plan {
     let tree = kept;
     const words: string[] = [];
@@ -175,7 +171,7 @@ export class RunningConfig {
     return next;
   }
 
-  /** The configuration as it would be now, or what is wrong with it. */
+  /** Loads the candidate configuration; returns a string on error. */
   private loadNext(set: ReadonlyMap<string, string>): Loaded | string {
     try {
       return this.parts.load([...set].map(([name, value]) => `${name}=${value}`));
@@ -184,7 +180,7 @@ export class RunningConfig {
     }
   }
 
-  /** What is to hold for topics and payloads, once rules and schemas are known to be right; or what is wrong. */
+  /** Validates rules and schemas, then builds the policies; returns a string on error. */
   private async policiesOf(config: Config): Promise<Policies | string | null> {
     try {
       await checkRules(config);
@@ -213,9 +209,7 @@ export class RunningConfig {
     this.ok.value = outcome === 'applied' ? 1 : 0;
   }
 
-  /**
-   * @param sparing bridges that were changed at run time stay as they are, unless what files say of bridges has changed
-   */
+  /** @param sparing keep run-time changes to bridges, unless the files' bridge settings have changed */
   private async reloadNow(set: ReadonlyMap<string, string>, sparing = false): Promise<ChangeResult> {
     const running = this.parts.running();
     if (running === null) return this.refused('the gateway is not running');
@@ -256,7 +250,7 @@ export class RunningConfig {
     return { ok: true, report };
   }
 
-  /** Every part gets its section, whatever becomes of the others. Gives the names of what could not be applied. */
+  /** Applies each section even if others fail. Returns the names of those that failed. */
   private async apply(
     running: Running,
     next: Loaded,

@@ -1,12 +1,12 @@
-// What the store on disk is doing, for REST and the console: its size, room on the disk, whether it takes messages.
-// Given to console/ by console.ts; called when somebody looks. Reads the store's own metrics; never touches its files.
+// Store status for REST and the console: size, free disk space, whether it accepts writes. Passed to console/ by
+// console.ts; computed on request. Reads the store's metrics, never its files.
 import { statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { Metrics } from '../base/metrics.ts';
 import type { PersistenceConfig } from '../config/config.ts';
 import type { Json, JsonObject } from '../console/console.ts';
 
-/** Bytes that are free on the disk of a file, null where that cannot be told. */
+/** Free bytes on a file's disk; null if unknown. */
 function freeBytes(file: string): number | null {
   try {
     const { bavail, bsize } = statfsSync(dirname(file));
@@ -16,15 +16,12 @@ function freeBytes(file: string): number | null {
   }
 }
 
-/**
- * Milliseconds that half and 99 of 100 observations of a histogram of seconds did not exceed; null before the first
- * one.
- */
+/** p50 and p99 of a histogram of seconds, in milliseconds; null without observations. */
 function times(metrics: Metrics, name: string): { p50: Json; p99: Json } {
   const histogram = metrics.histogramOf(`tidegate_store_${name}_seconds`);
   if (histogram === undefined || histogram.count === 0) return { p50: null, p99: null };
   const most = histogram.bounds[histogram.bounds.length - 1];
-  // What is above the last bound is told as that.
+  // Values above the last bound are clamped to it.
   const ms = (q: number): number => Math.min(histogram.quantile(q), most) * 1000;
   return { p50: ms(0.5), p99: ms(0.99) };
 }

@@ -1,29 +1,28 @@
-// Gives memory back after a crowd has gone. V8 collects when something is allocated, so a gateway that has become quiet
-// would keep the memory of its busiest hour: measured after 14,000 connections, 147 MB instead of 87. Made by
-// cli/start.ts, never for a gateway inside another program. Must not disturb: it collects only while there is little to
-// do, and a large heap only while there is nothing to do. Source: https://nodejs.org/docs/latest-v20.x/api/v8.html
-// (setFlagsFromString, getHeapStatistics).
+// Releases memory after a load peak. V8 collects on allocation, so an idle gateway would keep its peak memory: 147 MB
+// instead of 87, measured after 14,000 connections. Made by cli/start.ts, never for an embedded gateway. To avoid
+// disruption it collects only under light load, and a large heap only when idle. Source:
+// https://nodejs.org/docs/latest-v20.x/api/v8.html (setFlagsFromString, getHeapStatistics).
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import type { Clock, Timer } from '../base/clock.ts';
 
 const LOOK_MS = 5000;
-/** Shares of one processor: below the first there is little to do, below the second nothing. */
+/** CPU thresholds, as fractions of one core: light load and idle. */
 const LITTLE = 0.15;
 const NOTHING = 0.03;
-/** Looks in a row that must have found little to do. */
+/** Consecutive checks that must find light load. */
 const QUIET_LOOKS = 2;
-/** What may have been added since the last time without being worth a collection: a share, and bytes. */
+/** Minimum growth that justifies a collection: as a factor, and in bytes. */
 const WORTH = 1.2;
 const WORTH_BYTES = 8 * 1024 * 1024;
-/** A heap in use that is collected in about 100 ms. */
+/** A used heap of this size is collected in about 100 ms. */
 const SMALL_BYTES = 64 * 1024 * 1024;
-/** After a collection that was of no use the next one waits for so many looks, doubling each time. */
+/** Checks to skip after an ineffective collection; doubles each time. */
 const FIRST_PAUSE = 6;
 const LONGEST_PAUSE = 120;
 
 export interface TidyParts {
   readonly clock: Clock;
-  /** Collects everything; null where this engine does not let itself be asked. */
+  /** Runs a full garbage collection; null if the runtime does not allow it. */
   readonly collect: (() => Promise<void> | undefined) | null;
   readonly heap: () => { readonly total: number; readonly used: number };
   /** Microseconds of processor time that this process has used. */
@@ -36,9 +35,9 @@ export class Tidy {
   private cpuUs = 0;
   private lookedMs = 0;
   private quiet = 0;
-  /** Bytes of the heap after the last collection, or at the start. */
+  /** Heap size after the last collection, or at startup. */
   private settled = 0;
-  /** The most that was counted since then. */
+  /** Peak of `counted` since then. */
   private mostCounted = 0;
   private pause = 0;
   private nextPause = FIRST_PAUSE;
@@ -47,7 +46,7 @@ export class Tidy {
     this.parts = parts;
   }
 
-  /** @param counted bytes that the gateway holds for its peers now (base/ledger.ts) */
+  /** @param counted bytes currently held on behalf of peers (base/ledger.ts) */
   start(counted: () => number = () => 0): void {
     const { clock, cpuUs, heap } = this.parts;
     this.cpuUs = cpuUs();
@@ -66,7 +65,7 @@ export class Tidy {
     const share = this.share();
     this.quiet = share < LITTLE ? this.quiet + 1 : 0;
     if (this.pause > 0) this.pause--;
-    // What peers have left behind is garbage that no growth of the heap betrays.
+    // Memory released by peers is garbage that does not show as heap growth.
     this.mostCounted = Math.max(this.mostCounted, counted);
     const freed = this.mostCounted - counted;
     if (collect === null || this.quiet < QUIET_LOOKS || this.pause > 0) return;
@@ -85,7 +84,7 @@ export class Tidy {
     this.nextPause = useless ? Math.min(LONGEST_PAUSE, this.nextPause * 2) : FIRST_PAUSE;
   }
 
-  /** Of one processor, since the last look. */
+  /** CPU use since the last check, as a fraction of one core. */
   private share(): number {
     const nowMs = this.parts.clock.mono();
     const cpuUs = this.parts.cpuUs();
@@ -96,18 +95,18 @@ export class Tidy {
   }
 }
 
-/** The heap grows in small steps: collected more often, and never twice as large as what is in use. */
+/** Grows the heap in small steps: more frequent collections, and never twice the live size. */
 export function thrift(): void {
   setFlagsFromString('--heap-growing-percent=20');
 }
 
-/** Ends what main.ts has set for the start. The young generation of a small machine stays as it is. */
+/** Undoes the startup flags of main.ts. The small profile keeps its young generation size. */
 export function fullSpeed(small: boolean): void {
   setFlagsFromString('--opt');
   if (!small) setFlagsFromString('--semi-space-growth-factor=2');
 }
 
-/** The parts of this process. */
+/** TidyParts for the real process. */
 export function processParts(clock: Clock): TidyParts {
   return {
     clock,
@@ -125,8 +124,8 @@ export function processParts(clock: Clock): TidyParts {
 }
 
 /**
- * A collection as when memory is short. Unlike gc() it also shrinks the young generation, by up to 32 MB. The session
- * is inside this process and opens no port.
+ * Runs a low-memory collection. Unlike gc(), it also shrinks the young generation, by up to 32 MB. The inspector
+ * session is in-process and opens no port.
  */
 async function collectAll(): Promise<void> {
   const { Session } = await import('node:inspector/promises');

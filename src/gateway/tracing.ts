@@ -1,6 +1,5 @@
-// Traces and metrics for an OpenTelemetry collector, as the gateway has them: what the broker is given where `tracing`
-// is configured. Called by gateway.ts. Where it is not, nothing of tracing/ is loaded, and the router is the ordinary
-// one.
+// Wires up traces and metrics for an OpenTelemetry collector. Called by gateway.ts. Unless `tracing` is configured,
+// tracing/ is not loaded and the broker uses the plain router.
 import type { EngineOptions } from '../broker/base.ts';
 import type { TracingConfig } from '../config/config.ts';
 import type { Tracing, TracingParts } from '../tracing/tracing.ts';
@@ -18,7 +17,7 @@ export async function startTracing(config: TracingConfig | null, parts: TracingP
   const service = new Tracing(config, parts);
   await service.prepare();
   await service.start();
-  // Metrics alone: the broker is as it was.
+  // Metrics only: the broker needs no changes.
   if (config.ratio === 0 && !config.parents) return { service, options: {} };
   const { TracedRoutes } = await import('../router/tracedroutes.ts');
   return {

@@ -1,6 +1,5 @@
-// The transports as the listeners, sp/, bridge/ and proxy/ ask for them: one case for each kind, TLS and WebSocket
-// loaded when first needed. Called by gateway.ts, listeners.ts and `tidegate nng`; but for MemoryNetwork the only place
-// outside transport/ that names its files.
+// Adapts the transports for the listeners, sp/, bridge/ and proxy/. TLS and WebSocket are loaded on first use. Called
+// by gateway.ts, listeners.ts and `tidegate nng`; the main entry point into the files of transport/.
 import { lookup } from 'node:dns/promises';
 import type { Clock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
@@ -22,7 +21,7 @@ import { listenUnix } from '../transport/unix.ts';
 import { dialProgram, ProgramListener, type ProgramTransports } from './programtransport.ts';
 import { watchedFiles } from './watchedfiles.ts';
 
-/** A listener whose code is loaded at its start. */
+/** A listener whose code is loaded when it starts. */
 class LazyListener implements Listener {
   private readonly make: () => Promise<Listener>;
   private listener: Listener | null = null;
@@ -40,14 +39,14 @@ class LazyListener implements Listener {
     await this.listener?.stop();
   }
 
-  /** Reads certificates again where there are some; connections that exist keep theirs. */
+  /** Reloads certificates, if any; existing connections keep theirs. */
   async reloadCertificates(): Promise<void> {
     const { listener } = this;
     if (listener !== null && 'reload' in listener && typeof listener.reload === 'function') await listener.reload();
   }
 }
 
-/** What SP sockets listen and dial with. `network` is where inproc names live, `own` what is behind program://. */
+/** Transports for SP sockets. `network` is the inproc namespace; `own` serves program://. */
 export function spTransports(network: MemoryNetwork, own: ProgramTransports = {}): Transports {
   return {
     listen: (target, options) =>
@@ -101,7 +100,7 @@ export function mqttListener(
   handlers: Pick<ListenerOptions, 'accept' | 'reject'>,
   maxMessageBytes: number,
 ): Listener {
-  // Where and how it speaks is decided below, for each kind; the limits hold for all.
+  // Address and TLS settings are passed per kind below; the limits apply to all.
   const { host, port, path, tls, ipv6Only, mode, group, ...limits } = config;
   const proxyTls = config.proxyCertificate ? 'required' : 'ignored';
   const options: ListenerOptions = { ...limits, ...handlers, handshakeTimeoutMs: config.connectTimeoutMs, proxyTls };
@@ -128,7 +127,7 @@ export function mqttListener(
   }
 }
 
-/** "Ready" would not be true where every connection is going to be refused. Throws GW-DESCRIPTORS. */
+/** Fails the start if every connection would be refused for lack of descriptors. Throws GW-DESCRIPTORS. */
 export function checkDescriptors(listenerCount: number, descriptors = new Descriptors()): void {
   const { free, limit } = descriptors;
   if (listenerCount === 0 || free === null || free > ACCEPT_RESERVE) return;
@@ -139,10 +138,10 @@ export function checkDescriptors(listenerCount: number, descriptors = new Descri
   );
 }
 
-/** What the system would say a moment later. */
+/** The error that the operating system would soon return. */
 const OUT_OF_DESCRIPTORS = Object.freeze({ code: 'EMFILE' });
 
-/** What the proxy listens and dials with. */
+/** Transports for the proxy. */
 export function proxyTransports(): ProxyTransports {
   const descriptors = new Descriptors();
   const mayOpen = (): void => {
@@ -193,7 +192,7 @@ function proxyListener(at: ListenAt, options: ListenerOptions): ProxyListener {
   });
 }
 
-/** How bridges to remote brokers connect, and how long they wait between attempts. */
+/** Dialling and retry backoff for MQTT bridges. */
 export function remoteDialing(clock: Clock): Pick<MqttParts, 'dial' | 'retry'> {
   return {
     dial: (target, timeoutMs, signal) => dial(target, { timeoutMs, signal }),
@@ -201,7 +200,7 @@ export function remoteDialing(clock: Clock): Pick<MqttParts, 'dial' | 'retry'> {
   };
 }
 
-/** Certificates by server name; everything but the files is that of the first one. */
+/** Certificates by server name; all settings but the files are inherited from `tls`. */
 function namesOf(tls: TlsServerOptions, names: readonly TlsNameConfig[]): ReadonlyMap<string, TlsServerOptions> {
   return new Map(names.map(({ name, ...files }) => [name, { ...tls, ...files }]));
 }

@@ -1,5 +1,5 @@
-// Files that the proxy reads its servers from: when they have changed, their text, and the text as plain data.
-// Used by transports.ts. A read is bounded in bytes; TOML goes through the gateway's own reader, with its bounds.
+// Server list files of the proxy: change detection, reading and parsing. Used by transports.ts. Reads are size-limited;
+// TOML uses the gateway's own bounded parser.
 import { open, stat } from 'node:fs/promises';
 import type { Node } from '../config/text/node.ts';
 import { parseToml } from '../config/text/toml.ts';
@@ -25,7 +25,7 @@ export const watchedFiles: WatchedFiles = {
   parse: (text, dialect) => (dialect === 'json' ? (JSON.parse(text) as unknown) : plain(parseToml(text, 'file'))),
 };
 
-/** A parsed tree as objects without prototype, lists and values. */
+/** Converts a parsed tree to null-prototype objects, arrays and scalars. */
 function plain(node: Node): unknown {
   if (node.kind === 'list') return node.items.map(plain);
   if (node.kind === 'scalar') return node.value;

@@ -1,11 +1,11 @@
-// How a client came (Arrival) as one JSON text and back: in the rows of sessions and publishers, and in the lines of
-// `tidegate store`. Called by store/, cli/store and broker/aedes. What cannot be read is not known (null), and what is
-// not known is denied by auth/.
+// Converts an Arrival (how a client connected) to and from JSON. The text appears in session and publisher rows and in
+// `tidegate store` lines. Called by store/, cli/store and broker/aedes. Unreadable input becomes null (unknown), which
+// auth/ denies.
 import type { Arrival, Via } from './message.ts';
 
 const VIAS: readonly Via[] = ['anonymous', 'unchecked', 'users', 'token', 'ldap', 'http', 'certificate', 'hook'];
 
-/** What packArrival() writes; claims as an object. */
+/** The format written by packArrival(), with claims as an object. */
 export interface ArrivalFields {
   readonly listener: string;
   readonly address: string;
@@ -25,7 +25,7 @@ export function arrivalFields(arrival: Arrival): ArrivalFields {
   };
 }
 
-/** The arrival of these fields, or null where they are none. */
+/** Builds an Arrival from these fields; null if they are invalid. */
 export function arrivalOf(fields: unknown): Arrival | null {
   if (!isRecord(fields)) return null;
   const { listener, address, realm, via, claims } = fields;

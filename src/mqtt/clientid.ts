@@ -2,9 +2,9 @@
 // bridge/mqtt/bridges.ts to tell stored sessions apart.
 
 /**
- * Begins those of the sessions that bridges keep at remote brokers: CONNECT with a control character in it is refused
+ * Prefix for bridges' sessions with remote brokers. Real client ids cannot contain control characters
  * (codec/connect.ts).
  */
 export const BRIDGE_SESSION = '\u0001';
-/** Begins those that stand for one delayed message each (session/delayed.ts). */
+/** Prefix for pseudo-sessions that each hold one delayed message (session/delayed.ts). */
 export const DELAYED_SESSION = '\u0002delayed:';

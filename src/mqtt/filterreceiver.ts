@@ -2,7 +2,7 @@
 import type { Publication } from './message.ts';
 import { matches } from './topic.ts';
 
-/** One filter. A message that an earlier one takes too comes by that one only. */
+/** Receiver for one filter. Skips messages that an earlier filter also matches. */
 export class FilterReceiver {
   private readonly take: (publication: Publication) => void;
   private readonly earlier: readonly string[];

@@ -1,7 +1,6 @@
-// An Application Message in its two lives. A Publication is a PUBLISH that is being handled right now: a reusable view
-// into the bytes it arrived in, valid until the handler returns. A Message is the copy that outlives them: in flight,
-// queued, retained, spooled. Made by session/ (from the wire) and by internal clients; read by router/, delivery/ and
-// bridge/.
+// The two forms of an Application Message. A Publication is the PUBLISH being handled: a reusable view of the input
+// bytes, valid until the handler returns. A Message is the copy that outlives them: in flight, queued, retained or
+// spooled. Made by session/ (from the wire) and by internal clients; read by router/, delivery/ and bridge/.
 import { textBytes } from '../base/ledger.ts';
 import { SHARE_BYTES, SharedBytes } from '../base/sharedbytes.ts';
 import type { Slab } from '../base/slab.ts';
@@ -10,42 +9,42 @@ import { type Properties, propertiesMemory } from './property.ts';
 import { skipVarint, varintAt } from './varint.ts';
 
 /**
- * What vouched for a client when it came. `unchecked`: it gave a name and no source of users was configured; `hook`: a
- * function of the embedding program.
+ * How a client was authenticated. `unchecked`: it sent a user name but no user source was configured; `hook`: by the
+ * embedding program.
  */
 export type Via = 'anonymous' | 'unchecked' | 'users' | 'token' | 'ldap' | 'http' | 'certificate' | 'hook';
 
-/** Where a client came in and as whom: with its names, what its rights are judged by once it has gone. */
+/** How a client connected. With its client id and user name, this determines its permissions while offline. */
 export interface Arrival {
   /** Name of the listener, e.g. "tcp" or "tcp.second". */
   readonly listener: string;
   /** Without port; "" for unix sockets. */
   readonly remoteAddress: string;
-  /** The set of users it is one of; absent: the global one, null: not known. A name in two realms is two users. */
+  /** The user's realm; absent = global, null = unknown. The same name in two realms is two users. */
   readonly realm?: string | null;
-  /** Absent where nothing vouched for it or that is not known. */
+  /** Absent if unauthenticated or unknown. */
   readonly via?: Via;
-  /** JSON values that a source of users added; opaque to the others. */
+  /** JSON values added by a user source; opaque to other sources. */
   readonly claims: ReadonlyMap<string, unknown> | null;
 }
 
-/** Who sent it, for No Local, ACL at delivery, bridge loops. One object for all messages of a connection. */
+/** The publisher, for No Local, delivery ACLs and bridge loops. Shared by all messages of a connection. */
 export interface Origin {
   readonly kind: 'client' | 'bridge' | 'api' | 'server';
   readonly clientId: string;
   readonly username: string | null;
   /** Name of the bridge for kind 'bridge': nng:<name> or mqtt:<name>. */
   readonly bridge: string | null;
-  /** For kind 'client'. Absent or null: not known, and what depends on it is denied. */
+  /** For kind 'client'. Absent or null means unknown, and checks that need it are denied. */
   readonly arrival?: Arrival | null;
 }
 
 /** The object and the view of its payload. */
 const MESSAGE_BYTES = 200;
-/** Less that is not its own a payload may hold on to: another buffer costs more. */
+/** A payload may pin this many unrelated bytes; a separate buffer would cost more. */
 const SHARED_SLACK_BYTES = 128;
 
-/** Longer names of a publisher are counted with each message: they stay as long as it does. */
+/** Longer publisher names are charged to each message, which keeps them alive. */
 const LONG_CHARACTERS = 256;
 
 function longNames({ clientId, username }: Origin): number {
@@ -53,10 +52,10 @@ function longNames({ clientId, username }: Origin): number {
   return username !== null && username.length > LONG_CHARACTERS ? id + textBytes(username) : id;
 }
 
-/** Immutable once made but for its holders; shared by every receiver. */
+/** Immutable except for `holders`; shared by all receivers. */
 export class Message {
   readonly topic: string;
-  /** The same bytes always, if not in the same place (settle). */
+  /** The contents never change, but settle() may move them. */
   payload: Uint8Array;
   /** QoS and RETAIN as published; receivers lower and clear them by their subscription. */
   readonly qos: Qos;
@@ -66,9 +65,9 @@ export class Message {
   /** Steady milliseconds (base/clock.ts) when it expires, 0 = never [MQTT-3.3.2-5]. */
   readonly expiresAt: number;
   readonly origin: Origin;
-  /** Memory it stands for, properties and topic included. */
+  /** Memory use, including properties and topic. */
   readonly bytes: number;
-  /** Queues and windows that hold it: its memory counts once. */
+  /** Reference count of queues and windows, so that its memory is counted once. */
   holders = 0;
 
   constructor(
@@ -90,7 +89,7 @@ export class Message {
     this.bytes = payload.length + textBytes(topic) + propertiesMemory(properties) + longNames(origin) + MESSAGE_BYTES;
   }
 
-  /** It will be kept for an unknown time: its payload lets go of the memory that it shares with others. */
+  /** Prepares for long-term storage by copying the payload out of any shared buffer. */
   settle(): void {
     const { payload } = this;
     if (payload.buffer.byteLength <= payload.length + SHARED_SLACK_BYTES) return;
@@ -103,10 +102,7 @@ export class Message {
  * wait, done() after it; when all are done, the callbacks run once with 0 or the worst reason code given.
  */
 export class Hold {
-  /**
-   * A receiver has not taken the message: it has to come again. False while a failure means only that it is not on the
-   * disk yet.
-   */
+  /** A receiver refused the message, so it must be resent. False if it merely has not reached the disk yet. */
   refused = false;
   private waits = 0;
   private reasonCode = 0;
@@ -121,10 +117,7 @@ export class Hold {
     this.settled(reasonCode);
   }
 
-  /**
-   * In the place of done(): what was to be stored is still in memory, in its order, and is stored as soon as that is
-   * possible.
-   */
+  /** Use instead of done() when a write failed but the data stays in memory, in order, to be stored later. */
   unstored(reasonCode: number): void {
     this.settled(reasonCode);
   }
@@ -147,7 +140,7 @@ export class Hold {
     return this.reasonCode;
   }
 
-  /** Calls `settle` when all waits are done: at once if they are. Several are called in their order. */
+  /** Calls `settle` when all waits are done, immediately if none is pending. Callbacks run in order. */
   whenDone(settle: (reasonCode: number) => void): void {
     const before = this.settle;
     if (this.waits === 0) settle(this.reasonCode);
@@ -163,15 +156,15 @@ export class Hold {
 
 const NOTHING = new Uint8Array(0);
 
-/** Finds the text of a Topic Name by its bytes, buffer[start, end), which have been checked. */
+/** Looks up a Topic Name by its validated bytes, buffer[start, end). */
 export interface TopicNames {
   nameAt(buffer: Uint8Array, start: number, end: number): string;
 }
 
-/** A PUBLISH being handled. Fields are set by whoever reads it; receivers copy what they keep. */
+/** A PUBLISH being handled. The reader sets the fields; receivers copy what they keep. */
 export class Publication {
   topic = '';
-  /** The topic in UTF-8, when whoever publishes has it at hand: encoders copy it. */
+  /** The topic in UTF-8, if the publisher has it, for encoders to copy. */
   topicUtf8: Uint8Array | null = null;
   qos: Qos = 0;
   retain = false;
@@ -185,29 +178,26 @@ export class Publication {
   payloadStart = 0;
   payloadEnd = 0;
   /**
-   * The whole packet as received is buffer[packetStart, payloadEnd) when its topic and properties may go out as they
-   * are to a client of the same form (`wireVersion` 5 or not 5); -1 when not. DUP, RETAIN and Packet Identifier (at
-   * packetIdAt, 0 at QoS 0) are the reader's to set.
+   * The received packet is buffer[packetStart, payloadEnd) if it can be forwarded verbatim to clients with the same
+   * format (`wireVersion` 5 or not); otherwise -1. The sender must set DUP, RETAIN and the Packet Identifier (at
+   * packetIdAt, 0 at QoS 0).
    */
   packetStart = -1;
   packetIdAt = 0;
   wireVersion: Version = 4;
-  /** `buffer` where nobody writes to it any more: what is large is sent and kept from where it lies. */
+  /** Set if `buffer` is no longer written to, so large data can be sent and kept without copying. */
   shared: SharedBytes | null = null;
   /** Set while this is a run whose packets have different topics: step() then finds the topic too. */
   names: TopicNames | null = null;
-  /** Set by whoever told the journal of it: the acknowledgement then waits for the commit. */
+  /** Set once the message is journaled; the acknowledgement then waits for the commit. */
   stored = false;
-  /**
-   * Accepted before (a will, a message of a member that has gone): a store that takes nothing new takes it all the
-   * same.
-   */
+  /** Already accepted (a will, or a departed group member's message), so even a full store must take it. */
   promised = false;
   origin: Origin;
   private kept: Message | null = null;
   private waiting: Hold | null = null;
 
-  /** Where copies of payloads lie; without one each is made by itself. */
+  /** Allocator for payload copies; if null, each is allocated separately. */
   private readonly slab: Slab | null;
 
   constructor(origin: Origin, slab: Slab | null = null) {
@@ -229,10 +219,7 @@ export class Publication {
     this.shared = null;
   }
 
-  /**
-   * `shared` when the payload is most of it, and large: not for the messages of a run, nor for what is little beside
-   * its properties.
-   */
+  /** `shared` if the payload is large and fills most of it; not for messages in a run or dwarfed by properties. */
   get large(): SharedBytes | null {
     const { shared } = this;
     const bytes = this.payloadEnd - this.payloadStart;
@@ -240,8 +227,8 @@ export class Publication {
   }
 
   /**
-   * Copies a large payload, with the packet around it, for all who are going to send or keep it. True when it was
-   * copied: the caller says then when it is handled.
+   * Copies a large payload and its packet once for all receivers. If it returns true, the caller must call
+   * shared.handled() afterwards.
    */
   share(): boolean {
     if (this.shared !== null || this.payloadEnd - this.payloadStart < SHARE_BYTES) return false;
@@ -254,7 +241,7 @@ export class Publication {
     return true;
   }
 
-  /** The same for a run of packets, buffer[start, end). It then begins at 0. */
+  /** Like share(), for a run of packets in buffer[start, end). The copy starts at offset 0. */
   shareRun(start: number, end: number): boolean {
     if (this.shared !== null || end - start < SHARE_BYTES) return false;
     this.move(start, end);
@@ -263,8 +250,8 @@ export class Publication {
   }
 
   /**
-   * Makes this the view of the packet at `at`, one of a run of whole QoS 0 PUBLISH packets without properties; returns
-   * the offset behind it. The run was checked when it was read (layout: codec/publish.ts).
+   * Moves this view to the packet at `at` in a run of complete QoS 0 PUBLISH packets without properties, and returns
+   * the next offset. The run was validated when read (layout: codec/publish.ts).
    */
   step(at: number): number {
     const buffer = this.buffer;
@@ -279,12 +266,12 @@ export class Publication {
     return end;
   }
 
-  /** The payload as a view that is valid only now. */
+  /** A temporary view of the payload. */
   payload(): Uint8Array {
     return this.buffer.subarray(this.payloadStart, this.payloadEnd);
   }
 
-  /** The copy that outlives the chunk: made at the first call, shared by all who ask. */
+  /** The copy that outlives the chunk; created on the first call and shared by all callers. */
   message(): Message {
     if (this.kept === null) {
       const bytes = this.payloadEnd - this.payloadStart;
@@ -308,20 +295,20 @@ export class Publication {
     this.buffer = this.shared.bytes;
   }
 
-  /** Gives it other properties; the bytes it came in are not passed on any more. */
+  /** Replaces the properties, which disables verbatim forwarding. */
   replaceProperties(properties: Properties): void {
     this.properties = properties;
     this.packetStart = -1;
     this.kept = null;
   }
 
-  /** What the acknowledgement waits for; asking for it makes it. */
+  /** The hold that delays the acknowledgement; created on first use. */
   hold(): Hold {
     if (this.waiting === null) this.waiting = new Hold();
     return this.waiting;
   }
 
-  /** The hold if somebody asked for one. */
+  /** The hold, if one was created. */
   get held(): Hold | null {
     return this.waiting;
   }
@@ -345,5 +332,5 @@ export class Publication {
   }
 }
 
-/** Gets a message of an NNG bridge: payload = bytes[start, end), valid until it returns. */
+/** Receives a message from an NNG bridge: payload = bytes[start, end), valid until it returns. */
 export type Taker = (topic: string, bytes: Uint8Array, start: number, end: number, qos: Qos, retain: boolean) => void;

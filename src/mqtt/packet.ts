@@ -53,7 +53,7 @@ export interface ConnectPacket {
 export interface ConnackPacket {
   readonly type: typeof CONNACK;
   sessionPresent: boolean;
-  /** 5.0: reason code; before: return code 0 to 5. */
+  /** A reason code in 5.0; return code 0 to 5 in older versions. */
   reasonCode: number;
   properties: Properties | null;
 }
@@ -95,7 +95,7 @@ export interface UnsubscribePacket {
 export interface UnsubackPacket {
   readonly type: typeof UNSUBACK;
   packetId: number;
-  /** 5.0 only; not on the wire before. */
+  /** Sent only in 5.0. */
   reasonCodes: number[];
   properties: Properties | null;
 }

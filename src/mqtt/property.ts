@@ -1,6 +1,5 @@
-// The table of MQTT 5.0 properties.
-// MQTT 5.0 properties as data (section 2.2.2.2): one row each with identifier, wire type and the packets that may carry
-// it. Read by codec/property.ts, which needs no other knowledge of any property. A new property is one row here.
+// The table of MQTT 5.0 properties (section 2.2.2.2). Each row gives the identifier, wire type and packets that may
+// carry it. Read by codec/property.ts, which is entirely table-driven: to add a property, add a row.
 import { BUFFER_BYTES, OBJECT_BYTES, textBytes } from '../base/ledger.ts';
 import {
   AUTH,
@@ -18,7 +17,7 @@ import {
   UNSUBSCRIBE,
 } from './packet.ts';
 
-/** The Will Properties of a CONNECT are a set of their own; no packet type has this number. */
+/** A pseudo packet type for the Will Properties of a CONNECT. */
 export const WILL = 16;
 
 /** 'byte' and 'flag' are one byte of 0 or 1; a flag is a boolean in Properties, a byte a number. */
@@ -118,10 +117,10 @@ export const PROPERTIES: readonly PropertyRow[] = [
   { id: 0x2a, key: 'sharedSubscriptionAvailable', type: 'flag', packets: [CONNACK] },
 ];
 
-/** A User Property beside its two strings: the pair, its elements, its place in the list. */
+/** Overhead of a User Property beyond its two strings: the array, its elements and its list slot. */
 const PAIR_BYTES = 72;
 
-/** Memory of decoded properties, for what is kept with them. O(properties). */
+/** Estimates the memory of decoded properties. O(properties). */
 export function propertiesMemory(properties: Properties | null): number {
   if (properties === null) return 0;
   let bytes = 2 * OBJECT_BYTES;

@@ -1,5 +1,5 @@
-// MQTT 5.0 reason codes by name (section 2.4) and what an older client is told instead.
-// Used by every stage that answers a client.
+// MQTT 5.0 reason codes (section 2.4) and their equivalents for older clients.
+// Used by every stage that responds to a client.
 import {
   AUTH,
   CONNACK,
@@ -59,7 +59,7 @@ export const MAXIMUM_CONNECT_TIME = 0xa0;
 export const SUBSCRIPTION_IDENTIFIERS_NOT_SUPPORTED = 0xa1;
 export const WILDCARD_SUBSCRIPTIONS_NOT_SUPPORTED = 0xa2;
 
-/** Reason strings for people (section 2.4 names), for failures. */
+/** Human-readable reason strings for failures (section 2.4). */
 const TEXTS: ReadonlyMap<number, string> = new Map([
   [UNSPECIFIED_ERROR, 'unspecified error'],
   [MALFORMED_PACKET, 'malformed packet'],
@@ -100,9 +100,9 @@ export function returnCode(reasonCode: number): number {
   return RETURN_CODES.get(reasonCode) ?? 3;
 }
 
-/** Failures that both PUBACK and PUBREC know. */
+/** Failure codes valid in both PUBACK and PUBREC. */
 const PUBLISH_FAILURES = [0x80, 0x83, 0x87, 0x90, 0x91, 0x97, 0x99];
-/** DISCONNECT: 0x00 and 0x04 by clients, some of the others by servers only; who sends them is not checked. */
+/** DISCONNECT: clients send 0x00 and 0x04, some others are server-only; the direction is not checked. */
 const DISCONNECTS = [
   0x00, 0x04, 0x80, 0x81, 0x82, 0x83, 0x87, 0x89, 0x8b, 0x8d, 0x8e, 0x8f, 0x90, 0x93, 0x94, 0x95, 0x96, 0x97, 0x98,
   0x99, 0x9a, 0x9b, 0x9c, 0x9d, 0x9e, 0x9f, 0xa0, 0xa1, 0xa2,
@@ -126,9 +126,7 @@ const REASONS: ReadonlyMap<number, ReadonlySet<number>> = new Map([
   [AUTH, new Set([0x00, 0x18, 0x19])],
 ]);
 
-/**
- * True when a packet of this type may carry the code: reason codes in 5.0, return codes of CONNACK and SUBACK before.
- */
+/** Whether this packet type may carry the code: a reason code in 5.0, otherwise a CONNACK or SUBACK return code. */
 export function isReasonCode(version: Version, type: number, code: number): boolean {
   if (version === 5) return REASONS.get(type)?.has(code) ?? false;
   if (type === CONNACK) return code <= 5;

@@ -1,8 +1,7 @@
-// Topic templates.
-// Topics with placeholders: {1} {2} ... for what a filter's wildcards matched, {topic}, {suffix}, {json:a.b} for a
-// field of the payload. Called by bridge/nng/ and rules/; without {json:} only when a rule or topic is new. What is no
-// known placeholder stays as it is written. A field never becomes more than one level and never a wildcard. Source:
-// docs/nng-bridges.md, docs/local-analytics.md.
+// Topic templates. Placeholders: {1} {2} ... for a filter's wildcard matches, {topic}, {suffix}, and {json:a.b} for a
+// payload field. Called by bridge/nng/ and rules/; without {json:}, only for a new rule or topic. Unknown placeholders
+// are left unchanged. A field never expands to several levels or a wildcard. Source: docs/nng-bridges.md,
+// docs/local-analytics.md.
 import { jsonAt } from '../base/json.ts';
 import { captures } from './topic.ts';
 
@@ -22,7 +21,10 @@ export interface Template {
 
 const PLACEHOLDER = /\{(topic|suffix|[1-9][0-9]{0,2}|json:[^{}]{1,200})\}/g;
 
-/** @param captures how many {n} there are; @param names the named placeholders that mean something here */
+/**
+ * @param captures number of {n} placeholders available
+ * @param names the named placeholders allowed here
+ */
 export function parseTemplate(
   text: string,
   captures: number,
@@ -57,7 +59,7 @@ export function fillTemplate(template: Template, topic: string, suffix: string, 
   return fillFromJson(template, topic, suffix, captures, undefined) ?? '';
 }
 
-/** As fillTemplate(), with the fields of `value`; null where one is missing, empty, or no text, number or boolean. */
+/** Like fillTemplate(), with fields from `value`; null if one is missing, empty or not a scalar. */
 export function fillFromJson(
   template: Template,
   topic: string,
@@ -78,7 +80,7 @@ export function fillFromJson(
   return out;
 }
 
-/** A field as one topic level: what would make more of it becomes "_". */
+/** Converts a field to a single topic level, replacing special characters with "_". */
 function levelOf(value: unknown, first: boolean): string | null {
   if (typeof value !== 'string' && typeof value !== 'number' && typeof value !== 'bigint' && typeof value !== 'boolean')
     return null;
@@ -92,10 +94,7 @@ export function wildcardCount(filter: string): number {
   return filter.split('/').filter((level) => level === '+' || level === '#').length;
 }
 
-/**
- * What each wildcard of `filter` stands for in `topic`, which matches it; # stands for the rest with its slashes, ""
- * for the parent.
- */
+/** The text each wildcard of `filter` matches in `topic`; # yields the rest, or "" at the parent level. */
 export function capturesOf(filter: string, topic: string): string[] {
   return captures(filter, topic).map((level) => level ?? '');
 }

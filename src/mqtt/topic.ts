@@ -1,14 +1,14 @@
-// Topic Names and Topic Filters (MQTT 5.0 sections 4.7 and 4.8.2, 3.1.1 section 4.7): validity, levels, shared
-// subscriptions, matching. Called by codec/, auth/, session/, broker/, bridge/, proxy/, console/ and cli/. Pure; works
-// on strings, never throws. Policy: U+0000 and unpaired surrogates are refused; other control characters are accepted
-// in topics, as the specifications allow ([MQTT-1.5.4-2] forbids only U+0000): refusing them makes a client that
-// re-sends the message after a reconnect fail for ever.
+// Topic Names and Topic Filters: validation, levels, shared subscriptions and matching. See MQTT 5.0 sections 4.7 and
+// 4.8.2, 3.1.1 section 4.7. Called by codec/, auth/, session/, broker/, bridge/, proxy/, console/ and cli/. Pure; works
+// on strings, never throws. U+0000 and unpaired surrogates are refused. Other control characters are accepted
+// ([MQTT-1.5.4-2] forbids only U+0000), because a client that resends the message on every reconnect would otherwise
+// fail forever.
 
 /** Longest Topic Name or Topic Filter in UTF-8 bytes [MQTT-4.7.3-3]. */
 export const TOPIC_MAX_BYTES = 65_535;
 
 const SHARE_PREFIX = '$share/';
-/** Begins a filter that may have one subscriber, where the configuration says so. */
+/** Prefix of a filter limited to one subscriber, if enabled in the configuration. */
 export const EXCLUSIVE_PREFIX = '$exclusive/';
 
 const HASH = 0x23;
@@ -83,7 +83,7 @@ export function exceedsLevels(text: string, max: number): boolean {
   return true;
 }
 
-/** A shared subscription taken apart (section 4.8.2). */
+/** A parsed shared subscription (section 4.8.2). */
 export interface Share {
   readonly shareName: string;
   readonly topicFilter: string;
@@ -95,8 +95,8 @@ export function isShared(filter: string): boolean {
 }
 
 /**
- * Takes `$share/<shareName>/<topicFilter>` apart; null when it is not of this form: the name is at least one character
- * without '/', '+', '#' and is followed by '/' and a valid Topic Filter [MQTT-4.8.2-1] [MQTT-4.8.2-2].
+ * Parses `$share/<shareName>/<topicFilter>`; returns null if malformed. The name must be non-empty, without '/', '+' or
+ * '#', and followed by '/' and a valid Topic Filter [MQTT-4.8.2-1] [MQTT-4.8.2-2].
  */
 export function parseShare(filter: string): Share | null {
   if (!isShared(filter) || !fits(filter)) return null;
@@ -109,8 +109,8 @@ export function parseShare(filter: string): Share | null {
 }
 
 /**
- * True when the Topic Name matches the Topic Filter (section 4.7). Plain and slow, O(levels): the reference that the
- * router's trie is tested against, and good enough where one filter meets one topic. Both must be valid.
+ * Whether the Topic Name matches the Topic Filter (section 4.7); both must be valid. Simple and slow, O(levels): the
+ * reference for testing the router's trie, and good enough for one-off checks.
  */
 export function matches(filter: string, topic: string): boolean {
   const wanted = levels(filter);
@@ -118,7 +118,7 @@ export function matches(filter: string, topic: string): boolean {
   // A wildcard in the first level does not match topics that begin with '$' [MQTT-4.7.2-1].
   if (topic.startsWith('$') && (wanted[0] === '+' || wanted[0] === '#')) return false;
   for (let i = 0; i < wanted.length; i++) {
-    // '#' stands for the level it is on, all below it, and the parent (section 4.7.1.2).
+    // '#' matches its own level, all levels below, and the parent (section 4.7.1.2).
     if (wanted[i] === '#') return true;
     if (i >= given.length) return false;
     if (wanted[i] !== '+' && wanted[i] !== given[i]) return false;
@@ -127,8 +127,8 @@ export function matches(filter: string, topic: string): boolean {
 }
 
 /**
- * What each wildcard of `filter` stands for in `topic`, which matches it, in order: '+' for a level, '#' for the rest
- * with its slashes, or for null at the parent level itself.
+ * The text that each wildcard of `filter` matches in `topic`, in order: one level for '+'; for '#' the rest, or null at
+ * the parent level. The topic must match the filter.
  */
 export function captures(filter: string, topic: string): (string | null)[] {
   const given = levels(topic);

@@ -1,8 +1,8 @@
-// A token bucket: so much a second, and a burst at once. Used by quota.ts. It may go into debt, which is waited off:
-// what has come already is handled whole. Pure; the time is handed in.
+// A token bucket with a rate per second and a burst size. Used by quota.ts. The balance may go negative: input already
+// received is handled in full, and the debt is repaid by waiting. Pure; the caller passes the time.
 
 export class Bucket {
-  /** Tokens a second. */
+  /** Tokens per second. */
   private readonly rate: number;
   private readonly capacity: number;
   private tokens: number;
@@ -16,7 +16,7 @@ export class Bucket {
     this.lastMs = nowMs;
   }
 
-  /** Whole tokens that are there; 0 or less in debt. */
+  /** Whole tokens available; negative when in debt. */
   available(nowMs: number): number {
     this.tokens = Math.min(this.capacity, this.tokens + ((nowMs - this.lastMs) * this.rate) / 1000);
     this.lastMs = nowMs;
@@ -27,13 +27,13 @@ export class Bucket {
     this.tokens -= count;
   }
 
-  /** Milliseconds until a token is there, behind everybody who has taken one ahead of its time. */
+  /** Milliseconds until a token is available, after any debt has been repaid. */
   waitMs(nowMs: number): number {
     if (this.available(nowMs) > 0) return 0;
     return Math.ceil(((1 - this.tokens) * 1000) / this.rate);
   }
 
-  /** Nothing is missing. */
+  /** Whether the bucket has refilled completely. */
   isFull(nowMs: number): boolean {
     this.available(nowMs);
     return this.tokens >= this.capacity;

@@ -1,7 +1,7 @@
-// JSON Schema (2020-12, 2019-09 and draft-07) for payload.ts: compiled once by ajv, which makes code of a schema. A
-// schema is part of the configuration; payloads never become code. Loaded only where a rule names a schema. Bounded in
-// time by the size of the payload: patterns run on the linear engine, uniqueItems by hashing. What ajv does not know is
-// an error: a keyword or format that is ignored would be a check that is never made.
+// JSON Schema validation (2020-12, 2019-09 and draft-07) for payload.ts. ajv compiles each schema to code once. Schemas
+// come from the configuration; payloads never become code. Loaded only if a rule has a schema. Run time is bounded by
+// payload size: patterns use the linear engine, and uniqueItems uses hashing. Unknown keywords and formats are errors,
+// since ignoring one would silently skip a check.
 import { isIP, isIPv4, isIPv6 } from 'node:net';
 import { Ajv, type Options } from 'ajv';
 import { Ajv2019 } from 'ajv/dist/2019.js';
@@ -12,7 +12,7 @@ import { StepBudget } from '../base/linearpattern.ts';
 import { compilePattern } from '../config/pattern.ts';
 import type { SchemaCheck } from './payload.ts';
 
-/** Bytes of a schema. */
+/** Maximum size of a schema. */
 export const MAX_SCHEMA_BYTES = 1024 * 1024;
 
 const DATE = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|[12]\d|3[01])$/;
@@ -20,7 +20,7 @@ const TIME = /^(?:[01]\d|2[0-3]):[0-5]\d:(?:[0-5]\d|60)(?:\.\d{1,9})?(?:Z|z|[+-]
 const UUID = /^[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}$/i;
 const HOST = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/i;
 
-/** Whether the day is one of its month. */
+/** Also checks that the day exists in its month. */
 function isDate(text: string): boolean {
   const ms = DATE.test(text) ? Date.parse(`${text}T00:00:00Z`) : Number.NaN;
   return !Number.isNaN(ms) && new Date(ms).toISOString().startsWith(text);
@@ -42,7 +42,7 @@ const FORMATS: Readonly<Record<string, (text: string) => boolean>> = {
   uuid: (text) => UUID.test(text),
 };
 
-/** For ajv: throws for a pattern that the linear engine does not run. */
+/** ajv's regex engine. Throws on a pattern that the linear engine does not support. */
 function linear(pattern: string): RegExp {
   const compiled = compilePattern(pattern, false);
   if (typeof compiled === 'string') throw new Error(`pattern ${JSON.stringify(pattern)}: ${compiled}`);
@@ -59,7 +59,7 @@ const OPTIONS: Options = {
   formats: FORMATS,
 };
 
-/** One text for all forms of the same value: keys in one order. */
+/** Canonical JSON with sorted keys: equal values give equal text. */
 function canonical(value: unknown): string {
   if (Array.isArray(value)) return `[${withCommas(value.map(canonical))}]`;
   if (typeof value !== 'object' || value === null) return JSON.stringify(value);
@@ -85,7 +85,7 @@ function engineFor(schema: Readonly<Record<string, unknown>>, steps: StepBudget)
   return typeof dialect === 'string' && dialect.includes('2019-09') ? new Ajv2019(options) : new Ajv2020(options);
 }
 
-/** The check of a schema, or what is wrong with it. */
+/** Compiles a schema. Returns its check, or an error message. */
 export function compileSchema(text: string): SchemaCheck | string {
   if (Buffer.byteLength(text) > MAX_SCHEMA_BYTES) return 'the schema is larger than 1 MB';
   let schema: unknown;
@@ -113,7 +113,7 @@ export function compileSchema(text: string): SchemaCheck | string {
       try {
         return validate(value) === true;
       } catch {
-        // Nested deeper than a schema that refers to itself can follow.
+        // The value is nested too deeply for a recursive schema.
         return false;
       }
     };

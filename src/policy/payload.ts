@@ -1,6 +1,6 @@
-// Checks of payloads by topic: size, UTF-8, JSON, a JSON Schema; what happens to a message that fails, and how often
-// each said what. Built by gateway/; topics.ts finds the checks of a topic. A payload is bounded in bytes before it is
-// looked at. Schemas are compiled by jsonschema.ts, which is loaded only where there are some.
+// Payload validation by topic: size, UTF-8, JSON, JSON Schema. Decides what happens to an invalid message and counts
+// the outcomes. Built by gateway/; topics.ts finds the checks for a topic. The size is checked before the content.
+// Schemas are compiled by jsonschema.ts, which is loaded only when needed.
 import { isUtf8 } from 'node:buffer';
 import { hasMoreValues } from '../base/json.ts';
 import type { Cell, Metrics } from '../base/metrics.ts';
@@ -8,7 +8,7 @@ import type { ValidationConfig } from '../config/config.ts';
 import { matches } from '../mqtt/topic.ts';
 import type { PayloadChecks, PayloadVerdict } from './policy.ts';
 
-/** True when a value is as a schema wants it; never throws. */
+/** Whether a value conforms to a schema. Never throws. */
 export type SchemaCheck = (value: unknown, maxValues?: number) => boolean;
 
 export type PayloadRuleOptions = Omit<ValidationConfig, 'enable' | 'schema' | 'source'> & {

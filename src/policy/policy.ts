@@ -1,36 +1,36 @@
-// SEAM of policy/: what the configuration says about topics and payloads of clients, beside their rights: topics that
-// are rewritten or mounted, subscriptions that clients get by themselves, payloads that are checked, messages that are
-// delayed. Built by gateway/; asked by session/ once per client and topic, never per message of an ordinary topic.
-// Rights are judged on what comes out of it, so it can lead nobody around them.
+// SEAM of policy/: configured rules for clients' topics and payloads, other than permissions. Covers topic rewriting,
+// mount points, automatic subscriptions, payload validation and delayed messages. Built by gateway/; session/ calls it
+// once per client and topic, never per message on an ordinary topic. Permissions are checked on its results, so it
+// cannot bypass them.
 //
 // Map (made by `make docs`):
-//   bucket.ts        A token bucket: so much a second, and a burst at once
-//   delayedtopic.ts  Topics that say when their message is to be published: $delayed/<seconds>/<topic>
-//   jsonschema.ts    JSON Schema (2020-12, 2019-09 and draft-07) for payload.ts: compiled once by ajv
-//   naming.ts        Names of a client inside topics that operators write: %c the client id, %u the username
-//   payload.ts       Checks of payloads by topic: size, UTF-8, JSON, a JSON Schema
-//   quota.ts         Quotas: what the clients of one scope
-//   rewrite.ts       Topic rewriting: the first rule whose pattern matches gives the topic or filter another name
-//   topics.ts        What the configuration makes of the topics of one client: rewritten, then below its mount point
+//   bucket.ts        A token bucket with a rate per second and a burst size
+//   delayedtopic.ts  Parses delayed-publish topics: $delayed/<seconds>/<topic>
+//   jsonschema.ts    JSON Schema validation (2020-12, 2019-09 and draft-07) for payload.ts
+//   naming.ts        Substitutes %c (client id) and %u (username) in configured topics
+//   payload.ts       Payload validation by topic: size, UTF-8, JSON, JSON Schema
+//   quota.ts         Quotas shared by the clients of one scope: a client id, user, listener or address
+//   rewrite.ts       Topic rewriting: the first matching rule renames the topic or filter
+//   topics.ts        Applies topic policy to one client: rewriting, then the mount point
 import type { Identity } from '../auth/auth.ts';
 import type { SubscriptionRequest } from '../mqtt/packet.ts';
 
-/** What is done with a payload. A tag is a User Property. */
+/** The outcome of payload validation. A tag is a User Property. */
 export type PayloadVerdict =
   | { readonly kind: 'pass' | 'refuse' | 'drop' }
   | { readonly kind: 'tag'; readonly tags: readonly (readonly [string, string])[] };
 
 /** The checks of one topic. */
 export interface PayloadChecks {
-  /** Counts what it says. Takes time by the size of the payload, which it bounds. Never throws. */
+  /** Validates and counts the outcome. Run time depends on the payload size, which it limits. Never throws. */
   judge(payload: Uint8Array): PayloadVerdict;
 }
 
-/** What becomes of a message that is published on one topic. */
+/** How messages published on one topic are handled. */
 export interface TopicPlan {
-  /** The topic it goes by, whose rights count. */
+  /** The effective topic, on which permissions are checked. */
   readonly topic: string;
-  /** Reason code for the publisher when it can go nowhere, else 0. */
+  /** Reason code if the message is refused, otherwise 0. */
   readonly refusal: number;
   /** Seconds until it is published; 0 = now. */
   readonly delaySeconds: number;
@@ -39,28 +39,28 @@ export interface TopicPlan {
   readonly rewritten: boolean;
 }
 
-/** What holds for one client. */
+/** The policy for one client. */
 export interface ClientPolicy {
-  /** Begins all its topics and filters, without being seen by it; "" = nothing does. */
+  /** Prefix added to all its topics and filters, invisible to the client; "" = none. */
   readonly mount: string;
   /** Why the client cannot be served (its names do not fit the mount point), or null. */
   readonly unfit: string | null;
-  /** null: nothing is unusual about this topic. O(rules). */
+  /** Returns null if the topic needs no special handling. O(rules). */
   plan(topic: string): TopicPlan | null;
-  /** The filter that a valid one of a SUBSCRIBE or UNSUBSCRIBE stands for, or a reason code. O(rules). */
+  /** Maps a valid filter from SUBSCRIBE or UNSUBSCRIBE to the effective filter, or to a reason code. O(rules). */
   filter(topicFilter: string): string | number;
-  /** Subscriptions it gets when it connects, as they are in force. */
+  /** Automatic subscriptions made on connect, with their effective filters. */
   readonly subscriptions: readonly SubscriptionRequest[];
 }
 
 export interface Policies {
-  /** null: nothing concerns this client. */
+  /** Returns null if no policy applies to this client. */
   of(identity: Identity): ClientPolicy | null;
   /** As ClientPolicy.plan(), for publishers inside the process. */
   planInside(topic: string): TopicPlan | null;
-  /** $exclusive/<filter> may have one subscriber. */
+  /** Whether $exclusive/<filter> is enabled, which allows only one subscriber. */
   readonly exclusive: boolean;
-  /** Bounds of delayed messages; null = there are none. */
+  /** Limits on delayed messages; null = disabled. */
   readonly delayed: DelayedLimits | null;
 }
 
@@ -68,15 +68,15 @@ export interface DelayedLimits {
   readonly maxSeconds: number;
   readonly messages: number;
   readonly bytes: number;
-  /** The part of both, up to 1, that one user may take; absent: all. */
+  /** The fraction of `messages` and `bytes` that one user may take, up to 1; absent: all. */
   readonly share?: number;
 }
 
-/** What is done when a rate or the messages in flight exceed a quota; requests for more of the rest are refused. */
+/** The action when a rate or in-flight quota is exceeded. Requests beyond the other quotas are refused. */
 export type QuotaAction = 'delay' | 'drop' | 'disconnect';
 export type QuotaWhat = 'connects' | 'publishes' | 'bytes' | 'sessions' | 'subscriptions' | 'retained' | 'inflight';
 
-/** Whose something is, as quotas see it: an Identity and the Origin of a client's messages have it. */
+/** The fields that select a quota scope. Both Identity and a client message's Origin have them. */
 export interface Whose {
   readonly clientId: string;
   readonly username: string | null;
@@ -84,32 +84,32 @@ export interface Whose {
   readonly remoteAddress: string;
 }
 
-/** What the clients of one scope use together. */
+/** Combined usage of the clients in one scope. */
 export interface Usage {
   sessions: number;
   subscriptions: number;
   retained: number;
-  /** Publishers that wait for their turn. */
+  /** Publishers waiting for quota. */
   waiting: number;
-  /** Publishers that may have messages in flight, each by how many. */
+  /** In-flight counters of the publishers that may have messages in flight. */
   readonly members: Set<() => number>;
   readonly action: QuotaAction;
-  /** Requests refused so far: who goes on asking in vain is not read for a moment. */
+  /** Requests refused so far. A client that keeps being refused is paused briefly. */
   readonly refusals: number;
-  /** Whether publishes are looked at. */
+  /** Whether any limit applies to publishes. */
   readonly metered: boolean;
   count(what: QuotaWhat, outcome: 'delayed' | 'dropped' | 'refused'): void;
-  /** No more of it is granted. */
+  /** Whether this limit has been reached. */
   full(what: 'sessions' | 'subscriptions' | 'retained'): boolean;
-  /** Counts a CONNECT; milliseconds that it is ahead of its time. */
+  /** Counts a CONNECT. Returns the milliseconds it must wait to stay within the rate. */
   connectMs(nowMs: number): number;
-  /** A CONNECT that is refused does not count. */
+  /** Refunds a refused CONNECT. */
   giveBackConnect(): void;
   /** Milliseconds until the next PUBLISH may be handled. */
   publishMs(nowMs: number): number;
   /** Which rate publishMs() waits for. */
   exceeded(nowMs: number): 'publishes' | 'bytes';
-  /** Bytes that may come now. */
+  /** Bytes that may be accepted now. */
   roomBytes(nowMs: number): number;
   inflightFull(): boolean;
   /** Publishes that may be handled now. */
@@ -117,16 +117,16 @@ export interface Usage {
   charge(messages: number, bytes: number): void;
 }
 
-/** A quota, for people. */
+/** Summary of a quota for display. */
 export interface QuotaView {
   readonly name: string;
   readonly per: string;
   readonly action: QuotaAction;
   readonly limits: Readonly<Record<string, number>>;
-  /** By what and outcome, as in "publishes delayed". */
+  /** Keyed by limit and outcome, e.g. "publishes delayed". */
   readonly counts: Readonly<Record<string, number>>;
   readonly scopes: number;
-  /** Some of the scopes, those that wait first. */
+  /** A subset of the scopes, those with waiting publishers first. */
   readonly rows: readonly {
     readonly key: string;
     readonly sessions: number;
@@ -137,12 +137,12 @@ export interface QuotaView {
 }
 
 export interface Quotas {
-  /** Every scope that somebody counts in. O(quotas). */
+  /** All scopes that apply to a client. O(quotas). */
   of(whose: Whose, nowMs: number): Usage[];
-  /** Those that are known before anybody is authenticated, and the others. */
+  /** ofPlace: the scopes known before authentication. ofName: the rest. */
   ofPlace(whose: Whose, nowMs: number): Usage[];
   ofName(whose: Whose, nowMs: number): Usage[];
   view(): QuotaView[];
-  /** Forgets scopes of which nothing is left. */
+  /** Removes idle scopes. */
   sweep(nowMs: number): void;
 }

@@ -1,6 +1,6 @@
-// Quotas: what the clients of one scope (a client id, a user, a listener, an address) may use together. Built by
-// gateway/ where some are configured; session/ asks it at CONNECT, SUBSCRIBE and PUBLISH of the clients they concern.
-// Scopes are made when somebody comes and forgotten when nothing of them is left; their number is bounded.
+// Quotas shared by the clients of one scope: a client id, user, listener or address. Built by gateway/ if any are
+// configured; session/ checks them at CONNECT, SUBSCRIBE and PUBLISH for the clients they apply to. Scopes are created
+// on demand and removed when idle; their number is bounded.
 import { boundedKey, brief } from '../base/brief.ts';
 import type { Cell, Metrics } from '../base/metrics.ts';
 import { ownerOf } from '../base/networks.ts';
@@ -10,9 +10,9 @@ import type { QuotaAction, Quotas, QuotaView, QuotaWhat, Usage, Whose } from './
 
 export type QuotaOptions = Given<QuotaConfig, 'enable'>;
 
-/** Scopes of one quota; further ones share one. */
+/** Maximum scopes per quota. Further clients share one overflow scope. */
 const MOST_SCOPES = 20_000;
-/** Rows of a view. */
+/** Maximum rows in a view. */
 const SHOWN = 100;
 /** Characters of a client id or user name that a scope keeps for display. */
 const SHOWN_CHARACTERS = 128;
@@ -24,13 +24,13 @@ const COUNTER = {
   unit: 'items',
 } as const;
 
-/** What one scope uses. */
+/** The usage of one scope. */
 class Scope implements Usage {
   sessions = 0;
   subscriptions = 0;
   retained = 0;
   refusals = 0;
-  /** Publishers that wait for their turn. */
+  /** Publishers waiting for quota. */
   waiting = 0;
   readonly members = new Set<() => number>();
   readonly key: string;
@@ -90,7 +90,7 @@ class Scope implements Usage {
     let sum = 0;
     for (const member of this.members) {
       const own = member();
-      // It joins again with its next message in flight: idle clients are not asked for each message of the others.
+      // Drop idle members so they are not polled per message. They rejoin with their next message in flight.
       if (own === 0) this.members.delete(member);
       sum += own;
     }
@@ -144,7 +144,7 @@ class Quota {
     const key = boundedKey(owner);
     const known = this.scopes.get(key);
     if (known !== undefined) return known;
-    // There are too many at once to tell them apart. The sweep of each second makes room.
+    // With too many scopes, use the overflow scope. The sweep frees room every second.
     const name = this.scopes.size >= MOST_SCOPES ? OTHERS : key;
     let made = this.scopes.get(name);
     if (made === undefined) {
@@ -185,7 +185,7 @@ class Quota {
   }
 }
 
-/** No client id, user or address has a control character. */
+/** The control character keeps this key apart from ordinary client ids, users and addresses. */
 const OTHERS = '\u0001others';
 
 function keyOf(per: QuotaOptions['per'], whose: Whose): string {
@@ -201,7 +201,7 @@ export class QuotaSet implements Quotas {
     this.quotas = options.map((one) => new Quota(one, metrics));
   }
 
-  /** Scopes of clients by where they come from, whoever they are. */
+  /** Scopes that depend only on listener or address, not on the client's identity. */
   ofPlace(whose: Whose, nowMs: number): Usage[] {
     const early = this.quotas.filter(({ options }) => isEarly(options) && options.username === '');
     return early.filter((one) => one.concerns(whose)).map((one) => one.scope(whose, nowMs));

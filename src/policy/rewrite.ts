@@ -1,6 +1,5 @@
-// Topic rewriting: the first rule whose pattern matches gives the topic or filter another name. Used by topics.ts,
-// which asks once per topic of a client. Pure. What a rule makes is not looked at by further rules, so none can go in
-// circles.
+// Topic rewriting: the first matching rule renames the topic or filter. Used by topics.ts, once per client and topic.
+// Pure. A result is never rewritten again, so rules cannot loop.
 
 import type { TopicsConfig } from '../config/config.ts';
 import { capturesOf, fillTemplate, parseTemplate, type Template, wildcardCount } from '../mqtt/template.ts';
@@ -12,11 +11,11 @@ export type RewriteOptions = TopicsConfig['rewrite'][number];
 /** One rule for one client. */
 interface Rule {
   readonly from: string;
-  /** null: a name in it does not fit, so what matches goes nowhere. */
+  /** null: a name could not be substituted, so matching topics are refused. */
   readonly to: Template | null;
 }
 
-/** The rules of one kind that concern one client. */
+/** The publish or subscribe rules that apply to one client. */
 export class Rewriter {
   private readonly rules: readonly Rule[];
 
@@ -37,14 +36,14 @@ export class Rewriter {
     return this.rules.length === 0;
   }
 
-  /** The other name of a topic, the same where no rule matches, null where it has none. */
+  /** Returns the rewritten topic; unchanged if no rule matches; null if the rule has no target for this client. */
   topic(topic: string): string | null {
     for (const { from, to } of this.rules)
       if (matches(from, topic)) return to === null ? null : fillTemplate(to, topic, '', capturesOf(from, topic));
     return topic;
   }
 
-  /** The same for a Topic Filter: its wildcards are levels like others, but # is more than + stands for. */
+  /** Likewise for a Topic Filter. Its wildcards count as ordinary levels, except that a rule's + does not match #. */
   filter(filter: string): string | null {
     const last = filter.split('/').length - 1;
     for (const { from, to } of this.rules) {

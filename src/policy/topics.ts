@@ -1,5 +1,5 @@
-// What the configuration makes of the topics of one client: rewritten, then below its mount point; checks of payloads
-// and delays beside it. Built by gateway/; its answers are remembered by session/. Pure but for what checks count.
+// Applies topic policy to one client: rewriting, then the mount point. Also selects payload checks and delays. Built by
+// gateway/; session/ caches the results. Pure except for the checks' counters.
 import type { Identity } from '../auth/auth.ts';
 import type { TopicsConfig } from '../config/config.ts';
 import type { SubscriptionRequest } from '../mqtt/packet.ts';
@@ -60,7 +60,7 @@ export class TopicPolicies implements Policies {
     const asked = parsed?.topic ?? raw;
     const named = publishes === null ? asked : publishes.topic(asked);
     if (named === null) return refused(raw, NOT_AUTHORIZED);
-    // The mount point is outermost: no rule leads out of it.
+    // The mount point is applied last, so no rule can escape it.
     const topic = mount + named;
     if (topic !== raw && (named === '' || !isTopicName(topic))) return refused(raw, TOPIC_NAME_INVALID);
     const checks = this.payloads?.of(topic) ?? null;
@@ -98,7 +98,7 @@ class OneClient implements ClientPolicy {
   }
 
   plan(topic: string): TopicPlan | null {
-    // It was connected before a reload brought the mount point.
+    // The client connected before a reload added the mount point.
     if (this.unfit !== null) return refused(topic, NOT_AUTHORIZED);
     return this.all.planOf(topic, this.mount, this.publishes);
   }
@@ -112,7 +112,7 @@ class OneClient implements ClientPolicy {
     return filter !== '' && isTopicFilter(placed) ? placed : TOPIC_FILTER_INVALID;
   }
 
-  /** What stands before a filter, and the filter itself. */
+  /** Splits off a $share or $exclusive prefix. Returns the prefix and the filter. */
   private split(topicFilter: string): readonly [string, string] {
     const share = isShared(topicFilter) ? parseShare(topicFilter) : null;
     if (share !== null) return [`$share/${share.shareName}/`, share.topicFilter];
@@ -121,7 +121,7 @@ class OneClient implements ClientPolicy {
   }
 }
 
-/** Those that this client can have: one whose names do not fit a template goes without. */
+/** The client's automatic subscriptions, skipping those where its names cannot be substituted. */
 function subscriptionsOf(all: readonly AutoSubscription[], mount: string, names: Names): SubscriptionRequest[] {
   return all.flatMap(({ topic, listener: _, ...options }) => {
     const filter = withNames(topic, names);

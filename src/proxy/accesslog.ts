@@ -1,23 +1,20 @@
-// The access log of the proxy: one line for each connection, in NGINX's escaping or as JSON, to a file that others may
-// move away. Opened by proxies.ts, one writer for each path however many proxies write to it. Lines wait in memory
-// while the disk is busy, up to a bound; beyond that they are lost and counted. A password is never in an entry.
-// Source: NGINX, ngx_stream_log_module (escape=default: bytes below 32, above 126, quote and backslash as \xXX; - for
-// what is missing).
+// The proxy's access log: one line per connection, NGINX-escaped or JSON. The file may be rotated externally. Opened by
+// proxies.ts, with one writer per path shared by all proxies. Lines are buffered while the disk is busy; above a limit
+// they are dropped and counted. Entries never contain passwords. Source: NGINX, ngx_stream_log_module (escape=default:
+// bytes below 32, above 126, quote and backslash as \xXX; - for missing values).
 import { closeSync, fstatSync, mkdirSync, openSync, renameSync, write, writeSync } from 'node:fs';
 import path from 'node:path';
 import { escapeControls } from '../base/json.ts';
 import type { Cell } from '../base/metrics.ts';
 import type { Facts } from './facts.ts';
 
-/**
- * 200 ended normally, 400 bytes that cannot be taken, 403 not allowed, 500 nowhere to go, 502 no server, 503 a limit.
- */
+/** 200 normal end, 400 invalid input, 403 not allowed, 500 no route, 502 no server, 503 limit reached. */
 export type Status = 200 | 400 | 403 | 500 | 502 | 503;
-/** Of connections that reached no server. */
+/** Statuses of connections that reached no server. */
 export const FAULTS = [400, 403, 500, 502, 503] as const;
 
 export interface AccessEntry {
-  /** Wall-clock ms of the end. */
+  /** When the connection ended, in wall-clock ms. */
   readonly timeMs: number;
   readonly remoteAddress: string;
   readonly remotePort: string;
@@ -26,17 +23,17 @@ export interface AccessEntry {
   readonly version: 0 | 3 | 4 | 5;
   readonly clientId: string | null;
   readonly username: string | null;
-  /** null = as it came. */
+  /** null = not rewritten. */
   readonly rewrittenClientId: string | null;
   /** Every server that was tried. */
   readonly upstreams: readonly string[];
-  /** From the client, and to it. */
+  /** Bytes from and to the client. */
   readonly bytesReceived: number;
   readonly bytesSent: number;
   readonly sessionMs: number;
   readonly status: Status;
   readonly reason: string;
-  /** More of the client, for formats that name it. */
+  /** Further client details for custom formats. */
   readonly facts: Facts;
 }
 
@@ -63,7 +60,7 @@ export function jsonLine(entry: AccessEntry): string {
   return jsonText(jsonFields(entry));
 }
 
-/** One line. */
+/** Formats the fields as one line of JSON. */
 export function jsonText(fields: Readonly<Record<string, string | number | null>>): string {
   const line = JSON.stringify(fields);
   return `${escapeControls(line)}\n`;
@@ -99,7 +96,7 @@ function quoted(text: string | null): string {
 
 const PLAIN = /^[ !#-[\]-~]*$/;
 
-/** As NGINX escapes by default. */
+/** NGINX's default escaping. */
 export function escapeText(text: string): string {
   if (PLAIN.test(text)) return text;
   let out = '';
@@ -110,9 +107,9 @@ export function escapeText(text: string): string {
   return out;
 }
 
-/** Bytes of lines that may wait for a slow disk. */
+/** Maximum bytes buffered for a slow disk. */
 const MAX_WAITING = 4 * 1024 * 1024;
-/** Readable by the service's group, not by everybody: addresses and client ids are in it. */
+/** Group-readable but not world-readable: the log contains addresses and client ids. */
 const FILE_MODE = 0o640;
 
 export interface LogRotation {
@@ -134,7 +131,7 @@ export class AccessLog {
   private writing = false;
   private failing = false;
 
-  /** `onError` is told the first of a run of failures. */
+  /** `onError` is called only for the first of consecutive failures. */
   constructor(file: string, rotation: LogRotation, lost: Cell, onError: (text: string) => void) {
     this.file = path.resolve(file);
     this.rotation = rotation;
@@ -163,10 +160,7 @@ export class AccessLog {
     if (!this.writing) this.writeNext();
   }
 
-  /**
-   * Goes on in a new file of that name, after somebody has moved the old one away; in the old one when that cannot be
-   * opened.
-   */
+  /** Reopens the path after rotation. Keeps writing to the old file if that fails. */
   reopen(): void {
     const old = this.fd;
     try {
@@ -175,12 +169,12 @@ export class AccessLog {
       this.report(error);
       return;
     }
-    // A write that is under way has its own copy of the descriptor's number: it is closed when that is done.
+    // A pending write still uses the old descriptor, so close it afterwards.
     if (this.writing) this.closing.push(old);
     else if (old >= 0) closeSync(old);
   }
 
-  /** Writes what is waiting and closes. Never throws. */
+  /** Flushes and closes. Never throws. */
   close(): void {
     try {
       if (this.fd >= 0 && this.waiting.length > 0) writeSync(this.fd, this.waiting.join(''));
@@ -231,7 +225,7 @@ export class AccessLog {
       for (let n = this.rotation.count - 1; n >= 1; n--) moveAway(`${this.file}.${n}`, `${this.file}.${n + 1}`);
       moveAway(this.file, `${this.file}.1`);
     } catch (error) {
-      // Tried again after as many bytes as a file should have, not at every line.
+      // Retry after another file's worth of bytes, not on every line.
       this.sizeBytes = 0;
       this.report(error);
       return;

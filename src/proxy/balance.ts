@@ -1,6 +1,6 @@
-// Which peer gets the next connection: NGINX's methods for streams, choice by choice as NGINX makes them. A Selection
-// lives for one client, from its first try to its last; pool.ts makes it, relay.ts asks it. Pure but for the peers'
-// counters. Source: NGINX, ngx_stream_upstream_{round_robin,least_conn,hash,random}_module.
+// Load balancing: NGINX's stream methods, making the same choices as NGINX. A Selection covers all attempts for one
+// client; pool.ts creates it and dialing.ts calls it. Pure except for the peers' counters. Source: NGINX,
+// ngx_stream_upstream_{round_robin,least_conn,hash,random}_module.
 import { crc32 } from 'node:zlib';
 import type { UpstreamPeer } from './peer.ts';
 import type { UpstreamOptions } from './proxy.ts';
@@ -9,7 +9,7 @@ import { findPoint, type Ring } from './ring.ts';
 /** Peers that are tried together: the servers of a pool, or its backup servers. */
 export interface PeerGroup {
   readonly peers: readonly UpstreamPeer[];
-  /** Of all peers, also those that are down. */
+  /** Includes peers that are down. */
   readonly totalWeight: number;
 }
 
@@ -19,7 +19,7 @@ export interface Balanced {
   readonly primary: PeerGroup;
   /** Tried when no server of `primary` is left; null = there are none. */
   readonly backup: PeerGroup | null;
-  /** One peer in all: its failures do not count. */
+  /** There is only one peer, so its failures do not count. */
   readonly single: boolean;
   /** Only for consistent_hash. */
   readonly ring: Ring | null;
@@ -29,11 +29,11 @@ export function makeGroup(peers: readonly UpstreamPeer[]): PeerGroup {
   return { peers, totalWeight: peers.reduce((sum, peer) => sum + peer.server.weight, 0) };
 }
 
-/** After so many places that could not be used a hash or random method goes on as round robin. */
+/** After this many unusable picks, the hash and random methods fall back to round robin. */
 const MOST_TRIES = 20;
 
 export class Selection {
-  /** How often next() is worth calling: as many servers are not down. */
+  /** Maximum useful calls to next(): the number of peers not marked down. */
   readonly tries: number;
   private readonly of: Balanced;
   private readonly key: string;
@@ -47,8 +47,8 @@ export class Selection {
   private readonly random: () => number;
 
   /**
-   * `key` is what hash methods hash. `random` gives numbers from 0 to 1, 1 not included. `stuck` is the address that is
-   * tried first, where it can be used; null = none.
+   * `key` is the input of the hash methods. `random` returns numbers in [0, 1). `stuck` is the sticky address, tried
+   * first if usable; null = none.
    */
   constructor(of: Balanced, key: string, random: () => number = Math.random, stuck: string | null = null) {
     this.of = of;
@@ -61,8 +61,8 @@ export class Selection {
   }
 
   /**
-   * The next peer to try, counted as a connection of it; null when none can be used. O(peers), consistent hashing
-   * O(points) at worst.
+   * Picks the next peer and counts a connection to it; null if none is usable. O(peers); consistent hashing O(points)
+   * at worst.
    */
   next(nowMs: number): UpstreamPeer | null {
     const { of } = this;
@@ -77,7 +77,7 @@ export class Selection {
     return peer;
   }
 
-  /** Where the client was the last time; asked for once. */
+  /** The client's previous peer; tried only once. */
   private stuckPeer(nowMs: number): UpstreamPeer | null {
     const { of, stuck } = this;
     if (stuck === null) return null;
@@ -119,7 +119,7 @@ export class Selection {
     return this.heaviest(this.group.peers, nowMs, null);
   }
 
-  /** One round over those of `peers` that can be used and fit `like`; `best` starts as the choice so far. */
+  /** One round of smooth weighted round robin over the usable `peers` that satisfy `like`. */
   private heaviest(
     peers: readonly UpstreamPeer[],
     nowMs: number,
@@ -139,7 +139,7 @@ export class Selection {
     return best;
   }
 
-  /** Fewest connections for its weight; among equals smooth weighted round robin. */
+  /** Fewest connections relative to weight; ties are broken by smooth weighted round robin. */
   private leastConn(nowMs: number): UpstreamPeer | null {
     let best: UpstreamPeer | null = null;
     let many = false;
@@ -160,7 +160,7 @@ export class Selection {
     );
   }
 
-  /** Connections of `peer` times the weight of `other`: what is compared instead of a quotient. */
+  /** Connections of `peer` times the weight of `other`: cross-multiplied to avoid a division. */
   private load(peer: UpstreamPeer, other: UpstreamPeer, nowMs: number): number {
     const { slowStartMs } = this.of;
     const weight = other.slowSinceMs < 0 ? other.server.weight : other.weightNow(nowMs, slowStartMs);
@@ -168,8 +168,8 @@ export class Selection {
   }
 
   /**
-   * Cache::Memcached's: a part of the hash, modulo the weights; again with a number before the key when that peer
-   * cannot be used.
+   * As in Cache::Memcached: part of the hash, modulo the total weight. If that peer is unusable, rehashes with a
+   * counter before the key.
    */
   private byHash(nowMs: number): UpstreamPeer | null {
     while (this.misses <= MOST_TRIES) {
@@ -187,7 +187,7 @@ export class Selection {
     const { ring } = this.of;
     if (ring === null || ring.hashes.length === 0) return null;
     if (this.point < 0) this.point = findPoint(ring, crc32(this.key));
-    // Servers looked at already: their other points need no second look.
+    // Servers already checked; their other points are skipped.
     const passed = new Set<string>();
     for (let steps = 0; steps < ring.servers.length; steps++) {
       const addr = ring.servers[this.point % ring.servers.length];
@@ -202,8 +202,8 @@ export class Selection {
   }
 
   /**
-   * Two by chance, weighted; the one with fewer connections for its weight, the first where they are equal: its draw
-   * was by weight.
+   * Draws two peers by weight and picks the one with fewer connections relative to weight. The first wins a tie, which
+   * preserves the weighting.
    */
   private byChance(nowMs: number): UpstreamPeer | null {
     const { group } = this;
@@ -216,12 +216,12 @@ export class Selection {
         else return this.load(peer, first, nowMs) < this.load(first, peer, nowMs) ? peer : first;
       } else this.misses++;
     }
-    // The other one is hardly ever drawn, or nobody: then the one there is.
+    // No second peer was drawn: use the first, or round robin if there was none.
     return first ?? this.roundRobin(nowMs);
   }
 }
 
-/** The peer in whose share of the total weight `w` lies. */
+/** The peer whose share of the total weight contains `w`. */
 function atWeight(group: PeerGroup, w: number): UpstreamPeer {
   let last = group.peers[0];
   for (const peer of group.peers) {

@@ -1,12 +1,11 @@
-// The server name a TLS client asks for, read from its first message without answering it: routing by SNI where TLS is
-// passed on. Called by relay.ts with `non_mqtt = pass`. Pure, bounded by MAX_HELLO_BYTES; what cannot be read has no
-// name and is passed on all the same. Source: RFC 8446 sections 4.1.2 and 5.1 (ClientHello, records), RFC 6066 section
-// 3 (server_name).
+// Reads the server name from a TLS ClientHello, for SNI routing with TLS passthrough. Called by relay.ts with `non_mqtt
+// = pass`. Pure, bounded by MAX_HELLO_BYTES; unparsable input has no name and is still forwarded. Source: RFC 8446
+// sections 4.1.2 and 5.1 (ClientHello, records), RFC 6066 section 3 (server_name).
 //
 //   record    22, version, length | fragment        handshake  1, three bytes length | body
 //   body      version, random (32), session id <1>, cipher suites <2>, compression <1>, extensions <2>
 
-/** No client sends more; it may take several records. */
+/** No real ClientHello is larger. It may span several records. */
 export const MAX_HELLO_BYTES = 16 * 1024;
 
 const HANDSHAKE_RECORD = 22;
@@ -15,7 +14,7 @@ const SERVER_NAME = 0;
 const HOST_NAME = 0;
 const HOST = /^[A-Za-z0-9_*.-]{1,255}$/;
 
-/** The name in lower case; null = there is none or the bytes are no ClientHello; 'more' = more bytes are needed. */
+/** The name in lower case; null if there is none or this is not a ClientHello; 'more' if more bytes are needed. */
 export function helloName(bytes: Buffer): { readonly name: string | null } | 'more' {
   const hello = joined(bytes);
   if (hello === null) return { name: null };
@@ -31,7 +30,7 @@ function tooLong(bytes: Buffer): { readonly name: null } | 'more' {
   return bytes.length >= MAX_HELLO_BYTES ? { name: null } : 'more';
 }
 
-/** The handshake bytes of the records so far; null when one is no handshake record. */
+/** Concatenates the leading handshake records; null if the first record is of another type. */
 function joined(bytes: Buffer): Buffer | null {
   const parts: Buffer[] = [];
   for (let at = 0; at < bytes.length; ) {

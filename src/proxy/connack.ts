@@ -1,7 +1,7 @@
-// Watches what a server sends until its CONNACK: result, Server Keep Alive, and the place for an Assigned Client
-// Identifier. Called by session.ts for the first bytes from the server only. Bounded: an answer that is none, or too
-// large to be one, is passed on as it is. Source: MQTT 5.0 sections 3.2 and 3.15 (AUTH packets may come first),
-// 3.2.2.3.7 (Assigned Client Identifier), 3.2.2.3.14 (Server Keep Alive).
+// Inspects a server's CONNACK for the result and Server Keep Alive. Can insert an Assigned Client Identifier. Called by
+// session.ts for the server's first bytes only. An invalid or oversized response is forwarded unchanged. Source: MQTT
+// 5.0 sections 3.2 and 3.15 (AUTH packets may come first), 3.2.2.3.7 (Assigned Client Identifier), 3.2.2.3.14 (Server
+// Keep Alive).
 import { ProtocolError } from '../base/errors.ts';
 import { newFrame } from '../codec/codec.ts';
 import { decodeConnack } from '../codec/connect.ts';
@@ -9,16 +9,16 @@ import { readFrame } from '../codec/frame.ts';
 import { AUTH, CONNACK, type Version } from '../mqtt/packet.ts';
 import { skipVarint, varintAt, varintBytes, writeVarint } from '../mqtt/varint.ts';
 
-/** More than properties of any server; a larger CONNACK is not looked into. */
+/** More than any server's properties need. A larger CONNACK is not inspected. */
 const MAX_BYTES = 64 * 1024;
 const ASSIGNED_CLIENT_IDENTIFIER = 0x12;
 
 export interface ConnackSeen {
-  /** null: what came was no CONNACK that could be read. */
+  /** null: the response was not a valid CONNACK. */
   readonly reasonCode: number | null;
   /** Seconds. */
   readonly serverKeepAlive: number | null;
-  /** All bytes so far, the identifier put in. */
+  /** All bytes so far, with the identifier inserted. */
   readonly bytes: Buffer;
   /** `bytes` are AUTH packets that the client must answer first: CONNACK is still to come. */
   readonly pending?: true;
@@ -26,7 +26,7 @@ export interface ConnackSeen {
 
 export class ConnackWatch {
   private readonly version: Version;
-  /** The id to tell a client that came without one; null = it knows its id. */
+  /** The id assigned to a client that sent none; null if it sent one. */
   private readonly assigned: string | null;
   private held: Buffer | null = null;
 
@@ -35,7 +35,7 @@ export class ConnackWatch {
     this.assigned = assigned;
   }
 
-  /** Takes a chunk (which must not change); null = more is needed, nothing can be passed on yet. */
+  /** Consumes a chunk, which must not be modified afterwards. Returns null if more bytes are needed. */
   push(chunk: Buffer): ConnackSeen | null {
     const bytes = this.held === null ? chunk : Buffer.concat([this.held, chunk]);
     this.held = null;
@@ -45,7 +45,7 @@ export class ConnackWatch {
     return seen;
   }
 
-  /** What is held back when the server ends in the middle. */
+  /** Returns the buffered bytes, for when the server closes mid-packet. */
   rest(): Buffer | null {
     const { held } = this;
     this.held = null;
@@ -87,7 +87,7 @@ function possible(type: number): boolean {
   return type === CONNACK || type === AUTH;
 }
 
-/** The same bytes with one property more, before those that are there. */
+/** Returns a copy with the Assigned Client Identifier inserted as the first property. */
 function withIdentifier(bytes: Buffer, start: number, bodyStart: number, end: number, clientId: string): Buffer {
   const text = Buffer.from(clientId);
   const propertiesAt = skipVarint(bytes, bodyStart + 2);

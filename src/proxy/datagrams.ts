@@ -1,7 +1,6 @@
-// A proxy for datagrams (`protocol = udp`): each address and port of a client is a session with one server, until it
-// has been silent. Made by proxies.ts beside the entrances for streams; the same pools, balancing, limits and access
-// log. Nothing is read of what is sent. A server that is not there is found out by the answer of its host: the session
-// ends, the client's next datagram goes to another one.
+// UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle. Made by proxies.ts; shares
+// pools, balancing, limits and access log with the stream entrances. Payloads are not inspected. A dead server is
+// detected by its host's error reply: the session ends, and the client's next datagram goes to another server.
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import type { Bound, DatagramSocket } from '../transport/transport.ts';
@@ -16,9 +15,9 @@ import type { Pool } from './pool.ts';
 import type { ProxyOptions } from './proxy.ts';
 
 const SWEEP_MS = 500;
-/** Datagrams of one client that wait while its server's address is made ready. */
+/** Datagrams buffered per client while the server socket is being set up. */
 const MOST_WAITING = 64;
-/** Sessions at once where max_connections gives no limit: an address can be forged, a session costs a socket. */
+/** Session limit if max_connections sets none: addresses can be spoofed, and each session costs a socket. */
 const MOST_SESSIONS = 10_000;
 
 interface Session {
@@ -28,7 +27,7 @@ interface Session {
   readonly startMs: number;
   peer: UpstreamPeer | null;
   server: DatagramSocket | null;
-  /** What came before the server's socket was there. */
+  /** Datagrams received before the server socket was ready. */
   waiting: Buffer[];
   seenMs: number;
   answered: boolean;
@@ -75,7 +74,7 @@ export class DatagramEntrance {
     await this.open();
   }
 
-  /** Sessions that exist go on with their servers. */
+  /** Existing sessions keep their servers. */
   async update(options: ProxyOptions): Promise<void> {
     const before = this.options;
     this.options = options;
@@ -85,7 +84,7 @@ export class DatagramEntrance {
     await this.open();
   }
 
-  /** Takes no new clients; sessions go on until they are silent. Calls `over` when the last one has ended. */
+  /** Stops accepting clients; sessions continue until idle. Calls `over` when the last one has ended. */
   async retire(over: () => void): Promise<void> {
     this.onEmpty = over;
     this.checkEmpty();

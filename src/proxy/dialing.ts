@@ -1,6 +1,6 @@
-// From a pool to a connection: dials one server after the other until one takes the client. Called by relay.ts.
-// The pool is told how every attempt went; a client that has gone meanwhile is nobody's failure.
-// Source: NGINX, proxy_next_upstream of ngx_stream_proxy_module (only while connecting).
+// Dials the servers of a pool in turn until one accepts. Called by relay.ts. Every outcome is reported to the pool; a
+// client that disconnects meanwhile does not count as a server failure. Source: NGINX, proxy_next_upstream of
+// ngx_stream_proxy_module (only while connecting).
 import type { Clock } from '../base/clock.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { Facts } from './facts.ts';
@@ -11,14 +11,14 @@ import type { ProxyOptions } from './proxy.ts';
 
 export interface Reached {
   readonly server: Connection;
-  /** It is counted as connected: to be called once, when it is not any more. */
+  /** Call once when the connection ends, to remove it from the peer's count. */
   readonly release: () => void;
 }
 
 export class Dialing {
   /** Addresses that were tried, in order. */
   readonly tried: string[] = [];
-  /** It was not for the servers: this process has no file descriptors left. */
+  /** Dialing failed because this process ran out of file descriptors, not because of the servers. */
   outOfDescriptors = false;
   private readonly pool: Pool;
   private readonly client: Connection;
@@ -50,7 +50,7 @@ export class Dialing {
     return null;
   }
 
-  /** The client has gone. */
+  /** Aborts dialing because the client has disconnected. */
   giveUp(): void {
     this.given = true;
     this.abort?.abort();

@@ -1,6 +1,6 @@
-// One configured proxy: its listener, its rules, its limits, and the clients that are in. Made by proxies.ts. A reload
-// changes the rules for clients that come from then on; the listener is opened anew only when its address or its TLS
-// files are others. Counts survive both.
+// One configured proxy: its listener, rules, limits and connected clients. Made by proxies.ts. A reload changes the
+// rules for new clients only; the listener is reopened only if its own settings (address, TLS files, etc.) change.
+// Counts survive both.
 import { type Timer, within } from '../base/clock.ts';
 import { hintFor } from '../codec/hint.ts';
 import type { Bound, Connection } from '../transport/transport.ts';
@@ -15,9 +15,9 @@ import { Relay } from './relay.ts';
 import { makeRules, type ProxyRules } from './rules.ts';
 import { ProxyExchanges } from './topics/exchanges.ts';
 
-/** How often sessions are looked at: idle times are exact to this. */
+/** Sweep interval, and thus the precision of idle timeouts. */
 const SWEEP_MS = 500;
-/** A lack of descriptors that comes back after this long is another one. */
+/** A descriptor shortage is logged again only after this long without one. */
 const QUIET_MS = 60_000;
 const TOO_MANY = 'too many connections from this address';
 const TOO_OFTEN = 'too many connects from this address';
@@ -48,7 +48,7 @@ export class Entrance implements ProxyHome {
   private sweeper: Timer | null = null;
   /** Set once it is retired. */
   private onEmpty: (() => void) | null = null;
-  /** Monotonic ms when a lack of descriptors was last met. */
+  /** Monotonic ms of the last descriptor shortage. */
   private shortMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ProxyOptions, context: EntranceContext) {
@@ -89,9 +89,7 @@ export class Entrance implements ProxyHome {
     await this.open();
   }
 
-  /**
-   * New rules for clients that come from now on. Throws when a new address cannot be bound; the old one is closed then.
-   */
+  /** Applies new rules to future clients. Throws if a new address cannot be bound; the old one is already closed. */
   async update(options: ProxyOptions): Promise<void> {
     const before = this.rules.options;
     this.rules = makeRules(options, this.parts.env);
@@ -101,7 +99,7 @@ export class Entrance implements ProxyHome {
     } else for (const listener of this.listeners) await listener.reloadCertificates?.();
   }
 
-  /** Accepts nobody more; the sessions that exist go on under their rules. Calls `over` when the last one has ended. */
+  /** Stops accepting; existing sessions continue under their rules. Calls `over` when the last one has ended. */
   async retire(over: () => void): Promise<void> {
     await this.close();
     this.onEmpty = over;
@@ -116,7 +114,7 @@ export class Entrance implements ProxyHome {
     over();
   }
 
-  /** Accepts nobody more, ends the sessions and waits for that, `deadlineMs` at most. */
+  /** Stops accepting, ends all sessions and waits up to `deadlineMs` for them to close. */
   async stop(deadlineMs: number): Promise<void> {
     this.sweeper?.cancel();
     await this.close();
@@ -134,13 +132,13 @@ export class Entrance implements ProxyHome {
     this.parts.metrics.cell(M.connack, { proxy: this.name, code: String(reasonCode) }).value++;
   }
 
-  /** Somebody begins with something else than CONNECT: a person should see what it seems to be. */
+  /** Logs a client that does not start with CONNECT, with a guess at its protocol. */
   strangerSeen(remote: string, bytes: Buffer): void {
     const hint = hintFor(bytes, 0, bytes.length);
     this.parts.log('warn', 'CON-NOT-MQTT', { remote, proxy: this.name, hint });
   }
 
-  /** A client is refused for want of file descriptors: the first in a while is worth a line in the log. */
+  /** Reports a client refused for lack of file descriptors. Logs only the first after a quiet period. */
   outOfDescriptors(): void {
     const { clock, log, transports } = this.parts;
     const nowMs = clock.mono();
@@ -153,7 +151,7 @@ export class Entrance implements ProxyHome {
     this.shortMs = nowMs;
   }
 
-  /** A relay has come to its end. */
+  /** Called when a relay has ended. */
   over(relay: Relay, rules: ProxyRules, entry: AccessEntry): void {
     this.relays.delete(relay);
     this.cells.active.value--;
@@ -169,7 +167,7 @@ export class Entrance implements ProxyHome {
     await Promise.all(listeners.map((listener) => listener.stop()));
   }
 
-  /** All addresses or none: one that could not be opened is tried again at the next reload. */
+  /** Binds all addresses or none. After a failure, the next reload tries again. */
   private async open(): Promise<void> {
     const { host, port, otherBinds } = this.rules.options;
     const opened: ProxyListener[] = [];
@@ -196,7 +194,7 @@ export class Entrance implements ProxyHome {
       {
         accept: (connection) => this.accept(connection),
         reject: (reason, remote) => this.rejected(reason, remote),
-        // TLS costs more than a look at the count; whoever passes here is counted when its handshake is done.
+        // Check limits before the costly TLS handshake. The client is counted once the handshake is done.
         admit: (remoteAddress) => this.refusal(remoteAddress),
         maxConnections: options.maxConnections,
         handshakeTimeoutMs: options.prereadTimeoutMs,
@@ -207,14 +205,14 @@ export class Entrance implements ProxyHome {
     );
   }
 
-  /** Why nobody from this address is let in now; null = no reason. */
+  /** Why this address is refused right now; null if it is not. */
   private refusal(remoteAddress: string): string | null {
     if (this.full()) return 'full';
     if (this.byAddress.full(remoteAddress, this.rules.options.limitConn.perIp)) return TOO_MANY;
     return this.ratesOfAddresses.banned(remoteAddress, this.parts.clock.mono()) ? TOO_OFTEN : null;
   }
 
-  /** Each listener counts its own connections; of several the sum counts. */
+  /** Each listener limits its own connections; with several, this checks their total. */
   private full(): boolean {
     const { maxConnections, otherBinds } = this.rules.options;
     return otherBinds.length > 0 && maxConnections > 0 && this.relays.size >= maxConnections;
@@ -239,7 +237,7 @@ export class Entrance implements ProxyHome {
     relay.start();
   }
 
-  /** Failed in a handshake: TLS, PROXY protocol, or the listener is full. */
+  /** A connection failed its TLS or PROXY protocol handshake, or the listener is full. */
   private rejected(reason: string, remote: string): void {
     this.cells.accepted.value++;
     if (reason === 'descriptors' || reason === 'accept-EMFILE' || reason === 'accept-ENFILE') this.outOfDescriptors();
@@ -288,7 +286,7 @@ export class Entrance implements ProxyHome {
   }
 }
 
-/** The status of a connection that was rejected with this word before anything of MQTT was read. */
+/** Access log status for a connection rejected before any MQTT data was read. */
 function statusAtDoor(reason: string): AccessEntry['status'] {
   if (
     reason === 'full' ||
@@ -302,12 +300,12 @@ function statusAtDoor(reason: string): AccessEntry['status'] {
   return reason === 'silent' || reason === 'gone' ? 200 : 400;
 }
 
-/** A reason as a label. */
+/** Converts a reason to a metric label. */
 function word(reason: string): string {
   return reason.replaceAll(' ', '-');
 }
 
-/** Whether the listener has to be opened anew. */
+/** Whether the listener must be reopened. */
 function doorDiffers(before: ProxyOptions, after: ProxyOptions): boolean {
   const door = (o: ProxyOptions): string =>
     JSON.stringify([

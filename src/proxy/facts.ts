@@ -1,6 +1,6 @@
-// What is known of a client when it is routed: fields of its CONNECT, its address, its TLS. Made by relay.ts, read by
-// routes and templates. Values are text from outside: they are compared, matched by linear patterns and put into
-// templates once, never interpreted.
+// Client attributes for routing: CONNECT fields, address and TLS details. Made by relay.ts, read by routes and
+// templates. Values are untrusted text: they are compared, matched by linear patterns and substituted into templates
+// once, never interpreted.
 import { isTlsVariable } from '../base/tlsvariables.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { ConnectLayout } from './layout.ts';
@@ -11,11 +11,11 @@ export interface Facts {
   readonly listener: string;
   readonly remoteAddress: string;
   readonly remotePort: string;
-  /** Asked for in TLS, ended here or only passed through. */
+  /** The requested server name, whether TLS is terminated here or passed through. */
   sni: string | null;
   readonly certCn: string | null;
   readonly tlsVersion: string | null;
-  /** null = its TLS, if there is any, does not end here. */
+  /** null unless TLS is terminated here. */
   readonly tls: TlsFacts | null;
   /** "" where the client has none. */
   clientId: string;
@@ -26,7 +26,7 @@ export interface Facts {
   keepAlive: number;
   cleanStart: boolean;
   willTopic: string | null;
-  /** What the pattern of the route has captured: numbers and names. */
+  /** Numbered and named captures of the route's pattern. */
   captures: ReadonlyMap<string, string>;
 }
 
@@ -43,7 +43,7 @@ export function connectionFacts(listener: string, connection: Connection): Facts
   };
 }
 
-/** Of a client of whom nothing is known but its address. */
+/** Facts for a client known only by its address. */
 export function addressFacts(listener: string, remoteAddress: string, remotePort: string | number): Facts {
   return {
     listener,
@@ -73,7 +73,7 @@ export function takeConnect(facts: Facts, layout: ConnectLayout): void {
   facts.willTopic = packet.will?.topicName ?? null;
 }
 
-/** The value a condition looks at; null when the client has none. */
+/** The value a condition tests; null if the client has none. */
 export function fact(facts: Facts, name: FactName): string | null {
   switch (name) {
     case 'clientid':

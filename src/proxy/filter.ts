@@ -1,7 +1,6 @@
-// What a client may publish and subscribe to behind a proxy with `inspect`, and where its topics really are: rules, and
-// the decisions by them. Compiled by rules.ts, used by inspect.ts for every PUBLISH and SUBSCRIBE, and by verdict.ts
-// for the will. Pure. Topics here are those the client writes, without the prefix. Source: MQTT 5.0 sections 4.7, 4.8.2
-// (docs/proxy.md says what is promised).
+// Topic permissions and topic prefix for clients of a proxy with `inspect`. Compiled by rules.ts, used by inspect.ts
+// for every PUBLISH and SUBSCRIBE, and by verdict.ts for the will. Pure. Topics here are as the client writes them,
+// without the prefix. Source: MQTT 5.0 sections 4.7, 4.8.2 (docs/proxy.md states the guarantees).
 import type { Will } from '../mqtt/packet.ts';
 import { matches } from '../mqtt/topic.ts';
 import type { Facts } from './facts.ts';
@@ -26,7 +25,7 @@ export function compileFilter(
 }
 
 const SHARE = '$share/';
-/** What brokers take off the front of a topic or filter before they act on the rest. */
+/** Prefixes that brokers strip from a topic or filter before using the rest. */
 const WRAPPERS = /^(?:\$(?:delayed\/[^/]*|exclusive|queue)\/)+/;
 
 /** The rules for one client. */
@@ -35,17 +34,13 @@ export class ClientFilter {
   readonly prefixBytes: Buffer;
   readonly userProperties: readonly [string, string][];
   readonly options: FilterOptions;
-  /** Whether a topic has to be looked at before it may be published. */
+  /** Whether published topics must be checked. */
   readonly checksTopics: boolean;
-  /**
-   * Whether a topic has to be looked at before the client gets it: an older session may have filters that it may not
-   * subscribe now.
-   */
+  /** Whether delivered topics must be checked: an older session may have subscriptions that are now denied. */
   readonly checksDeliveries: boolean;
   /**
-   * False: the prefix is not this client's alone, and it has to be refused. A variable that is empty, or that holds a
-   * level separator or a wildcard, would make one client's prefix another's. So would one that puts $ in front, as in
-   * $delayed/ or $share/.
+   * False if the prefix is not unique to this client, which must then be refused. A variable that is empty or contains
+   * a separator or wildcard could reach another client's prefix. So could a leading $, as in $delayed/ or $share/.
    */
   readonly sound: boolean;
 
@@ -65,7 +60,7 @@ export class ClientFilter {
     return permits(this.options.publish, topic);
   }
 
-  /** Whether a message on this topic may reach the client, whatever it has subscribed and when. */
+  /** Whether a message on this topic may reach the client, regardless of its subscriptions. */
   mayReceive(topic: string): boolean {
     return permits(this.options.subscribe, topic);
   }
@@ -97,16 +92,13 @@ export class ClientFilter {
   }
 }
 
-/**
- * By the levels alone: a wildcard that forbids means topics that begin with $ as well, only one that allows does not
- * [MQTT-4.7.2-1].
- */
+/** A leading wildcard matches topics that begin with $ in a deny filter, but not in an allow filter [MQTT-4.7.2-1]. */
 function permits({ allow, deny }: FilterOptions['publish'], topic: string): boolean {
   if (denies(deny, topic)) return false;
   return allow.length === 0 || allow.some((filter) => matches(filter, topic));
 }
 
-/** Whether a topic or filter meets one of `deny`, as it is written or as a broker acts on it. */
+/** Whether a topic or filter overlaps `deny`, either as written or with broker prefixes stripped. */
 function denies(deny: readonly string[], written: string): boolean {
   const meant = written.startsWith('$') ? written.replace(WRAPPERS, '') : written;
   return deny.some((denied) => overlaps(denied, written) || (meant !== written && overlaps(denied, meant)));
@@ -122,7 +114,7 @@ function shareOf(topicFilter: string): { share: string; filter: string } {
 /** Whether everything that `narrow` matches is matched by `wide`. O(levels). */
 export function covers(wide: string, narrow: string): boolean {
   const [a, b] = [wide.split('/'), narrow.split('/')];
-  // A wildcard in front does not reach topics that begin with $ [MQTT-4.7.2-1].
+  // A leading wildcard does not match topics that begin with $ [MQTT-4.7.2-1].
   if (b[0].startsWith('$') && (a[0] === '#' || a[0] === '+')) return false;
   for (let i = 0; i < a.length; i++) {
     if (a[i] === '#') return true;
@@ -134,7 +126,7 @@ export function covers(wide: string, narrow: string): boolean {
   return a.length === b.length;
 }
 
-/** Whether a topic exists that both match; in doubt yes. O(levels). */
+/** Whether some topic matches both filters; errs toward true. O(levels). */
 export function overlaps(one: string, other: string): boolean {
   const [a, b] = [one.split('/'), other.split('/')];
   const shorter = Math.min(a.length, b.length);

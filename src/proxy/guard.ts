@@ -1,7 +1,7 @@
-// The filter of one client at work: takes what both sides send, keeps the order around CONNACK, slows the client down
-// to its rate. Made by relay.ts where `inspect` is on, between client and server or between client and the built-in
-// broker. Nothing of a client but its CONNECT is looked at before the server has answered: an answer of ours would come
-// before CONNACK. Source: MQTT 5.0 sections 3.1.4 and 3.2 (nothing before CONNACK), 4.13 (errors).
+// Applies one client's filter to both directions and throttles the client to its rate. Made by relay.ts when `inspect`
+// is on; sits between the client and the server or built-in broker. Client data after CONNECT is held until the server
+// answers, so that none of our responses can precede CONNACK. Source: MQTT 5.0 sections 3.1.4 and 3.2 (nothing before
+// CONNACK), 4.13 (errors).
 import type { Clock, Timer } from '../base/clock.ts';
 import { ProtocolError } from '../base/errors.ts';
 import type { Version } from '../mqtt/packet.ts';
@@ -13,15 +13,15 @@ import type { Out } from './packetstream.ts';
 export interface GuardParts {
   readonly filter: ClientFilter;
   readonly version: Version;
-  /** Bytes of the CONNECT as the server gets it: the first that fromClient() takes. */
+  /** Size of the CONNECT as sent to the server; it is the first input to fromClient(). */
   readonly connectBytes: number;
   readonly cells: InspectCells;
   readonly clock: Clock;
   readonly toServer: Out;
   readonly toClient: Out;
-  /** Stops reading from the client, or goes on. */
+  /** Pauses or resumes reading from the client. */
   readonly hold: (on: boolean) => void;
-  /** The session has to end; nothing is passed on any more. */
+  /** The session must end; nothing more is forwarded. */
   readonly onBroken: (error: ProtocolError) => void;
 }
 
@@ -31,10 +31,7 @@ export class FilterGuard {
   private readonly rate = new Rate();
   private timer: Timer | null = null;
   private state: 'new' | 'connecting' | 'open' | 'over' = 'new';
-  /**
-   * What came behind CONNECT before the server had answered: one chunk, and what was read before the client could be
-   * stopped.
-   */
+  /** Data after CONNECT, held until the server answers: one chunk, plus any read before the pause took effect. */
   private waiting: Buffer[] = [];
 
   constructor(parts: GuardParts) {
@@ -43,7 +40,7 @@ export class FilterGuard {
     this.inspector = new Inspector(filter, version, cells, toServer, toClient);
   }
 
-  /** Takes bytes of the client, which must not change afterwards; the first ones hold the whole CONNECT. */
+  /** Consumes client bytes, which must not be modified afterwards. The first call must contain the whole CONNECT. */
   fromClient(bytes: Buffer): void {
     switch (this.state) {
       case 'new': {
@@ -73,7 +70,7 @@ export class FilterGuard {
     for (const chunk of waiting) this.take(chunk);
   }
 
-  /** Whether the client has got a part of a packet only: nothing else may be written to it. */
+  /** Whether a packet to the client is only partly sent, so nothing else may be written to it. */
   get withinPacket(): boolean {
     return this.inspector.fromServer.withinPacket;
   }

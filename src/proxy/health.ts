@@ -1,7 +1,7 @@
-// Active health checks: every interval each peer is dialled, and with type mqtt has to answer CONNECT with CONNACK 0.
-// Owned by pool.ts, which is told when a peer changes sides. Peers start as healthy. Never throws; a check that hangs
-// is cut by its timeout. Source: NGINX, ngx_stream_upstream_hc_module (interval, fails, passes); MQTT 3.1.1 sections
-// 3.1, 3.2, 3.14.
+// Active health checks: dials each peer once per interval. With type mqtt, the peer must answer CONNECT with CONNACK 0.
+// Owned by pool.ts, which is notified when a peer's health changes. Peers start out healthy. Never throws; a hung check
+// times out. Source: NGINX, ngx_stream_upstream_hc_module (interval, fails, passes); MQTT 3.1.1 sections 3.1, 3.2,
+// 3.14.
 import { randomBytes } from 'node:crypto';
 import type { Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
@@ -17,11 +17,11 @@ import type { UpstreamPeer } from './peer.ts';
 import type { HealthOptions, ProxyParts, UpstreamOptions } from './proxy.ts';
 
 const DISCONNECT = Buffer.from([0xe0, 0]);
-/** A CONNACK of 3.1.1 has four bytes; whoever sends more before it is no MQTT server. */
+/** A 3.1.1 CONNACK has four bytes; a much longer response is not from an MQTT server. */
 const LONGEST_ANSWER = 64;
-/** Seconds; the probe is gone long before. */
+/** Seconds; the probe disconnects long before that. */
 const PROBE_KEEP_ALIVE = 10;
-/** Checks of many peers are spread by up to this part of the interval. */
+/** Jitter as a fraction of the interval, to spread out the checks. */
 const JITTER = 0.1;
 
 export interface CheckedPool {
@@ -32,7 +32,7 @@ export interface CheckedPool {
 
 interface Watch {
   timer: Timer | null;
-  /** Equal outcomes in a row. */
+  /** Consecutive passes and failures. */
   passes: number;
   fails: number;
   readonly clientId: string;
@@ -42,7 +42,7 @@ export class HealthCheck {
   private readonly pool: CheckedPool;
   private readonly parts: ProxyParts;
   private readonly watched = new Map<UpstreamPeer, Watch>();
-  /** Client ids of two gateways that check one server must differ, and those of two peers that are one server. */
+  /** Probe client ids must be unique across gateways, and across peers that are the same server. */
   private readonly prefix = `hc${randomBytes(5).toString('hex')}`;
   private made = 0;
   private options: HealthOptions | null = null;
@@ -52,7 +52,7 @@ export class HealthCheck {
     this.parts = parts;
   }
 
-  /** Checks these peers from now on and no others; null = none. */
+  /** Replaces the set of checked peers. Null `options` disables checks. */
   watch(options: HealthOptions | null, peers: readonly UpstreamPeer[]): void {
     this.options = options;
     if (options !== null) for (const result of ['passed', 'failed'] as const) this.count(result);
@@ -61,7 +61,7 @@ export class HealthCheck {
       if (wanted.has(peer)) continue;
       watch.timer?.cancel();
       this.watched.delete(peer);
-      // Nobody would ever find out that it is well again.
+      // Without checks, it could never become healthy again.
       peer.healthy = true;
     }
     for (const peer of wanted) {
@@ -94,7 +94,7 @@ export class HealthCheck {
     );
     if (this.watched.get(peer) !== watch) return;
     if (ours) {
-      // Nothing was asked, nothing is known.
+      // A local failure says nothing about the peer.
       this.later(peer, watch, options.intervalMs);
       return;
     }
@@ -122,7 +122,7 @@ export class HealthCheck {
   }
 }
 
-/** CONNECT, CONNACK 0, DISCONNECT. Rejects with what was wrong. */
+/** Sends CONNECT, expects CONNACK 0, sends DISCONNECT. Rejects on failure. */
 function askMqtt(
   connection: Connection,
   connect: Buffer,
@@ -172,7 +172,7 @@ function probeConnect(clientId: string, { username, password }: HealthOptions): 
   });
 }
 
-/** null = a good answer. */
+/** Returns null for a healthy response, 'more' if incomplete, otherwise the error. */
 function judge(got: Buffer, anyConnack: boolean): string | null | 'more' {
   try {
     const frame = newFrame();

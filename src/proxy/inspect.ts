@@ -1,7 +1,7 @@
-// Every packet between one client and its server, with `inspect`: topics get the client's prefix on the way in and lose
-// it on the way out, what is not allowed is answered here, user properties are added. Made by guard.ts when a client is
-// joined to its server. Only the variable header of PUBLISH, and SUBSCRIBE, UNSUBSCRIBE and SUBACK as a whole are held
-// (packetstream.ts). Throws ProtocolError for what is no MQTT; the session has to end then. Source: MQTT 5.0 sections
+// Inspects every packet between a client and its server when `inspect` is on. Adds the client's prefix to inbound
+// topics and strips it from outbound ones, answers denied requests itself, and adds user properties. Made by guard.ts
+// when a client is connected to its server. Buffers only PUBLISH headers and whole SUBSCRIBE, UNSUBSCRIBE and SUBACK
+// packets (packetstream.ts). Throws ProtocolError on invalid MQTT; the session must then end. Source: MQTT 5.0 sections
 // 3.3, 3.8 to 3.11, 3.3.2.3.4 (Topic Alias), 3.3.2.3.5 (Response Topic); 3.1.1 the same without properties.
 import { ProtocolError } from '../base/errors.ts';
 import type { Cell } from '../base/metrics.ts';
@@ -37,7 +37,7 @@ const SUBACK_FAILURE = 0x80;
 export interface InspectCells {
   readonly publishDenied: Cell;
   readonly subscribeDenied: Cell;
-  /** Messages of the server outside the client's prefix, or on topics that it may not get. */
+  /** Server messages outside the client's prefix or on topics it may not receive. */
   readonly foreign: Cell;
 }
 
@@ -60,7 +60,7 @@ abstract class FilteredStream extends PacketStream {
   readonly filter: ClientFilter;
   readonly version: Version;
   readonly cells: InspectCells;
-  /** SUBSCRIBE packets of which a part was denied: which filters, by packet identifier. */
+  /** The denied filters of each partly denied SUBSCRIBE, by packet identifier. */
   readonly pending: Map<number, readonly boolean[]>;
   protected readonly answer: Out;
 
@@ -75,9 +75,9 @@ abstract class FilteredStream extends PacketStream {
 }
 
 class ClientStream extends FilteredStream {
-  /** PUBLISH packets so far: what a rate limit counts. */
+  /** PUBLISH packets so far, for the rate limit. */
   messages = 0;
-  /** Topic aliases whose topic was denied: the server never heard of them. */
+  /** Aliases of denied topics; never forwarded to the server. */
   private readonly deniedAliases = new Set<number>();
   private readonly decode: boolean;
   private first = true;
@@ -131,7 +131,7 @@ class ClientStream extends FilteredStream {
     return head.end;
   }
 
-  /** undefined = as they are. */
+  /** undefined = unchanged. */
   private newProperties(head: Head): Properties | null | undefined {
     if (this.version < 5 || head.properties === undefined) return undefined;
     const { prefix, userProperties } = this.filter;
@@ -166,7 +166,7 @@ class ClientStream extends FilteredStream {
     this.cells.publishDenied.value++;
     if (filter.options.denied === 'disconnect') throw new ProtocolError(NOT_AUTHORIZED, 'topic is not allowed');
     if (head.qos === 0) return 'drop';
-    // Before 5.0 there is no way to say no: it is acknowledged and goes nowhere [MQTT-3.3.5-2 of 3.1.1].
+    // Before 5.0 there is no negative acknowledgement: acknowledge and drop [MQTT-3.3.5-2 of 3.1.1].
     const reasonCode = version === 5 ? NOT_AUTHORIZED : SUCCESS;
     this.answer(encodeAck(version, head.qos === 1 ? PUBACK : PUBREC, head.packetId, reasonCode));
     return 'drop';
@@ -206,7 +206,7 @@ function refusal(version: Version): number {
 }
 
 class ServerStream extends FilteredStream {
-  /** Topic aliases of topics that are not the client's: it never heard of them. */
+  /** Aliases of topics the client may not receive; never forwarded to it. */
   private readonly foreignAliases = new Set<number>();
   private readonly looksAt = this.filter.prefix !== '' || this.filter.checksDeliveries;
 
@@ -248,7 +248,7 @@ class ServerStream extends FilteredStream {
     return head.end;
   }
 
-  /** Whether the topic is below the client's prefix, and one that it may get. */
+  /** Whether the topic is under the client's prefix and the client may receive it. */
   private isInside(bytes: Buffer, start: number, end: number): boolean {
     const { filter } = this;
     const { prefixBytes } = filter;
@@ -257,7 +257,7 @@ class ServerStream extends FilteredStream {
     return !filter.checksDeliveries || filter.mayReceive(bytes.toString('utf8', at, end));
   }
 
-  /** Not the client's: it does not see it, the server is told that it arrived. */
+  /** Drops a message that the client may not see, and acknowledges it to the server. */
   private drop(head: Head): 'drop' {
     this.cells.foreign.value++;
     if (head.qos > 0) this.answer(encodeAck(this.version, head.qos === 1 ? PUBACK : PUBREC, head.packetId, SUCCESS));

@@ -1,6 +1,6 @@
-// Where the fields of a CONNECT stand: what rewrite.ts needs to change three of them and leave every other byte alone.
-// Called once for each client, after the whole packet is there. The packet is decoded first (codec/), so the walk meets
-// no surprise. Source: MQTT 5.0 section 3.1, 3.1.1 section 3.1, 3.1 section 3.1.
+// Field offsets of a CONNECT, so rewrite.ts can change three fields and keep all other bytes. Called once per client,
+// when the packet is complete. codec/ validates it first, so the walk needs no checks. Source: MQTT 5.0 section 3.1,
+// 3.1.1 section 3.1, 3.1 section 3.1.
 //
 //   fixed header | name, level, flags, keep alive, 5.0: properties | client id | will | user name | password
 import { newFrame } from '../codec/codec.ts';
@@ -10,20 +10,17 @@ import { isText } from '../codec/text.ts';
 import type { ConnectPacket } from '../mqtt/packet.ts';
 import { skipVarint, varintAt } from '../mqtt/varint.ts';
 
-/**
- * Offsets into `bytes`; those of fields point at the content, two bytes behind the length. A field that is absent has
- * start -1.
- */
+/** Offsets into `bytes`. A field's start is its content, after the two-byte length; -1 if the field is absent. */
 export interface ConnectLayout {
   readonly bytes: Buffer;
   readonly packet: ConnectPacket;
-  /** null = absent, or bytes that are no text (3.1 allows them). */
+  /** null = absent, or not valid text (3.1 allows that). */
   readonly username: string | null;
   readonly bodyStart: number;
   readonly flagsAt: number;
   readonly idStart: number;
   readonly idEnd: number;
-  /** The will with its properties and lengths; empty when idEnd equals it. */
+  /** End of the will, including its properties and lengths; equals idEnd if there is none. */
   readonly willEnd: number;
   readonly usernameStart: number;
   readonly usernameEnd: number;
@@ -36,7 +33,7 @@ const USERNAME_FLAG = 0x80;
 const PASSWORD_FLAG = 0x40;
 const WILL_FLAG = 0x04;
 
-/** `bytes` must hold the whole packet at its start; what follows is not looked at. Throws ConnectError. */
+/** `bytes` must start with the complete packet; anything after it is ignored. Throws ConnectError. */
 export function readLayout(bytes: Buffer, maxBytes: number): ConnectLayout {
   const frame = newFrame();
   readFrame(bytes, 0, bytes.length, frame, maxBytes);
@@ -56,7 +53,7 @@ export function readLayout(bytes: Buffer, maxBytes: number): ConnectLayout {
   const willEnd = at;
   let usernameStart = -1;
   let usernameEnd = -1;
-  // 3.1: a flag without bytes is no field.
+  // In 3.1 a field may be missing although its flag is set.
   if ((flags & USERNAME_FLAG) !== 0 && at < end) {
     usernameStart = at + 2;
     at = usernameEnd = skipField(bytes, at);

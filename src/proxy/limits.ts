@@ -1,6 +1,6 @@
-// Limits of a proxy: connections of one key at a time, events a second, of all and of one key. Kept over reloads by
-// entrance.ts, which asks before it lets a client on. Bounded: a key costs memory only while a connection of it is
-// open, or while it is among those that came last.
+// Proxy limits: concurrent connections per key, and event rates overall and per key. entrance.ts keeps them across
+// reloads and checks them before accepting a client. Bounded: a key uses memory only while it has an open connection or
+// is among the most recently seen.
 import { boundedKey } from '../base/brief.ts';
 
 /** Open connections by key (an address, a client id). */
@@ -19,7 +19,7 @@ export class ConnectionCount {
     return most > 0 && (this.open.get(key) ?? 0) >= most;
   }
 
-  /** Takes back one enter(). */
+  /** Undoes one enter(). */
   leave(key: string): void {
     const count = this.open.get(key) ?? 0;
     if (count <= 1) this.open.delete(key);
@@ -32,12 +32,12 @@ export class ConnectionCount {
   }
 }
 
-/** A token bucket: so many a second, and as many at once after a pause of a second (at least one). */
+/** A token bucket. The burst is one second's worth of tokens, at least one. */
 export class Rate {
   private tokens = Number.POSITIVE_INFINITY;
   private lastMs = 0;
 
-  /** Whether one more fits; `perSecond` 0 = no limit. `most` at once, where that is more than in a second. */
+  /** Takes a token if available; `perSecond` 0 = no limit. `most` is the burst, if larger than `perSecond`. */
   take(perSecond: number, nowMs: number, most = 1): boolean {
     if (perSecond === 0) return true;
     this.refill(perSecond, nowMs, most);
@@ -46,7 +46,7 @@ export class Rate {
     return true;
   }
 
-  /** Takes `count` in any case and gives the milliseconds to wait until they are paid for, 0 = none. */
+  /** Takes `count` tokens unconditionally. Returns the milliseconds until any debt is repaid, or 0. */
   owe(count: number, perSecond: number, nowMs: number): number {
     if (perSecond === 0 || count === 0) return 0;
     this.refill(perSecond, nowMs);
@@ -55,29 +55,29 @@ export class Rate {
   }
 
   private refill(perSecond: number, nowMs: number, most = 1): void {
-    // The first one finds a full bucket.
+    // The bucket starts full.
     this.tokens = Math.min(Math.max(most, perSecond), this.tokens + ((nowMs - this.lastMs) / 1000) * perSecond);
     this.lastMs = nowMs;
   }
 }
 
-/** Keys whose rate is known; the one that came longest ago is forgotten first. */
+/** Maximum keys tracked; the least recently seen is evicted first. */
 const KEYS = 100_000;
 
 export interface KeyedRateOptions {
   /** 0 = no limit. */
   readonly perSecond: number;
-  /** At once, where that is more than in a second. */
+  /** Burst size, if larger than `perSecond`. */
   readonly burst: number;
-  /** How long a key that was above its rate is refused; 0 = as long as its rate says. */
+  /** How long a key that exceeded its rate is banned; 0 = only until a token is available. */
   readonly banMs: number;
 }
 
-/** Events a second of one key each (an address, a client id), and bans for those that are above. */
+/** Rate limit per key (an address, a client id), with bans for keys that exceed it. */
 export class KeyedRate {
   private readonly keys = new Map<string, { readonly rate: Rate; bannedUntilMs: number }>();
 
-  /** Whether one more of this key fits; it is counted. */
+  /** Counts an event for this key. Returns false if the key is over its rate or banned. */
   take(name: string, { perSecond, burst, banMs }: KeyedRateOptions, nowMs: number): boolean {
     if (perSecond === 0) return true;
     const key = boundedKey(name);
@@ -92,7 +92,7 @@ export class KeyedRate {
     return false;
   }
 
-  /** Whether the key is banned: asked before anything costs more than that. */
+  /** Whether the key is banned. A cheap check to run before costlier work. */
   banned(name: string, nowMs: number): boolean {
     return nowMs < (this.keys.get(boundedKey(name))?.bannedUntilMs ?? 0);
   }

@@ -1,7 +1,6 @@
-// Lines of the access log in the form that the configuration chooses: text, json, a template, or chosen keys of a JSON
-// object. Compiled once for each reload by entrance.ts and datagrams.ts. A missing value is "-" in a template and null
-// in JSON; values are escaped, so that no client can begin a line of its own or send anything to a terminal. Source:
-// NGINX, ngx_stream_log_module.
+// Access log formats: text, json, a template, or a JSON object with selected keys. Compiled once per reload by
+// entrance.ts and datagrams.ts. A missing value is "-" in a template and null in JSON. Values are escaped, so a client
+// cannot inject log lines or terminal controls. Source: NGINX, ngx_stream_log_module.
 import { type AccessEntry, escapeText, jsonFields, jsonLine, jsonText, textLine } from './accesslog.ts';
 import { variable } from './facts.ts';
 import type { AccessLogOptions } from './proxy.ts';
@@ -9,7 +8,7 @@ import type { AccessLogOptions } from './proxy.ts';
 export type LineOf = (entry: AccessEntry) => string;
 
 const VARIABLE = /\$\{([^}]*)\}/;
-/** Numbers, where JSON has some. */
+/** Variables written as numbers in JSON. */
 const COUNTS: ReadonlySet<string> = new Set(['version', 'keep_alive']);
 
 export function compileLine(format: AccessLogOptions['format']): LineOf {

@@ -1,7 +1,7 @@
-// Tables of upstreams: NGINX's map with its precedence, and its split of clients into shares. Made ready by rules.ts,
-// asked by route.ts. Pure. Values may come from clients: texts are looked up, patterns run on the linear engine.
-// Source: NGINX, ngx_stream_map_module (exact text, longest *. mask, longest .* mask, first pattern),
-// ngx_stream_geo_module (the smallest network), ngx_stream_split_clients_module.
+// Upstream lookup tables: NGINX's map, with its precedence, and split_clients. Compiled by rules.ts; route.ts queries
+// them. Pure. Values may come from clients, so patterns run on the linear engine. Source: NGINX, ngx_stream_map_module
+// (exact text, longest *. mask, longest .* mask, first pattern), ngx_stream_geo_module (the smallest network),
+// ngx_stream_split_clients_module.
 import type { AddressTest } from '../base/networks.ts';
 import type { MapOptions, ShareOptions } from './proxy.ts';
 
@@ -54,10 +54,10 @@ function addFirst(map: Map<string, string>, key: string, upstream: string): void
   if (!map.has(key)) map.set(key, upstream);
 }
 
-/** Hundredths of a percent in all. */
+/** 100%, in hundredths of a percent. */
 const WHOLE = 10_000;
 
-/** The share that a key falls into; null when the shares do not add up to everybody and it is in none. */
+/** The upstream of the share a key falls into; null if the shares total under 100% and it is in none. */
 export function chooseShare(shares: readonly ShareOptions[], key: string): string | null {
   const place = murmur2(Buffer.from(key));
   let sum = 0;
@@ -70,7 +70,7 @@ export function chooseShare(shares: readonly ShareOptions[], key: string): strin
 
 const M = 0x5bd1e995;
 
-/** MurmurHash2 of 32 bits with seed 0, as NGINX has it. */
+/** 32-bit MurmurHash2 with seed 0, as in NGINX. */
 export function murmur2(data: Buffer): number {
   let left = data.length;
   let at = 0;

@@ -1,27 +1,27 @@
-// A stream of MQTT bytes cut into packets, each of which may be passed on, replaced or dropped. Base of both directions
-// of inspect.ts. Payloads are passed on in the pieces they come in; what has to be held is bounded by HELD_BYTES.
-// Ranges that stay as they are, are not copied. Throws ProtocolError for what is no MQTT. Source: MQTT 5.0 section 2.1.
+// Splits an MQTT byte stream into packets to forward, replace or drop. Base class for both directions in inspect.ts.
+// Payloads are streamed as they arrive; buffering is limited to HELD_BYTES. Unchanged ranges are not copied. Throws
+// ProtocolError on invalid MQTT. Source: MQTT 5.0 section 2.1.
 import { ProtocolError } from '../base/errors.ts';
 import { newFrame } from '../codec/codec.ts';
 import { readFrame } from '../codec/frame.ts';
 import { PACKET_TOO_LARGE, QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import { VARINT_MAX } from '../mqtt/varint.ts';
 
-/** A SUBSCRIBE with thousands of filters, or a PUBLISH whose properties are larger than most payloads, and no more. */
+/** Enough for a SUBSCRIBE with thousands of filters, or PUBLISH properties larger than most payloads. */
 const HELD_BYTES = 256 * 1024;
 
-/** Where the bytes of one direction go. */
+/** The output of one direction. */
 export type Out = (bytes: Buffer) => void;
 
-/** `packet` decides about each packet. */
+/** Subclasses decide on each packet in packet(). */
 export abstract class PacketStream {
   private readonly out: Out;
   private held: Buffer | null = null;
-  /** Bytes of the present packet that are still to come, and whether they are passed on. */
+  /** Remaining bytes of the current packet, and whether they are forwarded. */
   private left = 0;
   private passing = true;
   private pieces: Buffer[] = [];
-  /** Packets of the proxy's own that wait for the end of the present one: the first `ownBytes` bytes. */
+  /** The proxy's own packets, queued until the current packet ends. The first `ownBytes` bytes are in use. */
   private own: Buffer | null = null;
   private ownBytes = 0;
   protected readonly frame = newFrame();
@@ -30,14 +30,14 @@ export abstract class PacketStream {
     this.out = out;
   }
 
-  /** Whether a part of a packet has been passed on and its rest has not: nothing else may be written now. */
+  /** Whether a packet is only partly forwarded, so nothing else may be written now. */
   get withinPacket(): boolean {
     return this.left > 0 && this.passing;
   }
 
   /**
-   * Sends a packet of the proxy's own between two packets of the stream. Inside of one it would push the last bytes of
-   * the payload out, and they would be read as packets that nobody has inspected.
+   * Sends one of the proxy's own packets at the next packet boundary. Inserted mid-packet, it would displace the end of
+   * the payload, which would then be parsed as uninspected packets.
    */
   insert(packet: Buffer): void {
     if (!this.withinPacket) {
@@ -52,7 +52,7 @@ export abstract class PacketStream {
     this.ownBytes += packet.copy(this.own, this.ownBytes);
   }
 
-  /** Takes a chunk, which must not change afterwards. What comes before a wrong packet is passed on. */
+  /** Consumes a chunk, which must not be modified afterwards. Packets before an invalid one are still forwarded. */
   push(chunk: Buffer): void {
     try {
       this.cut(chunk);
@@ -87,7 +87,7 @@ export abstract class PacketStream {
     }
   }
 
-  /** Deals with the packet at `at`; gives the offset behind it (or the end of the bytes), -1 when more are needed. */
+  /** Handles the packet at `at`. Returns its end offset (at most the end of `bytes`), or -1 if more is needed. */
   private one(bytes: Buffer, at: number): number {
     const { frame } = this;
     readFrame(bytes, at, bytes.length, frame, VARINT_MAX + 5);
@@ -110,12 +110,12 @@ export abstract class PacketStream {
     return end;
   }
 
-  /** Packets that have to be there as a whole. */
+  /** Whether packets of this type must be buffered completely. */
   protected abstract wantsWhole(type: number): boolean;
 
   /**
-   * Looks at the packet in `frame`, of which [packetStart, end) is there. Gives the offset from which the bytes are
-   * passed on (what comes before has been replaced by put()), 'drop', or 'more'.
+   * Inspects the packet in `frame`, of which [packetStart, end) is available. Returns the offset from which to forward
+   * (earlier bytes were replaced with put()), 'drop', or 'more'.
    */
   protected abstract packet(bytes: Buffer, end: number): number | 'drop' | 'more';
 
@@ -126,7 +126,7 @@ export abstract class PacketStream {
   private pass(bytes: Buffer, start: number, end: number): void {
     if (start === end) return;
     const last = this.pieces.at(-1);
-    // Packets that follow each other unchanged leave as one piece.
+    // Merge adjacent unchanged packets into one piece.
     if (
       last !== undefined &&
       last.buffer === bytes.buffer &&

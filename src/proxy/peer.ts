@@ -1,34 +1,34 @@
-// One address of a server of a pool: what balancing, failures and health checks have to remember about it. Made by
-// pool.ts, changed by it, balance.ts and health.ts. Kept over reloads and new lookups as long as server and address
-// stay. Source: NGINX, ngx_stream_upstream_round_robin (effective weight, fails, checked, accessed).
+// One resolved address of a pool's server, with its balancing, failure and health state. Made by pool.ts; updated there
+// and in balance.ts and health.ts. Survives reloads and lookups while server and address are unchanged. Source: NGINX,
+// ngx_stream_upstream_round_robin (effective weight, fails, checked, accessed).
 import type { PeerView, ServerOptions } from './proxy.ts';
 
 export class UpstreamPeer {
   server: ServerOptions;
-  /** The address dialled; that of the server unless it is a name. "" for a Unix socket. */
+  /** The address to dial, resolved if the server is a name. "" for a Unix socket. */
   readonly host: string;
   /** Connections open and being opened. */
   conns = 0;
-  /** All connections that were opened. */
+  /** Total connections opened. */
   served = 0;
-  /** Failures that count now. */
+  /** Failures that currently count toward max_fails. */
   fails = 0;
   /** Monotonic ms of the last failure. */
   accessedMs = Number.NEGATIVE_INFINITY;
   /** Monotonic ms of the last failure, or of the first choice after fail_timeout had passed. */
   checkedMs = Number.NEGATIVE_INFINITY;
   currentWeight = 0;
-  /** Lowered by failures, comes back by one with every choice. */
+  /** Lowered by failures; recovers by one per selection round. */
   effectiveWeight: number;
-  /** What active checks say. */
+  /** The result of active health checks. */
   healthy = true;
   draining = false;
-  /** Monotonic ms when it came back from failure, while its share still grows; -1 = it has its full share. */
+  /** Monotonic ms when slow start began after a recovery; -1 = not in slow start. */
   slowSinceMs = -1;
-  /** Gone from the configuration or from the name's addresses: no new connections, no checks. */
+  /** No longer in the configuration or the DNS result: no new connections, no checks. */
   removed = false;
   lastError: string | null = null;
-  /** Who names it. */
+  /** Where this server was defined. */
   readonly from: PeerView['from'];
   metadata: PeerView['metadata'] = {};
 
@@ -39,20 +39,20 @@ export class UpstreamPeer {
     this.effectiveWeight = server.weight;
   }
 
-  /** Where it is, for logs and people: "10.0.0.1:1883", "unix:/path". */
+  /** For logs and display: "10.0.0.1:1883", "unix:/path". */
   get address(): string {
     const { path, port } = this.server;
     if (path !== null) return `unix:${path}`;
     return this.host.includes(':') ? `[${this.host}]:${port}` : `${this.host}:${port}`;
   }
 
-  /** Whether max_fails failures keep it out now. */
+  /** Whether it is currently suspended after max_fails failures. */
   resting(nowMs: number): boolean {
     const { maxFails, failTimeoutMs } = this.server;
     return maxFails > 0 && this.fails >= maxFails && nowMs - this.checkedMs <= failTimeoutMs;
   }
 
-  /** Whether it may be chosen. `single`: the only one there is, whose failures do not count. */
+  /** Whether it may be selected. `single`: it is the only peer, so its failures do not count. */
   usable(nowMs: number, single: boolean): boolean {
     const { down, maxConns } = this.server;
     if (down || this.draining || !this.healthy || this.removed) return false;
@@ -60,7 +60,7 @@ export class UpstreamPeer {
     return single || !this.resting(nowMs);
   }
 
-  /** The weight of this choice; during slow start it grows to the full one. */
+  /** The current weight, which ramps up during slow start. */
   weightNow(nowMs: number, slowStartMs: number): number {
     if (this.slowSinceMs < 0) return this.effectiveWeight;
     const share = (nowMs - this.slowSinceMs) / slowStartMs;
@@ -71,7 +71,7 @@ export class UpstreamPeer {
     return this.effectiveWeight * Math.max(share, 0.01);
   }
 
-  /** Counts the choice: one more connection. */
+  /** Records a selection as one more connection. */
   chosen(nowMs: number): void {
     this.conns++;
     if (nowMs - this.checkedMs > this.server.failTimeoutMs) this.checkedMs = nowMs;

@@ -1,7 +1,6 @@
-// A pool of servers (`upstreams.<name>`): its peers, who of them is chosen, how they are dialled, what failures do to
-// them. Made and kept by proxies.ts; relay.ts takes selections from it. A reload changes it in place, so that counts
-// and rests go on. Host names are looked up at the start and every dns_refresh; an answer that fails keeps the
-// addresses there are.
+// A pool of servers (`upstreams.<name>`): peers, selection, dialing and failure tracking. Made and kept by proxies.ts;
+// dialing.ts takes selections from it. A reload updates it in place, preserving counts and suspensions. Host names are
+// resolved at start and every dns_refresh; a failed lookup keeps the current addresses.
 import { type Timer, within } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import type { Cell } from '../base/metrics.ts';
@@ -19,13 +18,13 @@ import { buildRing } from './ring.ts';
 import { StickyTable } from './sticky.ts';
 import { compileTemplate, type FactTemplate } from './template.ts';
 
-/** A name without an answer is asked for again after this time, or after dns_refresh when that is shorter. */
+/** Retry delay after a failed lookup, or dns_refresh if that is shorter. */
 const LOOKUP_RETRY_MS = 5000;
 const FIRST_LOOKUP_MS = 2000;
 /** IPv4 in dotted form, or anything with a colon: nothing to look up. */
 const LITERAL = /^[0-9]{1,3}(?:\.[0-9]{1,3}){3}$|:/;
 
-/** A server and the peers its name stands for now. */
+/** A server and the peers its name currently resolves to. */
 interface Place {
   server: ServerOptions;
   peers: UpstreamPeer[];
@@ -33,7 +32,7 @@ interface Place {
   metadata: PeerView['metadata'];
 }
 
-/** A server that is wanted: from the configuration, or found. */
+/** A server that belongs in the pool, configured or discovered. */
 interface Wanted {
   readonly server: ServerOptions;
   readonly from: PeerView['from'];
@@ -72,9 +71,7 @@ export class Pool {
     this.balanced = this.balance();
   }
 
-  /**
-   * Looks names up, begins checks and discovery; resolves when all have answered once, or take too long. Never rejects.
-   */
+  /** Starts lookups, checks and discovery. Resolves after their first results or a timeout. Never rejects. */
   async start(): Promise<void> {
     this.health.watch(this.options.health, this.allPeers());
     // A silent source must not delay the start: its servers join the pool when they arrive.
@@ -89,7 +86,7 @@ export class Pool {
     this.parts.metrics.drop({ upstream: this.options.name });
   }
 
-  /** Takes new options: servers that stay keep their connections, failures and health. */
+  /** Applies new options. Remaining servers keep their connections, failures and health. */
   async update(options: UpstreamOptions): Promise<void> {
     const same = JSON.stringify(options.discover) === JSON.stringify(this.options.discover);
     this.options = options;
@@ -100,7 +97,7 @@ export class Pool {
     await within(this.parts.clock, FIRST_LOOKUP_MS, Promise.all([this.lookup(), ...(same ? [] : [this.discover()])]));
   }
 
-  /** The tries of one client. */
+  /** Creates the Selection for one client's attempts. */
   select(facts: Facts): Selection {
     const key = this.options.balance === 'ip_hash' ? facts.remoteAddress : this.hashKey.fill(facts);
     const stickyKey = this.sticky?.key.fill(facts) ?? '';
@@ -108,12 +105,12 @@ export class Pool {
     return new Selection(this.balanced, key, Math.random, stuck);
   }
 
-  /** A client is connected to a peer that select() has given; the result is called when it has left it. */
+  /** Records that a client has connected to a selected peer. Call the returned function on disconnect. */
   join(peer: UpstreamPeer, facts: Facts): () => void {
     const { sticky } = this;
     const { clock } = this.parts;
     const key = sticky?.key.fill(facts) ?? '';
-    // A client without a key is nobody that could come back.
+    // A client without a key cannot be recognized later.
     if (sticky === null || key === '') return () => this.release(peer);
     sticky.table.enter(key, peer.address, clock.mono());
     return () => {
@@ -122,10 +119,7 @@ export class Pool {
     };
   }
 
-  /**
-   * Dials a peer that select() has given. Rejects as the transport does; the outcome has to be told by connected() or
-   * failed().
-   */
+  /** Dials a selected peer. Rejects as the transport does. Report the outcome with connected() or failed(). */
   dial(peer: UpstreamPeer, timeoutMs: number, client: Connection | null, signal?: AbortSignal): Promise<Connection> {
     const { sendProxyProtocol } = this.options;
     const preface =
@@ -135,7 +129,7 @@ export class Pool {
     return this.parts.transports.dial(this.target(peer), { timeoutMs, preface, signal });
   }
 
-  /** The connection is there. */
+  /** Records a successful dial. */
   connected(peer: UpstreamPeer): void {
     this.connects.value++;
     peer.served++;
@@ -146,7 +140,7 @@ export class Pool {
     }
   }
 
-  /** It could not be made; the peer is no longer counted as connected. What is our own fault is not held against it. */
+  /** Records a failed dial and releases the peer. Local failures do not count against it. */
   failed(peer: UpstreamPeer, error: unknown): void {
     const nowMs = this.parts.clock.mono();
     peer.conns--;
@@ -166,12 +160,12 @@ export class Pool {
     }
   }
 
-  /** A connection that connected() was told of has ended. */
+  /** Records the end of a connection reported to connected(). */
   release(peer: UpstreamPeer): void {
     peer.conns--;
   }
 
-  /** Called by health checks when a peer changes sides. */
+  /** Called by health checks when a peer's health changes. */
   healthChanged(peer: UpstreamPeer, healthy: boolean, error: string | null): void {
     peer.healthy = healthy;
     if (healthy) {
@@ -185,10 +179,7 @@ export class Pool {
     });
   }
 
-  /**
-   * Takes no new connections to a server, or takes them again; those that exist go on. False when there is no such
-   * server.
-   */
+  /** Stops or resumes new connections to a server; existing ones continue. False if there is no such server. */
   drain(addr: string, on: boolean): boolean {
     const peers = this.allPeers().filter((peer) => peer.server.addr === addr || peer.address === addr);
     for (const peer of peers) peer.draining = on;
@@ -213,7 +204,7 @@ export class Pool {
     const { tls, protocol, path: request } = this.options;
     if (protocol === 'ws') return webTarget(peer, tls, request);
     if (tls === null) return { kind: 'tcp', host: peer.host, port };
-    // The name that was configured is asked for and verified, whatever address it stands for now.
+    // SNI and verification use the configured name, not the resolved address.
     return { kind: 'tls', host: peer.host, port, tls: { ...tls, serverName: tls.serverName ?? host } };
   }
 
@@ -230,7 +221,7 @@ export class Pool {
     return this.sum((peer) => (peer.usable(nowMs, this.balanced.single) ? 1 : 0));
   }
 
-  /** The table there is goes on with new bounds. */
+  /** Reuses the existing table with the new limits. */
   private makeSticky(): typeof this.sticky {
     const { sticky } = this.options;
     if (sticky === null) return null;
@@ -263,7 +254,7 @@ export class Pool {
     this.health.watch(this.options.health, this.allPeers());
   }
 
-  /** Begins discovery as the options have it, in the place of the one before. Never rejects. */
+  /** Restarts discovery with the current options. Never rejects. */
   private discover(): Promise<void> {
     this.discovery?.stop();
     const { discover, name } = this.options;
@@ -278,7 +269,7 @@ export class Pool {
     return this.discovery?.start() ?? Promise.resolve();
   }
 
-  /** The servers that should be there. One that is configured is not found once more. */
+  /** Configured and discovered servers. A configured server overrides a discovered duplicate. */
   private wanted(): Wanted[] {
     const { servers, discover } = this.options;
     const own = servers.map((server): Wanted => ({ server, from: 'config', metadata: {} }));
@@ -288,10 +279,7 @@ export class Pool {
     return [...own, ...found.map((one) => ({ server: serverOf(one), from: discover.type, metadata: one.metadata }))];
   }
 
-  /**
-   * Brings the places in line with what is wanted: those that stay keep their peers, those that go take no new
-   * connections.
-   */
+  /** Syncs `places` with wanted(). Remaining servers keep their peers; removed ones get no new connections. */
   private place(): void {
     const before = [...this.places];
     const fresh = this.wanted().map((wanted) => {
@@ -338,7 +326,7 @@ export class Pool {
   }
 }
 
-/** The address is dialled, the configured name is asked for: in the Host header and, with TLS, for the certificate. */
+/** Dials the resolved address, but uses the configured name for the Host header and TLS verification. */
 function webTarget(
   { host: address, server: { host, port } }: UpstreamPeer,
   tls: UpstreamOptions['tls'],
@@ -357,14 +345,14 @@ function newPeer(server: ServerOptions, address: string, { from, metadata }: Wan
   return peer;
 }
 
-/** With a peer where the address is written down; a name has to be looked up first. */
+/** A literal address gets its peer at once; a name must be resolved first. */
 function newPlace(wanted: Wanted): Place {
   const { server, from, metadata } = wanted;
   const address = server.path !== null ? '' : LITERAL.test(server.host) ? server.host : null;
   return { server, from, metadata, peers: address === null ? [] : [newPeer(server, address, wanted)] };
 }
 
-/** The place with other options; its peers begin the smooth round anew when the weight is another. */
+/** Updates a place's options. A new weight resets its peers' round-robin state. */
 function keep(place: Place, { server, metadata }: Wanted): Place {
   for (const peer of place.peers) {
     if (peer.server.weight !== server.weight) {
@@ -379,7 +367,7 @@ function keep(place: Place, { server, metadata }: Wanted): Place {
   return place;
 }
 
-/** What a source does not say is as in a configuration that does not say it. */
+/** Discovered servers use the configuration's defaults for all other settings. */
 function serverOf({ addr, host, port, weight, backup }: DiscoveredServer): ServerOptions {
   return { addr, host, port, weight, backup, path: null, down: false, maxFails: 1, failTimeoutMs: 10_000, maxConns: 0 };
 }

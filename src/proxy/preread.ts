@@ -1,17 +1,17 @@
-// Reads a client's first packet without consuming it: decides, after every chunk, whether a CONNECT is complete, may
-// become one, or cannot. Called by relay.ts. Bounded by what the header announces and by `maxBytes`: a packet that is
-// too large is refused from its header alone, bytes that are no CONNECT at the first one that shows it. Source: MQTT
-// 5.0 sections 2.1, 3.1.2.1; RFC 8446 section 5.1 (TLS record).
+// Peeks at a client's first packet to find a complete CONNECT. After each chunk it reports complete, incomplete or
+// invalid. Called by relay.ts. Bounded by the announced length and `maxBytes`: an oversized packet is refused on its
+// header alone, other protocols at the first byte that rules out CONNECT. Source: MQTT 5.0 sections 2.1, 3.1.2.1; RFC
+// 8446 section 5.1 (TLS record).
 import { ProtocolError } from '../base/errors.ts';
 import { type Frame, newFrame } from '../codec/codec.ts';
 import { readFrame } from '../codec/frame.ts';
 import { CONNECT } from '../mqtt/packet.ts';
 import { PACKET_TOO_LARGE } from '../mqtt/reason.ts';
 
-/** `tls` and `not-mqtt` are bytes of another protocol, the others a CONNECT that cannot be taken. */
+/** `tls` and `not-mqtt` mean another protocol; `malformed` and `too-large` an unacceptable CONNECT. */
 export type PrereadResult = 'more' | 'complete' | 'tls' | 'not-mqtt' | 'malformed' | 'too-large';
 
-/** Why a first packet is not taken. */
+/** Reasons for refusing a first packet. */
 export const UNTAKEN = {
   tls: 'TLS on a port for plain connections',
   'not-mqtt': 'not MQTT',
@@ -19,7 +19,7 @@ export const UNTAKEN = {
   'too-large': 'CONNECT is too large',
 } as const;
 
-/** Length of the name and the name, as they begin the packet's body. */
+/** The length-prefixed protocol names that start a CONNECT body. */
 const NAMES = [Buffer.from('\0\x04MQTT'), Buffer.from('\0\x06MQIsdp')];
 /** A handshake record of any version of TLS. */
 const TLS_RECORD = 0x16;
@@ -29,13 +29,13 @@ const SMALLEST_ROOM = 64;
 const NONE = Buffer.alloc(0);
 
 export class Preread {
-  /** What has come so far; after 'complete' the packet and what follows it. */
+  /** All bytes so far; after 'complete', the packet and anything following it. */
   bytes: Buffer = NONE;
-  /** Offset behind the packet, known once its header is complete, else 0. */
+  /** End offset of the packet; 0 until its header is complete. */
   end = 0;
   private readonly maxBytes: number;
   private readonly frame: Frame = newFrame();
-  /** Room for the announced packet, once it comes in more than one piece. */
+  /** Buffer for a packet that arrives in several chunks. */
   private room: Buffer | null = null;
   private filled = 0;
 
@@ -43,10 +43,7 @@ export class Preread {
     this.maxBytes = maxBytes;
   }
 
-  /**
-   * Takes the next chunk. It is kept when it is the first and otherwise copied, once the announced length is known to
-   * be allowed.
-   */
+  /** Consumes the next chunk. The first is kept by reference; later ones are copied. */
   push(chunk: Buffer): PrereadResult {
     this.append(chunk);
     return this.look();
@@ -60,7 +57,7 @@ export class Preread {
     }
     const total = this.filled + chunk.length;
     if (this.room === null || this.room.length < total) {
-      // Grows with what has come, not with what was announced: an announcement costs its sender nothing.
+      // Grow with the bytes received, not the announced length, which costs an attacker nothing.
       const room = Buffer.allocUnsafe(Math.max(total, SMALLEST_ROOM, Math.min(this.end, 2 * total)));
       this.bytes.copy(room);
       this.room = room;
@@ -87,14 +84,14 @@ export class Preread {
     return complete === 1 ? 'complete' : 'more';
   }
 
-  /** Whether the body begins like one of the two names, as far as it is there. */
+  /** Whether the body so far matches one of the two protocol names. */
   private nameFits(): boolean {
     const { bytes, frame } = this;
     const end = Math.min(bytes.length, frame.end);
     for (const name of NAMES) {
       const length = Math.min(name.length, end - frame.bodyStart);
       if (bytes.compare(name, 0, length, frame.bodyStart, frame.bodyStart + length) === 0) {
-        // Too short for its own name: malformed, which decoding will say.
+        // A packet too short for its name passes here; the decoder refuses it.
         return true;
       }
     }

@@ -20,7 +20,7 @@ export class Proxies implements Service {
   private options: ProxiesOptions;
   private readonly pools = new Map<string, Pool>();
   private readonly entrances = new Map<string, Entrance | DatagramEntrance>();
-  /** Proxies that are not configured any more, while they have sessions; with what they were configured as. */
+  /** Removed proxies that still have sessions, with their last options. */
   private readonly retired = new Map<Entrance | DatagramEntrance, ProxyOptions>();
   private readonly logs = new Map<string, AccessLog>();
 
@@ -58,8 +58,8 @@ export class Proxies implements Service {
   }
 
   /**
-   * Applies other options and opens access logs anew. Failures are logged; what can be applied is. Gives the names of
-   * proxies that failed.
+   * Applies new options as far as possible and reopens access logs. Logs failures and returns the names of the proxies
+   * that failed.
    */
   async apply(options: ProxiesOptions): Promise<string[]> {
     const failed: string[] = [];
@@ -100,7 +100,7 @@ export class Proxies implements Service {
     return failed;
   }
 
-  /** Its clients stay connected as they are; the last of them takes the rest of it along. */
+  /** Existing clients stay connected; the entrance is cleaned up when the last one leaves. */
   private async retire(entrance: Entrance | DatagramEntrance, options: ProxyOptions | undefined): Promise<void> {
     if (options !== undefined) this.retired.set(entrance, options);
     await entrance.retire(() => {
@@ -114,14 +114,12 @@ export class Proxies implements Service {
     return [...this.pools.values()].map((pool) => pool.view());
   }
 
-  /**
-   * Takes no new connections to a server of a pool, or takes them again. False when there is no such pool or server.
-   */
+  /** Stops or resumes new connections to a pool's server. False if there is no such pool or server. */
   drain(upstream: string, server: string, on: boolean): boolean {
     return this.pools.get(upstream)?.drain(server, on) ?? false;
   }
 
-  /** Every client takes a descriptor, and one more where it is led to a server. */
+  /** Each client needs one descriptor, plus one for its server connection. */
   private checkDescriptors(proxies: readonly ProxyOptions[]): void {
     const { log, transports } = this.parts;
     const limit = transports.descriptorLimit;
@@ -144,7 +142,7 @@ export class Proxies implements Service {
     const entrance =
       options.protocol === 'udp' ? new DatagramEntrance(options, context) : new Entrance(options, context);
     this.entrances.set(options.name, entrance);
-    // A socket of datagrams cannot be shared: one that still serves old sessions makes room.
+    // A UDP port cannot be shared, so stop any retired proxy that still holds it.
     if (options.protocol === 'udp')
       for (const [old, { host, port }] of this.retired)
         if (old instanceof DatagramEntrance && host === options.host && port === options.port) await old.stop(0);

@@ -5,82 +5,82 @@
 // balancing.
 //
 // Map (made by `make docs`):
-//   accesslog.ts             The access log of the proxy: one line for each connection, in NGINX's escaping or as JSON
-//   balance.ts               Which peer gets the next connection: NGINX's methods for streams
-//   clienthello.ts           The server name a TLS client asks for, read from its first message without answering it
-//   connack.ts               Watches what a server sends until its CONNACK: result
-//   datagrams.ts             A proxy for datagrams (`protocol = udp`)
-//   dialing.ts               From a pool to a connection: dials one server after the other until one takes the client
-//   entrance.ts              One configured proxy: its listener, its rules, its limits, and the clients that are in
-//   facts.ts                 What is known of a client when it is routed: fields of its CONNECT, its address, its TLS
-//   filter.ts                What a client may publish and subscribe to behind a proxy with `inspect`
-//   guard.ts                 The filter of one client at work: takes what both sides send
-//   health.ts                Active health checks
+//   accesslog.ts             The proxy's access log: one line per connection, NGINX-escaped or JSON
+//   balance.ts               Load balancing: NGINX's stream methods, making the same choices as NGINX
+//   clienthello.ts           Reads the server name from a TLS ClientHello, for SNI routing with TLS passthrough
+//   connack.ts               Inspects a server's CONNACK for the result and Server Keep Alive
+//   datagrams.ts             UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle
+//   dialing.ts               Dials the servers of a pool in turn until one accepts
+//   entrance.ts              One configured proxy: its listener, rules, limits and connected clients
+//   facts.ts                 Client attributes for routing: CONNECT fields, address and TLS details
+//   filter.ts                Topic permissions and topic prefix for clients of a proxy with `inspect`
+//   guard.ts                 Applies one client's filter to both directions and throttles the client to its rate
+//   health.ts                Active health checks: dials each peer once per interval
 //   home.ts                  What the sessions of a proxy need from it: pools, counters and shared state
-//   inspect.ts               Every packet between one client and its server, with `inspect`
-//   layout.ts                Where the fields of a CONNECT stand
-//   limits.ts                Limits of a proxy: connections of one key at a time, events a second
-//   logformat.ts             Lines of the access log in the form that the configuration chooses: text, json
-//   map.ts                   Tables of upstreams: NGINX's map with its precedence, and its split of clients into shares
-//   metrics.ts               The metrics of the proxy, each once: name, text, type, unit
-//   ownfault.ts              Failures to reach a server that are this process's own: they say nothing about the server
-//   packetstream.ts          A stream of MQTT bytes cut into packets, each of which may be passed on
-//   peer.ts                  One address of a server of a pool: what balancing
-//   pool.ts                  A pool of servers (`upstreams.<name>`): its peers, who of them is chosen
-//   preread.ts               Reads a client's first packet without consuming it: decides, after every chunk
+//   inspect.ts               Inspects every packet between a client and its server when `inspect` is on
+//   layout.ts                Field offsets of a CONNECT, so rewrite.ts can change three fields and keep all other bytes
+//   limits.ts                Proxy limits: concurrent connections per key, and event rates overall and per key
+//   logformat.ts             Access log formats: text, json, a template, or a JSON object with selected keys
+//   map.ts                   Upstream lookup tables: NGINX's map, with its precedence, and split_clients
+//   metrics.ts               Definitions of the proxy's metrics: name, text, type, unit
+//   ownfault.ts              Dial failures caused by this process (EMFILE, ENOBUFS, etc.)
+//   packetstream.ts          Splits an MQTT byte stream into packets to forward, replace or drop
+//   peer.ts                  One resolved address of a pool's server, with its balancing, failure and health state
+//   pool.ts                  A pool of servers (`upstreams.<name>`): peers, selection, dialing and failure tracking
+//   preread.ts               Peeks at a client's first packet to find a complete CONNECT
 //   proxies.ts               All proxies and pools of a gateway: started, changed on reload and stopped together
-//   publishhead.ts           The variable header of a PUBLISH
-//   relay.ts                 One client of a proxy, from its acceptance to its line in the access log
-//   rewrite.ts               A CONNECT with other values for client id, user name and password
-//   ring.ts                  The points of consistent hashing: 160 for each unit of weight of a server
-//   route.ts                 Which upstream a client goes to: the first route whose conditions all fit, then the map
-//   rules.ts                 A proxy's configuration made ready for use: one snapshot
-//   session.ts               An open session of a client with a server: the two connections joined, CONNACK looked at
-//   splice.ts                Two connections joined: what comes in on one goes out on the other, both ways
-//   sticky.ts                Which server each client was led to the last time (`sticky` of a pool): a key
-//   tally.ts                 The bytes of one client, from it and to it: added up over the stages of its connection
-//   tap.ts                   A connection that is handed to the built-in broker and still counted here
-//   template.ts              Templates such as "ng-${clientid}": taken apart once, filled in for every client
-//   tlsfacts.ts              What the TLS of one client says: protocol, cipher
-//   verdict.ts               What becomes of a CONNECT
+//   publishhead.ts           Reads and rewrites the variable header of a PUBLISH before its payload has arrived
+//   relay.ts                 One proxy client, from accept to its line in the access log
+//   rewrite.ts               Rewrites client id, user name and password in a CONNECT, preserving all other bytes
+//   ring.ts                  The consistent hashing ring: 160 points per unit of server weight
+//   route.ts                 Picks a client's upstream: first matching route, then map, then split, then default
+//   rules.ts                 A compiled snapshot of a proxy's configuration, taken by each new connection
+//   session.ts               An open session between a client and a server
+//   splice.ts                Splices two connections: forwards bytes both ways until one side ends
+//   sticky.ts                Remembers each client's last server (`sticky` of a pool)
+//   tally.ts                 Sums one client's bytes in and out over the stages of its connection
+//   tap.ts                   Wraps a connection handed to the built-in broker, to count its bytes and report its close
+//   template.ts              Templates such as "ng-${clientid}": parsed once, filled in for each client
+//   tlsfacts.ts              A client's TLS details: protocol, cipher, names and certificate fields
+//   verdict.ts               Decides on a CONNECT: refuse it, or forward it to an upstream, rewritten if configured
 //   watermarks.ts            When a slow receiver pauses its sender, and when the sender resumes
-//   discovery/consul.ts      Servers from Consul: the healthy instances of a service, followed by blocking queries
-//   discovery/discovery.ts   Keeps the servers of a pool up to date from a source outside the configuration
-//   discovery/dns.ts         Servers from the DNS: the addresses of a name
-//   discovery/file.ts        Servers from a file that is looked at again and again
-//   discovery/found.ts       A server that a source names, and the checks every source's answer goes through: addresses
-//   discovery/http.ts        Servers from a document that a web server gives
-//   discovery/listed.ts      Servers out of a parsed document
-//   topics/answers.ts        Answers of several servers that the client gets as one: SUBACK
-//   topics/arrivals.ts       What servers send to the client of an exchange: messages under identifiers of the client's
-//   topics/attendance.ts     What it means for a client of an exchange that one of its servers comes, comes back
-//   topics/backlog.ts        What one server of a client has still to be given
-//   topics/clientpackets.ts  What a client sends once its exchange is open, packet by packet
-//   topics/clientside.ts     The client's end of an exchange: its bytes cut into packets on the way in
-//   topics/cutter.ts         One side of an exchange cut into packets by codec/cutter.ts
+//   discovery/consul.ts      Discovery from Consul: the healthy instances of a service, watched with blocking queries
+//   discovery/discovery.ts   Service discovery: polls an external source and reports changes to a pool's servers
+//   discovery/dns.ts         Discovery from DNS: A and AAAA records, or SRV targets with their ports and weights
+//   discovery/file.ts        Discovery from a polled file: JSON, or TOML if its name ends in .toml
+//   discovery/found.ts       Discovered servers and their validation: address, weight, metadata and count
+//   discovery/http.ts        Discovery over HTTP: Prometheus http_sd, or the file format (listed.ts)
+//   discovery/listed.ts      Extracts servers from a parsed document: our own list format or Prometheus target groups
+//   topics/answers.ts        Merges the responses of several servers into one for the client
+//   topics/arrivals.ts       Forwards messages from an exchange's servers to its client, translating packet identifiers
+//   topics/attendance.ts     Reacts when a server of an exchange connects, reconnects, refuses the client or is lost
+//   topics/backlog.ts        One client's queued and unacknowledged packets for one server
+//   topics/clientpackets.ts  Dispatches a client's packets once its exchange is open
+//   topics/clientside.ts     The client side of an exchange: splits input into packets and keeps output in order
+//   topics/cutter.ts         Wraps codec/cutter.ts for one side of an exchange, adding deferral and memory accounting
 //   topics/deferred.ts       Messages of one server that wait for the client's Receive Maximum
-//   topics/deliveries.ts     Packet identifiers of messages on their way from several servers to one client
+//   topics/deliveries.ts     Maps the packet identifiers of several servers into the client's single identifier space
 //   topics/dispatcher.ts     The parts of an exchange that packets are dispatched to
-//   topics/ends.ts           What the parts of one client's exchange share: its servers, the way to the client
-//   topics/exchange.ts       One client with the servers of several upstreams, each for its topics
-//   topics/exchanges.ts      What the clients of one proxy with `topics` share: their memory
-//   topics/greeting.ts       The CONNECT that each server of a client gets
-//   topics/held.ts           Memory that clients of a proxy with `topics` hold: what waits for a server
-//   topics/leg.ts            The session of one client with one server of several: dialled when first needed
+//   topics/ends.ts           State shared by the parts of an exchange: servers, client output and counters
+//   topics/exchange.ts       Connects one client to several upstreams, routed by topic
+//   topics/exchanges.ts      State shared by the clients of a proxy with `topics`
+//   topics/greeting.ts       Builds the CONNECT for each server and merges their CONNACKs into one for the client
+//   topics/held.ts           Memory accounting for the clients of a proxy with `topics`
+//   topics/leg.ts            One client's session with one of its servers
 //   topics/legclient.ts      What a leg knows of the client it serves, and the events it reports
-//   topics/legs.ts           The sessions of one client with servers, one for each upstream of its table
-//   topics/loan.ts           What is read for an exchange, into buffers that are used again
-//   topics/opening.ts        The beginning of an exchange: the sessions that are needed at once are opened
-//   topics/outlet.ts         What goes out on one connection that several others write to
-//   topics/owners.ts         Upstreams of topics by the bytes of their names
-//   topics/pings.ts          When a server of several gets PINGREQ: the client's own packets may all go to the others
-//   topics/publishes.ts      What a client publishes, led to the server of its topic
-//   topics/requests.ts       SUBSCRIBE, UNSUBSCRIBE and PUBREL of a client
-//   topics/retries.ts        How long a server that was lost is left alone, and when it makes no sense to try again
-//   topics/run.ts            Packets that follow each other unchanged in one buffer and go the same way
-//   topics/serverpackets.ts  What the servers of an exchange send, packet by packet
-//   topics/silence.ts        When a client of an exchange has been silent for too long
-//   topics/table.ts          Which upstream a topic belongs to, and which ones a Topic Filter may reach
+//   topics/legs.ts           One client's server sessions: one per upstream in its table, created on demand
+//   topics/loan.ts           Tracks the reusable read buffers lent to an exchange
+//   topics/opening.ts        Opens an exchange: connects the initial sessions and merges their CONNACKs
+//   topics/outlet.ts         Ordered output with back-pressure for a connection that has several writers
+//   topics/owners.ts         Caches each topic's upstream by its bytes, to skip decoding and rule matching
+//   topics/pings.ts          Decides when to ping a server, since the client's packets may all go to other servers
+//   topics/publishes.ts      Routes a client's PUBLISH packets to the server that owns the topic, and tracks their acks
+//   topics/requests.ts       Fans a client's SUBSCRIBE, UNSUBSCRIBE and PUBREL out to its servers and answers once
+//   topics/retries.ts        Reconnect backoff for a lost server, and when to give up
+//   topics/run.ts            Merges adjacent unchanged packets for the same target into one write, without copying
+//   topics/serverpackets.ts  Dispatches the packets from an exchange's servers
+//   topics/silence.ts        Keep alive and idle timeouts for the client of an exchange
+//   topics/table.ts          Maps a topic to its upstream, and a Topic Filter to all upstreams it may match
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
@@ -98,13 +98,13 @@ import type {
   TlsServerOptions,
 } from '../transport/transport.ts';
 
-// The options are the keys of config/schema/proxy.ts and upstreams.ts, which say what each means.
+// The options are the keys of config/schema/proxy.ts and upstreams.ts, where they are documented.
 export type ProxyOptions = Given<Omit<ProxyConfig, 'bind'>>;
 export type RouteOptions = ProxyOptions['routes'][number];
-/** A field that is missing fits == and =~ never, != and !~ always. */
+/** A missing field never matches == or =~, and always matches != and !~. */
 export type ConditionOptions = RouteOptions['match'][number];
 export type FactName = ConditionOptions['field'];
-/** `percent` is in hundredths; -1 = all clients that are left. */
+/** `percent` is in hundredths; -1 = all remaining clients. */
 export type ShareOptions = ProxyOptions['split'][number];
 export type MapOptions = NonNullable<ProxyOptions['map']>;
 export type FilterOptions = NonNullable<ProxyOptions['filter']>;
@@ -127,7 +127,7 @@ export const LOCAL = 'local';
 export interface ListenAt {
   readonly host: string;
   readonly port: number;
-  /** null = bytes as they are. */
+  /** null = raw bytes, no WebSocket. */
   readonly web: WebOptions | null;
   readonly tls: TlsServerOptions | null;
   readonly tlsNames: readonly TlsNameOptions[];
@@ -135,55 +135,55 @@ export interface ListenAt {
 
 export interface ProxyDialOptions {
   readonly timeoutMs: number;
-  /** Sent in clear before everything else. */
+  /** Sent unencrypted before anything else. */
   readonly preface?: Uint8Array;
   readonly signal?: AbortSignal;
 }
 
-/** A listener whose certificates can be read again; connections keep those they began with. */
+/** A listener that can reload its certificates; existing connections are unaffected. */
 export interface ProxyListener extends Listener {
   reloadCertificates?(): Promise<void>;
 }
 
 export interface HttpAnswer {
   readonly status: number;
-  /** Names in lower case; of a header that came more than once the last one. */
+  /** Names in lower case; for a repeated header, the last value. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
 }
 
-/** Files that a pool reads its servers from. All reject with the reason. */
+/** File access for discovery. All methods reject or throw on failure. */
 export interface WatchedFiles {
   /** Changes whenever the file may have changed. */
   stamp(path: string): Promise<string>;
   read(path: string, maxBytes: number): Promise<string>;
-  /** Throws for what is not this dialect; objects have no prototype to reach. */
+  /** Throws on invalid syntax. Returned objects have no prototype. */
   parse(text: string, dialect: 'json' | 'toml'): unknown;
 }
 
 /** What the proxy needs of transport/. */
 export interface ProxyTransports {
   listen(at: ListenAt, options: ListenerOptions): ProxyListener;
-  /** What sessions read into that only pass bytes on. */
+  /** Read buffers for sessions that only forward bytes. */
   readonly buffers: ReadBuffers;
-  /** File descriptors that this process may have, null = the system does not tell. */
+  /** This process's file descriptor limit; null if unknown. */
   readonly descriptorLimit: number | null;
-  /** Connects once. Rejects with the reason, also after the time given; with EMFILE while descriptors are short. */
+  /** Connects once. Rejects on failure or timeout; with EMFILE while descriptors are scarce. */
   dial(target: DialTarget, options: ProxyDialOptions): Promise<Connection>;
-  /** A socket for datagrams of anybody. Rejects with TRANSPORT-BIND. */
+  /** Binds a socket that receives datagrams from any address. Rejects with TRANSPORT-BIND. */
   bindDatagrams(host: string, port: number): Promise<DatagramSocket>;
   /** A socket for datagrams to and from one address. */
   connectDatagrams(address: string, port: number): Promise<DatagramSocket>;
   /** Addresses of a host name, at least one. Rejects when there is none. */
   resolve(host: string): Promise<string[]>;
-  /** Records of a name with their Times To Live; rejects when there are none, with the code of the answer. */
+  /** A name's records with their TTLs. Rejects with the response code if there are none. */
   query(name: string, type: DnsRecord['type'], options: DnsQuery): Promise<readonly DnsRecord[]>;
-  /** One GET, redirects not followed. Rejects when the server cannot be reached, is too slow or says too much. */
+  /** One GET, without redirects. Rejects on connection failure, timeout or an oversized response. */
   get(url: string, options: HttpQuery): Promise<HttpAnswer>;
   readonly files: WatchedFiles;
   /** The same connection, whose reader gets `bytes` first. */
   pushBack(connection: Connection, bytes: Buffer): Connection;
-  /** The header that names the ends of `client`; null: one that names nobody. */
+  /** The PROXY protocol header with the addresses of `client`; for null, one without addresses. */
   proxyHeader(version: 1 | 2, client: Connection | null): Buffer;
 }
 
@@ -194,7 +194,7 @@ export interface ProxyParts {
   readonly transports: ProxyTransports;
   /** Hands a connection to the built-in broker, from CONNECT on. */
   readonly local: (connection: Connection, proxy: string, connectTimeoutMs: number) => void;
-  /** What ${env.NAME} stands for. */
+  /** Values for ${env.NAME}. */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
 
@@ -202,10 +202,10 @@ export interface ProxyParts {
 export interface PeerView {
   /** As configured. */
   readonly server: string;
-  /** What names it: the configuration, or a source of discovery. */
+  /** Where it was defined: the configuration or a discovery source. */
   readonly from: 'config' | DiscoveryOptions['type'];
   readonly metadata: Readonly<Record<string, string>>;
-  /** Where it is dialled. */
+  /** The resolved address. */
   readonly address: string;
   readonly weight: number;
   readonly backup: boolean;
@@ -218,7 +218,7 @@ export interface PeerView {
 }
 export interface DiscoveryView {
   readonly type: DiscoveryOptions['type'];
-  /** For people, without credentials. */
+  /** For display, without credentials. */
   readonly source: string;
   readonly servers: number;
   /** Milliseconds since the last good answer; null = none yet. */

@@ -1,6 +1,6 @@
-// The variable header of a PUBLISH, read before its payload is there, and written anew with another topic and other
-// properties. Called by inspect.ts for every PUBLISH that has to be looked at. Pure; throws ProtocolError for what is
-// malformed. Source: MQTT 5.0 section 3.3.2, 3.1.1 section 3.3.2.
+// Reads and rewrites the variable header of a PUBLISH before its payload has arrived. Topic and properties can be
+// replaced. Called by inspect.ts for every inspected PUBLISH. Pure; throws ProtocolError on malformed input. Source:
+// MQTT 5.0 section 3.3.2, 3.1.1 section 3.3.2.
 import { ProtocolError } from '../base/errors.ts';
 import { decodeProperties, propertiesBytes, writeProperties } from '../codec/property.ts';
 import { PUBLISH, type Version } from '../mqtt/packet.ts';
@@ -22,12 +22,12 @@ export interface Head {
   readonly topicStart: number;
   readonly topicEnd: number;
   readonly packetId: number;
-  /** 5.0: decoded where they have to be looked at, else undefined. */
+  /** 5.0: undefined unless decoding was requested. */
   readonly properties: Properties | null | undefined;
   readonly end: number;
 }
 
-/** Reads it in [frame.bodyStart, end); null = not all there. With `decode` the properties are decoded. */
+/** Reads the header in [frame.bodyStart, end); null if incomplete. `decode` also decodes the properties. */
 export function readHead(
   bytes: Buffer,
   frame: { flags: number; bodyStart: number; end: number },
@@ -53,13 +53,13 @@ export function readHead(
   return { qos, topicStart, topicEnd, packetId, properties, end: at + length };
 }
 
-/** Whether bytes before `needed` have still to come. Throws ProtocolError when the packet ends before. */
+/** Whether bytes up to `needed` are still missing. Throws ProtocolError if the packet ends earlier. */
 function missing(needed: number, packetEnd: number, there: number): boolean {
   if (needed > packetEnd) throw new ProtocolError(MALFORMED_PACKET, 'PUBLISH ends in its header');
   return needed > there;
 }
 
-/** A PUBLISH up to its payload, with another topic and other properties. */
+/** Encodes a PUBLISH up to its payload, with a new topic and properties. */
 export function newHead(
   bytes: Buffer,
   frame: { packetStart: number; end: number },

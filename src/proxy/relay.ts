@@ -1,5 +1,5 @@
-// One client of a proxy, from its acceptance to its line in the access log. Made by entrance.ts. The rules are those of
-// the moment it came: a reload does not change them under a connection.
+// One proxy client, from accept to its line in the access log. Made by entrance.ts. It keeps the rules it was accepted
+// under; a reload does not affect it.
 //
 //   reading --CONNECT--> judged --local--> handed to the broker (tap.ts)
 //      |                   |-----server--> dialing --connected--> open (session.ts) --> over
@@ -50,7 +50,7 @@ export class Relay {
   private rewrittenId: string | null = null;
   private tried: readonly string[] = [];
   private readonly tally: ByteTally;
-  /** Gives the server back to its pool. */
+  /** Releases the server to its pool. */
   private release: (() => void) | null = null;
   private dialing: Dialing | null = null;
   private session: ProxySession | Exchange | null = null;
@@ -97,15 +97,15 @@ export class Relay {
     });
   }
 
-  /** Called now and then: ends a session that has been silent for too long. Also brings the byte metrics up to date. */
+  /** Called periodically: ends an idle session and updates the byte metrics. */
   sweep(nowMs: number): void {
     this.tally.tell();
     if (this.state === 'open') this.session?.sweep(nowMs);
   }
 
   /**
-   * Ends the session because the proxy stops; resolves when its connections are closed. Those of the built-in broker go
-   * on, they are the broker's.
+   * Ends the session because the proxy is stopping; resolves when its connections are closed. Connections handed to the
+   * built-in broker stay open.
    */
   async stop(): Promise<void> {
     const gone = this.session?.stop();
@@ -114,7 +114,7 @@ export class Relay {
     await gone;
   }
 
-  /** Closes at once what stop() has left lingering. */
+  /** Force-closes anything still open after stop(). */
   destroy(): void {
     if (this.tap !== null) return;
     this.session?.destroy();
@@ -150,7 +150,7 @@ export class Relay {
   private connect(preread: Preread): void {
     const { facts, home, rules } = this;
     this.timer?.cancel();
-    // Nothing more is read until the server is there: what came along is all that is held.
+    // Pause until the server is connected, so only the data already read is buffered.
     this.client.pause();
     let layout: ConnectLayout;
     try {
@@ -183,7 +183,7 @@ export class Relay {
     this.finish(400, unsupported ? error.message : `malformed CONNECT: ${error.message}`);
   }
 
-  /** Another protocol, passed on as it is; of TLS the server name is read first. */
+  /** Forwards another protocol unchanged. For TLS, reads the server name first. */
   private foreign(bytes: Buffer, tls: boolean): void {
     const { facts, rules } = this;
     if (tls) {
@@ -241,7 +241,7 @@ export class Relay {
     });
     this.session = exchange;
     this.tried = exchange.tried;
-    // What was read until now counts once.
+    // Bytes read so far are counted only once.
     this.tally.stage = exchange;
     exchange.start(bytes);
   }
@@ -254,7 +254,7 @@ export class Relay {
     const connection = bytes === null ? client : home.parts.transports.pushBack(client, bytes);
     const tap = new Tap(connection, () => this.finish(200, 'closed'));
     this.tap = tap;
-    // What was read counts once, as it came: the tap sees it again in the form the broker gets.
+    // Count the preread bytes only once, as received: the tap sees them again, possibly rewritten.
     this.tally.stage = tap;
     if (bytes !== null) this.tally.ownIn -= bytes.length;
     if (passage?.filter) tap.filter((out, back) => this.guarding(passage, out, back, (on) => tap.hold(on)));
@@ -308,7 +308,7 @@ export class Relay {
     session.start(load);
   }
 
-  /** Reads every packet of this client from now on; null = nothing is to be looked at. */
+  /** Creates the Guard that inspects this client's packets; null if there is no filter. */
   private guarding(
     passage: Passage | null,
     toServer: Out,
@@ -333,7 +333,7 @@ export class Relay {
 
   // ---- the end
 
-  /** The filter met what is no MQTT, or what the rules end a session for. */
+  /** The filter found invalid MQTT or a rule violation that ends the session. */
   private broken(error: ProtocolError, toClient: Out): void {
     if (this.version === 5 && this.guard?.withinPacket !== true)
       // [MQTT-4.13.1-1]
@@ -343,7 +343,7 @@ export class Relay {
     this.finish(error.reasonCode === NOT_AUTHORIZED ? 403 : 400, error.message);
   }
 
-  /** `code`: what a client is told with `reject = connack`, 0 = nothing; `version` null = its version is not known. */
+  /** `code`: the CONNACK code sent with `reject = connack`, 0 = none. `version`: null if unknown. */
   private refuse(status: Status, reason: string, version: Version | null, code: number): void {
     if (this.state === 'over') return;
     const tell = this.rules.options.reject === 'connack' && version !== null && code !== 0;
@@ -363,7 +363,7 @@ export class Relay {
     client.end();
   }
 
-  /** Once: gives back what was counted, writes the line. */
+  /** Releases the client's counts and writes its access log line. Idempotent. */
   private finish(status: Status, reason: string): void {
     if (this.state === 'over') return;
     this.state = 'over';

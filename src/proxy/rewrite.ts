@@ -1,6 +1,6 @@
-// A CONNECT with other values for client id, user name and password, everything else byte for byte as it came. Called
-// by verdict.ts where `set` says so. Length and flags are made anew, the order of the fields is the specification's.
-// Source: MQTT 5.0 section 3.1.3, 3.1.1 section 3.1.3.
+// Rewrites client id, user name and password in a CONNECT, preserving all other bytes. Called by verdict.ts when `set`
+// is configured. Length and flags are recomputed; field order follows the specification. Source: MQTT 5.0 section
+// 3.1.3, 3.1.1 section 3.1.3.
 //
 //   fixed header (Remaining Length in its shortest form) | name, level, flags', keep alive, properties
 //     | id' | will | user name' | password'
@@ -26,14 +26,11 @@ export function compileSet(set: SetOptions, env: Readonly<Record<string, string 
   return { clientId: compile(set.clientId), username: compile(set.username), password: compile(set.password) };
 }
 
-/**
- * Why a CONNECT cannot be rewritten: a value that no field can hold, an id that must not be empty, a password without
- * user name.
- */
+/** Why a rewrite failed: an unencodable value, an id that must not be empty, or a password without a user name. */
 export type RewriteFailure = 'bad-value' | 'empty-clientid' | 'password-without-username';
 
 export interface Rewritten {
-  /** The packet alone. */
+  /** The CONNECT only, without any following bytes. */
   readonly bytes: Buffer;
   readonly clientId: string;
 }
@@ -60,7 +57,7 @@ export function rewriteConnect(
       : newField(set.username, facts, oldField(bytes, layout.usernameStart, layout.usernameEnd));
   let password = newField(set.password, facts, oldField(bytes, layout.passwordStart, layout.passwordEnd));
   if (version < 5 && username === null && password !== null) {
-    // A password that is put in needs a name to go with it; one that came with a name that is taken away goes with it.
+    // Setting a password requires a user name; removing the user name also removes the client's password.
     // [MQTT-3.1.2-22 of 3.1.1]
     if (set.password !== undefined) return 'password-without-username';
     password = null;
@@ -78,7 +75,7 @@ function newClientId(layout: ConnectLayout, set: Replacements, facts: Facts): Ui
   const old = layout.bytes.subarray(layout.idStart, layout.idEnd);
   if (set.clientId === undefined) return old;
   if (set.clientId === null) return Buffer.alloc(0);
-  // All clients without an id would share the one that the template makes of nothing.
+  // Otherwise the template would give all clients without an id the same one.
   if (old.length === 0 && set.clientId.usesClientId) return old;
   return Buffer.from(set.clientId.fill(facts));
 }

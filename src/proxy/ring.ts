@@ -1,6 +1,6 @@
-// The points of consistent hashing: 160 for each unit of weight of a server, at the places where NGINX (and
-// Cache::Memcached::Fast) has them. Built by pool.ts when servers change. Pure. Source: NGINX,
-// ngx_stream_upstream_hash_module: crc32(HOST, 0, PORT, previous hash as four bytes, least significant first).
+// The consistent hashing ring: 160 points per unit of server weight. They are placed as in NGINX and
+// Cache::Memcached::Fast. Built by pool.ts when servers change. Pure. Source: NGINX, ngx_stream_upstream_hash_module:
+// crc32(HOST, 0, PORT, previous hash as four bytes, least significant first).
 import { crc32 } from 'node:zlib';
 import type { ServerOptions } from './proxy.ts';
 
@@ -10,9 +10,9 @@ const MAX_TOTAL_WEIGHT = 2000;
 const PORT = /^(.*):([0-9]*)$/s;
 
 export interface Ring {
-  /** Ascending, no value twice. */
+  /** Ascending and unique. */
   readonly hashes: Uint32Array;
-  /** The text of the server each belongs to. */
+  /** The server address of each point. */
   readonly servers: readonly string[];
 }
 

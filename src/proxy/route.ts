@@ -1,12 +1,12 @@
-// Which upstream a client goes to: the first route whose conditions all fit, then the map, then the split, then the
-// default. Called by verdict.ts once for each client, also for the lists of who may come at all. Pure. Patterns are
-// compiled for the linear engine when the configuration is read: no input makes them slow.
+// Picks a client's upstream: first matching route, then map, then split, then default. Called by verdict.ts once per
+// client; also evaluates the allow and deny lists. Pure. Patterns are compiled for the linear engine when the
+// configuration is read, so no input makes them slow.
 import { type Facts, fact } from './facts.ts';
 import { chooseShare } from './map.ts';
 import type { ConditionOptions } from './proxy.ts';
 import type { ProxyRules } from './rules.ts';
 
-/** Name of an upstream, "local", or null: nothing takes the client. Sets facts.captures. */
+/** Returns an upstream name, "local", or null if nothing matches. Sets facts.captures. */
 export function chooseUpstream(rules: ProxyRules, facts: Facts): string | null {
   const { options, map, splitKey } = rules;
   for (const { match, upstream, split } of options.routes) {
@@ -19,7 +19,7 @@ export function chooseUpstream(rules: ProxyRules, facts: Facts): string | null {
   return (options.split.length > 0 ? chooseShare(options.split, splitKey.fill(facts)) : null) ?? options.default;
 }
 
-/** Whether the lists let a client in: none of deny fits, and one of allow where there are some. */
+/** Whether a client passes the lists: no deny entry matches, and an allow entry does if there are any. */
 export function isAllowed(rules: ProxyRules, facts: Facts): boolean {
   const { deny, allow } = rules.options;
   if (deny.some((match) => fits(match, facts))) return false;

@@ -1,5 +1,4 @@
-// A proxy's configuration made ready for use: one snapshot, taken by each connection when it comes. Made by
-// entrance.ts.
+// A compiled snapshot of a proxy's configuration, taken by each new connection. Made by entrance.ts.
 import { type CompiledFilter, compileFilter } from './filter.ts';
 import { compileLine, type LineOf } from './logformat.ts';
 import { compileMap, type LookupTable } from './map.ts';
@@ -10,15 +9,15 @@ import { TopicRules } from './topics/table.ts';
 
 export interface ProxyRules {
   readonly options: ProxyOptions;
-  /** null = CONNECT goes on as it came. */
+  /** null = CONNECT is forwarded unchanged. */
   readonly set: Replacements | null;
   readonly map: { readonly source: FactTemplate; readonly table: LookupTable } | null;
   readonly splitKey: FactTemplate;
   /** null = a client has one server. */
   readonly topics: TopicRules | null;
-  /** null = packets are not looked at. */
+  /** null = packets are not inspected. */
   readonly filter: CompiledFilter | null;
-  /** A line of the access log; null = there is none. */
+  /** Formats an access log line; null = no access log. */
   readonly logLine: LineOf | null;
 }
 
@@ -28,7 +27,7 @@ export function makeRules(options: ProxyOptions, env: Readonly<Record<string, st
   const { map, filter } = options;
   return {
     options,
-    // The name of a certificate has to be written into CONNECT even where nothing else is.
+    // The certificate name must be written into CONNECT even without `set`.
     set: compileSet(options.set, env) ?? (options.useIdentityAsUsername ? UNCHANGED : null),
     map: map === null ? null : { source: compileTemplate(map.source, env), table: compileMap(map) },
     splitKey: compileTemplate(options.splitKey, env),

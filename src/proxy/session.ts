@@ -1,6 +1,6 @@
-// An open session of a client with a server: the two connections joined, CONNACK looked at, every packet too where
-// there is a filter, and the silence measured that ends it. Made by relay.ts when a server has taken the client.
-// Sources: MQTT 5.0 sections 3.1.2.10, 3.2.2.3.14, 4.13.
+// An open session between a client and a server. Splices the two connections, inspects CONNACK (every packet if there
+// is a filter) and enforces the idle timeout. Made by relay.ts once a server is connected. Sources: MQTT 5.0 sections
+// 3.1.2.10, 3.2.2.3.14, 4.13.
 import type { Connection } from '../transport/transport.ts';
 import type { Status } from './accesslog.ts';
 import { ConnackWatch } from './connack.ts';
@@ -12,9 +12,9 @@ import { Splice, type SpliceEnd } from './splice.ts';
 import type { Counts } from './tally.ts';
 import type { Passage } from './verdict.ts';
 
-/** What `idle_timeout = auto` adds to one and a half keep alives: the server, who knows better, closes first. */
+/** Added to 1.5 x keep alive with `idle_timeout = auto`, so that the server times out first. */
 const IDLE_GRACE_MS = 10_000;
-/** One side has ended, the other takes nothing of what is left for it: after this it gets no more. */
+/** After one side has ended, how long the other may stall before its remaining data is dropped. */
 const ENDING_MS = 30_000;
 
 const END_REASONS: Readonly<Record<SpliceEnd, string>> = {
@@ -24,10 +24,10 @@ const END_REASONS: Readonly<Record<SpliceEnd, string>> = {
   'server-error': 'server connection lost',
 };
 
-/** What goes to a server first: null stands for bytes that nobody has read. */
+/** The first data for a server; `bytes` is null if nothing was preread. */
 export interface Load {
   readonly bytes: Buffer | null;
-  /** null = the client speaks something else, or nothing is known of it. */
+  /** null = not MQTT, or not preread. */
   readonly passage: Passage | null;
 }
 
@@ -36,12 +36,12 @@ export interface ProxySessionParts {
   readonly client: Connection;
   readonly server: Connection;
   readonly facts: Facts;
-  /** null = by the keep alive. */
+  /** null = derived from the keep alive. */
   readonly idleTimeoutMs: number | null;
   readonly halfClose: boolean;
   /** The client id that the server got, null when it is the client's own. */
   readonly rewrittenId: string | null;
-  /** Makes the filter of this client where it has one. */
+  /** Creates this client's filter, if it has one. */
   readonly guarding: (toServer: Out, toClient: Out, hold: (on: boolean) => void) => FilterGuard | null;
   /** Called once, when the session ends by itself; both sides are closing then. */
   readonly onOver: (status: Status, reason: string) => void;
@@ -50,7 +50,7 @@ export interface ProxySessionParts {
 export class ProxySession implements Counts {
   private readonly parts: ProxySessionParts;
   private readonly splice: Splice;
-  /** Milliseconds without a byte that end it; 0 = never. */
+  /** Idle timeout in milliseconds; 0 = none. */
   private idleMs: number;
   private seenMark = 0;
   private seenMs: number;
@@ -71,7 +71,7 @@ export class ProxySession implements Counts {
     return this.splice.bytesOut;
   }
 
-  /** Sends what has been read already, then begins to pass bytes on. */
+  /** Sends the preread bytes, then starts forwarding. */
   start({ bytes, passage }: Load): void {
     const { splice } = this;
     const { client, server, home, guarding } = this.parts;
@@ -93,10 +93,10 @@ export class ProxySession implements Counts {
     splice.up.resume();
   }
 
-  /** Ends it when it has been silent for too long. Called now and then. */
+  /** Ends the session if it has been idle too long. Called periodically. */
   sweep(nowMs: number): void {
     const { splice } = this;
-    // What one side takes moves it on as well as what the other sends.
+    // Completed writes count as activity too.
     const mark = splice.bytesIn + splice.bytesOut - splice.waiting;
     if (mark !== this.seenMark) {
       this.seenMark = mark;
@@ -113,7 +113,7 @@ export class ProxySession implements Counts {
     }
   }
 
-  /** Ends both sides after what is under way; onOver is not called. Resolves when both are closed. */
+  /** Ends both sides after pending writes, without calling onOver. Resolves when both are closed. */
   stop(): Promise<void> {
     return this.splice.stop();
   }
@@ -123,7 +123,7 @@ export class ProxySession implements Counts {
     this.splice.destroy();
   }
 
-  /** The server's first packet is looked at; what is behind it only by a filter. */
+  /** Inspects the server's CONNACK. Later packets are inspected only if there is a filter. */
   private watchConnack(server: Connection, filter: FilterGuard | null): void {
     const { splice } = this;
     const { facts, home, rewrittenId, idleTimeoutMs } = this.parts;
@@ -158,7 +158,7 @@ export class ProxySession implements Counts {
   }
 }
 
-/** Seconds to the milliseconds of silence that end a session; without keep alive the kernel's own probes have to do. */
+/** Converts keep alive (seconds) to an idle timeout (ms). Without one, only the kernel's probes apply. */
 function idleOf(keepAlive: number): number {
   return keepAlive === 0 ? 0 : keepAlive * 1500 + IDLE_GRACE_MS;
 }

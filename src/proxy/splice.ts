@@ -1,34 +1,34 @@
-// Two connections joined: what comes in on one goes out on the other, both ways, until one side ends. Made by
-// session.ts. Knows nothing of MQTT; no work per packet, one call per chunk. Chunks are handed on without copying where
-// the seam of transport/ says that they belong to the reader. Memory is bounded in bytes and in pieces: past a mark the
-// side that sends is paused until the other has taken most of it.
+// Splices two connections: forwards bytes both ways until one side ends. Made by session.ts. Not MQTT-aware: one call
+// per chunk, no work per packet. Chunks are forwarded without copying when transport/ gives the reader ownership.
+// Memory is bounded in bytes and chunks: above a high-water mark, the sender is paused until the other side has drained
+// most of it.
 import type { Connection, ReadBuffers } from '../transport/transport.ts';
 import { hasDrained, isCongested } from './watermarks.ts';
 
-/** Written behind what waits, to be told when that is taken. */
+/** An empty write, used to get a callback once the queued data is flushed. */
 const NOTHING = Buffer.alloc(0);
 
 /** One direction. */
 export class Flow {
-  /** Bytes that came in, and that went out. */
+  /** Bytes received and sent. */
   bytes = 0;
   sent = 0;
-  /** Chunks handed to the sink and not yet taken. */
+  /** Chunks written to the sink and not yet flushed. */
   private pieces = 0;
   private paused = false;
   private held = false;
   private sourceEnded = false;
   private readonly lent: boolean;
-  /** The sink may take bytes at once. */
+  /** Whether the sink supports synchronous writes with offer(). */
   private readonly offers: boolean;
   private readonly source: Connection;
   private readonly sink: Connection;
   private readonly onFlushed: () => void;
-  /** Reads for this flow. */
+  /** The data handler for this flow. */
   readonly onChunk: (chunk: Buffer) => void;
   private readonly onLent = (chunk: Buffer): boolean => {
     this.bytes += chunk.length;
-    // A copy where it has to wait behind others: a buffer of its own size holds no more than it needs.
+    // Copy a chunk that must queue, so it does not pin a whole read buffer.
     if (this.sink.queuedBytes === 0) return !this.send(chunk);
     this.send(Buffer.from(chunk));
     return false;
@@ -42,7 +42,7 @@ export class Flow {
     if (this.sourceEnded && this.pieces === 0) this.onFlushed();
   };
 
-  /** `onFlushed` is called when the source has ended and all it sent was taken; it may be called again. */
+  /** `onFlushed` is called, possibly more than once, when the source has ended and all its data is flushed. */
   constructor(source: Connection, sink: Connection, onFlushed: () => void) {
     this.source = source;
     this.sink = sink;
@@ -52,7 +52,7 @@ export class Flow {
     this.onChunk = this.counting((chunk) => this.send(chunk));
   }
 
-  /** A reader for this flow that has its bytes counted and hands chunks that stay as they are to `next`. */
+  /** Returns a data handler that counts bytes and passes stable chunks (copied if borrowed) to `next`. */
   counting(next: (chunk: Buffer) => void): (chunk: Buffer) => void {
     const { lent } = this;
     return (chunk) => {
@@ -61,14 +61,14 @@ export class Flow {
     };
   }
 
-  /** Reads for this flow, without a buffer for each chunk where both sides can. */
+  /** Starts reading, into reusable buffers if both sides support that. */
   read(buffers: ReadBuffers): void {
     const { source } = this;
     if (this.offers && source.readInto?.(buffers, this.onLent) === true) return;
     source.onData(this.onChunk);
   }
 
-  /** Sends bytes that stay as they are until they are taken. True = they are already. */
+  /** Sends bytes, which must not change until flushed. Returns true if they were flushed synchronously. */
   send(chunk: Uint8Array): boolean {
     const { sink } = this;
     this.sent += chunk.length;
@@ -85,12 +85,12 @@ export class Flow {
     return false;
   }
 
-  /** Begins to read, unless something holds it. */
+  /** Resumes reading unless held or paused. */
   resume(): void {
     if (!this.held && !this.paused) this.source.resume();
   }
 
-  /** Stops reading for a reason of the owner's, or goes on. */
+  /** Lets the owner pause or resume reading, independently of back-pressure. */
   hold(on: boolean): void {
     if (this.held === on) return;
     this.held = on;
@@ -108,7 +108,7 @@ export class Flow {
     return this.sourceEnded;
   }
 
-  /** Chunks under way. */
+  /** Chunks not yet flushed. */
   get waiting(): number {
     return this.pieces;
   }
@@ -130,13 +130,10 @@ export class Splice {
   /** Sides that are not closed. */
   private open = 2;
   private onGone: (() => void) | null = null;
-  /** Called when the server has ended, before that is handed on: for bytes that somebody holds back. */
+  /** Called when the server ends, before the end is propagated, so that buffered bytes can be flushed. */
   beforeServerEnd: (() => void) | null = null;
 
-  /**
-   * `onOver` is called once, when nothing is left to do but closing both: what one side had sent before has been handed
-   * on.
-   */
+  /** `onOver` is called once, when the remaining data has been forwarded and both sides only need closing. */
   constructor(client: Connection, server: Connection, halfClose: boolean, onOver: (end: SpliceEnd) => void) {
     this.client = client;
     this.server = server;
@@ -146,7 +143,7 @@ export class Splice {
     this.down = new Flow(server, client, () => this.flushed());
   }
 
-  /** Begins to watch for ends; reading begins when the flows' onChunk are attached. */
+  /** Attaches the end and close handlers. Reading starts when the flows' data handlers are attached. */
   start(): void {
     const { client, server } = this;
     client.onEnd(() => this.ended(this.up, 'client', server));
@@ -163,7 +160,7 @@ export class Splice {
     return this.down.sent;
   }
 
-  /** Chunks under way in both directions. */
+  /** Unflushed chunks in both directions. */
   get waiting(): number {
     return this.up.waiting + this.down.waiting;
   }
@@ -173,7 +170,7 @@ export class Splice {
     return this.first !== null;
   }
 
-  /** Ends both sides, after what is under way; onOver is not called any more. Resolves when both are closed. */
+  /** Ends both sides after pending writes, without calling onOver. Resolves when both are closed. */
   stop(): Promise<void> {
     this.over = true;
     this.client.end();
@@ -198,7 +195,7 @@ export class Splice {
     flow.end();
   }
 
-  /** A side is gone: what it sent is still handed on, what is meant for it has nowhere to go. */
+  /** One side has closed. Data from it is still forwarded; data for it is lost. */
   private closed(flow: Flow, by: SpliceEnd): void {
     if (--this.open === 0) this.onGone?.();
     if (this.over) return;
@@ -213,10 +210,7 @@ export class Splice {
     this.firstFlow = flow;
   }
 
-  /**
-   * Without half close one end is enough, once its own bytes have been taken; those of the other side are not waited
-   * for.
-   */
+  /** Without half close, finishes once the side that ended first is flushed, without waiting for the other. */
   private flushed(): void {
     const done = (flow: Flow): boolean => flow.ended && flow.waiting === 0;
     if (this.halfClose ? done(this.up) && done(this.down) : this.firstFlow !== null && done(this.firstFlow))

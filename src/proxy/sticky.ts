@@ -1,21 +1,21 @@
-// Which server each client was led to the last time (`sticky` of a pool): a key, such as the client id, finds it again
-// until it has not been used for a while. Made by pool.ts. Bounded in entries; the one that was used longest ago goes
-// first. Kept over reloads, not over restarts. Source: HAProxy, stick-table and stick on.
+// Remembers each client's last server (`sticky` of a pool). Keyed by the client id, for example; unused entries expire.
+// Made by pool.ts. Bounded: the least recently used entry is evicted first. Survives reloads, not restarts. Source:
+// HAProxy, stick-table and stick on.
 import { boundedKey } from '../base/brief.ts';
 
 interface Entry {
-  /** Of the server. */
+  /** The server's address. */
   address: string;
   /** Connections that are open. */
   open: number;
-  /** Monotonic ms from which it no longer counts, while none is open. */
+  /** Expiry in monotonic ms; applies only while no connection is open. */
   untilMs: number;
 }
 
 export class StickyTable {
   expireMs: number;
   most: number;
-  /** In the order of their last use. */
+  /** Least recently used first. */
   private readonly entries = new Map<string, Entry>();
 
   constructor(expireMs: number, most: number) {
@@ -27,7 +27,7 @@ export class StickyTable {
     return this.entries.size;
   }
 
-  /** The address of the server, null where there is none or its time is over. */
+  /** The server's address; null if unknown or expired. */
   find(name: string, nowMs: number): string | null {
     const key = boundedKey(name);
     const entry = this.entries.get(key);
@@ -37,7 +37,7 @@ export class StickyTable {
     return null;
   }
 
-  /** A client is connected to this server. */
+  /** Records a connection to this server. */
   enter(name: string, address: string, nowMs: number): void {
     const key = boundedKey(name);
     const entry = this.entries.get(key) ?? { address, open: 0, untilMs: 0 };
@@ -48,7 +48,7 @@ export class StickyTable {
     this.bound(nowMs);
   }
 
-  /** It has gone: the time runs from now on. */
+  /** Records a disconnect and restarts the expiry. */
   leave(name: string, nowMs: number): void {
     const key = boundedKey(name);
     const entry = this.entries.get(key);

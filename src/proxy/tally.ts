@@ -1,18 +1,18 @@
-// The bytes of one client, from it and to it: added up over the stages of its connection, told to the metrics piece by
-// piece. Owned by relay.ts; splice.ts and tap.ts do the counting while they pass bytes on.
+// Sums one client's bytes in and out over the stages of its connection. Reports them to the metrics incrementally.
+// Owned by relay.ts; splice.ts and tap.ts count as they forward.
 import type { Cell } from '../base/metrics.ts';
 
-/** What counts while it passes bytes on. */
+/** A stage that counts the bytes it forwards. */
 export interface Counts {
   readonly bytesIn: number;
   readonly bytesOut: number;
 }
 
 export class ByteTally {
-  /** Bytes of no stage: CONNECT with what came along, and what was answered here. */
+  /** Bytes outside any stage: the preread data and the proxy's own responses. */
   ownIn = 0;
   ownOut = 0;
-  /** The stage that passes bytes on now. */
+  /** The current forwarding stage. */
   stage: Counts | null = null;
   private readonly cellIn: Cell;
   private readonly cellOut: Cell;

@@ -1,6 +1,6 @@
-// A connection that is handed to the built-in broker and still counted here: passes everything through, adds up bytes,
-// tells the end. Made by relay.ts for routes to "local". With `inspect` every packet goes through the client's filter
-// on both ways; else nothing is changed.
+// Wraps a connection handed to the built-in broker, to count its bytes and report its close. Made by relay.ts for
+// routes to "local". With `inspect`, packets in both directions pass through the client's filter; otherwise nothing is
+// changed.
 
 import type { CloseReason, Connection, TlsInfo, TransportKind } from '../transport/transport.ts';
 import type { FilterGuard } from './guard.ts';
@@ -23,7 +23,7 @@ export class Tap implements Connection {
   private paused = false;
   private held = false;
 
-  /** `onClosed` is called once, after the broker has been told. */
+  /** `onClosed` is called once, after the broker has been notified. */
   constructor(below: Connection, onClosed: (reason: CloseReason) => void) {
     this.below = below;
     this.kind = below.kind;
@@ -41,10 +41,7 @@ export class Tap implements Connection {
     return this.below.queuedBytes;
   }
 
-  /**
-   * Has everything filtered from now on if there is something to filter by: `make` gets where bytes for the broker and
-   * for the client go.
-   */
+  /** Installs the filter that `make` returns, if any. `make` receives the outputs to the broker and the client. */
   filter(make: (toBroker: Out, toClient: Out) => FilterGuard | null): void {
     this.guard = make(
       (bytes) => this.reader?.(bytes),
@@ -78,8 +75,7 @@ export class Tap implements Connection {
       this.below.write(bytes, done);
       return;
     }
-    // A copy: the filter may keep the beginning of a packet, and these bytes are the writer's again when done() is
-    // called.
+    // Copy: the filter may keep a partial packet, and the writer reuses these bytes after done().
     this.guard.fromServer(Buffer.from(bytes));
     this.below.write(NOTHING, done);
   }
@@ -92,7 +88,7 @@ export class Tap implements Connection {
     this.below.uncork();
   }
 
-  /** Stops reading for the filter, or goes on; the broker's own pause() stands beside it. */
+  /** Pauses or resumes reading for the filter, independently of the broker's pause(). */
   hold(on: boolean): void {
     this.held = on;
     if (on) this.below.pause();

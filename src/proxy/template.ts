@@ -1,21 +1,21 @@
-// Templates such as "ng-${clientid}": taken apart once, filled in for every client. Used for `set` and hash_key.
-// What is filled in is never looked at again, so a client id that reads "${username}" stays what it is.
+// Templates such as "ng-${clientid}": parsed once, filled in for each client. Used for `set` and hash_key. Substituted
+// values are never expanded again, so a client id of "${username}" stays literal.
 import { isCertificateVariable } from '../base/tlsvariables.ts';
 import { type Facts, variable } from './facts.ts';
 
 const VARIABLE = /\$\{([^}]*)\}/;
 
 export interface FactTemplate {
-  /** Whether ${clientid} is in it. */
+  /** Whether it contains ${clientid}. */
   readonly usesClientId: boolean;
-  /** A variable in it that the client's certificate should give and does not; null = none. */
+  /** The first certificate variable that has no value for this client; null if none. */
   missing(facts: Facts): string | null;
   fill(facts: Facts): string;
-  /** What the variables in it stand for, in their order; those of the environment are not variables. */
+  /** The values of its variables, in order, excluding environment variables. */
   values(facts: Facts): string[];
 }
 
-/** `env` is read now: a variable that changes later counts from the next reload on. */
+/** `env` is read now; later changes take effect on the next reload. */
 export function compileTemplate(text: string, env: Readonly<Record<string, string | undefined>>): FactTemplate {
   // split() with a group gives text, name, text, name ... text.
   const words = text.split(VARIABLE).map((word, i) => {

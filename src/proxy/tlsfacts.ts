@@ -1,13 +1,13 @@
-// What the TLS of one client says: protocol, cipher, names, and the fields of its certificate. Made by facts.ts where
-// TLS ends here. A certificate is read when a variable first asks for it; a proxy that asks for none does not pay.
-// Values are text from outside. Must not give a value of a certificate that was not verified: the transport hands none
-// over. A PROXY header tells of a certificate by its common name alone: the rest of it has no value then. Sources:
-// NGINX, ngx_stream_ssl_module (forms of the values), RFC 2253 (names), Node's X509Certificate (subjectAltName).
+// A client's TLS details: protocol, cipher, names and certificate fields. Made by facts.ts when TLS is terminated here.
+// The certificate is parsed lazily, on first use. Values are untrusted text. Must never expose an unverified
+// certificate; the transport provides none. A PROXY header carries only a certificate's common name, so the other
+// fields are then null. Sources: NGINX, ngx_stream_ssl_module (value formats), RFC 2253 (names), Node's X509Certificate
+// (subjectAltName).
 import { X509Certificate } from 'node:crypto';
 import { type CertificateVariable, isCertificateVariable, type TlsVariable } from '../base/tlsvariables.ts';
 import type { TlsInfo } from '../transport/transport.ts';
 
-/** An entry of subjectAltName as Node writes it: a value with a comma, quote or control character is a JSON text. */
+/** A subjectAltName entry in Node's format: a value with a comma, quote or control character is a JSON string. */
 const ALT_NAME = /([A-Za-z ]{1,20}):("(?:[^"\\]|\\.)*"|[^,"]*)(?:, |$)/y;
 const ALT_KINDS: Readonly<Partial<Record<CertificateVariable, string>>> = {
   ssl_client_san_dns: 'DNS',
@@ -90,8 +90,8 @@ export class TlsFacts {
 }
 
 /**
- * OpenSSL escapes the values by RFC 2253 and gives a line an RDN, least specific first; the type says string even for
- * none.
+ * OpenSSL escapes values per RFC 2253 and writes one RDN per line, least specific first. An empty name is undefined,
+ * despite its declared type.
  */
 function distinguishedName(lines: string | undefined): string {
   return (lines ?? '')
@@ -101,7 +101,7 @@ function distinguishedName(lines: string | undefined): string {
     .join(',');
 }
 
-/** Names with a NUL inside are made to be read in two ways: they count as none. What cannot be read ends the list. */
+/** Skips names containing a NUL, which are crafted to be ambiguous. Stops at the first unparsable entry. */
 export function altNames(text: string | undefined): AltName[] {
   const names: AltName[] = [];
   const pattern = new RegExp(ALT_NAME);

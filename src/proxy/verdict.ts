@@ -1,7 +1,7 @@
-// What becomes of a CONNECT: refused, or sent on to an upstream in the form the rules give it. Called by relay.ts once
-// for each client. Decides in the order of cost: what the packet itself says, who may come, limits, route, rewriting,
-// filter. Counts what it lets in. Must not show a password. Source: MQTT 5.0 sections 3.1 and 3.2.2.2 (reason codes),
-// 3.1.1 the same; docs/proxy.md.
+// Decides on a CONNECT: refuse it, or forward it to an upstream, rewritten if configured. Called by relay.ts once per
+// client. Cheapest checks first: the packet itself, allow and deny lists, limits, route, rewriting, filter. Counts
+// accepted clients. Must not show a password. Source: MQTT 5.0 sections 3.1 and 3.2.2.2 (reason codes), 3.1.1 the same;
+// docs/proxy.md.
 import { ProtocolError } from '../base/errors.ts';
 import { TextTooLong } from '../base/linearpattern.ts';
 import { newFrame } from '../codec/codec.ts';
@@ -28,7 +28,7 @@ export interface ProxyRefusal {
   readonly refused: true;
   readonly status: Status;
   readonly reason: string;
-  /** For CONNACK; 0 = the client is told nothing. */
+  /** CONNACK reason code; 0 = close without CONNACK. */
   readonly code: number;
 }
 
@@ -37,7 +37,7 @@ export interface Passage {
   readonly upstream: string;
   /** The packet as the server gets it. */
   readonly connect: Buffer;
-  /** Whether it is not what the client sent. */
+  /** Whether it differs from what the client sent. */
   readonly rewritten: boolean;
   /** null = the client's own. */
   readonly clientId: string | null;
@@ -52,7 +52,7 @@ export interface Limits {
   readonly byUsername: ConnectionCount;
 }
 
-/** What was counted for one client. */
+/** The connection counts held by one client. */
 export class Counted {
   private readonly limits: Limits;
   private clientId: string | null = null;
@@ -62,7 +62,7 @@ export class Counted {
     this.limits = limits;
   }
 
-  /** An empty id is nobody's: it is not counted. */
+  /** An empty id is not counted. */
   takeClientId(clientId: string, most: number): boolean {
     if (clientId === '') return true;
     if (!this.limits.byClientId.enter(clientId, most)) return false;
@@ -77,7 +77,7 @@ export class Counted {
     return true;
   }
 
-  /** Gives back what was taken, once. */
+  /** Releases the counts. Idempotent. */
   release(): void {
     if (this.clientId !== null) this.limits.byClientId.leave(this.clientId);
     if (this.username !== null) this.limits.byUsername.leave(this.username);
@@ -103,7 +103,7 @@ const REWRITE_REFUSALS: Readonly<Record<RewriteFailure, ProxyRefusal>> = {
 const NOT_ALLOWED = refuse(403, 'client is not allowed', NOT_AUTHORIZED);
 const TOO_LONG = refuse(400, 'a client field is too long for a pattern', CLIENT_IDENTIFIER_NOT_VALID);
 
-/** What `decide` says; a refusal where a pattern does not read a text of the client. */
+/** Runs `decide`; returns a refusal if a client value is too long for a pattern. */
 function decided<T>(decide: () => T): T | ProxyRefusal {
   try {
     return decide();
@@ -113,7 +113,7 @@ function decided<T>(decide: () => T): T | ProxyRefusal {
   }
 }
 
-/** `facts` must have the fields of the CONNECT; the name of a certificate takes the place of the username in them. */
+/** `facts` must include the CONNECT fields. With useIdentityAsUsername, the certificate name replaces its username. */
 export function judge(
   layout: ConnectLayout,
   rules: ProxyRules,
@@ -125,7 +125,7 @@ export function judge(
   return decided(() => admit(layout, rules, facts, counted, limits, nowMs) ?? pass(layout, rules, facts));
 }
 
-/** The upstream of a client of another protocol, null = none, of which no more is known than where it comes from. */
+/** Routes a non-MQTT client by its connection facts alone. `upstream` is null if nothing matches. */
 export function judgeForeign(rules: ProxyRules, facts: Facts): ProxyRefusal | { readonly upstream: string | null } {
   return decided(() => (isAllowed(rules, facts) ? { upstream: chooseUpstream(rules, facts) } : NOT_ALLOWED));
 }
@@ -140,7 +140,7 @@ function admit(
 ): ProxyRefusal | null {
   const { packet } = layout;
   const { useIdentityAsUsername, limitRate, limitConn } = rules.options;
-  // [MQTT-3.1.3-8 of 3.1.1]; 3.1 wants at least one character.
+  // [MQTT-3.1.3-8 of 3.1.1]; 3.1 requires at least one character.
   if (packet.clientId === '' && (packet.version === 3 || (packet.version === 4 && !packet.cleanStart)))
     return refuse(400, 'empty client id', CLIENT_IDENTIFIER_NOT_VALID);
   if (useIdentityAsUsername) {
@@ -187,19 +187,16 @@ function pass(layout: ConnectLayout, rules: ProxyRules, facts: Facts): ProxyRefu
   return { refused: false, upstream, connect, rewritten: connect !== original, clientId, filter };
 }
 
-/**
- * What `set` takes from a certificate has to be there: an identity made of nothing would be that of every client
- * without one.
- */
+/** Certificate values used by `set` are required; otherwise all clients without them would share one identity. */
 function missingOf(set: Replacements | null, facts: Facts): string | null {
   if (set === null) return null;
   const { clientId, username, password } = set;
   return clientId?.missing(facts) ?? username?.missing(facts) ?? password?.missing(facts) ?? null;
 }
 
-/** The same packet with the will where the server has to publish it. */
+/** Re-encodes the CONNECT with its will checked and prefixed by the filter. */
 function withFilteredWill(connect: Buffer, layout: ConnectLayout, filter: ClientFilter): Buffer | ProxyRefusal {
-  // 3.1 alone allows a user name that is no text; it would not survive being decoded.
+  // Only 3.1 allows a user name that is not valid UTF-8, and re-encoding would corrupt it.
   if (layout.usernameStart >= 0 && layout.username === null)
     return refuse(400, 'username is not well-formed UTF-8', SERVER_UNAVAILABLE);
   try {

@@ -1,13 +1,10 @@
 // When a slow receiver pauses its sender, and when the sender resumes.
 import type { Connection } from '../transport/transport.ts';
 
-/**
- * Unsent bytes that pause the sender, and what has to be left when it goes on. One chunk more may be on its way: at
- * most 64 KB.
- */
+/** High- and low-water marks of unsent bytes. One more chunk, at most 64 KB, may arrive after the pause. */
 const HIGH_BYTES = 128 * 1024;
 const LOW_BYTES = 16 * 1024;
-/** Unsent chunks that pause the sender: small ones cost more than their bytes. */
+/** The same marks in chunks, since small chunks cost more than their size. */
 const HIGH_PIECES = 256;
 const LOW_PIECES = 16;
 

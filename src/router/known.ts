@@ -1,22 +1,21 @@
-// Topic Names by their bytes: one that has been seen is found without text, checks, rights or a search for its route.
-// Made by routes.ts and asked by session/ for every PUBLISH. Bounded in entries and in bytes of each; a new topic takes
-// the place of the oldest of its four, so a flood of new topics cannot empty the table at once. Holds only names that
-// their finder has checked.
+// A cache of Topic Names, keyed by their bytes. A hit skips decoding, validation, authorization and route lookup. Made
+// by routes.ts; session/ calls it for every PUBLISH. Bounded in entry count and size. It is four-way set associative
+// and evicts a set's oldest entry, so a flood of new topics cannot flush it at once. Holds only validated names.
 import { hasWords, WordView, wordsOf } from '../base/words.ts';
 import type { KnownTopic, KnownTopics, Route } from './router.ts';
 
 /** Power of two; four entries each: 16,384 topics in all. */
 const SETS = 4096;
 const WAYS = 4;
-/** Longer topics are not kept: 16,384 of 64 KB each would be a way to fill memory. */
+/** Longer topics are not cached: 16,384 topics of 64 KB would exhaust memory. */
 const LONG_BYTES = 256;
-/** An entry with a name of usual length, as text and as bytes. */
+/** Memory of an entry with a typical name, as text and as bytes. */
 const ENTRY_BYTES = 500;
 
 class Known implements KnownTopic {
-  /** Bytes of `utf8`; -1 when it has been forgotten: nothing equals it any more. */
+  /** Length of `utf8`; -1 once evicted, so that nothing matches it. */
   bytes: number;
-  /** The topic that came after this one the last time: devices publish in turns. */
+  /** The topic that followed this one last time: devices tend to cycle through their topics. */
   next: Known | null = null;
   route: Route | null = null;
   readonly name: string;
@@ -39,7 +38,7 @@ export class TopicTable implements KnownTopics {
   private readonly entries: (Known | null)[] = new Array(SETS * WAYS).fill(null);
   /** The way of each set that is replaced next. */
   private readonly turns = new Uint8Array(SETS);
-  /** Nobody outside knows which topics share a set. */
+  /** Random, so that attackers cannot predict collisions. */
   private readonly seed = Math.floor(Math.random() * 0x7fff_ffff);
   private readonly source = new WordView();
   private nextSerial = 1;
@@ -88,25 +87,25 @@ export class TopicTable implements KnownTopics {
     return entry;
   }
 
-  /** Memory of the entries that are kept, their routes left out. */
+  /** Memory of the cached entries, excluding their routes. */
   get bytes(): number {
     return this.kept * ENTRY_BYTES;
   }
 
-  /** Routes are found again: those there were take too much memory. */
+  /** Drops all cached routes to free memory. */
   forgetRoutes(): void {
     for (const entry of this.entries) if (entry !== null) entry.route = null;
   }
 
   nameAt(buffer: Uint8Array, start: number, end: number): string {
     const known = this.find(buffer, start, end, this.lastNamed) as Known | null;
-    // Forgotten between its check and now: the bytes say it all the same.
+    // Evicted since it was validated: decode the bytes instead.
     if (known === null) return Buffer.from(buffer.buffer, buffer.byteOffset + start, end - start).toString();
     this.lastNamed = known;
     return known.name;
   }
 
-  /** Forgets routes of other versions. O(topics) after a change. */
+  /** Drops stale routes. O(topics) after a change. */
   sweep(version: number): void {
     this.source.clear();
     if (this.sweptVersion === version) return;
@@ -115,14 +114,14 @@ export class TopicTable implements KnownTopics {
     for (const entry of this.entries) if (entry?.route && entry.route.version !== version) entry.route = null;
   }
 
-  /** Whether the buffer has the bytes of this entry from `start` on. */
+  /** Whether the buffer contains this entry's bytes at `start`. */
   private isAt(entry: Known, buffer: Uint8Array, start: number): boolean {
     const { words, bytes } = entry;
     const view = words.length === 0 ? null : this.source.of(buffer);
     return view === null ? same(entry.utf8, buffer, start, bytes) : hasWords(view, start, bytes, words);
   }
 
-  /** What it leads to must not stay in memory through those who still hold it. */
+  /** Clears an evicted entry's references, since callers may still hold the entry. */
   private forget(entry: Known | null): void {
     if (entry === null) return;
     entry.bytes = -1;
@@ -130,7 +129,7 @@ export class TopicTable implements KnownTopics {
     entry.route = null;
   }
 
-  /** FNV-1a from a seed of its own, with its upper half folded in. */
+  /** Seeded FNV-1a, with the upper half folded in. */
   private setOf(buffer: Uint8Array, start: number, end: number): number {
     let hash = this.seed;
     for (let i = start; i < end; i++) hash = Math.imul(hash ^ buffer[i], 0x0100_0193);
@@ -140,7 +139,7 @@ export class TopicTable implements KnownTopics {
 
 const SLASH = 0x2f;
 
-/** Topics mostly differ at their end: from there a difference is found at once. */
+/** Compares backwards, because topics usually differ at the end. */
 function same(utf8: Uint8Array, buffer: Uint8Array, start: number, bytes: number): boolean {
   for (let i = bytes - 1; i >= 0; i--) if (utf8[i] !== buffer[start + i]) return false;
   return true;

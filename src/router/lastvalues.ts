@@ -1,23 +1,22 @@
-// The last message of each counted topic, retained or not, for console and REST API. Used by topics.ts.
-// Bounded in memory and in time. Memory: long payloads are cut before any topic is left without a value. Time: copies
-// are paid from a credit; once a flood has spent it, each topic is copied once a second and reports how many messages
-// came after its value.
+// The last message of each tracked topic, retained or not, for the console and REST API. Used by topics.ts. Memory is
+// bounded: long payloads are truncated before any topic goes without a value. CPU time is bounded by a copy credit;
+// once a flood exhausts it, each topic is copied once a second and reports how many newer messages it has had.
 import type { Clock } from '../base/clock.ts';
 import { copyBytes } from '../base/writer.ts';
 import type { Origin } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 
-/** How often refill() is to be called. */
+/** The interval at which to call refill(). */
 export const REFILL_MS = 1000;
-/** Copies a second: at about 250 ns each, half a percent of a core. */
+/** Copies per second: at about 250 ns each, half a percent of a core. */
 const COPIES = 20_000;
-/** Unused credit is saved up to here, so a burst is copied in full. */
+/** Unused credit accumulates up to this limit, so that a burst is copied in full. */
 export const BURST_COPIES = 5 * COPIES;
 /** Each full 2^10 bytes of a payload count as one more copy. */
 const COPY_SHIFT = 10;
-/** Bytes of a payload that are kept at most. */
+/** Maximum payload bytes kept. */
 export const LONGEST_BYTES = 16_384;
-/** Bytes of a payload that are reserved for each topic to come. */
+/** Payload bytes reserved for each future topic. */
 const SHORT_BYTES = 128;
 /** Buffers are multiples of this, so payloads of about the same size fit the same one. */
 const STEP_BYTES = 32;
@@ -31,19 +30,19 @@ const NOTHING = new Uint8Array(0);
 export class LastValue {
   /** The payload's first min(bytes, buffer.length) bytes. */
   buffer = NOTHING;
-  /** Of the whole payload. */
+  /** Size of the whole payload. */
   bytes = 0;
   /** Wall-clock milliseconds. */
   time = 0;
   qos: Qos = 0;
   retain = false;
   clientId: string | null = null;
-  /** The topic's message count with this message. */
+  /** The topic's message count, including this message. */
   serial = 0;
 }
 
 export class LastValues {
-  /** Bytes of all values together; 0 = none are kept. */
+  /** Byte limit for all values; 0 = keep none. */
   limit = 0;
   bytes = 0;
   private count = 0;
@@ -51,13 +50,13 @@ export class LastValues {
   private readonly clock: Clock;
   private readonly topics: number;
 
-  /** @param topics how many may ask for a value */
+  /** @param topics maximum number of topics */
   constructor(clock: Clock, topics: number) {
     this.clock = clock;
     this.topics = topics;
   }
 
-  /** True while more is published than is copied. */
+  /** True while the copy credit is exhausted. */
   get flooded(): boolean {
     return this.credit <= 0;
   }
@@ -66,7 +65,7 @@ export class LastValues {
     this.credit = Math.min(BURST_COPIES, Math.max(0, this.credit) + COPIES);
   }
 
-  /** A value for one more topic; null when there is no room. */
+  /** Allocates a value for a new topic; null if there is no room. */
   create(): LastValue | null {
     if (this.bytes + VALUE_BYTES + SHORT_BYTES > this.limit) return null;
     this.bytes += VALUE_BYTES;
@@ -99,7 +98,7 @@ export class LastValues {
     const room = Math.max(length, Math.floor(free - reserved), Math.min(free, SHORT_BYTES));
     const size = Math.min(room, Math.ceil(wanted / STEP_BYTES) * STEP_BYTES);
     if (size === length) return;
-    // To allocate takes as long as about ten copies; a topic's first buffer is free.
+    // An allocation costs about ten copies; a topic's first buffer is not charged.
     if (value.buffer !== NOTHING) this.credit -= 10;
     value.buffer = new Uint8Array(size);
     this.bytes += size - length;

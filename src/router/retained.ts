@@ -5,7 +5,7 @@ import { ownText } from '../base/brief.ts';
 import { entryBytes, MAP_BYTES, textBytes } from '../base/ledger.ts';
 import type { Message } from '../mqtt/message.ts';
 
-/** Topics looked at between two messages or pauses: about a tenth of a millisecond. */
+/** Nodes visited between pauses: about a tenth of a millisecond. */
 const PAUSE_STEPS = 1000;
 
 /** A node, without its children. */
@@ -14,7 +14,7 @@ export const RETAINED_NODE_BYTES = 52;
 class Node {
   children: Map<string, Node> | null = null;
   message: Message | null = null;
-  /** Of the set() that stored the message. */
+  /** Sequence number of the set() that stored the message. */
   serial = 0;
 }
 
@@ -24,13 +24,13 @@ function isOwn(topic: string): boolean {
 }
 
 export class RetainedStore {
-  /** Messages of others than the gateway itself. */
+  /** Message count, excluding the gateway's own. */
   count = 0;
   /** Their memory. */
   bytes = 0;
-  /** Memory of the tree; without that of the gateway's own values. */
+  /** Memory of the tree, excluding the gateway's own values. */
   treeBytes = 0;
-  /** Told of each message that is stored (1) or is so no longer (-1). */
+  /** Called when a message is stored (1) or removed (-1). */
   onCount: ((message: Message, by: 1 | -1) => void) | null = null;
   private serial = 0;
   private readonly root = new Node();
@@ -50,7 +50,7 @@ export class RetainedStore {
     return node.message;
   }
 
-  /** Replaces what is stored for the topic [MQTT-3.3.1-5]. */
+  /** Replaces the topic's retained message [MQTT-3.3.1-5]. */
   set(message: Message): void {
     let node = this.root;
     const counted = !isOwn(message.topic);
@@ -63,7 +63,7 @@ export class RetainedStore {
     else if (this.expiring.size > 0) this.expiring.delete(message.topic);
   }
 
-  /** Removes what is stored [MQTT-3.3.1-6]. False when there was nothing. */
+  /** Removes the topic's retained message [MQTT-3.3.1-6]. Returns false if there was none. */
   delete(topic: string): boolean {
     const levels = topic.split('/');
     const counted = !isOwn(topic);
@@ -98,13 +98,13 @@ export class RetainedStore {
     if (child === undefined) {
       child = new Node();
       if (counted) this.treeBytes += RETAINED_NODE_BYTES + textBytes(level) + entryBytes(node.children.size);
-      // Other topics may outlive the one that this level was cut from.
+      // Copy the slice: the node may outlive the topic string it came from.
       node.children.set(ownText(level), child);
     }
     return child;
   }
 
-  /** Removes what has expired by `now` (wall-clock milliseconds); calls `gone` for each topic. */
+  /** Removes messages that have expired by `now` (steady milliseconds); calls `gone` for each topic. */
   sweep(now: number, gone: (topic: string) => void): void {
     for (const [topic, at] of this.expiring) {
       if (at > now) continue;
@@ -121,28 +121,24 @@ export class RetainedStore {
   }
 
   /**
-   * Messages on topics that match the filter, in no particular order. Changes meanwhile may or may not be seen. Gives
-   * null now and then where it has looked at many topics and found nothing: whoever pulls can let others have their
-   * turn.
-   * @param once leaves out QoS 2 messages that are stored after this call
+   * Iterates over messages that match the filter, in no particular order. Concurrent changes may or may not be seen.
+   * Yields null periodically during a long search, so the caller can yield to the event loop.
+   * @param once skips QoS 2 messages stored after this call
    */
   match(filter: string, once = false): Iterator<Message | null> {
     return walk(this.root, filter, once ? this.serial : Number.POSITIVE_INFINITY);
   }
 }
 
-/** Children still to be looked at, and the level of the filter they stand for. */
+/** Children still to visit, and the filter level they correspond to. */
 interface Frame {
   readonly children: Iterator<[string, Node]>;
   readonly at: number;
-  /** Wildcards at the first level leave topics that begin with $ alone [MQTT-4.7.2-1]. */
+  /** First-level wildcards do not match topics that begin with $ [MQTT-4.7.2-1]. */
   readonly hideDollar: boolean;
 }
 
-/**
- * Depth first with a stack of its own: neither a deep topic nor a node with many children costs more than a step at a
- * time.
- */
+/** Depth-first with an explicit stack, so that deep or wide trees are walked one step at a time. */
 function* walk(root: Node, filter: string, lastSerial: number): Generator<Message | null, undefined> {
   const levels = filter.split('/');
   const stack: Frame[] = [];

@@ -1,16 +1,15 @@
-// Routes found so far, by topic: bounded in number and in memory, since one topic may have thousands of targets. Used
-// by routes.ts. Forgets all when it is full: what is needed is found again. A route that no longer holds (its version
-// is not the router's) must not keep the receivers of sessions that have ended in memory, wherever somebody still has
-// it: sweep() empties it. Whether a route may be used is for routes.ts to say, which compares versions.
+// A cache of routes by topic. Bounded in count and memory, since a topic may have thousands of targets; cleared
+// entirely when full. Used by routes.ts, which compares versions to decide whether a route is valid. sweep() empties
+// stale routes, so that remaining references to them do not keep ended sessions in memory.
 import { ENTRY_BYTES, OBJECT_BYTES } from '../base/ledger.ts';
 import type { Route } from './router.ts';
 
-/** Routes kept, and their memory. */
+/** Limits on the number and memory of cached routes. */
 const ROUTES = 20_000;
 const ROUTE_BYTES = 16 * 1024 * 1024;
-/** Longer topics are not kept: twenty thousand of 64 KB each would be a client's way to fill memory. */
+/** Longer topics are not cached: a client could exhaust memory with 20,000 topics of 64 KB. */
 const LONG_CHARACTERS = 256;
-/** A route with its lists, a target of it, an identifier of a target. */
+/** Memory of a route with its lists, and of one subscription identifier. */
 const BASE_BYTES = 2 * OBJECT_BYTES + ENTRY_BYTES + 64;
 const IDENTIFIER_BYTES = 8;
 
@@ -20,7 +19,7 @@ function weightOf({ topic, targets, groups }: Route): number {
   return bytes;
 }
 
-/** A route as its finder makes it; to others it is read-only. */
+/** The router's mutable form of a Route. */
 export interface FoundRoute extends Route {
   targets: Route['targets'];
   groups: Route['groups'];
@@ -32,12 +31,12 @@ export class RouteCache {
   /** Memory of all routes. */
   bytes = 0;
   private readonly routes = new Map<string, FoundRoute>();
-  /** Not kept here, and perhaps with somebody who asked. */
+  /** Uncached routes that callers may still hold. */
   private loose: WeakRef<FoundRoute>[] = [];
   private sweptVersion = 0;
   private readonly onCleared: () => void;
 
-  /** @param onCleared whoever keeps a route forgets it too */
+  /** @param onCleared notifies other caches to drop their routes too */
   constructor(onCleared: () => void) {
     this.onCleared = onCleared;
   }
@@ -67,7 +66,7 @@ export class RouteCache {
     this.bytes += bytes;
   }
 
-  /** Empties and forgets what does not hold any more. O(routes) after a change, else O(routes not kept). */
+  /** Empties and removes stale routes. O(routes) after a change, otherwise O(uncached routes). */
   sweep(version: number): void {
     const { loose } = this;
     this.loose = [];

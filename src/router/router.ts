@@ -1,19 +1,19 @@
-// SEAM of router/: from a topic to everybody who gets it. Used by session/ (subscribe, publish), broker/ (local
-// clients, introspection). A Route is the answer for one topic, cached until any subscription changes; whoever keeps
-// one compares its version. Contract: publish() serves targets in the order of their subscriptions, stores retained
-// messages, and never throws.
+// SEAM of router/: maps a topic to its receivers. Used by session/ (subscribe, publish), broker/ (local clients,
+// introspection). A Route is the result for one topic, cached until any subscription changes; callers that keep one
+// must check its version. Contract: publish() serves targets in subscription order, stores retained messages, and never
+// throws.
 //
 // Map (made by `make docs`):
-//   known.ts         Topic Names by their bytes: one that has been seen is found without text, checks
-//   lastvalues.ts    The last message of each counted topic, retained or not, for console and REST API
+//   known.ts         A cache of Topic Names, keyed by their bytes
+//   lastvalues.ts    The last message of each tracked topic, retained or not, for the console and REST API
 //   retained.ts      Retained messages and their expiry
-//   routecache.ts    Routes found so far, by topic: bounded in number and in memory
-//   routes.ts        The router: subscriptions, the routes found from them, retained messages
+//   routecache.ts    A cache of routes by topic
+//   routes.ts        The router: subscriptions, routes and retained messages
 //   shared.ts        Shared subscriptions (MQTT 5.0 section 4.8.2): each message goes to exactly one member of a group
-//   targetsets.ts    The receivers of a topic from the subscriptions that match it
-//   topics.ts        Counts what is published topic by topic, for whoever looks: REST, console, `ctl topics`
-//   tracedroutes.ts  The router where messages are traced
-//   trie.ts          Subscriptions by topic filter: finding all that match a topic costs its levels
+//   targetsets.ts    Builds and interns a topic's target list from its matching subscriptions
+//   topics.ts        Per-topic traffic counts for REST, the console and `ctl topics`
+//   tracedroutes.ts  A router that traces sampled messages
+//   trie.ts          A trie of subscriptions by topic filter
 import type { Receiver, Target } from '../delivery/delivery.ts';
 import type { Message, Origin, Publication, TopicNames } from '../mqtt/message.ts';
 import type { Qos, SubscriptionRequest } from '../mqtt/packet.ts';
@@ -33,31 +33,31 @@ export interface Subscription extends SubscriptionRequest {
 /** A shared subscription with the members that match a topic. */
 export interface GroupTargets {
   pick(publication: Publication): Target | null;
-  /** The one that pick() would give now. */
+  /** The target that pick() would return next. */
   peek(): Target | null;
 }
 
-/** What has been published on a topic, raised in place for each message. */
+/** A topic's traffic counters, updated in place for each message. */
 export interface TopicCount {
   messages: number;
-  /** Of payloads. */
+  /** Payload bytes. */
   bytes: number;
-  /** Whether keep() is to be called. */
+  /** Whether to call keep(). */
   readonly keeping: boolean;
-  /** Copies the message that was counted last, with the payload buffer[start, end), as the topic's last value. */
+  /** Saves the message just counted, with payload buffer[start, end), as the topic's last value. */
   keep(buffer: Uint8Array, start: number, end: number, origin: Origin, qos: Qos, retain: boolean): void;
 }
 
 /** The last message of a topic, retained or not. */
 export interface LastMessage {
-  /** Its first bytes, all of them unless `bytes` is more. */
+  /** Truncated if shorter than `bytes`. */
   readonly payload: Uint8Array;
   readonly bytes: number;
   /** Wall-clock milliseconds. */
   readonly time: number;
   readonly qos: Qos;
   readonly retain: boolean;
-  /** null where it is too long to keep. */
+  /** null if too long to keep. */
   readonly clientId: string | null;
   /** Messages that came after it; 0 except in a flood. */
   readonly newer: number;
@@ -66,63 +66,53 @@ export interface LastMessage {
 export interface Route {
   readonly topic: string;
   readonly version: number;
-  /**
-   * The same array for all topics of one version that go to the same targets: their packets may be handed on together.
-   */
+  /** Topics with the same targets and version share this array, so their packets can be delivered together. */
   readonly targets: readonly Target[];
   readonly groups: readonly GroupTargets[];
-  /** Of the topic, whatever its routes were before. */
+  /** Belongs to the topic and survives route changes. */
   readonly count: TopicCount;
 }
 
-/** A Topic Name that has been seen, with what was found out about it. */
+/** A cached Topic Name with its derived data. */
 export interface KnownTopic {
   readonly name: string;
   readonly utf8: Uint8Array;
   readonly levels: number;
-  /** Never the same for two topics: what somebody remembers of a topic can be kept under it. */
+  /** Unique per topic, so it can key other caches. */
   readonly serial: number;
-  /** As it was found last; whoever uses it compares its version. */
+  /** The last route found; check its version before use. */
   route: Route | null;
 }
 
-/** Topic Names by their bytes; names for a run of packets that have several (mqtt/message.ts). */
+/** Topic Names by their bytes; also resolves the names in a mixed-topic run (mqtt/message.ts). */
 export interface KnownTopics extends TopicNames {
-  /**
-   * The topic in buffer[start, end), null when it is not known; `before` is the one that the same sender used before,
-   * if any.
-   */
+  /** Looks up the topic in buffer[start, end); null if not cached. `before` is the sender's previous topic. */
   find(buffer: Uint8Array, start: number, end: number, before: KnownTopic | null): KnownTopic | null;
-  /**
-   * Takes up a Topic Name that has been checked and that find() did not find. Long ones are known to their caller only.
-   */
+  /** Adds a validated Topic Name that find() missed. Long names are returned but not cached. */
   add(name: string, buffer: Uint8Array, start: number, end: number): KnownTopic;
 }
 
-/** One message that is traced, while it is routed. */
+/** A traced message being routed. */
 export interface TracedMessage {
-  /** A receiver gets it now. */
+  /** Called before delivery to a receiver. */
   handing(): void;
-  /** It has it: done, queued or dropped. */
+  /** Called after the receiver has sent, queued or dropped it. */
   handed(receiver: Receiver): void;
-  /** Every receiver has it. */
+  /** Called after the last receiver. */
   routed(publication: Publication): void;
 }
 
-/** Chooses the messages that are traced (tracedroutes.ts). */
+/** Samples messages for tracing (tracedroutes.ts). */
 export interface RouteTracer {
-  /** The message as a traced one, null when it is not chosen. May give it other properties. */
+  /** Starts tracing a message; null if it is not sampled. May replace its properties. */
   begin(publication: Publication): TracedMessage | null;
-  /**
-   * How many of the next `count` messages, none with properties, pass before one is chosen; `count` when none of them
-   * is.
-   */
+  /** How many of the next `count` messages (without properties) precede the next sample; `count` if none is sampled. */
   before(count: number): number;
-  /** The message that before() has come to; null where nothing is traced on its topic, or there is too much. */
+  /** Starts tracing the message that before() selected; null if its topic is not traced or a limit is reached. */
   chosen(publication: Publication): TracedMessage | null;
 }
 
-/** Bounds of what is retained; 0 = no limit. */
+/** Limits on retained messages; 0 = no limit. */
 export interface RetainedLimits {
   readonly messages: number;
   /** Memory. */
@@ -136,33 +126,30 @@ export interface RouterStats {
 }
 
 export interface Router {
-  /** Rises with every change of subscriptions or rights. */
+  /** Incremented on every change to subscriptions or permissions. */
   readonly version: number;
   /** Adds or replaces [MQTT-3.8.4-3]; true when the same filter was subscribed before. */
   subscribe(subscription: Omit<Subscription, 'order'>): boolean;
-  /** Whether one more subscription may be kept: within the memory for what stays. */
+  /** Whether the memory budget allows another subscription. */
   hasRoomFor(topicFilter: string): boolean;
   /** False when there was no such subscription. */
   unsubscribe(receiver: Receiver, topicFilter: string): boolean;
-  /** Rights have changed: routes are found anew. */
+  /** Invalidates all routes after a permission change. */
   invalidate(): void;
   route(topic: string): Route;
-  /** Whether any filter matches the topic. Unlike route(), it remembers nothing. */
+  /** Whether any filter matches the topic. Unlike route(), it caches nothing. */
   isSubscribed(topic: string): boolean;
   readonly known: KnownTopics;
-  /**
-   * Stores it if it is retained and delivers it by `route`, which must be current. Returns how many receivers it had.
-   */
+  /** Delivers along `route`, which must be current, and retains if requested. Returns the receiver count. */
   publish(publication: Publication, route: Route): number;
   /**
-   * Whether publish() would be refused by somebody: a receiver that needs the store, or the retained messages. For QoS
-   * 2, where a refusal must have had no effect on anybody. O(receivers).
+   * Whether publish() would be refused by the retained store or by a receiver that needs the store. For QoS 2, where a
+   * refusal must have no side effects. O(receivers).
    */
   refuses(publication: Publication, route: Route): boolean;
   /**
-   * Delivers a run of packets (delivery.ts, deliverRun) by `route`. The counts of their topics are raised by the
-   * caller, who knows them. A run of several topics (publication.names is set) has routes with the same targets and no
-   * groups.
+   * Delivers a run of packets (delivery.ts, deliverRun) along `route`. The caller updates the topic counts. In a
+   * mixed-topic run (publication.names is set), all routes have the same targets and no groups.
    */
   publishRun(
     publication: Publication,
@@ -180,30 +167,30 @@ export interface Router {
   /** Retained messages that match, lazily; the store may change meanwhile. */
   retained(topicFilter: string): Iterator<Message>;
   /**
-   * The same in pieces of bounded work: null where many topics were looked at and none matched.
-   * @param once leaves out QoS 2 messages retained after this call, which a subscription gets as they are published
+   * Like retained(), but yields null periodically during a long search.
+   * @param once skips QoS 2 messages retained after this call, which the subscription receives live
    */
   retainedInPieces(topicFilter: string, once?: boolean): Iterator<Message | null>;
   readonly stats: RouterStats;
-  /** Subscriptions that were looked at to find routes, so far: what tells of dear topics. */
+  /** Running total of route lookup work, used to detect expensive topics. */
   readonly searched: number;
   readonly subscriptionCount: number;
   readonly sharedCount: number;
-  /** Different topic filters, shared ones by name and filter. */
+  /** Distinct topic filters; shared ones count by name and filter. */
   readonly filterCount: number;
   /** Retained messages of clients and bridges; the gateway's own $SYS values are not counted. */
   readonly retainedCount: number;
   readonly retainedBytes: number;
 }
 
-/** Messages that were published on one topic, whoever published them and whoever got them. */
+/** Traffic on one topic, across all publishers and receivers. */
 export interface TopicView {
   readonly topic: string;
-  /** Since the topic is counted. */
+  /** Since tracking of the topic began. */
   readonly messages: number;
   /** Of payloads. */
   readonly bytes: number;
-  /** A second, over the window. */
+  /** Per second, averaged over the window. */
   readonly messageRate: number;
   readonly byteRate: number;
 }

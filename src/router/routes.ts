@@ -1,5 +1,5 @@
-// The router: subscriptions, the routes found from them, retained messages. One per broker.
-// Called for every publication, so a topic's route is found once and kept until subscriptions or rights change.
+// The router: subscriptions, routes and retained messages. One per broker. Called for every publication, so a topic's
+// route is cached until subscriptions or permissions change.
 import type { Clock } from '../base/clock.ts';
 import { ENTRY_BYTES, Ledger, MAP_BYTES, OBJECT_BYTES, pathBytes, textBytes } from '../base/ledger.ts';
 import type { Receiver, Target } from '../delivery/delivery.ts';
@@ -16,12 +16,12 @@ import { TargetSets } from './targetsets.ts';
 import { COMMANDS, TopicCounts } from './topics.ts';
 import { NODE_BYTES, SubscriptionTrie } from './trie.ts';
 
-/** One subscription beside its filter: as the session has it, as the router has it, an entry in a map of each. */
+/** Memory of a subscription without its filter: the session's and the router's records and map entries. */
 const SUBSCRIPTION_BYTES = 2 * OBJECT_BYTES + 2 * ENTRY_BYTES;
-/** What a shared one costs more: its part of the group. */
+/** Extra memory of a shared subscription: its part of the group. */
 const SHARED_BYTES = 2 * (MAP_BYTES + OBJECT_BYTES);
 
-/** Told of filters of one receiver that are too many for one topic; the newest, which are left out. */
+/** Called when too many of a receiver's filters match one topic; `excess` lists the newest, which are ignored. */
 export type OnCrowded = (receiver: Receiver, topic: string, excess: readonly Subscription[]) => void;
 
 export class Routes implements Router {
@@ -32,9 +32,9 @@ export class Routes implements Router {
   readonly stats: RouterStats = { received: 0, noSubscribers: 0 };
   readonly topics: TopicCounts;
   retainedLimits: RetainedLimits = { messages: 0, bytes: 0 };
-  /** Told for every publish whose message there was no room to keep. */
+  /** Called for each message that cannot be retained for lack of room. */
   onRetainedRefused: (clientId: string, topic: string) => void = () => {};
-  /** Whether a client may have one more retained message; null = each may. */
+  /** Whether a client may retain another message; null = no quota. */
   mayRetain: ((origin: Origin) => boolean) | null = null;
   /** Filters of one receiver that may match one topic; 0 = no limit. */
   maxMatching = 0;
@@ -48,7 +48,7 @@ export class Routes implements Router {
   private readonly clock: Clock;
   private readonly ledger: Ledger;
   private nextOrder = 1;
-  /** Memory of subscriptions, the tree left out. */
+  /** Memory of subscriptions, excluding the tree. */
   private subscribedBytes = 0;
 
   constructor(journal: Journal, clock: Clock, ledger = new Ledger()) {
@@ -234,7 +234,7 @@ export class Routes implements Router {
     return this.trie.findGroup(share.shareName, share.topicFilter)?.redeliver(message, except) ?? false;
   }
 
-  /** Tells `onCount` of each retained message from here on, and first of those that there are. O(retained). */
+  /** Calls `onCount` for each existing retained message, then for every change. O(retained). */
   countRetained(onCount: ((message: Message, by: 1 | -1) => void) | null): void {
     this.store.onCount = onCount;
     if (onCount === null) return;
@@ -248,7 +248,7 @@ export class Routes implements Router {
     for (const message of messages) this.store.set(message);
   }
 
-  /** Forgets expired retained messages, and routes that no longer hold with the receivers they lead to. */
+  /** Removes expired retained messages and stale routes, releasing their receivers. */
   sweep(): void {
     this.routes.sweep(this.version);
     this.known.sweep(this.version);
@@ -258,7 +258,7 @@ export class Routes implements Router {
     });
   }
 
-  /** To be called once in a window of the topic counts. */
+  /** Call once per topic count window. */
   turnTopics(): void {
     if (this.topics.turn()) this.version++;
   }
@@ -273,7 +273,7 @@ export class Routes implements Router {
   private retain(publication: Publication): void {
     if (publication.topic.startsWith(COMMANDS)) return;
     if (publication.payloadEnd === publication.payloadStart) {
-      // [MQTT-3.3.1-6], and nothing is stored [MQTT-3.3.1-7]; the acknowledgement waits for it like for a value.
+      // Delete [MQTT-3.3.1-6] and store nothing [MQTT-3.3.1-7]; the acknowledgement still waits for the commit.
       if (this.forget(publication.topic) && this.journal.durable) publication.stored = true;
       return;
     }
@@ -284,14 +284,14 @@ export class Routes implements Router {
     }
     message.settle();
     this.store.set(message);
-    // Values the gateway makes itself are made anew after a start.
+    // The gateway's own values are regenerated after a restart.
     if (this.journal.durable && message.origin.kind !== 'server') {
       this.journal.retainedPut(message);
       publication.stored = true;
     }
   }
 
-  /** Whether a message may be retained: within the bounds, and one more only while the store takes new ones. */
+  /** Whether a message may be retained: within the limits and, for a new topic, while the store is accepting. */
   private hasRoom(message: Message, promised: boolean): boolean {
     if (message.origin.kind === 'server') return true;
     const { store, journal } = this;
@@ -305,7 +305,7 @@ export class Routes implements Router {
     return before !== null && this.fits(message.bytes - before.bytes);
   }
 
-  /** Whether retained messages may take `bytes` more. */
+  /** Whether retained messages may grow by `bytes`. */
   private fits(bytes: number): boolean {
     const limit = this.retainedLimits.bytes;
     return (
@@ -314,8 +314,8 @@ export class Routes implements Router {
   }
 
   /**
-   * The publisher is told; at QoS 0, where it cannot be, there is better no value than an old one (MQTT 5.0 section
-   * 3.3.1.3).
+   * Refuses the publish. At QoS 0 the publisher cannot be notified, so the old value is removed rather than left stale
+   * (MQTT 5.0 section 3.3.1.3).
    */
   private refuse(publication: Publication): void {
     this.onRetainedRefused(publication.origin.clientId, publication.topic);
@@ -334,7 +334,7 @@ export class Routes implements Router {
     const byReceiver = new Map<Receiver, Subscription[]>();
     const isCommand = topic.startsWith(COMMANDS);
     for (const subscription of subscriptions) {
-      // Commands hold passwords: no subscription of anybody else gets them.
+      // Commands contain passwords, so only control receivers get them.
       if (isCommand && subscription.receiver.control !== true) continue;
       const list = byReceiver.get(subscription.receiver);
       if (list !== undefined) list.push(subscription);
@@ -350,7 +350,7 @@ export class Routes implements Router {
     return { topic, version: this.version, targets, groups: picks, count: this.topics.of(topic) };
   }
 
-  /** Where one receiver's filters are too many for a topic, the oldest count. */
+  /** If too many of a receiver's filters match a topic, keeps only the oldest. */
   private bound(topic: string, receiver: Receiver, list: Subscription[]): void {
     const most = this.maxMatching;
     if (list.length <= most) return;

@@ -11,8 +11,8 @@ export class SharedGroup {
   readonly members = new Map<Receiver, Subscription>();
   private readonly targets = new Map<Receiver, Target>();
   /**
-   * Members that could not take a message: it does not come back to them. Weak, for a message may outlive the sessions
-   * of members.
+   * Members that could not take a message and will not be offered it again. Weak, because a message may outlive their
+   * sessions.
    */
   private readonly refused = new WeakMap<Message, WeakSet<Receiver>>();
   /** The message that offer() is passing from member to member. */
@@ -45,7 +45,7 @@ export class SharedGroup {
     return this.members.delete(receiver);
   }
 
-  /** Those of the members that may read `topic`, to pick from. */
+  /** A picker over the members that may read `topic`. */
   targetsFor(topic: string): GroupTargets | null {
     const candidates = [...this.targets.values()].filter((t) => t.receiver.mayReceive(topic));
     if (candidates.length === 0) return null;
@@ -53,8 +53,8 @@ export class SharedGroup {
   }
 
   /**
-   * A member could not finish this message: another one gets it, if there is one, whatever the store says: it was
-   * promised already. True when the journal was told of it there.
+   * Hands an undeliverable message to another member, if any, even when the store is full: it was already accepted.
+   * Returns true if it was journaled there.
    */
   redeliver(message: Message, except: Receiver): boolean {
     let refused = this.refused.get(message);

@@ -1,15 +1,15 @@
-// The receivers of a topic from the subscriptions that match it, the same array for the same subscriptions: topics with
-// equal targets are known by it. Used by routes.ts for each route that is found. Bounded in number and in memory:
-// thousands of receivers make long lists.
+// Builds and interns a topic's target list from its matching subscriptions. Topics with the same subscriptions share
+// one array and can be compared by identity. Used by routes.ts for each new route. Bounded in count and memory, since a
+// list may have thousands of receivers.
 import { ENTRY_BYTES, OBJECT_BYTES } from '../base/ledger.ts';
 import type { Receiver, Target } from '../delivery/delivery.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Subscription } from './router.ts';
 
-/** Lists that are kept, and their memory. */
+/** Limits on the number and memory of cached lists. */
 const SETS = 4096;
 const SETS_BYTES = 8 * 1024 * 1024;
-/** Subscriptions that a list may come from: its key grows with them. */
+/** Lists built from more subscriptions are not cached: the key grows with each. */
 const SHARED_SUBSCRIPTIONS = 256;
 /** A target and its part of the key. */
 const TARGET_BYTES = OBJECT_BYTES + 24;
@@ -24,7 +24,7 @@ export class TargetSets {
   private readonly sets = new Map<string, readonly Target[]>();
   private version = 0;
 
-  /** @param version of the router: what was kept for another one is forgotten */
+  /** @param version the router's version; a change clears the cache */
   of(byReceiver: ByReceiver, version: number): readonly Target[] {
     if (this.version !== version || this.sets.size >= SETS || this.bytes >= SETS_BYTES) this.clear(version);
     const ranks = ranksOf(byReceiver);
@@ -40,7 +40,7 @@ export class TargetSets {
     return targets;
   }
 
-  /** Forgets lists of another version. */
+  /** Clears the cache if the version has changed. */
   sweep(version: number): void {
     if (this.version !== version) this.clear(version);
   }
@@ -52,9 +52,7 @@ export class TargetSets {
   }
 }
 
-/**
- * Ranks are unique, and a receiver's own come in the order in which the trie finds them; null where there are too many.
- */
+/** The cache key: the unique subscription ranks, in trie order per receiver; null if there are too many. */
 function ranksOf(byReceiver: ByReceiver): string | null {
   if (byReceiver.size > SHARED_SUBSCRIPTIONS) return null;
   let ranks = '';

@@ -1,30 +1,27 @@
-// Counts what is published topic by topic, for whoever looks: REST, console, `ctl topics`. Made and asked by routes.ts.
-// A count belongs to its topic, not to a route: routes are found anew whenever subscriptions change and carry the same
-// count on, so a message costs two additions and nothing is looked up. The number of counts is bounded; what has none
-// of its own is counted together. Rates are differences over a window that is remembered, not averages that somebody
-// would have to keep up to date.
+// Per-topic traffic counts for REST, the console and `ctl topics`. Made by routes.ts. A count belongs to its topic and
+// is carried over when the route is rebuilt, so a message costs two additions and no lookup. The number of counts is
+// bounded; all other topics share one. Rates are differences between snapshots, so no running average has to be
+// updated.
 import type { Clock } from '../base/clock.ts';
 import type { Origin } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import { type LastValue, LastValues } from './lastvalues.ts';
 import type { LastMessage, TopicCount, TopicView } from './router.ts';
 
-/** Commands to the gateway itself hold passwords: they are neither kept nor passed on. */
+/** Gateway commands contain passwords, so they are never stored or forwarded. */
 export const COMMANDS = '$CONTROL/';
 
-/** A count with a topic of usual length. */
+/** Memory of a count with a typical topic. */
 const COUNT_BYTES = 224;
-/** Topics with a count of their own. */
+/** Maximum number of topics counted individually. */
 export const COUNTED_TOPICS = 20_000;
 /** Longer topics are counted together. */
 const LONG_CHARACTERS = 256;
-/** How often turn() is to be called: rates are over the last one to two of these. */
+/** The interval at which to call turn(); rates cover the last one to two windows. */
 export const WINDOW_MS = 5000;
-/**
- * Windows without a message after which a topic makes room for others, if there are others; then what is silent at all.
- */
+/** Idle windows after which a topic is evicted when space is needed: first pass, second pass. */
 const SILENT_WINDOWS = [12, 1] as const;
-/** Room for a tenth of all counts is worth having all routes found anew. */
+/** Try to free at least a tenth, since eviction invalidates all routes. */
 const WORTH = COUNTED_TOPICS / 10;
 
 /** A topic with fewer messages in a window is not part of a flood. */
@@ -35,7 +32,7 @@ class Count implements TopicCount {
   bytes = 0;
   keeping = false;
   value: LastValue | null = null;
-  /** What they were at the last turn and at the one before. */
+  /** Snapshots from the last two calls to turn(). */
   lastMessages = 0;
   lastBytes = 0;
   oldMessages = 0;
@@ -57,14 +54,14 @@ class Count implements TopicCount {
       value.qos = qos;
       value.retain = retain;
       value.serial = this.messages;
-      // A quiet topic beside a flood keeps every message.
+      // A quiet topic keeps every message, even while others flood.
       if (!values.flooded || this.messages - this.lastMessages < QUIET_MESSAGES) return;
     }
     this.keeping = false;
     paused.push(this);
   }
 
-  /** Drops its value, and says whether it keeps the next one. */
+  /** Drops the value and sets whether to keep the next one. */
   reset(keeping: boolean): void {
     if (this.value !== null) this.all.values.release(this.value);
     this.value = null;
@@ -79,7 +76,7 @@ class Count implements TopicCount {
     this.lastBytes = this.bytes;
   }
 
-  /** Takes over everything that another one has counted. */
+  /** Adds another count to this one. */
   merge(from: Count): void {
     this.messages += from.messages;
     this.bytes += from.bytes;
@@ -114,7 +111,7 @@ export class TopicCounts {
     this.oldMs = this.lastMs;
   }
 
-  /** The count of a topic, or the one of all that have none of their own. Holds until turn() returns true. */
+  /** A topic's count, or the shared overflow count. Valid until turn() returns true. */
   of(topic: string): TopicCount {
     const known = this.counts.get(topic);
     if (known !== undefined) return known;
@@ -129,10 +126,7 @@ export class TopicCounts {
     return made;
   }
 
-  /**
-   * A window has passed. True when silent topics had to make room: counts that are kept somewhere are not theirs any
-   * more. O(topics).
-   */
+  /** Ends a window. Returns true if idle topics were evicted, which invalidates cached counts. O(topics). */
   turn(): boolean {
     const nowMs = this.clock.mono();
     this.oldMs = this.lastMs;
@@ -158,7 +152,7 @@ export class TopicCounts {
     return this.counts.size < before;
   }
 
-  /** Sets the memory for last values, 0 = none are kept. A change drops those there are. O(topics). */
+  /** Sets the memory limit for last values; 0 = keep none. A change drops existing values. O(topics). */
   keepValues(limitBytes: number): void {
     if (limitBytes === this.values.limit) return;
     this.values.limit = limitBytes;
@@ -166,7 +160,7 @@ export class TopicCounts {
     for (const count of this.counts.values()) count.reset(limitBytes > 0);
   }
 
-  /** To be called every REFILL_MS. */
+  /** Call every REFILL_MS. */
   refill(): void {
     this.values.refill();
     this.resume();
@@ -186,19 +180,19 @@ export class TopicCounts {
     return { payload, bytes, time, qos, retain, clientId, newer: count.messages - serial };
   }
 
-  /** Milliseconds that rates told now are over. */
+  /** The period that the current rates cover, in milliseconds. */
   get windowMs(): number {
     return this.clock.mono() - this.oldMs;
   }
 
-  /** Topics with a count of their own, in no particular order. */
+  /** Individually counted topics, in no particular order. */
   *list(): Generator<TopicView, undefined> {
     const seconds = this.windowMs / 1000;
     for (const count of this.counts.values()) yield ratesOf(count, seconds);
     return undefined;
   }
 
-  /** All others together. */
+  /** Totals for all other topics. */
   others(): TopicView {
     return ratesOf(this.rest, this.windowMs / 1000);
   }

@@ -1,6 +1,6 @@
-// The router where messages are traced: those that are chosen are delivered one by one with their times taken, all
-// others as ever. Made by gateway/tracing.ts in the place of Routes, only where tracing is configured, so that the
-// router of everybody else does not know of it.
+// A router that traces sampled messages. These are delivered individually and timed; all others take the normal path.
+// Made by gateway/tracing.ts instead of Routes when tracing is configured, which keeps tracing out of the normal
+// router.
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Receiver, Target } from '../delivery/delivery.ts';
@@ -52,7 +52,7 @@ export class TracedRoutes extends Routes {
     return receivers;
   }
 
-  /** A part of a run. The publication is afterwards the view of the same bytes as before. */
+  /** Delivers part of a run untraced, then restores the publication's buffer. */
   private untraced(
     publication: Publication,
     route: Route,
@@ -69,7 +69,7 @@ export class TracedRoutes extends Routes {
     return receivers;
   }
 
-  /** The packet of a run that the publication is at, traced. */
+  /** Delivers and traces the run's current packet. */
   private alone(publication: Publication, route: Route): number {
     const { buffer, shared } = publication;
     const traced = this.tracer.chosen(publication);
@@ -84,7 +84,7 @@ export class TracedRoutes extends Routes {
   }
 }
 
-/** The offset behind `count` packets from `at` on. */
+/** The offset after `count` packets, starting at `at`. */
 function pass(publication: Publication, at: number, count: number): number {
   let next = at;
   for (let i = 0; i < count; i++) next = publication.step(next);
@@ -117,7 +117,7 @@ function timed(target: Target, traced: TracedMessage): Target {
   return made;
 }
 
-/** A receiver of one message: hands it to the one behind it, with the target as that one knows it. */
+/** Wraps a receiver for one message: times the delivery and passes on the original target. */
 class TimedReceiver implements Receiver {
   private readonly target: Target;
   private readonly traced: TracedMessage;
@@ -163,6 +163,6 @@ class TimedReceiver implements Receiver {
   }
 
   deliverRun(): void {
-    // One message is no run.
+    // Traced messages are never delivered as a run.
   }
 }

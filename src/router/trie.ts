@@ -1,14 +1,12 @@
-// Subscriptions by topic filter: finding all that match a topic costs its levels, not the number of subscriptions.
-// Used by routes.ts only. Wildcards as in MQTT 5.0 section 4.7.1; topics that begin with $ as in 4.7.2.
+// A trie of subscriptions by topic filter. Matching cost depends on the topic's levels, not on the number of
+// subscriptions. Used by routes.ts only. Wildcards follow MQTT 5.0 section 4.7.1; $ topics follow 4.7.2.
 import { ownText } from '../base/brief.ts';
 import { entryBytes, MAP_BYTES, textBytes } from '../base/ledger.ts';
 import type { Receiver } from '../delivery/delivery.ts';
 import type { Subscription } from './router.ts';
 import type { SharedGroup } from './shared.ts';
 
-/**
- * The subscriptions of one filter, by receiver. Most filters have one, and a map for each would be most of the memory.
- */
+/** A filter's subscriptions, by receiver. Most filters have only one, and a map for each would dominate memory. */
 type Few = Subscription | Map<Receiver, Subscription> | null;
 
 function addTo(few: Few, subscription: Subscription): Few {
@@ -58,11 +56,11 @@ class Node {
   }
 }
 
-/** What matched one topic. */
+/** The matches for one topic. */
 export interface Matches {
   readonly subscriptions: Subscription[];
   readonly groups: SharedGroup[];
-  /** Nodes that were looked at. */
+  /** Number of nodes visited. */
   visited: number;
 }
 
@@ -73,13 +71,13 @@ export class SubscriptionTrie {
   bytes = 0;
   private readonly root = new Node();
 
-  /** Adds or replaces; gives the subscription that was there. */
+  /** Adds or replaces a subscription; returns the previous one. */
   add(subscription: Subscription): Subscription | undefined {
     const { node, rest } = this.place(subscription.filter);
     const few = rest ? node.rest : node.own;
     const before = findIn(few, subscription.receiver);
     if (few === null) this.filterCount++;
-    // One that replaces another keeps its rank.
+    // A replacement keeps the original rank.
     const ranked = before === undefined ? subscription : { ...subscription, order: before.order };
     if (rest) node.rest = addTo(few, ranked);
     else node.own = addTo(few, ranked);
@@ -99,7 +97,7 @@ export class SubscriptionTrie {
     });
   }
 
-  /** The group of this share name and filter, made by `make` if it is not there. */
+  /** The group for this share name and filter, created with `make` if missing. */
   group(shareName: string, filter: string, make: () => SharedGroup): SharedGroup {
     const { node, rest } = this.place(filter);
     const map = rest ? (node.restGroups ??= new Map()) : (node.ownGroups ??= new Map());
@@ -144,7 +142,7 @@ export class SubscriptionTrie {
       }
     }
     const last = levels.length - 1;
-    // Breadth first with at most two branches a level that both exist: no recursion, so no depth a topic could exhaust.
+    // Breadth-first, with at most two branches per node. No recursion, so deep topics cannot overflow the stack.
     for (let i = 0; i <= last && nodes.length > 0; i++) {
       const next: Node[] = [];
       found.visited += nodes.length;
@@ -194,13 +192,13 @@ export class SubscriptionTrie {
     if (child === undefined) {
       child = new Node();
       this.bytes += NODE_BYTES + textBytes(level) + entryBytes(node.children.size);
-      // Other filters may outlive the one that this level was cut from.
+      // Copy the slice: the node may outlive the filter string it came from.
       node.children.set(ownText(level), child);
     }
     return child;
   }
 
-  /** Calls `act` at the node of a filter, if it exists, and removes what has become empty on the way. */
+  /** Calls `act` on a filter's node, if it exists, then prunes empty nodes along the path. */
   private at<T>(filter: string, act: (node: Node, rest: boolean) => T): T | undefined {
     const levels = filter.split('/');
     const rest = levels[levels.length - 1] === '#';

@@ -1,12 +1,11 @@
-// Which rules a message has been through, so that no rule gets what it made itself and no chain of rules goes on for
-// ever. Used by engine.ts. A rule publishes as a client of its own for each chain that leads to it: the origin of a
-// message names the chain.
+// Tracks the rules a message has passed, to prevent feedback and endless chains. Used by engine.ts. A rule publishes as
+// a separate client for each chain that leads to it, so a message's origin identifies its chain.
 import type { Broker, LocalClient } from '../broker/broker.ts';
 import type { Origin } from '../mqtt/message.ts';
 
 /** Rules that one message may go through. */
 export const LONGEST_CHAIN = 8;
-/** Different chains at once: far more than any sensible set of rules has. */
+/** Limit on distinct chains; far more than any sensible rule set has. */
 const MOST_CHAINS = 4096;
 
 export interface Chain {
@@ -16,7 +15,7 @@ export interface Chain {
 
 export class Chains {
   private readonly broker: Pick<Broker, 'attach'>;
-  /** By the clientid of their client. */
+  /** Keyed by client id. */
   private readonly byClient = new Map<string, Chain>();
   private readonly byNames = new Map<string, Chain>();
   private lastNumber = 0;
@@ -25,12 +24,12 @@ export class Chains {
     this.broker = broker;
   }
 
-  /** The chain a message came through, null when no rule made it. */
+  /** The chain a message came through; null if no rule produced it. */
   of(origin: Origin): Chain | null {
     return origin.kind === 'api' ? (this.byClient.get(origin.clientId) ?? null) : null;
   }
 
-  /** The chain with one more rule; null when it would be too long, or the rule is in it already. */
+  /** Appends a rule to a chain; null if a limit is reached or the rule is already in it. */
   extend(chain: Chain | null, name: string): Chain | null {
     const names = chain === null ? [name] : [...chain.names, name];
     if (names.length > LONGEST_CHAIN || chain?.names.includes(name) === true) return null;
@@ -46,7 +45,7 @@ export class Chains {
     return made;
   }
 
-  /** Forgets every chain that leads through a rule. */
+  /** Removes every chain that contains a rule. */
   forget(name: string): void {
     for (const [key, chain] of this.byNames) {
       if (!chain.names.includes(name)) continue;

@@ -1,5 +1,5 @@
-// Rule options into what runs: expressions compiled, templates read, and every problem said with the key it is about.
-// Used by engine.ts, for what runs, for what is tried and before a configuration is taken. Pure.
+// Compiles a rule's expressions and templates, reporting each problem with its key. Used by engine.ts to run, test and
+// validate rules. Pure.
 
 import { parseTemplate, type Template, wildcardCount } from '../mqtt/template.ts';
 import { isShared, isTopicFilter, isTopicName, matches } from '../mqtt/topic.ts';
@@ -13,7 +13,7 @@ export interface RuleSource {
   readonly bridge: string | null;
   readonly captures: number;
   readonly to: Template;
-  /** Whether a message of the broker on this topic comes in here. */
+  /** Whether this source matches a broker message on this topic. */
   takes(topic: string): boolean;
 }
 
@@ -23,15 +23,15 @@ export interface CompiledRule {
   readonly where: Expression | null;
   readonly set: readonly (readonly [string, Expression])[];
   readonly changed: Expression | null;
-  /** What the expressions and templates read of a message. */
+  /** Message variables that the expressions and templates read. */
   readonly names: ReadonlySet<string>;
-  /** Fields of the payload that they read; null: the payload as a whole. */
+  /** Payload fields that they read; null = the whole payload. */
   readonly fields: ReadonlySet<string> | null;
   readonly decoder: PayloadDecoder | null;
 }
 
 export interface RuleProblem {
-  /** The key below the rule: "where", "set.temp", "from" ... */
+  /** The key within the rule: "where", "set.temp", "from" ... */
   readonly key: string;
   readonly text: string;
 }
@@ -46,7 +46,7 @@ export class Compiler {
     this.decoder = decoder;
   }
 
-  /** The rule, or everything that is wrong with it. */
+  /** Returns the compiled rule, or all its problems. */
   compile(options: RuleOptions): CompiledRule | readonly RuleProblem[] {
     const problems: RuleProblem[] = [];
     const expression = (key: string, source: string): Expression | null => {

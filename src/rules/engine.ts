@@ -1,6 +1,6 @@
-// Rules on the broker: each one subscribes to its filters, so topics without rules never meet it; what comes out goes
-// to its target. Loaded and made by gateway/ when the first rule is configured. One message through one rule is
-// transform.ts; loops are ended by chain.ts.
+// The rule engine: each rule subscribes to its filters and sends its output to its target. Topics without rules never
+// reach it. Loaded and made by gateway/ when the first rule is configured. transform.ts processes each message;
+// chain.ts stops loops.
 
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
@@ -27,12 +27,12 @@ export interface RulesParts {
   readonly decoder?: PayloadDecoder | null;
 }
 
-/** What is wrong with a rule. */
+/** A problem with the name of its rule. */
 export interface NamedProblem extends RuleProblem {
   readonly rule: string;
 }
 
-/** Reads rules without running any: for a configuration that is checked only. */
+/** Validates rules without running them. */
 export class RuleChecker {
   private readonly compiler = new Compiler();
 
@@ -63,15 +63,12 @@ export class Rules {
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
   }
 
-  /** Everything that is wrong with these rules; they need not be in force. */
+  /** Returns all problems of these rules, which need not be running. */
   check(rules: readonly RuleOptions[]): NamedProblem[] {
     return problemsIn(this.compiler, rules);
   }
 
-  /**
-   * Brings these rules into force: those that are the same go on with what they remember. Wrong ones are left out; see
-   * check().
-   */
+  /** Replaces the rule set. Unchanged rules keep their state; invalid ones are skipped (see check()). */
   apply(rules: readonly RuleOptions[]): void {
     const wanted = new Map(rules.map((options) => [options.name, options]));
     for (const [name, rule] of [...this.running]) {
@@ -80,7 +77,7 @@ export class Rules {
     for (const options of rules) if (!this.running.has(options.name)) this.put(options);
   }
 
-  /** Adds a rule or takes another one's place. Gives what is wrong with it; then nothing has changed. */
+  /** Adds or replaces a rule. If it is invalid, returns its problems and changes nothing. */
   put(options: RuleOptions): readonly RuleProblem[] {
     const compiled = this.compiler.compile(options);
     if (!('sources' in compiled)) return compiled;
@@ -105,18 +102,18 @@ export class Rules {
     return [...this.running.values()].map((rule) => rule.status());
   }
 
-  /** What the rule would make of a sample, by the code that runs; nothing is published. */
+  /** Dry-runs a rule on a sample with the real code; nothing is published. */
   test(options: RuleOptions, sample: RuleSample): RuleTrial | readonly RuleProblem[] {
     const compiled = this.compiler.compile(options);
     return 'sources' in compiled ? tryRule(compiled, sample, () => this.parts.clock.now()) : compiled;
   }
 
-  /** The options of a rule that is known. */
+  /** The options of an existing rule. */
   options(name: string): RuleOptions | undefined {
     return this.running.get(name)?.options;
   }
 
-  /** What the rule makes of the messages that come within `ms`, of `most` of them; nothing is published. */
+  /** Dry-runs a rule on up to `most` live messages within `ms`; nothing is published. */
   watch(options: RuleOptions, ms: number, most: number): Promise<{ sample: RuleSample; result: RuleTrial }[]> {
     const compiled = this.compiler.compile(options);
     if (!('sources' in compiled)) return Promise.resolve([]);

@@ -1,8 +1,8 @@
-// Expressions of rules in CEL (Common Expression Language): compiled once, evaluated for each message, bounded in time.
-// Made by compiler.ts. Nothing here runs code that a message or an expression brings: the library interprets a checked
-// syntax tree. On top of CEL: numbers of different kinds may be mixed (JSON knows only one), `now` has a text form, and
-// round(), millis() and json() are there. Bounds: length and size of an expression; comprehensions by the largest list
-// of the message; regular expressions run in linear time. Source: the language definition of cel-spec; docs/rules.md.
+// Rule expressions in CEL (Common Expression Language): compiled once, run per message. Made by compiler.ts. Neither
+// messages nor expressions can run code: the library interprets a checked syntax tree. Extensions to CEL: mixed numeric
+// types (JSON has only one), a string form of `now`, and round(), millis() and json(). Limits: expression length and
+// size; nested comprehensions by the message's largest list; regular expressions run in linear time. Source: the
+// cel-spec language definition; docs/rules.md.
 import { Environment, type ParseResult } from '@marcbachmann/cel-js';
 import { MOST_VALUES, writeJson } from '../base/json.ts';
 import { StepBudget } from '../base/linearpattern.ts';
@@ -12,10 +12,10 @@ import { LoopErrors } from './looperrors.ts';
 
 const LONGEST_SOURCE = 4096;
 const LIMITS = { maxAstNodes: 1000, maxDepth: 48, maxListElements: 200, maxMapEntries: 200, maxCallArguments: 16 };
-/** Steps of nested comprehensions over one message: some tens of milliseconds. */
+/** Step limit for nested comprehensions per message: a few tens of milliseconds. */
 const MOST_STEPS = 200_000;
 
-/** What an expression sees of a message. */
+/** The variables available to an expression. */
 export interface Scope {
   topic: string;
   payload: unknown;
@@ -29,17 +29,17 @@ export interface Scope {
 
 export interface Expression {
   readonly source: string;
-  /** Names of the scope that it reads: what it does not read need not be made. */
+  /** Scope variables that it reads; the others need not be computed. */
   readonly names: ReadonlySet<string>;
-  /** Fields of the payload that it reads; null: the payload as a whole. */
+  /** Payload fields that it reads; null = the whole payload. */
   readonly fields: ReadonlySet<string> | null;
-  /** How deep comprehensions stand in each other; 0 = none. */
+  /** Nesting depth of comprehensions; 0 = none. */
   readonly loops: number;
-  /** The value; throws Error with one line that says what is wrong with this message. */
+  /** Returns the value; throws a one-line Error if evaluation fails for this message. */
   evaluate(scope: Scope, maxValues?: number): unknown;
 }
 
-/** What is known of a tree once it has been looked through. */
+/** The result of inspecting a syntax tree. */
 interface Found {
   readonly names: ReadonlySet<string>;
   readonly fields: ReadonlySet<string> | null;
@@ -49,7 +49,7 @@ interface Found {
 
 const PAYLOAD = 'payload';
 
-/** What calls of matches() become: CEL's own runs on a backtracking engine. */
+/** Replaces matches(), which in the library uses a backtracking engine. */
 const LINEAR = 'matchesInLinearTime';
 
 export class Expressions {
@@ -83,7 +83,7 @@ export class Expressions {
     );
   }
 
-  /** The compiled expression, or what is wrong with it in one line. */
+  /** Returns the compiled expression, or a one-line error. */
   compile(source: string): Expression | string {
     if (source.length > LONGEST_SOURCE) return `longer than ${LONGEST_SOURCE} characters`;
     try {
@@ -98,7 +98,7 @@ export class Expressions {
     }
   }
 
-  /** Names and loops of a tree; a text where it holds what is not allowed. */
+  /** Collects a tree's names and loop depth; returns an error string for forbidden constructs. */
   private inspect(root: SyntaxNode): Found | string {
     const names = new Set<string>();
     const fields = new Set<string>();
@@ -135,11 +135,11 @@ export class Expressions {
       visit(given, inner);
     };
     visit(root, 0);
-    // What bounds loops is the size of the whole message.
+    // The loop bound is computed from the whole message.
     return problem === '' ? { names, fields: whole || loops > 1 || splits ? null : fields, loops, splits } : problem;
   }
 
-  /** Makes a call of matches() one of the linear engine; what is wrong with its pattern, or null. */
+  /** Rewrites a matches() call to use the linear engine. Returns an error for a bad pattern, or null. */
   private linear(node: SyntaxNode, given: readonly unknown[]): string | null {
     const [pattern] = given;
     if (given.length !== 1 || !isNode(pattern) || pattern.op !== 'value' || typeof pattern.args !== 'string')
@@ -152,7 +152,7 @@ export class Expressions {
   }
 }
 
-/** Whether an object that is written out has the one key that the library's objects cannot have. */
+/** Whether an object literal has the key __proto__, which the library's objects cannot hold. */
 function hasPrototypeKey(entries: unknown): boolean {
   if (!Array.isArray(entries)) return false;
   return entries.some((entry) => Array.isArray(entry) && isNode(entry[0]) && entry[0].args === '__proto__');
@@ -190,7 +190,7 @@ function expressionOf(
   return { source, names, fields, loops, evaluate };
 }
 
-/** Throws when loops in loops could take too many steps for this message. */
+/** Throws if nested loops could take too many steps for this message. */
 function bound(scope: Scope, loops: number, splits: boolean): void {
   const largest = Math.max(largestIn(scope.payload, splits), largestIn(scope.properties, splits), 1);
   if (largest ** Math.max(loops, 1) > MOST_STEPS) throw new Error('the message is too large for nested loops');
@@ -221,7 +221,7 @@ function registerNumbers(environment: Environment): void {
   environment.registerFunction('round(int): int', (value: bigint) => value);
 }
 
-/** The library's errors show the source below their first line. */
+/** The library's errors quote the source after their first line. */
 function firstLine(error: unknown): string {
   const text = error instanceof Error ? error.message : String(error);
   return text.split('\n', 1)[0] ?? '';

@@ -1,19 +1,18 @@
-// Reads the fields of a JSON object that a rule asks for, and checks the rest, without making a value of it. Used by
-// transform.ts where expressions read the payload by the names of its fields alone. Gives exactly what JSON.parse gives
-// for these fields, or null: then the caller reads the whole payload. Null is the answer to everything unusual: other
-// JSON values, escapes, characters beyond ASCII, long numbers, exponents, deep nesting, what is no JSON. Source: RFC
-// 8259.
+// Fast path for JSON objects: parses only the fields a rule needs and validates the rest. Used by transform.ts when
+// expressions access the payload only by field name. Returns exactly what JSON.parse would for these fields, or null,
+// in which case the caller parses the whole payload. Anything unusual yields null: non-objects, escapes, non-ASCII
+// characters, long numbers, exponents, deep nesting, invalid JSON. Source: RFC 8259.
 
-/** Longer payloads are read by JSON.parse, whose start costs little against them. */
+/** Longer payloads go to JSON.parse, whose fixed overhead is then negligible. */
 const MOST_BYTES = 4096;
-/** Objects and lists in each other. */
+/** Nesting limit for objects and lists. */
 const MOST_DEPTH = 16;
-/** Digits of a number: its digits fit a double exactly, and so do powers of ten up to 10^22. */
+/** Up to this many digits fit a double exactly, as do powers of ten up to 10^22. */
 const MOST_DIGITS = 15;
 const POWERS = Array.from({ length: MOST_DIGITS + 1 }, (_, i) => Number(`1e${i}`));
-/** More fields than this are read as a whole. */
+/** With more fields than this, the whole payload is parsed. */
 const MOST_FIELDS = 16;
-/** Texts up to this length are remembered by field: device names come again and again. */
+/** Strings up to this length are cached per field: device names repeat. */
 const REMEMBERED_BYTES = 32;
 
 const QUOTE = 0x22;
@@ -37,7 +36,7 @@ const WORDS = [
 interface Field {
   readonly name: string;
   readonly bytes: Uint8Array;
-  /** The last text of this field. */
+  /** This field's last string value. */
   text: string;
   textBytes: Uint8Array;
 }
@@ -47,7 +46,7 @@ export class PayloadFieldReader {
   private bytes: Uint8Array = new Uint8Array(0);
   private at = 0;
   private end = 0;
-  /** The value that value() has read. */
+  /** The value last read. */
   private value: unknown = null;
 
   private constructor(names: readonly string[]) {
@@ -55,13 +54,13 @@ export class PayloadFieldReader {
     this.fields = names.map((name) => ({ name, bytes: Buffer.from(name), text: '', textBytes: none }));
   }
 
-  /** Null where these fields cannot be read on their own. */
+  /** Returns null if the fast path cannot handle these fields. */
   static of(names: ReadonlySet<string>): PayloadFieldReader | null {
     const usual = [...names].every((name) => /^[ !#-[\]-~]+$/.test(name) && name !== '__proto__');
     return usual && names.size > 0 && names.size <= MOST_FIELDS ? new PayloadFieldReader([...names]) : null;
   }
 
-  /** The object in bytes[start, end) with these fields alone; null: read the whole. O(bytes). */
+  /** Parses the selected fields of the object in bytes[start, end); null = fall back to a full parse. O(bytes). */
   read(bytes: Uint8Array, start: number, end: number): Record<string, unknown> | null {
     if (end - start > MOST_BYTES) return null;
     this.bytes = bytes;
@@ -75,7 +74,7 @@ export class PayloadFieldReader {
     return this.at === end ? found : null;
   }
 
-  // Each of the functions below returns false, or null, at anything unusual.
+  // The methods below return false or null on anything unusual.
 
   private object(): Record<string, unknown> | null {
     const found: Record<string, unknown> = {};
@@ -118,7 +117,7 @@ export class PayloadFieldReader {
     return null;
   }
 
-  /** Reads a value that is asked for. */
+  /** Parses the value of a selected field. */
   private take(field: Field): boolean {
     const from = this.at;
     const first = this.peek();
@@ -146,7 +145,7 @@ export class PayloadFieldReader {
     return text;
   }
 
-  /** Passes a value that is not asked for. */
+  /** Validates and skips a value. */
   private skip(depth: number): boolean {
     const first = this.peek();
     if (first === QUOTE) return this.string();
@@ -180,7 +179,7 @@ export class PayloadFieldReader {
     }
   }
 
-  /** A text of plain ASCII, without escapes. */
+  /** Scans a plain ASCII string without escapes. */
   private string(): boolean {
     const { bytes, end } = this;
     for (let at = this.at + 1; at < end; at++) {
@@ -216,7 +215,7 @@ export class PayloadFieldReader {
     return true;
   }
 
-  /** Goes on with the digits that stand here. */
+  /** Accumulates the following digits onto `before`. */
   private digits(before: number): number {
     const { bytes, end } = this;
     let value = before;
@@ -240,7 +239,7 @@ export class PayloadFieldReader {
     return false;
   }
 
-  /** The byte here, 0 at the end. */
+  /** The current byte; 0 at the end. */
   private peek(): number {
     return this.at < this.end ? this.bytes[this.at] : 0;
   }

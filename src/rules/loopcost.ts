@@ -10,7 +10,7 @@ const MOST_ENTRIES = 1_000_000;
 /** This many characters or bytes count as one entry. */
 const ENTRY_CHARACTERS = 16;
 
-/** One node of the library's syntax tree, as far as it is looked at. */
+/** The parts of the library's syntax tree nodes that we use. */
 export interface SyntaxNode {
   readonly op: string;
   readonly args: unknown;
@@ -113,10 +113,7 @@ function itemsOf(value: unknown): readonly unknown[] {
   return value instanceof Map ? [...value.values()] : Object.values(value);
 }
 
-/**
- * Entries of the largest list or object below `value`; where texts may be split, characters of the longest text.
- * O(value).
- */
+/** Size of the largest list or object in `value`; with `texts`, string lengths count too. O(value). */
 export function largestIn(value: unknown, texts: boolean): number {
   if (typeof value === 'string') return texts ? value.length : 0;
   const items = itemsOf(value);

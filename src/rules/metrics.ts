@@ -1,4 +1,4 @@
-// Metrics of rules: one table. Used by rule.ts.
+// Rule metric declarations. Used by rule.ts.
 import type { MetricSpec } from '../base/metrics.ts';
 
 export const RULE_METRICS = {

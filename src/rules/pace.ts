@@ -1,10 +1,9 @@
-// How often a rule may speak about a topic: only when a value has changed, at most once in a while with the last
-// message kept. Used by rule.ts, one of each for a rule that asks for it. Bounded in topics: the oldest one is
-// forgotten, what it kept is sent.
+// Limits a rule's output per topic: on change only, or throttled to the latest message. Used by rule.ts for rules that
+// enable them. The topic count is bounded: the oldest is evicted, and its pending message is sent.
 import { createHash } from 'node:crypto';
 import type { Clock, Timer } from '../base/clock.ts';
 
-/** Topics remembered by one rule. */
+/** Topics tracked per rule. */
 const MOST_TOPICS = 100_000;
 /** Bytes of the messages that one throttle holds; beyond that, the oldest are sent early. */
 const MOST_BYTES = 32 << 20;
@@ -20,7 +19,7 @@ function shortened(text: string): string {
 
 export interface ChangedValue {
   readonly text: string;
-  /** NaN where the value is no number. */
+  /** NaN if the value is not a number. */
   readonly number: number;
 }
 
@@ -37,7 +36,7 @@ export class Changes {
     return this.last.size * TOPIC_BYTES;
   }
 
-  /** Whether the value of a topic differs enough from the last one that did. */
+  /** Whether a topic's value differs enough from the last one that passed. */
   differs(topic: string, { text, number }: ChangedValue): boolean {
     const key = shortened(topic);
     const value = { text: shortened(text), number };
@@ -55,20 +54,17 @@ export class Changes {
 
   private far(before: ChangedValue, value: ChangedValue): boolean {
     if (Number.isNaN(before.number) || Number.isNaN(value.number) || this.by <= 0) return before.text !== value.text;
-    // 20.1 - 19.6 is a little less than 0.5 in doubles: a difference that is written as `by` counts.
+    // Allow for floating-point error, so that a decimal difference of exactly `by` counts.
     return Math.abs(value.number - before.number) >= this.by * (1 - 1e-9);
   }
 }
 
-/**
- * `throttle`: the first message of a topic goes at once, of those that follow within the time the last one when it is
- * over.
- */
+/** `throttle`: sends a topic's first message immediately, then the latest one at the end of each interval. */
 export class TopicThrottle<T extends { readonly bytes: number }> {
   private readonly ms: number;
   private readonly clock: Clock;
   private readonly send: (kept: T) => void;
-  /** By topic, the one that is due first in front: every wait is as long. */
+  /** By topic. All waits are equally long, so insertion order is due order. */
   private readonly waits = new Map<string, { dueMs: number; kept: T | null }>();
   private keptBytes = 0;
   private timer: Timer | null = null;
@@ -83,7 +79,7 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
     return this.waits.size * TOPIC_BYTES + this.keptBytes;
   }
 
-  /** Whether a message of the topic may go now; when not, keep() has it sent later. */
+  /** Whether a message on this topic may be sent now; if not, call keep() to send it later. */
   allows(topic: string): boolean {
     const key = shortened(topic);
     if (this.waits.has(key)) return false;
@@ -93,7 +89,7 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
     return true;
   }
 
-  /** Keeps the last message of a topic that may not go yet; true when it took the place of another one. */
+  /** Stores a throttled topic's latest message; returns true if it replaced another. */
   keep(topic: string, message: T): boolean {
     const wait = this.waits.get(shortened(topic));
     if (wait === undefined) return false;
@@ -104,7 +100,7 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
     return replaced;
   }
 
-  /** Sends what is kept and forgets everything. */
+  /** Sends all pending messages and clears the state. */
   stop(): void {
     this.timer?.cancel();
     this.timer = null;
@@ -144,7 +140,7 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
       const { kept } = wait;
       this.waits.delete(topic);
       if (kept === null) continue;
-      // What is sent now begins the next wait.
+      // This send starts the next interval.
       this.waits.set(topic, { dueMs: nowMs + this.ms, kept: null });
       this.sendKept(kept);
     }

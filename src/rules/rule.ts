@@ -1,6 +1,5 @@
-// One rule that runs: a receiver of the broker for each of its filters, its counters, what it remembers of topics, its
-// target. Made by engine.ts. A publisher of QoS 1 or 2 has its acknowledgement when what the rule made of its message
-// is accepted too.
+// A running rule: one broker receiver per filter, plus counters, topic state and target. Made by engine.ts. A QoS 1 or
+// 2 publisher is acknowledged only once the rule's output is accepted too.
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { Cell, Metrics } from '../base/metrics.ts';
@@ -17,21 +16,19 @@ import { Changes, TopicThrottle } from './pace.ts';
 import type { RuleOptions, RuleStatus } from './rules.ts';
 import { type RuleInput, Transform } from './transform.ts';
 
-/** What every rule may count; series are there from the start. */
+/** Drop reasons common to all rules; their series are created up front. */
 const DROP_REASONS = [
   ...['filtered', 'error', 'not-json', 'missing-field', 'invalid-topic', 'loop', 'unchanged', 'throttled'],
   'refused',
 ];
 
-/** Where messages come from and go to apart from the broker. */
+/** Sources and targets other than the broker. */
 export interface RuleTargets {
-  /**
-   * Sends through an NNG bridge; false when there is none of that name that sends. The bridge may hold the publication.
-   */
+  /** Sends through the named NNG bridge, which may hold the publication; false if no such sending bridge exists. */
   nng(name: string, output: Publication): boolean;
-  /** Gives to the webhook; false when there is none. */
+  /** Sends to the webhook; false if there is none. */
   webhook(output: Publication): boolean;
-  /** Has `taker` called for each message that comes in through an NNG bridge; gives the function that ends it. */
+  /** Calls `taker` for each message that an NNG bridge receives; returns a function that removes it. */
   tap(name: string, taker: Taker): () => void;
 }
 
@@ -45,7 +42,7 @@ export interface RuleParts {
   readonly warn: Log;
 }
 
-/** A kept message and the chain it goes out by. */
+/** A deferred message and the chain that publishes it. */
 interface Kept {
   /** Topic of the message it was made from. */
   readonly from: string;
@@ -56,7 +53,7 @@ interface Kept {
   readonly properties: Properties | null;
 }
 
-/** What is published at the end of the turn, and the publisher that waits for it. */
+/** Output to publish at the end of the turn, with the publisher's hold. */
 interface Pending extends Kept {
   readonly hold: Hold | null;
 }
@@ -85,9 +82,9 @@ export class RunningRule implements Flushable {
   private readonly taps: (() => void)[] = [];
   private lastError: RuleStatus['lastError'] = null;
   private lastChain: Chain | null = null;
-  /** What is published at the end of the turn: nobody sees a result before the message it was made of. */
+  /** Output is published at the end of the turn, so that it never overtakes its input message. */
   private pending: Pending[] = [];
-  /** What goes elsewhere than to the broker. */
+  /** Reused for output to a bridge or the webhook. */
   private readonly output: Publication;
 
   constructor(rule: CompiledRule, parts: RuleParts) {
@@ -110,7 +107,7 @@ export class RunningRule implements Flushable {
         : null;
   }
 
-  /** Subscribes. A message that several filters match comes in by the first of them alone. */
+  /** Subscribes. A message that matches several filters is handled only by the first. */
   start(): void {
     const { parts, rule, options } = this;
     const clientId = `rule-in:${options.name}`;
@@ -131,7 +128,7 @@ export class RunningRule implements Flushable {
     }
   }
 
-  /** What is kept is sent first. */
+  /** Sends pending messages first. */
   stop(): void {
     for (const subscription of this.subscriptions) this.client?.unsubscribe(subscription);
     for (const end of this.taps) end();
@@ -186,9 +183,7 @@ export class RunningRule implements Flushable {
     this.take(source, input, qos, NOBODY, chain, null);
   }
 
-  /**
-   * The chain that what comes out belongs to; null when this message has been through here, or through too many rules.
-   */
+  /** The chain for the output; null if the message has already passed this rule, or too many rules. */
   private chainOf(origin: Origin, topic: string): Chain | null {
     const { chains, warn } = this.parts;
     const before = chains.of(origin);
@@ -197,7 +192,7 @@ export class RunningRule implements Flushable {
       return this.lastChain;
     }
     const { name } = this.options;
-    // What a rule made does not enter it again: that is how it is meant, and no alarm.
+    // A rule ignores its own output; this is normal and not reported as a loop.
     if (before.names.at(-1) === name) return null;
     const chain = chains.extend(before, name);
     if (chain !== null) return chain;
@@ -304,7 +299,7 @@ export class RunningRule implements Flushable {
     }
     const hold = publication !== null && publication.qos > 0 ? publication.hold() : null;
     hold?.add();
-    // The message that came is gone by then, and so is what `set` has built.
+    // Copy: the input and the `set` buffer are reused before the turn ends.
     const payload = Uint8Array.from(bytes.subarray(start, end));
     this.pending.push({ from, chain, topic, payload, qos, properties, hold });
     this.parts.turn.touch(this);
@@ -322,7 +317,7 @@ export class RunningRule implements Flushable {
     const outcome = client.publish(topic, payload, 0, payload.length, qos, this.options.retain, properties);
     if (outcome !== 'accepted' && outcome !== 'no-subscribers') {
       this.lose(from, outcome);
-      // Who can send again is told: what the rule made of the message is not kept anywhere.
+      // Report a refusal so that the publisher can retry: the output is not stored anywhere.
       hold?.done(outcome === 'refused' ? QUOTA_EXCEEDED : 0);
       return;
     }
@@ -334,7 +329,7 @@ export class RunningRule implements Flushable {
     else waits.whenDone((reasonCode) => hold.done(reasonCode));
   }
 
-  /** Gives `output` to the bridge and the webhook; false when the bridge is not there. */
+  /** Sends `output` to the bridge and the webhook; false if the bridge is missing. */
   private sendElsewhere(from: string, publication: Publication | null): boolean {
     const { toNng, toWebhook } = this.options;
     const { output } = this;
@@ -345,8 +340,7 @@ export class RunningRule implements Flushable {
       this.lose(from, 'no-bridge');
       return false;
     }
-    // A spool that is written to disk, or a queue that is full: the publisher waits for it as for the bridge's own
-    // rules.
+    // The publisher waits for a spool commit or a full queue, as with the bridge's own rules.
     if (publication !== null && output.stored) publication.stored = true;
     this.forgetIfRefused(from, output.held);
     this.waitFor(output.held, publication);
@@ -361,7 +355,7 @@ export class RunningRule implements Flushable {
     hold.whenDone((reasonCode) => waiting.done(reasonCode));
   }
 
-  /** Properties of the message, those that speak of its payload only where it stays. */
+  /** The input's properties; if `set` replaces the payload, they describe it as JSON. */
   private propertiesOf(input: RuleInput): Properties | null {
     const { properties } = input;
     if (properties === null || this.rule.set.length === 0) return properties;

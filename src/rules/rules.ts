@@ -7,26 +7,26 @@
 //   metrics.ts     what is counted
 //
 // Map (made by `make docs`):
-//   chain.ts       Which rules a message has been through
-//   compiler.ts    Rule options into what runs: expressions compiled
-//   engine.ts      Rules on the broker: each one subscribes to its filters, so topics without rules never meet it
-//   expression.ts  Expressions of rules in CEL (Common Expression Language): compiled once, evaluated for each message
-//   fields.ts      Reads the fields of a JSON object that a rule asks for, and checks the rest
+//   chain.ts       Tracks the rules a message has passed, to prevent feedback and endless chains
+//   compiler.ts    Compiles a rule's expressions and templates, reporting each problem with its key
+//   engine.ts      The rule engine: each rule subscribes to its filters and sends its output to its target
+//   expression.ts  Rule expressions in CEL (Common Expression Language): compiled once, run per message
+//   fields.ts      Fast path for JSON objects: parses only the fields a rule needs and validates the rest
 //   loopcost.ts    What the loops of an expression cost for one message, estimated before they run
 //   looperrors.ts  A bound on the errors within the loops of one expression
-//   metrics.ts     Metrics of rules: one table
-//   pace.ts        How often a rule may speak about a topic: only when a value has changed
-//   rule.ts        One rule that runs: a receiver of the broker for each of its filters, its counters
-//   transform.ts   One message through one rule: payload read, `where` asked, the new object built, the topic filled
-//   trial.ts       What a rule would do: with one sample, or with the messages that come for a while
+//   metrics.ts     Rule metric declarations
+//   pace.ts        Limits a rule's output per topic: on change only, or throttled to the latest message
+//   rule.ts        A running rule: one broker receiver per filter, plus counters, topic state and target
+//   transform.ts   Applies one rule to one message: parse, evaluate `where`, build the object, fill the topic
+//   trial.ts       Dry-runs a rule on one sample, or on live messages for a while
 
 import type { RuleConfig } from '../config/config.ts';
 import type { Qos } from '../mqtt/packet.ts';
 
-/** One rule; the configuration's RuleConfig fits. */
+/** One rule; the configuration's RuleConfig is compatible. */
 export type RuleOptions = Omit<RuleConfig, 'places' | 'source'>;
 
-/** What a rule has done since it was made. */
+/** A rule's statistics since its creation. */
 export interface RuleStatus {
   readonly name: string;
   readonly enabled: boolean;
@@ -38,7 +38,7 @@ export interface RuleStatus {
   readonly lastError: { readonly atMs: number; readonly topic: string; readonly text: string } | null;
 }
 
-/** A message to try a rule on. */
+/** A sample message for testing a rule. */
 export interface RuleSample {
   readonly topic: string;
   readonly payload: Uint8Array;
@@ -48,7 +48,7 @@ export interface RuleSample {
   readonly username: string | null;
 }
 
-/** What a rule makes of a sample, or why nothing. */
+/** A rule's output for a sample, or the reason there is none. */
 export type RuleTrial =
   | {
       readonly outcome: 'passed';
@@ -59,8 +59,8 @@ export type RuleTrial =
     }
   | { readonly outcome: 'filtered' | 'error'; readonly reason: string };
 
-/** Reads the payloads of topics that have a format of their own (Sparkplug B), for rules with `payload = auto`. */
+/** Decodes topic-specific payload formats (Sparkplug B), for rules with `payload = auto`. */
 export interface PayloadDecoder {
-  /** undefined: not such a topic. Throws with the reason when the payload cannot be read. */
+  /** Returns undefined for other topics. Throws if the payload cannot be decoded. */
   values(topic: string, payload: Uint8Array): object | undefined;
 }

@@ -1,6 +1,6 @@
-// One message through one rule: payload read, `where` asked, the new object built, the topic filled. Pure but for the
-// clock it is given. Called by rule.ts for each message and by trial.ts for samples. What a message lacks is an outcome
-// with its reason, never an exception.
+// Applies one rule to one message: parse, evaluate `where`, build the object, fill the topic. Pure except for the
+// injected clock. Called by rule.ts for each message and by trial.ts for samples. A bad message yields an outcome with
+// a reason, never an exception.
 import { isUtf8 } from 'node:buffer';
 import { hasMoreValues, mayHoldLongInteger, parseJson, writeJson } from '../base/json.ts';
 import type { Qos } from '../mqtt/packet.ts';
@@ -11,7 +11,7 @@ import type { CompiledRule, RuleSource } from './compiler.ts';
 import type { Expression, Scope } from './expression.ts';
 import { PayloadFieldReader } from './fields.ts';
 
-/** A message as a rule looks at it. */
+/** A rule's view of a message. */
 export interface RuleInput {
   readonly topic: string;
   /** buffer[payloadStart, payloadEnd). */
@@ -22,21 +22,21 @@ export interface RuleInput {
   readonly properties: Properties | null;
 }
 
-/** Why nothing came out. `filtered`: by `where`; `error`: see `error`. */
+/** Result of run(). `filtered`: by `where`; `error`: see the `error` field. */
 export type TransformOutcome = 'passed' | 'filtered' | 'not-json' | 'invalid-topic' | 'missing-field' | 'error';
 
 const EPOCH = new Date(0);
 const NOTHING = new Uint8Array(0);
 const QOS = [0n, 1n, 2n] as const;
-/** Topics remembered with their results for each source; past it the memory starts again. */
+/** Output topics cached per source; the cache is cleared when full. */
 const REMEMBERED = 4096;
-/** Longer topics are not remembered: thousands of 64 KB each would fill memory. */
+/** Longer topics are not cached: thousands of 64 KB each would fill memory. */
 const LONG_CHARACTERS = 256;
-/** Results up to this size are written into one buffer that is used again. */
+/** Results up to this size are written to a reused buffer. */
 const SCRATCH_BYTES = 16_384;
-/** UTF-8 takes at most so many bytes for one UTF-16 unit. */
+/** Maximum UTF-8 bytes per UTF-16 code unit. */
 const MOST_BYTES_A_UNIT = 3;
-/** Payloads up to this size are looked at byte by byte. */
+/** Payloads up to this size are scanned byte by byte. */
 const SHORT_BYTES = 1024;
 
 export class Transform {
@@ -45,7 +45,7 @@ export class Transform {
   bytes: Uint8Array = NOTHING;
   start = 0;
   end = 0;
-  /** What is wrong, of the last run() that gave `error`. */
+  /** The message of the last run() that returned `error`. */
   error = '';
   private readonly rule: CompiledRule;
   private readonly now: () => number;
@@ -63,13 +63,13 @@ export class Transform {
   /** Whether `set` has "*". Keys can then repeat, and the last value wins. */
   private readonly spreads: boolean;
   private readonly needs: { readonly payload: boolean; readonly properties: boolean; readonly now: boolean };
-  /** Where fields of the payload are all that is read of it. */
+  /** Set if the rule reads only individual payload fields. */
   private readonly fields: PayloadFieldReader | null;
-  /** Whether results may be used after the next run(): a bridge sends from their own bytes. */
+  /** Whether results must outlive the next run(): a bridge sends directly from their bytes. */
   private readonly keeps: boolean;
-  /** Made when the first object is built. */
+  /** Allocated on first use. */
   private scratch: Buffer | null = null;
-  /** What topics became, for sources whose target needs no payload. */
+  /** Cached output topics, for sources whose target does not depend on the payload. */
   private readonly filled = new Map<RuleSource, Map<string, string>>();
 
   /** @param now wall-clock milliseconds */
@@ -109,7 +109,7 @@ export class Transform {
     return built === 'passed' ? this.fillTopic(source, input.topic) : built;
   }
 
-  /** undefined where the topic has no format of its own; null: see `error`. */
+  /** Returns undefined if the topic has no special format; null: see `error`. */
   private decode({ topic, buffer, payloadStart, payloadEnd }: RuleInput): object | null | undefined {
     try {
       return this.rule.decoder?.values(topic, buffer.subarray(payloadStart, payloadEnd));
@@ -128,15 +128,12 @@ export class Transform {
     return true;
   }
 
-  /** Null where the payload is read as a whole. */
+  /** Returns null if the whole payload must be parsed. */
   private readFields({ buffer, payloadStart, payloadEnd }: RuleInput): unknown {
     return this.fields === null ? null : this.fields.read(buffer, payloadStart, payloadEnd);
   }
 
-  /**
-   * The value of `changed` for the message of the last run(), as text and, where it is one, as a number; null: see
-   * `error`.
-   */
+  /** Evaluates `changed` for the last run(), as text and, if numeric, as a number; null: see `error`. */
   changedValue(): { readonly text: string; readonly number: number } | null {
     const { changed } = this.rule;
     if (changed === null) return null;
@@ -236,14 +233,14 @@ function captured(source: RuleSource, topic: string): readonly string[] {
   return source.captures > 0 ? capturesOf(source.filter, topic) : [];
 }
 
-/** undefined where it had to be JSON and is none. */
+/** Returns undefined if JSON is required and the payload is not JSON. */
 function readPayload(form: 'auto' | 'json' | 'text' | 'bytes', input: RuleInput): unknown {
   const { buffer, payloadStart: start, payloadEnd: end } = input;
   if (form === 'bytes') return Uint8Array.from(buffer.subarray(start, end));
   const bytes = Buffer.from(buffer.buffer, buffer.byteOffset + start, end - start);
   const short = end - start <= SHORT_BYTES;
   const ascii = short && isAscii(bytes);
-  // A JSON text is UTF-8; checking costs less than reading a text with replacement characters as JSON.
+  // JSON must be UTF-8; checking first is cheaper than parsing text with replacement characters.
   if (!ascii && !isUtf8(bytes))
     return form === 'json' ? undefined : form === 'text' ? bytes.toString() : Uint8Array.from(bytes);
   const text = ascii ? bytes.toString('latin1') : bytes.toString();
@@ -262,12 +259,12 @@ function propertiesOf(properties: Properties | null): unknown {
   if (properties === null) return {};
   const { userProperties, ...rest } = properties;
   const all: Record<string, unknown> = { ...rest };
-  // Of properties with one name the last one counts.
+  // For duplicate names, the last value wins.
   if (userProperties !== undefined) all.userProperties = new Map(userProperties.map(([key, value]) => [key, value]));
   return all;
 }
 
-/** The fields of an object as JSON texts, after those that are there already. */
+/** Adds an object's fields, serialized as JSON, to `before`. */
 function spreadInto(fields: Map<string, string>, value: unknown): void {
   if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Uint8Array)
     throw new Error(`the value must be an object, not ${kindOf(value)}`);

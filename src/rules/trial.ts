@@ -1,5 +1,5 @@
-// What a rule would do: with one sample, or with the messages that come for a while. By the code that runs; nothing is
-// published. Called by engine.ts.
+// Dry-runs a rule on one sample, or on live messages for a while. Uses the real code; nothing is published. Called by
+// engine.ts.
 import type { Clock } from '../base/clock.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { CompiledRule } from './compiler.ts';
@@ -7,7 +7,7 @@ import type { RuleTargets } from './rule.ts';
 import type { RuleSample, RuleTrial } from './rules.ts';
 import { Transform } from './transform.ts';
 
-/** Payload bytes that a watch keeps in all. */
+/** Total payload bytes that a watch collects. */
 const MOST_BYTES = 1 << 20;
 
 export interface WatchParts {
@@ -16,7 +16,7 @@ export interface WatchParts {
   readonly targets: Pick<RuleTargets, 'tap'>;
 }
 
-/** What comes within `ms`, at most `most` messages, and what the rule makes of each. */
+/** Collects up to `most` messages within `ms`, with the rule's result for each. */
 export function watchRule(
   rule: CompiledRule,
   { broker, clock, targets }: WatchParts,
@@ -39,7 +39,7 @@ export function watchRule(
       if (found.length >= most || bytes > MOST_BYTES) return;
       bytes += sample.payload.length;
       found.push({ sample, result: tryRule(rule, sample, () => clock.now()) });
-      // Not from within the publish: this client's subscriptions are being walked.
+      // Deferred: the publish is still iterating over this client's subscriptions.
       if (found.length >= most || bytes > MOST_BYTES) setImmediate(end);
     };
     for (const { filter, bridge } of rule.sources) {

@@ -1,6 +1,6 @@
-// What a client is answered to its QoS 1 and 2 publishes: in the order they came [MQTT-4.6.0-2] [MQTT-4.6.0-3], and
-// only after the message was accepted: routed, and durable or in a peer's queue where that is asked for. Used by
-// publish.ts and served.ts.
+// Acknowledges a client's QoS 1 and 2 publishes. Acknowledgements are sent in arrival order [MQTT-4.6.0-2]
+// [MQTT-4.6.0-3], and only after the message is accepted: routed and, where required, durable or queued for a peer.
+// Used by publish.ts and served.ts.
 import { InOrder, type Settled } from '../base/inorder.ts';
 import type { Writer } from '../base/writer.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../codec/ack.ts';
@@ -14,19 +14,19 @@ interface Waiting extends Settled {
   readonly packetId: number;
   readonly bytes: number;
   reasonCode: number;
-  /** The failure is a refusal: the message was not taken. */
+  /** The failure is a refusal: the message was not accepted. */
   refused: boolean;
 }
 
-/** Whose acknowledgements they are. */
+/** Callbacks to the owner of the acknowledgements. */
 export interface AckUser {
-  /** The session goes on when the connection ends, and the client sends again what was not acknowledged. */
+  /** The session outlives the connection, and the client resends unacknowledged messages. */
   readonly resumable: boolean;
-  /** What the answer waits for has come, whether the connection is still there or not. */
+  /** Called when the hold is released, even if the connection has closed. */
   settled(type: AckPacket['type'], packetId: number, hold: Hold): void;
-  /** The answer is about to be written. */
+  /** Called just before the acknowledgement is written. */
   answered(type: AckPacket['type'], packetId: number, reasonCode: number): void;
-  /** A failure that cannot be told: the connection is closed instead. */
+  /** Closes the connection for a failure that no acknowledgement can report. */
   failed(packetId: number, reasonCode: number): void;
 }
 
@@ -50,26 +50,26 @@ export class Acks {
     this.reasonStrings = reasonStrings;
   }
 
-  /** Answers that wait for something. */
+  /** Number of pending acknowledgements. */
   get pending(): number {
     return this.waiting.length;
   }
 
-  /** QoS 1 publishes that have no answer yet. */
+  /** Number of unacknowledged QoS 1 publishes. */
   get unacknowledged(): number {
     return this.pubacks;
   }
 
   /**
-   * Whether so much waits that no more should be read: `most` answers, too many bytes, or anything while all clients
-   * hold too much.
+   * Whether reading should pause: `most` acknowledgements or too many bytes are pending, or any are while the global
+   * limit is exceeded.
    */
   crowded(most: number): boolean {
     const count = this.waiting.length;
     return count > 0 && (count >= most || this.bytes >= CLIENT_HELD_BYTES || this.held.exceeded);
   }
 
-  /** Resolves when half of what crowded() has found is answered. */
+  /** Resolves when the backlog is down to half the limits of crowded(). */
   calmed(most: number): Promise<void> {
     this.calmCount = most >> 1;
     return new Promise((resolve) => {
@@ -77,18 +77,18 @@ export class Acks {
     });
   }
 
-  /** Resolves when nothing waits any more, or at close(). */
+  /** Resolves when nothing is pending, or on close(). */
   emptied(): Promise<void> {
     return this.waiting.length === 0 ? Promise.resolve() : this.calmed(0);
   }
 
   /**
-   * Answers now, or when `hold` is done and all earlier ones are answered.
-   * @param bytes what the message weighs while it waits
+   * Acknowledges now, or once `hold` is done and all earlier acknowledgements are sent.
+   * @param bytes memory charged for the message while it is pending
    */
   answer(type: AckPacket['type'], packetId: number, reasonCode: number, hold: Hold | null, bytes = 0): void {
     if (this.waiting.length === 0 && (hold === null || !hold.open)) {
-      // A hold that is done already may have a bad end.
+      // A completed hold may have failed.
       const code = hold === null ? reasonCode : Math.max(reasonCode, hold.outcome);
       this.write(type, packetId, code, hold === null || hold.refused);
       return;
@@ -109,7 +109,7 @@ export class Acks {
     });
   }
 
-  /** The connection has gone: nothing is answered any more. */
+  /** Discards pending acknowledgements when the connection closes. */
   close(): void {
     this.waiting.clear();
     const { calm } = this;
@@ -133,8 +133,8 @@ export class Acks {
   }
 
   /**
-   * A PUBREC with a failure would end an exchange of which the message is on its way already, and the client would send
-   * it as another one: a client whose session goes on sends the same one again instead, and is answered when it is
+   * A failing PUBREC would end the exchange although the message is already being delivered, so the client's retry
+   * would be a duplicate. A resumable client is instead made to resend the same packet, which is acknowledged once
    * stored [MQTT-4.4.0-1].
    */
   private mustComeAgain(type: AckPacket['type'], reasonCode: number): boolean {
@@ -167,15 +167,13 @@ export class Acks {
   }
 }
 
-/**
- * Whether a failure cannot be told: not at all before 5.0, and PUBCOMP knows none but an identifier that is not known.
- */
+/** Whether a failure cannot be reported: none can before 5.0, and PUBCOMP only has "identifier not found". */
 function fatal(type: AckPacket['type'], reasonCode: number, version: Version): boolean {
   if (reasonCode < 0x80 || (type === PUBCOMP && reasonCode === PACKET_IDENTIFIER_NOT_FOUND)) return false;
   return type === PUBCOMP || version < 5;
 }
 
-/** Whether this answer ends a publish's part in the Receive Maximum (MQTT 5.0 section 4.9). */
+/** Whether this acknowledgement frees a Receive Maximum slot (MQTT 5.0 section 4.9). */
 export function frees(type: AckPacket['type'], reasonCode: number): boolean {
   return type !== PUBREC || reasonCode >= 0x80;
 }

@@ -1,6 +1,6 @@
-// A client on its way in: runs the steps of connect.ts, waits where one has to, and answers a refusal. Made by
-// client.ts when a CONNECT has come, dropped when the client is in. While it waits only AUTH and DISCONNECT may come.
-// Sources: MQTT 5.0 sections 3.1.4 and 4.12, 3.1.1 section 3.1.4.
+// Admits a connecting client: runs the steps of connect.ts and sends any refusal. Made by client.ts on CONNECT and
+// discarded once the client is admitted. Until then only AUTH and DISCONNECT are allowed. Sources: MQTT 5.0 sections
+// 3.1.4 and 4.12, 3.1.1 section 3.1.4.
 import type { Credentials, Identity } from '../auth/auth.ts';
 import { ProtocolError } from '../base/errors.ts';
 import type { ListenerContext } from '../broker/broker.ts';
@@ -24,11 +24,11 @@ export class Admission {
   readonly client: Arriving;
   readonly listener: ListenerContext;
   readonly packet: ConnectPacket;
-  /** Bytes that a packet to this client may have [MQTT-3.1.2-24]. */
+  /** The client's Maximum Packet Size in bytes [MQTT-3.1.2-24]. */
   readonly maximumPacketSize: number;
-  /** The client id that a client without one has been given. */
+  /** The id assigned to a client that sent none. */
   assignedClientId: string | null = null;
-  /** Set where the client authenticates with AUTH packets. */
+  /** Set if the client authenticates with AUTH packets. */
   enhanced: EnhancedAuthentication | null = null;
   /** For CONNACK. */
   authenticationData: Uint8Array | null = null;
@@ -37,7 +37,7 @@ export class Admission {
   isRevoked: (() => boolean) | null = null;
   private known: Identity | null = null;
   private opening: Opened | null = null;
-  /** The step that comes next. */
+  /** Index of the next step. */
   private next = 0;
 
   constructor(core: Core, registry: Registry, client: Arriving, packet: ConnectPacket) {
@@ -49,7 +49,7 @@ export class Admission {
     this.maximumPacketSize = packet.properties?.maximumPacketSize ?? Number.POSITIVE_INFINITY;
   }
 
-  /** Who the client is. Throws before it is authenticated. */
+  /** Throws if the client is not authenticated yet. */
   get identity(): Identity {
     if (this.known === null) throw new Error('the client is not authenticated');
     return this.known;
@@ -59,7 +59,7 @@ export class Admission {
     this.known = identity;
   }
 
-  /** The session it gets. Throws before there is one. */
+  /** Throws if the session is not open yet. */
   get opened(): Opened {
     if (this.opening === null) throw new Error('the session is not open');
     return this.opening;
@@ -69,12 +69,12 @@ export class Admission {
     this.opening = opened;
   }
 
-  /** The session it has already got, though its CONNACK has not left; null = none. */
+  /** The session, if already opened before CONNACK; otherwise null. */
   get session(): Session | null {
     return this.opening?.session ?? null;
   }
 
-  /** Takes the steps from the next one on, until one refuses or has to wait. */
+  /** Runs the remaining steps until one refuses or has to wait. */
   run(): void {
     while (this.next < CONNECT_STEPS.length) {
       const outcome = CONNECT_STEPS[this.next++](this);
@@ -86,7 +86,7 @@ export class Admission {
     this.client.opened(this.opened, this.connack);
   }
 
-  /** A packet has come before the CONNECT is answered. Throws ProtocolError. */
+  /** Handles a packet received before CONNACK. Throws ProtocolError. */
   early(buffer: Buffer, frame: Frame): void {
     const { version } = this.packet;
     if (frame.type === DISCONNECT) {
@@ -100,7 +100,7 @@ export class Admission {
     takeAuth(this.enhanced, version, buffer, frame, null);
   }
 
-  /** Begins the exchange of AUTH packets; the steps go on when it has let the client in. */
+  /** Starts the AUTH exchange; the steps continue once it succeeds. */
   exchangeAuth(method: string, credentials: Credentials): void {
     this.enhanced = new EnhancedAuthentication(method, this.client);
     this.enhanced.connect(credentials, this.packet.properties?.authenticationData ?? null, (result) => {
@@ -114,7 +114,7 @@ export class Admission {
     });
   }
 
-  /** A new session could not be stored: there is none, and its will counts for nothing. */
+  /** Reverts the admission if a new session could not be stored: drops the session, sends no will. */
   takeBack(): void {
     const { session } = this.opened;
     this.opening = null;

@@ -1,5 +1,5 @@
-// Subscriptions that a client gets by itself when it connects (topics.auto_subscribe). Called by served.ts behind the
-// CONNACK. They pass the same checks as those of a SUBSCRIBE; nobody is answered, so what is refused is logged.
+// Automatic subscriptions on connect (topics.auto_subscribe). Called by served.ts after CONNACK. They pass the same
+// checks as a SUBSCRIBE; there is no SUBACK, so refusals are logged.
 import { errorText, ProtocolError } from '../base/errors.ts';
 import type { ListenerContext } from '../broker/broker.ts';
 import { Hold } from '../mqtt/message.ts';
@@ -7,7 +7,7 @@ import type { Core } from './session.ts';
 import type { Session } from './state.ts';
 import { type Subscribed, subscribe } from './subscribe.ts';
 
-/** Subscribes; gives what to wait for where a source of rights answers later. */
+/** Subscribes; returns a promise if authorization is asynchronous. */
 export function autoSubscribe(
   core: Core,
   session: Session,
@@ -26,7 +26,7 @@ export function autoSubscribe(
     if (isOpen()) granted.afterAnswer();
   };
   const failed = (error: unknown): void => {
-    // A denial that would end the connection of a client that asks for it itself.
+    // A denial that would disconnect the client had it subscribed itself.
     if (!(error instanceof ProtocolError)) throw error;
     refused(subscriptions[0].topicFilter, errorText(error));
   };

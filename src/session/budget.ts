@@ -1,12 +1,11 @@
-// The memory that all clients together may hold in unsent output and queues. Above it the sources are slowed down, one
-// chunk each every few milliseconds: nobody is shut out for good, because those who are held may also be the ones whose
-// acknowledgements free the memory. Built by broker/, asked by reader.ts after each chunk and by clients inside the
-// process.
+// The memory budget for all clients' unsent output and queues. When it is exceeded, sources are throttled to one chunk
+// every few milliseconds. They are never stopped entirely, because their acknowledgements may be what frees the memory.
+// Built by broker/; local clients check it, as does reader.ts after each chunk.
 import type { Clock, Timer } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Source } from '../broker/broker.ts';
 
-/** While over the budget, each held source is read once in this time. */
+/** While over budget, each paused source is read once per interval. */
 const DRIP_MS = 20;
 
 export class Budget {
@@ -28,7 +27,7 @@ export class Budget {
     return this.limit > 0 && this.used() > this.limit;
   }
 
-  /** Stops reading from a source until memory is free, or for a moment. */
+  /** Pauses a source for up to DRIP_MS. */
   hold(source: Source): void {
     source.pause();
     this.held.add(source);
@@ -48,7 +47,7 @@ export class Budget {
       const held = [...this.held];
       this.held.clear();
       for (const source of held) source.resume();
-      // Those that go on being over the budget come back through hold() after their next chunk.
+      // If still over budget, a source calls hold() again after its next chunk.
       if (this.held.size > 0 && this.timer === null) this.arm();
     });
   }

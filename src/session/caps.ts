@@ -1,10 +1,10 @@
-// Bounds on what clients together may make a gateway keep: sessions, subscriptions, retained messages; and what the
-// store refuses. Whatever is refused is counted by its bound and told at most every ten seconds. Used by subscribe.ts;
-// asked at CONNECT and, for retained messages, by router/. Refuses nothing itself.
+// Counts and logs refusals caused by global limits. These cover sessions, subscriptions, retained messages and the
+// store; each is logged at most every ten seconds. Used by subscribe.ts; also serves CONNECT and, for retained
+// messages, router/. Enforces nothing itself.
 import { brief } from '../base/brief.ts';
 import { type Log, limitLog } from '../base/log.ts';
 
-/** What was refused for lack of room. */
+/** The limit that caused a refusal. */
 export type Cap =
   | 'sessions'
   | 'subscriptions'
@@ -17,11 +17,11 @@ export type Cap =
   | 'quota';
 
 const TELL_MS = 10_000;
-/** Characters of a name in the log. */
+/** Maximum length of a name in the log. */
 const SHOWN = 256;
 
 export class Caps {
-  /** Refusals so far, by what was full. */
+  /** Refusals so far, by limit. */
   readonly counts: Record<Cap, number> = {
     sessions: 0,
     subscriptions: 0,
@@ -51,7 +51,7 @@ export class Caps {
     };
   }
 
-  /** Something was refused. */
+  /** Records a refusal. */
   refused(cap: Cap, clientId: string, topic: string | null = null): void {
     this.counts[cap]++;
     const named = { clientId: brief(clientId, SHOWN) };

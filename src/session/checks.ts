@@ -1,6 +1,6 @@
-// What is checked at CONNECT before anything of an older connection is touched: each check gives a refusal, or null.
-// Called by the steps of connect.ts; broker/aedes/engine.ts and broker/aedes/sessions.ts ask some of them for clients
-// of aedes. Changes nothing. Sources: MQTT 5.0 section 3.1.4, 3.1.1 section 3.1.4.
+// CONNECT checks that run before any takeover; each returns a refusal or null. Called by the steps of connect.ts;
+// broker/aedes/engine.ts and broker/aedes/sessions.ts call some of them for aedes clients. Changes no session state.
+// Sources: MQTT 5.0 section 3.1.4, 3.1.1 section 3.1.4.
 import type { Identity } from '../auth/auth.ts';
 import type { ClientRules } from '../broker/broker.ts';
 import type { ConnectPacket, Qos } from '../mqtt/packet.ts';
@@ -20,7 +20,7 @@ import type { Registry } from './registry.ts';
 import type { Core, SessionLimits } from './session.ts';
 import { sessionBytes } from './weight.ts';
 
-/** Checks that need nobody else. Gives the refusal, or null. */
+/** Stateless checks of the packet. Returns a refusal, or null. */
 export function checkLimits(
   limits: SessionLimits,
   packet: ConnectPacket,
@@ -28,7 +28,7 @@ export function checkLimits(
 ): Refusal | null {
   if (packet.clientId === '') {
     if (rules?.allowEmptyClientId === false) return { reasonCode: CLIENT_IDENTIFIER_NOT_VALID, why: 'empty client id' };
-    // 3.1 wants 1 to 23 characters; 3.1.1 a clean session [MQTT-3.1.3-8]; 5.0 gives one [MQTT-3.1.3-6].
+    // 3.1 requires 1 to 23 characters, 3.1.1 a clean session [MQTT-3.1.3-8]; 5.0 assigns an id [MQTT-3.1.3-6].
     if (packet.version === 3 || (packet.version === 4 && !packet.cleanStart)) {
       return { reasonCode: CLIENT_IDENTIFIER_NOT_VALID, why: 'empty client id' };
     }
@@ -47,19 +47,15 @@ export function checkLimits(
   return null;
 }
 
-/**
- * Whether the client id that was asked for, or given, begins as all have to; asked before anybody is authenticated, as
- * in mosquitto.
- */
+/** Checks the required prefix of a requested or assigned client id. Runs before authentication, as in mosquitto. */
 export function checkPrefix(limits: SessionLimits, clientId: string): Refusal | null {
   if (clientId.startsWith(limits.clientIdPrefix)) return null;
   return { reasonCode: NOT_AUTHORIZED, why: 'the client id lacks the required prefix' };
 }
 
 /**
- * Whether the client id is free for this user: a session that is kept is that of one user of one realm, and nobody else
- * may continue or end it. One that ends with its connection keeps nothing for anybody: it is taken over as ever. To be
- * asked before anything of an older connection is touched.
+ * Checks that this user may use the client id. A persistent session belongs to one user of one realm, and no one else
+ * may resume or end it. A session that ends with its connection can be taken over as usual. Call before any takeover.
  */
 export function checkOwner(core: Core, registry: Registry, identity: Identity): Refusal | null {
   const known = registry.get(identity.clientId);
@@ -67,8 +63,8 @@ export function checkOwner(core: Core, registry: Registry, identity: Identity): 
 }
 
 /**
- * The refusal of somebody whose client id has a session of another user, or null. The two are told apart in the log,
- * not by the peer.
+ * Returns a refusal if the session belongs to another user, otherwise null. The two users are named in the log, but not
+ * to the peer.
  */
 export function foreignOwner(core: Core, known: Owned, identity: Identity): Refusal | null {
   if (core.limits.sessionOwner === 'client_id' || !known.kept || known.isFor(identity)) return null;
@@ -82,7 +78,7 @@ export function foreignOwner(core: Core, known: Owned, identity: Identity): Refu
   return { reasonCode: CLIENT_IDENTIFIER_NOT_VALID, why: 'the session of this client id belongs to another user' };
 }
 
-/** Whether its names fit the mount point of its listener. */
+/** Checks that the client id and user name are valid in the listener's mount point. */
 export function checkPlace(core: Core, identity: Identity): Refusal | null {
   const unfit = core.policies?.of(identity)?.unfit ?? null;
   return unfit === null ? null : { reasonCode: CLIENT_IDENTIFIER_NOT_VALID, why: unfit };
@@ -96,10 +92,7 @@ interface Owned {
   isFor(identity: Identity): boolean;
 }
 
-/**
- * Whether there is room for the session that is asked for. To be asked before anything of an older connection is
- * touched.
- */
+/** Checks that there is room for the requested session. Call before any takeover. */
 export function checkRoom(core: Core, registry: Registry, packet: ConnectPacket, identity: Identity): Refusal | null {
   const { clientId } = identity;
   const { maxSessions } = core.limits;
@@ -114,12 +107,12 @@ export function checkRoom(core: Core, registry: Registry, packet: ConnectPacket,
     return { reasonCode: QUOTA_EXCEEDED, why: 'no memory for the session' };
   }
   if (!core.journal.durable || core.journal.accepting || sessionExpiry(core.limits, packet) === 0) return null;
-  // One that is stored goes on; a new one would be a promise that cannot be kept.
+  // A stored session may resume, but a new one could not be persisted.
   if (known?.outbox.durable === true && !packet.cleanStart) return null;
   return notStored(core, clientId);
 }
 
-/** The session of a client cannot be stored. */
+/** The refusal for a session that cannot be stored. */
 export function notStored(core: Core, clientId: string): Refusal {
   core.caps.refused('store', clientId);
   return { reasonCode: QUOTA_EXCEEDED, why: 'the session cannot be stored' };

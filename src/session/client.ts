@@ -1,6 +1,6 @@
-// One connection that speaks MQTT: hands each packet to the phase it is in, and is the one place where a ProtocolError
-// becomes bytes. Made by broker/native/engine.ts for every accepted connection. Bytes become packets in reader.ts; on
-// its way in a client is an Admission (admission.ts), from CONNACK on it has what Served (served.ts) holds.
+// One MQTT connection: dispatches each packet to its current phase. This is the only place that turns a ProtocolError
+// into a response. Made by broker/native/engine.ts for every accepted connection. reader.ts frames the packets;
+// Admission (admission.ts) handles them until CONNACK, Served (served.ts) afterwards.
 import { errorText, ProtocolError } from '../base/errors.ts';
 import { Writer } from '../base/writer.ts';
 import type { ListenerContext } from '../broker/broker.ts';
@@ -28,14 +28,14 @@ import type { Core } from './session.ts';
 import { Stall } from './stall.ts';
 import type { Session } from './state.ts';
 
-/** Reasons may quote a topic of 64 KB, and a string can hold no more than that. */
+/** Reasons are truncated: they may quote a 64 KB topic, which alone fills an MQTT string. */
 const REASON_CHARACTERS = 200;
 
-/** What the engine hears of its clients; one object for all of them. */
+/** The engine's callbacks, shared by all clients. */
 export interface ClientEvents {
-  /** The client is in. */
+  /** The client has been admitted. */
   opened(session: Session): void;
-  /** Once for every client that had been let in. */
+  /** Called once for every admitted client. */
   closed(session: Session, reason: string, reasonCode: number): void;
   /** Once for every connection. */
   gone(client: Client): void;
@@ -56,7 +56,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
   private admission: Admission | null = null;
   /** From CONNACK on. */
   private served: Served | null = null;
-  /** How the connection ends: with the will unless a DISCONNECT said otherwise. */
+  /** Publish the will on close, unless a DISCONNECT cancelled it. */
   private withWill = true;
   private takenOver = false;
   private closeReason = 'closed by the peer';
@@ -86,21 +86,21 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     return this.state === 'closed';
   }
 
-  /** Reads no more. Resolves when what was read is answered, or the connection has gone. */
+  /** Stops reading. Resolves when everything read has been acknowledged, or the connection closes. */
   lastAnswers(): Promise<void> {
     this.reader.close();
     this.connection.pause();
     return this.served?.acks.emptied() ?? Promise.resolve();
   }
 
-  /** The gateway itself was away: silence before now proves nothing, and every interval begins again. */
+  /** Restarts all timeouts after the gateway itself has stalled. */
   excuse(nowMs: number): void {
     this.startedMs = nowMs;
     this.reader.heardMs = nowMs;
     this.stall.excuse();
   }
 
-  /** Called about once a second: closes what is silent or stuck for too long. */
+  /** Called periodically: closes the connection if it has been idle or stalled too long. */
   check(nowMs: number): void {
     if (this.served === null) {
       const limitMs = this.listener.connectTimeoutMs;
@@ -121,9 +121,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.reader.suspend(promise, then);
   }
 
-  /**
-   * An answer that is larger than the client takes cannot be given, and what asked for it cannot go on [MQTT-3.1.2-24].
-   */
+  /** Sends a packet; one that exceeds the client's maximum size disconnects it instead [MQTT-3.1.2-24]. */
   send(packet: Buffer): void {
     if (this.writer.closed) return;
     if (packet.length <= this.maximumPacketSize) this.writer.append(packet, 0, packet.length);
@@ -167,7 +165,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.served.attach(admission);
   }
 
-  /** Other quotas hold from now on. */
+  /** Applies changed quotas. */
   meter(): void {
     if (this.served !== null) this.reader.inbound = this.served.taker();
   }
@@ -204,7 +202,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.closeReason = 'disconnected';
     this.closeCode = reasonCode;
     this.withWill = withWill;
-    // The session is left at once: whatever happens during the commit must not count as a lost connection.
+    // Detach from the session now, so that a failure during the commit does not count as a lost connection.
     this.finish(!afterCommit);
     if (!afterCommit) return;
     const hold = new Hold();
@@ -224,7 +222,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.events.gone(this);
     if (session === null || session.client !== this) return;
     if (served === null) {
-      // Let in, and gone before its CONNACK was stored: an older will does not wait any more, so this one is due.
+      // Admitted, but closed before CONNACK. Any older will is no longer pending, so this one is due.
       this.registry.close(session, this.withWill, this.takenOver);
       return;
     }
@@ -250,7 +248,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     this.core.turn.leave();
   }
 
-  /** Ends a connection that is not a client yet. */
+  /** Closes a connection that has not been admitted. */
   private refuse(why: string): void {
     this.core.stats.refused++;
     this.core.log('info', 'CON-REFUSED', { remote: this.connection.remote, listener: this.listener.name, reason: why });
@@ -259,7 +257,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
 
   // ---- from reader.ts
 
-  /** A packet that is no PUBLISH, or one that comes before the client is in. */
+  /** Handles any packet before admission, and all but PUBLISH afterwards. */
   packet(buffer: Buffer, frame: Frame): void {
     const { served, admission } = this;
     if (served !== null) served.packet(buffer, frame);
@@ -290,7 +288,7 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
     throw new ProtocolError(PROTOCOL_ERROR, `the first packet is not CONNECT: ${hint}`); // [MQTT-3.1.0-1]
   }
 
-  /** Resolves when the client has taken what it is owed so far; null while that is not too much. */
+  /** Resolves when the client has read its pending output; null if that is within the limit. */
   room(): Promise<void> | null {
     return this.stall.room(this.writer, this.core.limits.outbox.writeBuffer);
   }

@@ -1,5 +1,5 @@
-// CONNACK: what a client is told when it is let in, and when it is not (MQTT 5.0 section 3.2, 3.1.1 section 3.2).
-// Called by connect.ts and admission.ts; broker/aedes/front.ts refuses with it too. Decides nothing.
+// Encodes CONNACK for accepted and refused clients. See MQTT 5.0 and 3.1.1 section 3.2. Called by connect.ts and
+// admission.ts; broker/aedes/front.ts also uses it for refusals. Makes no decisions.
 import { encodeConnack } from '../codec/connect.ts';
 import { CONNACK, type ConnectPacket, type Qos, type Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
@@ -18,7 +18,7 @@ export interface Accepted {
   readonly authenticationData: Uint8Array | null;
 }
 
-/** The CONNACK of a client that is in; 5.0 is told every limit that is not the specification's default. */
+/** The CONNACK for an accepted client; in 5.0 it lists every limit that differs from the protocol default. */
 export function encodeAccepted(core: Core, accepted: Accepted): Buffer {
   const { packet } = accepted;
   return encodeConnack(packet.version, {
@@ -44,7 +44,7 @@ function limitsFor(limits: SessionLimits, accepted: Accepted): Properties {
   if (!limits.wildcardAvailable) properties.wildcardSubscriptionAvailable = false;
   if (!limits.sharedAvailable) properties.sharedSubscriptionAvailable = false;
   if (accepted.keepAlive !== accepted.packet.keepAlive) properties.serverKeepAlive = accepted.keepAlive;
-  // Where a requester may have its responses sent; only for a client that asked [MQTT-3.1.2-28].
+  // The prefix for response topics, sent only on request [MQTT-3.1.2-28].
   if (asked?.requestResponseInformation === true)
     properties.responseInformation = `response/${accepted.packet.clientId}/`;
   if (accepted.authenticationMethod !== null) properties.authenticationMethod = accepted.authenticationMethod;
@@ -52,13 +52,10 @@ function limitsFor(limits: SessionLimits, accepted: Accepted): Properties {
   return properties;
 }
 
-/** What a will may be wrong in; 3.1.1 has no return code for any of it. */
+/** Will errors for which 3.1.1 has no return code. */
 const UNTELLABLE: ReadonlySet<number> = new Set([QOS_NOT_SUPPORTED, RETAIN_NOT_SUPPORTED, TOPIC_NAME_INVALID]);
 
-/**
- * The CONNACK of a client that is not let in [MQTT-3.2.2-6]; no bytes where no return code fits [MQTT-3.2.2-6 of
- * 3.1.1].
- */
+/** The CONNACK for a refused client [MQTT-3.2.2-6]; empty if no return code applies [MQTT-3.2.2-6 of 3.1.1]. */
 export function encodeRefused(version: Version, refusal: Refusal): Buffer {
   if (version < 5 && UNTELLABLE.has(refusal.reasonCode)) return Buffer.alloc(0);
   // Bad user, bad password and refused anonymous look the same to the peer.

@@ -1,7 +1,7 @@
-// CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom. Run by admission.ts for the first packet
-// of a connection. A step gives null (go on), a refusal, a promise of one of both, or BY_AUTH when AUTH packets
-// have the word. Nothing of a client that is not let in has any effect: authentication comes before takeover, the will
-// counts after CONNACK 0. Sources: MQTT 5.0 sections 3.1.4 and 4.12, 3.1.1 section 3.1.4.
+// CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom. Run by admission.ts for a connection's
+// first packet. A step returns null (continue), a refusal, a promise of either, or BY_AUTH to wait for an AUTH
+// exchange. A refused client has no side effects: authentication precedes takeover, and the will applies only after
+// CONNACK 0. Sources: MQTT 5.0 sections 3.1.4 and 4.12, 3.1.1 section 3.1.4.
 import { randomBytes } from 'node:crypto';
 import type { AuthResult, Credentials } from '../auth/auth.ts';
 import { Hold } from '../mqtt/message.ts';
@@ -15,7 +15,7 @@ import { openSession } from './opening.ts';
 import type { Refusal } from './peer.ts';
 import { checkSessions, takeTurn } from './quotas.ts';
 
-/** The client's AUTH packets decide: admission goes on when they have. */
+/** Suspends admission until the AUTH exchange completes. */
 export const BY_AUTH = 'by AUTH packets';
 
 export type Outcome = Refusal | null;
@@ -33,13 +33,13 @@ export const CONNECT_STEPS: readonly Step[] = [
   fitMountPoint,
   ownClientId,
   findRoom,
-  // From here on an older connection of the client id has ended.
+  // This step closes any older connection with the same client id.
   open,
   encodeAnswer,
   store,
 ];
 
-/** Limits on client id and will, which need nobody else. */
+/** Stateless limits on client id and will. */
 function keepLimits({ core, packet, listener }: Admission): Outcome {
   return checkLimits(core.limits, packet, listener.rules);
 }
@@ -54,12 +54,12 @@ function assignClientId(admission: Admission): null {
   return null;
 }
 
-/** Before anybody is authenticated, as in mosquitto. */
+/** Runs before authentication, as in mosquitto. */
 function matchPrefix({ core, packet }: Admission): Outcome {
   return checkPrefix(core.limits, packet.clientId);
 }
 
-/** Within the connects a second of its address and listener: before a password costs anything. */
+/** Applies the connect rate limits of address and listener, before the expensive password check. */
 function takeTurnByPlace({ core, packet, listener, client }: Admission): ReturnType<Step> {
   if (core.quotas === null) return null;
   const { clientId, username } = packet;
@@ -67,12 +67,12 @@ function takeTurnByPlace({ core, packet, listener, client }: Admission): ReturnT
   return takeTurn(core, core.quotas.ofPlace(whose, core.clock.mono()));
 }
 
-/** Within those of its client id and user, once it is known who it is. */
+/** Applies the connect rate limits of client id and user, after authentication. */
 function takeTurnByName({ core, identity }: Admission): ReturnType<Step> {
   return core.quotas === null ? null : takeTurn(core, core.quotas.ofName(identity, core.clock.mono()));
 }
 
-/** Who it is: by username and password or certificate, or by an exchange of AUTH packets. */
+/** Authenticates by username and password, certificate, or AUTH exchange. */
 function authenticate(admission: Admission): ReturnType<Step> {
   const { packet, listener, client } = admission;
   const credentials = credentialsOf(packet, client.connection, listener.name, () => client.isClosed());
@@ -107,13 +107,13 @@ function nameByUsername(admission: Admission): Outcome {
   const clientId = identity.username ?? '';
   if (clientId === '') return { reasonCode: NOT_AUTHORIZED, why: 'no username for a client id' };
   admission.identity = { ...identity, clientId };
-  // A 5.0 client is told only when it came without a client id.
+  // A 5.0 client is notified only if it sent no client id.
   if (admission.assignedClientId !== null) admission.assignedClientId = clientId;
   packet.clientId = clientId;
   return null;
 }
 
-/** Its names may be part of all its topics. */
+/** The client id and user name may become part of every topic. */
 function fitMountPoint({ core, identity }: Admission): Outcome {
   return checkPlace(core, identity);
 }
@@ -127,7 +127,7 @@ function findRoom({ core, registry, packet, identity }: Admission): Outcome {
   return checkSessions(core, known, identity) ?? checkRoom(core, registry, packet, identity);
 }
 
-/** An older connection ends, the session is found or made [MQTT-3.1.4-3]. */
+/** Closes any older connection and finds or creates the session [MQTT-3.1.4-3]. */
 function open(admission: Admission): null {
   const { core, registry, client, packet, identity } = admission;
   admission.opened = openSession(core, registry, client, packet, identity);
@@ -151,21 +151,21 @@ function encodeAnswer(admission: Admission): Outcome {
   return { reasonCode: PACKET_TOO_LARGE, why, silent: true };
 }
 
-/** CONNACK acknowledges a stored session, its will, or the end of an older one: it leaves after the commit. */
+/** CONNACK confirms a stored session, its will, or the end of an older one, so it waits for the commit. */
 function store(admission: Admission): null | Promise<Outcome> {
   const { core, opened } = admission;
   if (!opened.waits) return null;
   const hold = new Hold();
   core.journal.barrierAll(hold);
   return new Promise<number>((resolve) => hold.whenDone(resolve)).then((code) => {
-    // A session that was stored before goes on: what is new of it is written when the disk takes it.
+    // An already stored session resumes anyway; its changes are written when the disk recovers.
     if (code < 0x80 || !opened.fresh) return null;
     admission.takeBack();
     return notStored(core, opened.session.clientId);
   });
 }
 
-/** @param gone whether the connection has ended: nobody needs the answer any more */
+/** @param gone whether the connection has closed, so the result is no longer needed */
 export function credentialsOf(
   packet: ConnectPacket,
   connection: Connection,

@@ -1,15 +1,15 @@
-// Two programs that share a client id throw each other off for ever, and their users blame the broker. Told once a
-// minute, by name. Also told: client ids that belong to another user. Asked by connect.ts at every takeover. Remembers
-// a bounded number of client ids, long ones by their hash.
+// Detects clients that share a client id and keep disconnecting each other. Users tend to blame the broker, so the id
+// is logged, once a minute. Also logs attempts to use another user's client id. Serves connect.ts at every takeover.
+// Tracks a bounded number of ids, long ones by hash.
 import { boundedKey } from '../base/brief.ts';
 import type { Fields, Log } from '../base/log.ts';
 import { Fifo } from '../base/queue.ts';
 
-/** Takeovers of one client id within this time belong together. */
+/** The window in which takeovers of one client id are counted. */
 const WINDOW_MS = 60_000;
-/** So many of them are no chance any more. */
+/** This many takeovers are unlikely to be a coincidence. */
 const SUSPICIOUS = 3;
-/** Client ids watched; the oldest is forgotten for a new one. */
+/** Client ids tracked; the oldest is evicted first. */
 const WATCHED = 1000;
 
 interface Contest {
@@ -18,7 +18,7 @@ interface Contest {
   told: boolean;
 }
 
-/** Refusals of client ids that are another user's are told one by one this often, and counted in between. */
+/** Minimum interval between SES-FOREIGN lines; refusals in between are only counted. */
 const FOREIGN_MS = 10_000;
 
 export class Contests {
@@ -28,10 +28,7 @@ export class Contests {
   private foreignMs = Number.NEGATIVE_INFINITY;
   private foreignCount = 0;
 
-  /**
-   * Tells of a client that came with a client id whose session is another user's; a storm of them is one line now and
-   * then.
-   */
+  /** Logs an attempt to use another user's client id, rate-limited. */
   foreign(log: Log, nowMs: number, fields: Fields): void {
     this.foreignCount++;
     if (nowMs - this.foreignMs < FOREIGN_MS) return;
@@ -40,7 +37,7 @@ export class Contests {
     this.foreignCount = 0;
   }
 
-  /** Notes a takeover; gives how many there were within a minute when that is worth a word, else 0. */
+  /** Records a takeover. Returns the count in this window if it should be logged, otherwise 0. */
   note(clientId: string, nowMs: number): number {
     const key = boundedKey(clientId);
     let contest = this.contests.get(key);

@@ -1,6 +1,6 @@
-// Messages that are published later ($delayed/<seconds>/<topic>). Each is kept like a will whose client has gone: in
-// the store as the will of a session of its own, so it survives a crash, and published by the rights its publisher has
-// when it is due. Made by broker/, one for a broker. Bounded in number and bytes.
+// Delayed messages ($delayed/<seconds>/<topic>). Each is stored as the will of its own pseudo-session, so it survives a
+// crash, and is authorized with its publisher's permissions at the time it is due. Made by broker/, one per broker.
+// Bounded in count and bytes.
 import type { Absentees } from '../auth/auth.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { type Ledger, OBJECT_BYTES } from '../base/ledger.ts';
@@ -18,10 +18,10 @@ import type { Journal, RestoredSession } from '../store/store.ts';
 import type { Caps } from './caps.ts';
 import { publisherOf } from './origin.ts';
 
-/** How often, and how long apart, a source of rights is asked about a message. */
+/** Authorization attempts per message, and the delay between them. */
 const ATTEMPTS = 12;
 const RETRY_MS = 5000;
-/** What a message costs beside itself: its record, its timer, its entry. */
+/** Overhead per message: record, timer and map entry. */
 const RECORD_BYTES = 4 * OBJECT_BYTES;
 /** Session Expiry Interval that means never. */
 const NEVER = 0xffff_ffff;
@@ -45,13 +45,13 @@ interface Waiting {
 }
 
 export class Delayed {
-  /** null: no more are taken; those that wait are published all the same. */
+  /** null = accept no new messages; pending ones are still published. */
   limits: DelayedLimits | null = null;
   readonly counts = { accepted: 0, refused: 0, published: 0, denied: 0, expired: 0, removed: 0 };
   bytes = 0;
   private readonly parts: DelayedParts;
   private readonly waiting = new Map<number, Waiting>();
-  /** What each publisher has waiting, by holderOf(). */
+  /** Pending totals per publisher, keyed by holderOf(). */
   private readonly held = new Map<string, { messages: number; bytes: number }>();
   private nextId = 1;
   private stopped = false;
@@ -65,8 +65,8 @@ export class Delayed {
   }
 
   /**
-   * Takes a message, whose topic is the one it is published on. Sets publication.stored where the acknowledgement has
-   * to wait for the store. Gives SUCCESS or the reason code of a refusal.
+   * Schedules a message whose topic is already the final one. Sets publication.stored if the acknowledgement must wait
+   * for the store. Returns SUCCESS or a refusal's reason code.
    */
   put(publication: Publication, seconds: number): number {
     const { counts } = this;
@@ -102,7 +102,7 @@ export class Delayed {
     return SUCCESS;
   }
 
-  /** Takes over what the journal has kept; what came due meanwhile is published soon. */
+  /** Restores messages from the journal; overdue ones are published shortly. */
   restore(sessions: readonly RestoredSession[]): void {
     // Overdue timers fire in the order they were set.
     const byDueTime = [...sessions].sort((a, b) => (a.will?.dueAt ?? 0) - (b.will?.dueAt ?? 0));
@@ -136,7 +136,7 @@ export class Delayed {
     }
   }
 
-  /** Forgets one; false when there is none. */
+  /** Removes a message; false if not found. */
   remove(id: number): boolean {
     if (!this.waiting.has(id)) return false;
     this.forget(id);
@@ -144,7 +144,7 @@ export class Delayed {
     return true;
   }
 
-  /** Nothing is published any more; what is stored waits for the next start. */
+  /** Stops publishing; stored messages wait for the next start. */
   stop(): void {
     this.stopped = true;
     for (const { timer } of this.waiting.values()) timer.cancel();
@@ -188,7 +188,7 @@ export class Delayed {
     this.account(one.message, -1);
     ledger.add('delayed', -one.message.bytes - RECORD_BYTES);
     if (!journal.durable) return;
-    // Together with what it has brought, not before: a crash between them would lose it.
+    // Commit the deletion together with the resulting deliveries, or a crash in between would lose the message.
     journal.sessionDelete(DELAYED_SESSION + id);
     journal.barrierAll(new Hold());
   }
@@ -212,7 +212,7 @@ export class Delayed {
     );
   }
 
-  /** The publisher may have lost its rights, or its user be gone, since it sent the message. */
+  /** The publisher may have lost its permission or been removed since it sent the message. */
   private mayPublish({ origin, topic, qos, retain }: Message): boolean | Promise<boolean> {
     if (origin.kind === 'server' || origin.kind === 'api') return true;
     const { absentees } = this.parts;
@@ -221,7 +221,7 @@ export class Delayed {
     return access.vouches(identity) && access.authorizer.publish(identity, topic, qos, retain);
   }
 
-  /** The source of rights could not say: it is asked again for a while. */
+  /** Retries a failed authorization, up to ATTEMPTS times. */
   private later(id: number, message: Message, attempt: number): void {
     const one = this.waiting.get(id);
     if (one === undefined || this.stopped) return;
@@ -248,7 +248,7 @@ export class Delayed {
   }
 }
 
-/** Not the client id, of which a client can take any number. */
+/** The quota key: user or address, since a client can use any number of client ids. */
 function holderOf({ username, arrival }: Origin): string {
   return username === null ? ownerOf(arrival?.remoteAddress ?? '') : `${arrival?.realm ?? ''}\0${username}`;
 }

@@ -1,6 +1,6 @@
-// The enhanced authentication of one client (MQTT 5.0 section 4.12): an exchange of AUTH packets at CONNECT, and again
-// whenever an open client asks for it. Made by admission.ts, which decides what its outcome means; served.ts keeps it
-// for later exchanges. Methods are those of auth/.
+// Enhanced authentication of one client (MQTT 5.0 section 4.12). An AUTH exchange runs at CONNECT and whenever the
+// client re-authenticates. Made by admission.ts, which acts on the outcome; served.ts keeps it for later exchanges. The
+// methods come from auth/.
 import type { Access, Credentials, EnhancedExchange, EnhancedStep, Identity } from '../auth/auth.ts';
 import { ProtocolError } from '../base/errors.ts';
 import type { Frame } from '../codec/codec.ts';
@@ -17,14 +17,14 @@ import {
 } from '../mqtt/reason.ts';
 import type { Refusal } from './peer.ts';
 
-/** What the exchange asks of its connection. */
+/** The connection interface that the exchange needs. */
 export interface Authenticating {
   readonly listener: { access(): Access };
   suspend<T>(promise: Promise<T>, then: (value: T) => void): void;
   send(packet: Buffer): void;
 }
 
-/** Who has authenticated, and the data for its CONNACK. */
+/** The authenticated identity, and the data for its CONNACK. */
 export interface Authenticated {
   readonly identity: Identity;
   readonly data: Uint8Array | null;
@@ -33,7 +33,7 @@ export interface Authenticated {
 interface Exchange {
   readonly steps: EnhancedExchange;
   readonly credentials: Credentials;
-  /** Called with the outcome at CONNECT; null = an open client authenticates again. */
+  /** Called with the outcome at CONNECT; null for re-authentication. */
   readonly done: ((outcome: Authenticated | Refusal) => void) | null;
 }
 
@@ -48,7 +48,7 @@ export class EnhancedAuthentication {
     this.client = client;
   }
 
-  /** A CONNECT has come with `data`; `done` is called once, perhaps at once. */
+  /** Starts the exchange with the CONNECT's `data`. Calls `done` once, possibly synchronously. */
   connect(credentials: Credentials, data: Uint8Array | null, done: (outcome: Authenticated | Refusal) => void): void {
     const steps = this.begin(credentials);
     if ('reasonCode' in steps) {
@@ -60,8 +60,8 @@ export class EnhancedAuthentication {
   }
 
   /**
-   * An AUTH has come. Throws ProtocolError.
-   * @param again credentials of a client that is in; null while it is not
+   * Handles an AUTH packet. Throws ProtocolError.
+   * @param again credentials for re-authentication; null before admission
    */
   auth(packet: AuthPacket, again: Credentials | null): void {
     if (packet.properties?.authenticationMethod === undefined) {
@@ -121,7 +121,7 @@ export class EnhancedAuthentication {
   }
 }
 
-/** Hands an AUTH packet to the client's exchange. Throws ProtocolError where AUTH may not come. */
+/** Passes an AUTH packet to the client's exchange. Throws ProtocolError if AUTH is not allowed. */
 export function takeAuth(
   enhanced: EnhancedAuthentication | null,
   version: Version,
@@ -136,7 +136,7 @@ export function takeAuth(
   enhanced.auth(packet, again);
 }
 
-/** Who has authenticated: the methods know local users only. */
+/** The authenticated identity; these methods support only local users. */
 function identityOf(credentials: Credentials, username: string, realm: string): Identity {
   return {
     clientId: credentials.clientId,

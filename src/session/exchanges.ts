@@ -1,7 +1,6 @@
-// The receiving half of QoS 2: which packet ids of a session stand for a message that has come and is not released yet
-// (MQTT 5.0 and 3.1.1 section 4.3.3). One per connection; publish.ts begins exchanges, served.ts passes PUBREL, acks.ts
-// says how the messages fared. An identifier is remembered only with its message: a refusal frees it, whatever has
-// become of the connection that brought it.
+// The receiving side of QoS 2: a session's packet ids that await PUBREL. See MQTT 5.0 and 3.1.1 section 4.3.3. One per
+// connection; publish.ts begins exchanges, served.ts passes PUBREL, acks.ts reports outcomes. An id is kept only if its
+// message is: a refusal frees it, even after the connection has closed.
 import type { LedgerAccount } from '../base/ledger.ts';
 import type { Hold, Publication } from '../mqtt/message.ts';
 import { type AckPacket, PUBCOMP, PUBREC, type Version } from '../mqtt/packet.ts';
@@ -12,10 +11,7 @@ import type { Session } from './state.ts';
 import { EXCHANGE_BYTES } from './weight.ts';
 
 export class Exchanges implements AckUser {
-  /**
-   * Those of this connection, which count in the Receive Maximum: those of an earlier one do not (MQTT 5.0 section
-   * 4.9).
-   */
+  /** Open exchanges of this connection; only these count towards Receive Maximum (MQTT 5.0 section 4.9). */
   open = 0;
   readonly failed: () => void;
   private readonly core: Core;
@@ -23,7 +19,7 @@ export class Exchanges implements AckUser {
   private readonly session: Session;
   private readonly version: Version;
 
-  /** @param failed closes the connection because a failure cannot be told in another way */
+  /** @param failed closes the connection when a failure cannot be reported otherwise */
   constructor(core: Core, session: Session, version: Version, failed: () => void) {
     this.core = core;
     this.account = core.ledger.accounts.sessions;
@@ -36,10 +32,7 @@ export class Exchanges implements AckUser {
     return this.session.inbound.has(packetId);
   }
 
-  /**
-   * Remembers the identifier of a message that was just routed: behind it, so that neither is ever stored without the
-   * other.
-   */
+  /** Records the packet id right after its message was routed, so that neither is stored without the other. */
   begin(packetId: number, publication: Publication): void {
     this.session.inbound.set(packetId, null);
     this.account.bytes += EXCHANGE_BYTES;
@@ -49,23 +42,20 @@ export class Exchanges implements AckUser {
     publication.stored = true;
   }
 
-  /** What the message of an exchange that was begun waits for. */
+  /** Attaches the message's hold to an open exchange. */
   await(packetId: number, hold: Hold | null): void {
     if (hold?.open === true && this.has(packetId)) this.session.inbound.set(packetId, hold);
   }
 
-  /**
-   * The same message again: it is acknowledged again and not delivered again [MQTT-4.3.3-10]. Gives what the answer
-   * waits for.
-   */
+  /** Handles a duplicate, which is acknowledged but not redelivered [MQTT-4.3.3-10]. Returns the hold to wait for. */
   again(packetId: number, publication: Publication): Hold | null {
     const { journal, stats } = this.core;
     const { session } = this;
     stats.duplicatesQos2++;
     const first = session.inbound.get(packetId) ?? null;
-    // A refusal that is still to come is one of this answer too.
+    // If the original is still pending, the duplicate shares its outcome.
     if (first !== null || !session.outbox.durable) return first;
-    // It may still have to go to the disk, after a failure that closed the connection.
+    // It may not be on disk yet, if a write failure closed the previous connection.
     journal.inboundPut(session.clientId, packetId);
     journal.barrier(publication.hold());
     return publication.held;
@@ -85,7 +75,7 @@ export class Exchanges implements AckUser {
     }
     publication.reset();
     const hold = publication.hold();
-    // An identifier that is not known may have been released on a connection that has gone before that was stored.
+    // An unknown id may have been released on an earlier connection, with that change not yet committed.
     if (known) {
       journal.inboundDelete(session.clientId, packetId);
       journal.barrier(hold);
@@ -101,7 +91,7 @@ export class Exchanges implements AckUser {
 
   settled(type: AckPacket['type'], packetId: number, hold: Hold): void {
     const { inbound } = this.session;
-    // The identifier may stand for another message by now.
+    // The identifier may have been reused by now.
     if (type !== PUBREC || inbound.get(packetId) !== hold) return;
     if (hold.refused) this.forget(packetId);
     else inbound.set(packetId, null);

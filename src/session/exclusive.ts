@@ -1,10 +1,10 @@
-// Exclusive subscriptions: $exclusive/<filter> is granted to one session at a time, connected or not; others are
-// refused until it unsubscribes or ends. Ordinary subscriptions to the same filter are not concerned. Made by
-// broker/, one for a broker. Knows who has what and nothing of sessions.
+// Exclusive subscriptions: $exclusive/<filter> is granted to one session at a time. Others are refused until it
+// unsubscribes or ends, even while it is offline. Ordinary subscriptions to the same filter are unaffected. Made by
+// broker/, one per broker. Tracks only filters and client ids.
 import { EXCLUSIVE_PREFIX } from '../mqtt/topic.ts';
 
 export class Exclusives {
-  /** Client ids by filter, the prefix left out. */
+  /** Client ids by filter, without the prefix. */
   private readonly holders = new Map<string, string>();
 
   get count(): number {
@@ -22,8 +22,8 @@ export class Exclusives {
   }
 
   /**
-   * The filter behind the prefix of a subscription that this client has exclusively, or null: what begins like one may
-   * be an ordinary filter, of a time when there were none.
+   * The unprefixed filter if this client holds it exclusively, otherwise null. A prefixed filter may be an ordinary
+   * one, subscribed while the feature was off.
    */
   heldBy(clientId: string, topicFilter: string): string | null {
     if (!topicFilter.startsWith(EXCLUSIVE_PREFIX)) return null;

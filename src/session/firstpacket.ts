@@ -1,6 +1,6 @@
-// The first packet of a connection by itself, for engines that read the packets after it on their own:
-// broker/aedes/front.ts. Keeps nothing; what a peer may make its caller keep is bounded by `maxBytes`. Sources: MQTT
-// 3.1.1 section 3.1, MQTT 5.0 section 3.1.2.2.
+// Reads a connection's first packet, for engines that parse the rest themselves. Serves broker/aedes/front.ts.
+// Stateless; `maxBytes` limits what the caller has to buffer. Sources: MQTT 3.1.1 section 3.1, MQTT 5.0 section
+// 3.1.2.2.
 import { errorText } from '../base/errors.ts';
 import { newFrame } from '../codec/codec.ts';
 import { ConnectError, decodeConnect, encodeConnack, encodeRefusal } from '../codec/connect.ts';
@@ -11,10 +11,10 @@ import { UNSUPPORTED_PROTOCOL_VERSION } from '../mqtt/reason.ts';
 export type FirstPacket =
   | { readonly kind: 'more' }
   | { readonly kind: 'connect'; readonly packet: ConnectPacket; readonly end: number }
-  /** `answer` is to be sent before the connection is closed, null = nothing is. */
+  /** Send `answer`, unless null, before closing the connection. */
   | { readonly kind: 'refused'; readonly why: string; readonly answer: Buffer | null };
 
-/** What buffer begins with, from whoever speaks 3.1 or 3.1.1; 5.0 is refused in its own form. Throws nothing. */
+/** Parses a 3.1 or 3.1.1 CONNECT at the start of `buffer`; 5.0 is refused with a 5.0 CONNACK. Never throws. */
 export function readFirstPacket(buffer: Buffer, maxBytes: number): FirstPacket {
   // [MQTT-3.1.0-1]
   if (buffer[0] !== CONNECT << 4) return { kind: 'refused', why: 'the first packet is not a CONNECT', answer: null };

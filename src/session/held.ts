@@ -1,16 +1,15 @@
-// How much may wait for acknowledgements that something holds back: a commit, or room in the queues of slow SP peers.
-// Past these bounds a client is not read any further until half of it is settled, so what holds keeps no more than that
-// for each client and all of them together, and nothing has to be refused. Used by acks.ts and publish.ts; one Held for
-// a broker.
+// Limits on publishes whose acknowledgements wait for a commit or a slow SP peer. Beyond them, a client is paused until
+// half its backlog has settled. This bounds memory per client and overall without refusing anything. Used by acks.ts
+// and publish.ts; one Held per broker.
 
-/** Bytes of one client's publishes. */
+/** Limit on one client's pending publish bytes. */
 export const CLIENT_HELD_BYTES = 4 << 20;
 
 /** All clients together. */
 export class Held {
-  /** Bytes of publishes whose acknowledgements wait. */
+  /** Bytes of publishes with pending acknowledgements. */
   bytes = 0;
-  /** Above it every client waits for its own acknowledgements before it is read on. */
+  /** Above this, every client is paused until its own acknowledgements are sent. */
   limit = Number.POSITIVE_INFINITY;
 
   get exceeded(): boolean {
@@ -19,8 +18,8 @@ export class Held {
 }
 
 /**
- * Publishes of one client that may wait: those before 5.0 know no Receive Maximum and would go on sending. 0 = as many
- * as it likes.
+ * Limit on one client's pending publishes; clients before 5.0 have no Receive Maximum and would keep sending. A
+ * `maxAwaitingRel` of 0 means no limit.
  */
 export function heldCount(version: 3 | 4 | 5, maxAwaitingRel: number): number {
   return version === 5 || maxAwaitingRel === 0 ? 65_535 : maxAwaitingRel;

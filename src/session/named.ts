@@ -1,7 +1,6 @@
-// The topic of each PUBLISH of one connection: by its bytes or its alias, with the verdict of this client's rights.
-// Made by publish.ts, which asks it for every packet. A topic that has been seen costs a comparison of bytes; verdicts
-// are this client's own and are forgotten when rights change. Topic rules: MQTT 5.0 sections 3.3.2.1, 3.3.2.3.4 and
-// 4.7.
+// Resolves and authorizes the topic of each PUBLISH on a connection, by bytes or alias. Made by publish.ts, which calls
+// it for every packet. A cached topic costs one byte comparison; verdicts are cached per client and cleared when
+// permissions change. Topic rules: MQTT 5.0 sections 3.3.2.1, 3.3.2.3.4 and 4.7.
 import type { Access, Identity } from '../auth/auth.ts';
 import { ProtocolError } from '../base/errors.ts';
 import { BUFFER_BYTES, textBytes } from '../base/ledger.ts';
@@ -17,19 +16,17 @@ import { TopicVerdicts, UNKNOWN } from './verdicts.ts';
 import { LONG_CHARACTERS, namesLimit } from './weight.ts';
 
 export class NamedTopics {
-  /**
-   * The topic of the packet at hand, and whether this client may publish to it; valid when resolve() has returned true.
-   */
+  /** The current packet's topic, and whether the client may publish to it; valid after resolve() returns true. */
   topic: KnownTopic | null = null;
   allowed = false;
   /** False when the verdict is for this packet alone. */
   lasting = false;
   /**
-   * Where the configuration makes something else of a publish on this topic; `allowed` is then false, so that it takes
-   * no path of an ordinary one. Valid while `allowed` is false.
+   * Set if a policy applies to this topic; `allowed` is then false, to keep it off the normal path. Valid only while
+   * `allowed` is false.
    */
   special: Special | null = null;
-  /** Set when resolve() has returned false: the promise of the verdict that is missing. */
+  /** The pending verdict, set when resolve() returns false. */
   waiting: Promise<boolean> | null = null;
   private readonly core: Core;
   private readonly identity: Identity;
@@ -38,16 +35,16 @@ export class NamedTopics {
   private readonly verdicts: TopicVerdicts;
   /** Bytes in the ledger for long topics and aliases. */
   private bytes = 0;
-  /** Those of a long topic that was the last one. */
+  /** Bytes charged for the current topic, if it is long. */
   private longHeld = 0;
-  /** Of the authorizer, when the verdicts were given. */
+  /** The authorizer version of the cached verdicts. */
   private version = -1;
   private lookedTurn = -1;
   private policies: Policies | null = null;
   /** null: no topic of this client is special. */
   private specials: Specials | null = null;
   private readonly aliases: (KnownTopic | undefined)[] = [];
-  /** An answer that came while nothing was read holds for the packet that waited for it, whatever has changed since. */
+  /** An asynchronous verdict applies to the packet that waited for it, even if permissions have since changed. */
   private answered: { readonly name: string; readonly allowed: boolean } | null = null;
 
   constructor(core: Core, identity: Identity, access: () => Access, five: boolean) {
@@ -58,10 +55,7 @@ export class NamedTopics {
     this.verdicts = new TopicVerdicts(core.ledger);
   }
 
-  /**
-   * The topic of the scanned PUBLISH; `alias` 0 = none. False when a verdict has to be waited for. Throws
-   * ProtocolError.
-   */
+  /** Resolves the scanned PUBLISH's topic (`alias` 0 = none). False if a verdict is pending. Throws ProtocolError. */
   resolve(buffer: Buffer, scan: PublishScan, alias: number): boolean {
     if (this.core.turn.number !== this.lookedTurn) this.look();
     const topic = this.name(buffer, scan, alias);
@@ -84,7 +78,7 @@ export class NamedTopics {
     return true;
   }
 
-  /** The topic in buffer[start, end) of the packet behind `before`, if it is known and allowed without any question. */
+  /** The topic in buffer[start, end) of the packet after `before`, if it is cached and known to be allowed. */
   next(buffer: Buffer, start: number, end: number, before: KnownTopic): KnownTopic | null {
     const topic = this.core.router.known.find(buffer, start, end, before);
     if (topic === null || this.verdicts.get(topic.serial) !== 1) return null;
@@ -92,12 +86,12 @@ export class NamedTopics {
     return most > 0 && topic.levels > most ? null : topic;
   }
 
-  /** Whether the route of a topic is at hand. */
+  /** Whether the topic has a valid cached route. */
   hasRoute({ route }: KnownTopic): boolean {
     return route !== null && route.version === this.core.router.version;
   }
 
-  /** The route of a topic as subscriptions are now. */
+  /** The topic's current route. */
   route(topic: KnownTopic): Route {
     const { router } = this.core;
     let { route } = topic;
@@ -108,7 +102,7 @@ export class NamedTopics {
     return route;
   }
 
-  /** The connection has gone. */
+  /** Call when the connection closes. */
   close(): void {
     this.verdicts.close();
     this.specials?.clear();
@@ -133,8 +127,8 @@ export class NamedTopics {
   }
 
   /**
-   * The topic that a publish on `topic` goes by, where that is not plainly allowed: sets `allowed`, or `special`. null
-   * when a verdict has to be waited for.
+   * Slow path for topics not cached as allowed. Sets `allowed` or `special` and returns the effective topic, or null if
+   * a verdict is pending.
    */
   private judge(topic: KnownTopic, scan: PublishScan, known: number): KnownTopic | null {
     const special = this.specials?.of(topic) ?? null;
@@ -145,10 +139,10 @@ export class NamedTopics {
       return topic;
     }
     if (special.allowed !== null) special.may = special.allowed;
-    // What can go nowhere is refused whatever its rights are.
+    // A topic that the policy refuses needs no permission check.
     else if (special.plan.refusal === 0 && !this.ask(special.topic, scan, special)) return null;
     this.allowed = false;
-    // The packet goes on under another topic, or is looked at: its bytes are not passed on as they are.
+    // The packet is rewritten or inspected, so it must not be forwarded verbatim.
     scan.topicEnd = scan.topicStart;
     return special.topic;
   }
@@ -159,7 +153,7 @@ export class NamedTopics {
     this.aliases[alias] = topic; // [MQTT-3.3.2-12]
   }
 
-  /** Counts what the connection remembers. Throws ProtocolError when all connections together hold too much. */
+  /** Accounts for the connection's cached names. Throws ProtocolError if the global limit is exceeded. */
   private hold(bytes: number): void {
     if (bytes === 0) return;
     const { ledger, limits } = this.core;
@@ -174,7 +168,7 @@ export class NamedTopics {
     const { topicStart, topicEnd } = scan;
     if (topicEnd === topicStart) {
       const known = alias > 0 ? this.aliases[alias] : undefined;
-      // A topic of length zero without a known alias [MQTT-3.3.2-8]; before 5.0 there is none at all.
+      // An empty topic requires a known alias [MQTT-3.3.2-8]; there are no aliases before 5.0.
       if (known === undefined)
         throw new ProtocolError(this.five ? PROTOCOL_ERROR : TOPIC_NAME_INVALID, 'PUBLISH without topic');
       return known;
@@ -182,7 +176,7 @@ export class NamedTopics {
     const { router, limits } = this.core;
     const most = limits.maxTopicLevels;
     const last = this.topic;
-    // The table does not keep long topics, and may have forgotten the last one.
+    // The table does not cache long topics, and may have evicted the last one.
     const known =
       router.known.find(buffer, topicStart, topicEnd, last) ??
       (last !== null && equal(last, buffer, topicStart, topicEnd) ? last : null);
@@ -195,7 +189,8 @@ export class NamedTopics {
   }
 
   /**
-   * False when the answer comes later. @param special what remembers the verdict in the place of this client's table
+   * Calls the authorizer; returns false if the verdict is pending.
+   * @param special if set, caches the verdict instead of this client's table
    */
   private ask(topic: KnownTopic, scan: PublishScan, special: Special | null): boolean {
     const { answered } = this;
@@ -215,7 +210,7 @@ export class NamedTopics {
     }
     const { version } = this;
     this.waiting = verdict.then((allowed) => {
-      // Where rights have changed meanwhile the packet that waited has its answer, and the next one asks again.
+      // If permissions changed meanwhile, use the verdict for the waiting packet only.
       if (lasting && this.access().authorizer.version === version) this.remember(topic, special, allowed);
       else this.answered = { name: topic.name, allowed };
       return allowed;
@@ -228,7 +223,7 @@ export class NamedTopics {
     else special.allowed = allowed;
   }
 
-  /** The verdict for the packet at hand. */
+  /** Sets the verdict for the current packet. */
   private settle(allowed: boolean, special: Special | null): void {
     if (special === null) this.allowed = allowed;
     else special.may = allowed;
@@ -247,7 +242,7 @@ function topicBytes({ name, utf8 }: KnownTopic): number {
   return textBytes(name) + utf8.length + 2 * BUFFER_BYTES;
 }
 
-/** Short topics are part of a connection's weight. */
+/** Short topics are covered by a connection's base cost. */
 function longBytes(topic: KnownTopic): number {
   return topic.name.length > LONG_CHARACTERS ? topicBytes(topic) : 0;
 }

@@ -1,5 +1,5 @@
-// The session that a client gets: an older connection of its client id ends, the session is found or made, and how long
-// it lives is settled. Called by connect.ts for a client that has passed every check. Sends nothing.
+// Opens a client's session: takeover, lookup or creation, and expiry. Called by connect.ts once the client has passed
+// every check. Sends nothing.
 import type { Identity } from '../auth/auth.ts';
 import type { ConnectPacket } from '../mqtt/packet.ts';
 import type { ClientLink, Opened } from './peer.ts';
@@ -9,8 +9,8 @@ import type { Core, SessionLimits } from './session.ts';
 import { NEVER, type Session } from './state.ts';
 
 /**
- * Session Expiry Interval in force, in seconds: asked for, capped; before 5.0 a session without clean start has none of
- * its own.
+ * The effective Session Expiry Interval in seconds, capped by the limit. Before 5.0, a non-clean session requests no
+ * expiry.
  */
 export function sessionExpiry(limits: SessionLimits, packet: ConnectPacket): number {
   const asked = packet.version === 5 ? (packet.properties?.sessionExpiryInterval ?? 0) : packet.cleanStart ? 0 : NEVER;
@@ -22,7 +22,7 @@ export function capExpiry(limits: SessionLimits, seconds: number): number {
   return Math.min(seconds, most);
 }
 
-/** Keep Alive in force, in seconds; a 5.0 client is told when it differs [MQTT-3.2.2-21]. */
+/** The effective Keep Alive in seconds; a 5.0 client is notified if it differs [MQTT-3.2.2-21]. */
 function keepAliveOf(limits: SessionLimits, packet: ConnectPacket): number {
   const most = limits.maxKeepaliveSeconds;
   if (packet.version < 5 || most === 0 || most >= 65_535) return packet.keepAlive;
@@ -30,8 +30,8 @@ function keepAliveOf(limits: SessionLimits, packet: ConnectPacket): number {
 }
 
 /**
- * Lets an authenticated client in: ends the connection that has its client id, finds or makes the session and puts the
- * client there.
+ * Admits an authenticated client: closes any connection with its client id, then finds or creates the session and
+ * attaches the client.
  */
 export function openSession(
   core: Core,
@@ -45,7 +45,7 @@ export function openSession(
   if (present) registry.wills.cancel(session);
   enterScopes(core, session);
   session.client = client;
-  // The session outlives the connection: it must not hold on to it.
+  // The session outlives the connection, so the closure must not capture the client.
   const { listener } = client;
   session.setAccess(() => listener.access());
   session.since = core.clock.now();
@@ -61,7 +61,7 @@ export function openSession(
   return { session, present, waits: told || discarded, fresh: session.outbox.durable && !stored };
 }
 
-/** Another mount point takes other messages: what was found of routes no longer holds. */
+/** Changing the mount point changes which messages match, so cached routes are invalidated. */
 function mountAt(core: Core, session: Session, mount: string): void {
   if (session.mount === mount) return;
   session.mount = mount;
@@ -69,7 +69,7 @@ function mountAt(core: Core, session: Session, mount: string): void {
   core.router.invalidate();
 }
 
-/** Another connection with the same client id has to go [MQTT-3.1.4-3]. */
+/** Closes any existing connection with the same client id [MQTT-3.1.4-3]. */
 function takeOver(core: Core, registry: Registry, client: ClientLink, packet: ConnectPacket, identity: Identity): void {
   const before = registry.get(identity.clientId);
   if (before === undefined || before.client === null) return;

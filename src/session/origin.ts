@@ -1,11 +1,10 @@
-// What is kept of a client with its messages and session, and what that still allows when the client is away. Pure.
-// Used by state.ts (each connection), subscribe.ts (stored messages) and the engine aedes. Must not ask who is
-// connected now.
+// The client identity stored with messages and sessions, for offline authorization. Pure. Used by state.ts (each
+// connection), subscribe.ts (retained messages) and the aedes engine. Must not depend on who is currently connected.
 import type { Absentees, Identity, Verdict } from '../auth/auth.ts';
 import type { Arrival, Message, Origin } from '../mqtt/message.ts';
 import type { Core } from './session.ts';
 
-/** What is kept of a client with its messages: one object for a connection. */
+/** The Origin stored with a client's messages; one object per connection. */
 export function originOf(identity: Identity): Origin {
   const { clientId, username, listener, remoteAddress, realm, via, claims, partial } = identity;
   const arrival: Arrival | null =
@@ -13,9 +12,7 @@ export function originOf(identity: Identity): Origin {
   return { kind: 'client', clientId, username, bridge: null, arrival };
 }
 
-/**
- * Whether a client has come the same way as before. Claims are compared as objects: those of another token may differ.
- */
+/** Whether a client connected the same way as before. Claims are compared by reference: a new token may differ. */
 export function sameArrival(a: Identity, b: Identity): boolean {
   return (
     a.partial === b.partial &&
@@ -28,14 +25,14 @@ export function sameArrival(a: Identity, b: Identity): boolean {
   );
 }
 
-/** The client without the end of what vouched for it: what it left may outlive a token. */
+/** The identity without its expiry time, since a client's data may outlive its token. */
 export function lasting(identity: Identity): Identity {
   if (identity.validUntil === undefined) return identity;
   const { validUntil: _, ...rest } = identity;
   return rest;
 }
 
-/** Who a stored or foreign message came from, as rights are judged. What is not known of it stays unknown. */
+/** The identity for authorizing a stored or foreign message. Missing details stay unknown. */
 export function publisherOf(origin: Origin, absentees: Absentees): Identity {
   const { kind, clientId, username, arrival } = origin;
   if (arrival) return { ...arrival, clientId, username, internal: false };
@@ -45,8 +42,8 @@ export function publisherOf(origin: Origin, absentees: Absentees): Identity {
 }
 
 /**
- * Whether the publisher of a stored message may still write its topic, by the rights of the listener it came through;
- * the gateway's own values always count. What is not known of it is denied.
+ * Whether a stored message's publisher may still write its topic, under its original listener's permissions. The
+ * gateway's own values always pass; checks that need unknown details are denied.
  */
 export function sourceMayWrite({ absentees }: Core, { origin, topic, qos }: Message): Verdict {
   if (origin.kind === 'server' || origin.kind === 'api') return true;

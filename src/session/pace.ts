@@ -1,18 +1,17 @@
-// Time on the event loop for work that one client's input leads to: a client that has used its share goes on behind
-// everybody else. One Pace for a broker; asked by reader.ts between packets and by subscribe.ts between filters. Work
-// that goes on later gets one round of the loop after the other, all such clients together no more than ROUND_MS of
-// each, so that the sockets of the others are read in between.
+// Shares event loop time fairly: a client that has used its slice waits behind the others. One Pace per broker;
+// reader.ts checks it between packets, subscribe.ts between filters. All deferred work together gets at most ROUND_MS
+// per loop iteration, so other sockets are read in between.
 import { Fifo } from '../base/queue.ts';
 
-/** What one client may use in a row. */
+/** How long one client may run without yielding. */
 export const SLICE_MS = 4;
-/** What those who go on may use together before sockets are read again. */
+/** Total time for deferred work before sockets are read again. */
 const ROUND_MS = 8;
 /** Reading the processor time is a system call: the watchdog does it at most this often. */
 const SAMPLE_MS = 10;
 
 export class Pace {
-  /** Times that a client's work was put off. */
+  /** How often a client's work was deferred. */
   putOff = 0;
   private readonly waiting = new Fifo<() => void>();
   private readonly mono: () => number;
@@ -24,22 +23,20 @@ export class Pace {
 
   /**
    * @param mono milliseconds, see Clock
-   * @param cpuMs processor time of this process: on a busy machine the time that others had is not the client's
+   * @param cpuMs CPU time of this process, so that clients are not charged for other processes' time
    */
   constructor(mono: () => number, cpuMs: () => number = mono) {
     this.mono = mono;
     this.cpuMs = cpuMs;
   }
 
-  /**
-   * A slice begins: gives when it is over at the earliest. Slices are worked on one after the other, without a break.
-   */
+  /** Starts a slice and returns its earliest end. Slices run one at a time, uninterrupted. */
   begin(): number {
     this.beganCpuMs = this.cpuMs();
     return this.mono() + SLICE_MS;
   }
 
-  /** Whether the slice is over. Dearer than a look at the clock: to be asked when begin()'s time has come. */
+  /** Whether the slice is used up. Costs more than a clock read, so check only after the time begin() returned. */
   get spent(): boolean {
     return this.cpuMs() - this.beganCpuMs >= SLICE_MS;
   }
@@ -51,7 +48,7 @@ export class Pace {
     this.sampledCpuMs = this.cpuMs();
   }
 
-  /** Processor time since the last watch(), and of up to SAMPLE_MS before it. */
+  /** CPU time since the last watch(), plus up to SAMPLE_MS before it. */
   get usedMs(): number {
     return this.cpuMs() - this.sampledCpuMs;
   }
@@ -86,7 +83,7 @@ export class Pace {
     const endMs = this.mono() + ROUND_MS;
     for (let left = this.waiting.length; left > 0 && this.mono() < endMs; left--) {
       this.waiting.shift()?.();
-      // What a promise leads to happens here, within the measured time.
+      // Let promise continuations run here, within the measured time.
       await Promise.resolve();
       await Promise.resolve();
     }

@@ -1,5 +1,5 @@
-// One connection as the rest of session/ sees it: what its phases (admission.ts, served.ts) and its session ask of it.
-// client.ts is the one implementation. Types only.
+// The connection interfaces for the rest of session/. They serve a connection's phases (admission.ts, served.ts) and
+// its session. client.ts is the only implementation. Types only.
 import type { Writer } from '../base/writer.ts';
 import type { ListenerContext } from '../broker/broker.ts';
 import type { Connection } from '../transport/transport.ts';
@@ -9,7 +9,7 @@ export interface ClientLink {
   readonly connection: Connection;
   readonly listener: ListenerContext;
   readonly writer: Writer;
-  /** CONNACK has been written, and the connection is there. */
+  /** CONNACK has been written and the connection is still open. */
   isOpen(): boolean;
   /** The connection has ended. */
   isClosed(): boolean;
@@ -18,32 +18,32 @@ export interface ClientLink {
   suspend<T>(promise: Promise<T>, then: (value: T) => void): void;
   /** Closes with a 5.0 DISCONNECT (older versions: just closes). The will is sent unless `withWill` is false. */
   disconnect(reasonCode: number, why: string, withWill?: boolean): void;
-  /** Another connection has come with the same client id [MQTT-3.1.4-3]. `continued`: it goes on with the session. */
+  /** Another connection has the same client id [MQTT-3.1.4-3]. `continued`: it resumes the session. */
   takeOver(continued: boolean): void;
 }
 
-/** A connection whose client is on its way in. */
+/** A connection awaiting admission. */
 export interface Arriving extends ClientLink {
   /** Writes the CONNACK and serves the client from here on. */
   opened(opened: Opened, connack: Buffer): void;
-  /** Closes a connection that is not let in: nothing of it has any effect. */
+  /** Closes a refused connection, without side effects. */
   turnedAway(): void;
 }
 
-/** A connection whose client is in. */
+/** An admitted connection. */
 export interface ServedPeer extends ClientLink {
-  /** The client has sent DISCONNECT. `afterCommit`: the connection closes when the store has its effects. */
+  /** Handles DISCONNECT. `afterCommit`: close the connection only once its effects are stored. */
   leaves(reasonCode: number, withWill: boolean, afterCommit: boolean): void;
 }
 
-/** The session a client has been given. */
+/** The result of opening a session. */
 export interface Opened {
   readonly session: Session;
-  /** There was one already and it is continued. */
+  /** An existing session was resumed. */
   readonly present: boolean;
-  /** The store was told something that CONNACK has to wait for. */
+  /** CONNACK must wait for a commit. */
   readonly waits: boolean;
-  /** The store does not know the session yet. */
+  /** The session is being stored for the first time. */
   readonly fresh: boolean;
 }
 

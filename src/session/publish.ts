@@ -1,7 +1,7 @@
-// PUBLISH from a client (MQTT 5.0 section 3.3, 3.1.1 section 3.3): topic, alias, rights, quota, routing, answer. One
-// per connection; called by reader.ts for every PUBLISH. The hottest code there is: topics are known by their bytes
-// (named.ts), packets at QoS 0 whose topics go to the same targets are handed on as one run, and nothing is allocated
-// for either.
+// Handles a client's PUBLISH: topic, alias, permissions, quota, routing, acknowledgement. See MQTT 5.0 and 3.1.1
+// section 3.3. One per connection; called by reader.ts for every PUBLISH. This is the hottest path: topics are looked
+// up by their bytes (named.ts) and QoS 0 packets with the same targets are delivered as one run, both without
+// allocating.
 
 import type { Access, Identity } from '../auth/auth.ts';
 import { ProtocolError } from '../base/errors.ts';
@@ -35,9 +35,9 @@ import { Run } from './run.ts';
 import type { Core } from './session.ts';
 import type { Session } from './state.ts';
 
-/** publish() returns it when an authorizer has to be waited for: `waiting` says for what. */
+/** Returned by publish() while authorization is pending; `waiting` has the promise. */
 export const WAIT = -1;
-/** refusal() returns it for a publish that is routed. */
+/** Returned by refusal() for a publish that should be routed. */
 const TAKEN = -1;
 
 export interface InboundOptions {
@@ -48,7 +48,7 @@ export interface InboundOptions {
   readonly acks: Acks;
   readonly exchanges: Exchanges;
   readonly version: Version;
-  /** The listener's; that of all clients holds too. */
+  /** The listener's limit; the global one also applies. */
   readonly maxQos: Qos;
 }
 
@@ -67,7 +67,7 @@ export class Inbound {
   private decoded: Properties | null = null;
   private readonly names: NamedTopics;
   private readonly run: Run;
-  /** Acknowledgements that may wait before no more is read. */
+  /** Number of pending acknowledgements at which reading pauses. */
   private readonly mostHeld: number;
 
   constructor(options: InboundOptions) {
@@ -86,9 +86,9 @@ export class Inbound {
   }
 
   /**
-   * Handles the PUBLISH in `frame` and, at QoS 0, those behind it that belong to the same run. Returns the offset
-   * behind what was handled, or WAIT. Throws ProtocolError.
-   * @param shared the buffer, where nobody writes to it any more
+   * Handles the PUBLISH in `frame` and, at QoS 0, the rest of its run. Returns the next offset, or WAIT. Throws
+   * ProtocolError.
+   * @param shared the buffer, if it is no longer written to
    */
   publish(buffer: Buffer, frame: Frame, end: number, shared: SharedBytes | null): number {
     const scan = this.scan;
@@ -117,8 +117,7 @@ export class Inbound {
     publication.payloadEnd = frame.end;
     publication.wireVersion = this.version;
     publication.packetIdAt = scan.packetIdAt;
-    // Bytes are passed on as they are only with a topic and with a length in its shortest form [MQTT-1.5.5-1]: no last
-    // byte of 0.
+    // Forward verbatim only with a topic and a minimally encoded length, i.e. no trailing 0 byte [MQTT-1.5.5-1].
     const minimal = frame.bodyStart === frame.packetStart + 2 || buffer[frame.bodyStart - 1] !== 0;
     publication.packetStart = minimal && scan.topicEnd > scan.topicStart ? frame.packetStart : -1;
     if (this.decoded !== null) this.useProperties(this.decoded);
@@ -135,7 +134,7 @@ export class Inbound {
     return frame.end;
   }
 
-  /** Passes over a PUBLISH that has no effect but for its Topic Alias. Returns as publish(). */
+  /** Skips a PUBLISH, applying only its Topic Alias. Returns the same as publish(). */
   skip(buffer: Buffer, frame: Frame): number {
     const { scan } = this;
     scanPublish(buffer, frame, this.version, scan);
@@ -146,21 +145,19 @@ export class Inbound {
   }
 
   /**
-   * Publishes whose answer is owed. Not those that wait for a PUBREL: it would never be read behind a PUBLISH that is
-   * held back for it.
+   * Publishes with pending acknowledgements. Excludes those awaiting PUBREL, which would deadlock behind a paused
+   * PUBLISH.
    */
   get inflight(): number {
     return this.acks.pending;
   }
 
-  /** What publish() has returned WAIT for: the promise of the verdict that is missing. */
+  /** The pending verdict after publish() has returned WAIT. */
   get waiting(): Promise<boolean> | null {
     return this.names.waiting;
   }
 
-  /**
-   * Resolves when half of what waits for acknowledgements is answered; null while there is no reason to wait for that.
-   */
+  /** Resolves when the acknowledgement backlog has halved; null if there is no need to pause. */
   crowd(): Promise<void> | null {
     return this.acks.crowded(this.mostHeld) ? this.acks.calmed(this.mostHeld) : null;
   }
@@ -170,7 +167,7 @@ export class Inbound {
     this.exchanges.release(packetId, this.publication, this.acks);
   }
 
-  /** The connection has gone. */
+  /** Call when the connection closes. */
   close(): void {
     this.names.close();
   }
@@ -209,8 +206,7 @@ export class Inbound {
     }
     const { journal, router } = this.core;
     const route = this.names.route(topic);
-    // "Once" leaves no room for a refusal by one receiver after another one has the message: all of them take it, or
-    // none gets it.
+    // Exactly-once is all or nothing: no receiver may refuse the message after another has accepted it.
     const unable = !journal.writing && this.session.outbox.durable;
     if (unable || ((!journal.accepting || publication.retain) && router.refuses(publication, route))) {
       this.core.delivery.refusedStore++;
@@ -218,8 +214,7 @@ export class Inbound {
       return;
     }
     const receivers = router.publish(publication, route);
-    // Behind the message, in the same group of the journal: it is never stored without it. One that was refused is not
-    // remembered at all.
+    // Journal the id after the message, in the same group, so it is never stored alone. Skip it if refused.
     if (publication.held?.refused !== true) this.exchanges.begin(packetId, publication);
     if (publication.stored) journal.barrier(publication.hold());
     const { held } = publication;
@@ -229,7 +224,7 @@ export class Inbound {
   }
 
   private checkQuota(): void {
-    // Before 5.0 nobody is told of a Receive Maximum: such a client is not read for a while instead (reader.ts).
+    // Clients before 5.0 have no Receive Maximum; they are paused instead (reader.ts).
     const maximum = this.five ? this.core.limits.maxAwaitingRel : 0;
     // QoS 2 publishes are in `exchanges.open` from the PUBLISH on, whether their PUBREC waits or not.
     if (maximum > 0 && this.acks.unacknowledged + this.exchanges.open >= maximum) {
@@ -242,7 +237,7 @@ export class Inbound {
     return this.five ? NO_MATCHING_SUBSCRIBERS : SUCCESS;
   }
 
-  /** TAKEN, or the code to acknowledge a publish with that has no effect; counts it. */
+  /** Returns TAKEN, or the acknowledgement code for a publish that is not routed (and counts it). */
   private refusal(publication: Publication): number {
     if (!this.names.allowed) return this.unusual(publication);
     return this.isTooLarge(publication) ? this.tooLarge() : TAKEN;
@@ -253,7 +248,7 @@ export class Inbound {
     return this.five ? IMPLEMENTATION_SPECIFIC_ERROR : SUCCESS;
   }
 
-  /** As refusal(), for what is denied, or on a topic that the configuration makes something else of. */
+  /** The part of refusal() for denied topics and topics with a policy. */
   private unusual(publication: Publication): number {
     const { special } = this.names;
     const { core } = this;
@@ -279,7 +274,7 @@ export class Inbound {
     return most > 0 && publication.payloadEnd - publication.payloadStart > most;
   }
 
-  /** Before 5.0 a refusal cannot be told: the publish is acknowledged and has no effect [MQTT-3.3.5-2 of 3.1.1]. */
+  /** Before 5.0 a refusal cannot be reported, so the publish is acknowledged and dropped [MQTT-3.3.5-2 of 3.1.1]. */
   private deniedCode(): number {
     return this.five ? NOT_AUTHORIZED : SUCCESS;
   }
@@ -292,7 +287,7 @@ export class Inbound {
 
   // ---- runs
 
-  /** The QoS 0 PUBLISH in `frame` and those behind it that go the same way, routed as one. */
+  /** Routes the QoS 0 PUBLISH in `frame`, and those following with the same targets, as one run. */
   private alike(buffer: Buffer, frame: Frame, end: number, topic: KnownTopic): number {
     const { names, run, core, publication } = this;
     const start = frame.packetStart;
@@ -306,7 +301,7 @@ export class Inbound {
     return at;
   }
 
-  /** Bytes of a packet of a run; one that is larger may be too large in itself or by its payload. 0 = no limit. */
+  /** Maximum packet size in a run; larger ones need their own packet and payload checks. 0 = no limit. */
   private get runBytes(): number {
     const { maxPacketSize, maxPayloadSize } = this.core.limits;
     if (maxPayloadSize === 0 || maxPacketSize === 0) return maxPayloadSize + maxPacketSize;

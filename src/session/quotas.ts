@@ -1,17 +1,17 @@
-// The scopes of quotas that a session counts in (policy/policy.ts). Called by the steps of connect.ts, by registry.ts
-// and subscribe.ts. Without quotas a session has none, and each of these is a loop over nothing.
+// The quota scopes that a session counts towards (policy/policy.ts). Called by the steps of connect.ts, by registry.ts
+// and subscribe.ts. Without quotas there are no scopes, and these functions do nothing.
 import { CONNECTION_RATE_EXCEEDED, QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import type { Usage, Whose } from '../policy/policy.ts';
 import type { Refusal } from './peer.ts';
 import type { Core } from './session.ts';
 import type { Session } from './state.ts';
 
-/** Who asks for what is refused is not read for so long. */
+/** How long a client is paused after a quota refusal. */
 export const RELAX_MS = 20;
-/** A CONNECT waits no longer for its turn: clients give up. */
+/** Maximum delay of a CONNECT; beyond this, clients give up. */
 const LONGEST_WAIT_MS = 5000;
 
-/** Counts a CONNECT: null = it may go on, now or, with a promise, later. */
+/** Rate-limits a CONNECT. Returns null to proceed, a promise to proceed later, or a refusal. */
 export function takeTurn(core: Core, scopes: readonly Usage[]): Refusal | Promise<null> | null {
   const nowMs = core.clock.mono();
   let waitMs = 0;
@@ -28,7 +28,10 @@ export function takeTurn(core: Core, scopes: readonly Usage[]): Refusal | Promis
   return new Promise((resolve) => core.clock.after(waitMs, () => resolve(null)));
 }
 
-/** Whether the session that a client asks for is within its quotas. @param known the one it has already */
+/**
+ * Checks the session quotas.
+ * @param known the client's existing session, if any
+ */
 export function checkSessions(core: Core, known: Session | undefined, whose: Whose): Refusal | null {
   if (core.quotas === null) return null;
   for (const scope of core.quotas.of(whose, core.clock.mono())) {
@@ -39,7 +42,7 @@ export function checkSessions(core: Core, known: Session | undefined, whose: Who
   return null;
 }
 
-/** The session is there, or its client has come another way: it counts where it belongs. */
+/** Assigns a new or reconnected session to the scopes of its current identity. */
 export function enterScopes(core: Core, session: Session): void {
   const scopes = core.quotas?.of(session.identity, core.clock.mono()) ?? NONE;
   if (scopes.length === 0 && session.scopes.length === 0) return;
@@ -51,7 +54,7 @@ export function enterScopes(core: Core, session: Session): void {
   }
 }
 
-/** The session ends; to be called while it has its subscriptions. */
+/** Removes a session from its scopes. Call before clearing its subscriptions. */
 export function leaveScopes(session: Session): void {
   for (const scope of session.scopes) {
     scope.sessions--;
@@ -64,7 +67,7 @@ export function countSubscriptions(session: Session, more: number): void {
   for (const scope of session.scopes) scope.subscriptions += more;
 }
 
-/** Whether a quota leaves no room for one more subscription; counts it. */
+/** Whether a quota forbids another subscription; counts the refusal. */
 export function noMoreSubscriptions(session: Session): boolean {
   for (const scope of session.scopes) {
     if (!scope.full('subscriptions')) continue;
@@ -74,7 +77,7 @@ export function noMoreSubscriptions(session: Session): boolean {
   return false;
 }
 
-/** What has been refused by the quotas of a session so far. */
+/** Total refusals in a session's scopes so far. */
 export function refusals({ scopes }: Session): number {
   let sum = 0;
   for (const scope of scopes) sum += scope.refusals;

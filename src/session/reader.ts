@@ -1,7 +1,6 @@
-// The bytes of one connection as packets, in the order they came: whole ones are handled where they lie in the chunk,
-// cut ones are put together first. Made by client.ts. While an answer is waited for (suspend) nothing is handled: what
-// comes stays in `unread` [MQTT-3.1.4-5]. Knows no session and answers nothing; whatever is thrown goes to the client's
-// fail().
+// Splits a connection's input into packets, in order. Complete packets are handled in place; fragmented ones are
+// reassembled first. Made by client.ts. While suspended, it buffers input in `unread` [MQTT-3.1.4-5]. Independent of
+// sessions and sends nothing; exceptions go to the client's fail().
 import { ProtocolError } from '../base/errors.ts';
 import { SHARE_BYTES, type SharedBytes } from '../base/sharedbytes.ts';
 import { isShortAck } from '../codec/ack.ts';
@@ -19,46 +18,46 @@ import type { Core } from './session.ts';
 import type { PublishTaker } from './throttle.ts';
 import { inputLimit } from './weight.ts';
 
-/** What the reader asks of its client. */
+/** The reader's callbacks to its client. */
 export interface PacketHandler {
-  /** Bytes a packet may have now. */
+  /** The current maximum packet size. */
   maxBytes(): number;
   /** Handles the whole packet in `frame`. Throws ProtocolError. */
   packet(buffer: Buffer, frame: Frame): void;
-  /** Handles acknowledgements like the short one that ends at `at`; returns the offset behind them. */
+  /** Handles further acknowledgements like the short one that ends at `at`; returns the next offset. */
   moreAcks(buffer: Buffer, at: number, end: number): number;
   /** buffer[at, end) cannot begin a CONNECT. Throws ProtocolError. */
   notMqtt(buffer: Buffer, at: number, end: number): void;
-  /** Resolves when the client has taken what it is owed so far; null while that is not too much. */
+  /** Resolves when the client has read its pending output; null if that is within the limit. */
   room(): Promise<void> | null;
   fail(error: unknown): void;
-  /** What came has held the event loop for so long. */
+  /** Reports that input blocked the event loop for `ms`. */
   held(ms: number): void;
 }
 
-/** No input may hold the event loop for longer. */
+/** Input that blocks the event loop longer than this is reported. */
 const HELD_MS = 50;
-/** Packets handled between two looks at the clock, while they are quick. */
+/** Packets handled between clock checks, as long as they are fast. */
 const STEPS = 32;
-/** Subscriptions looked at for routes after which the clock is looked at, too: about a tenth of a millisecond. */
+/** Route lookup work that also triggers a clock check: about a tenth of a millisecond. */
 const COSTLY = 1000;
-/** Each 2^8 bytes of messages are a step too: checks, rules and decoders take time by the size of a payload. */
+/** Every 2^8 message bytes also count as a step: checks, rules and decoders scale with payload size. */
 const STEP_SHIFT = 8;
 /** In other packets, each 2^4 bytes: they may be a topic filter. */
 const FILTER_SHIFT = 4;
-/** Above it each packet is followed by a look. */
+/** If checks are further apart than this, the clock is checked after every packet. */
 const SLOW_MS = 1;
-/** Most chunks are done within this time and need no slice, whose beginning costs a system call. */
+/** Most chunks finish within this time, which saves the system call that starts a slice. */
 const QUICK_MS = 0.25;
-/** What a client that is not let in yet may send ahead of the answer it waits for. */
+/** Input buffered from a client awaiting admission before it is paused. */
 const AHEAD_BYTES = 65_536;
 
 export class Reader implements Intake {
-  /** Monotonic milliseconds when the last bytes came. */
+  /** Monotonic time of the last input, in milliseconds. */
   heardMs: number;
-  /** Nothing has been taken for a CONNECT yet: the first bytes are looked at closely. */
+  /** No CONNECT has been read yet, so the first bytes are checked strictly. */
   fresh = true;
-  /** Takes PUBLISH packets as soon as the client is in; until then they go to packet() like the others. */
+  /** Handles PUBLISH packets after admission; until then they go to packet(). */
   inbound: PublishTaker | null = null;
   private readonly core: Core;
   private readonly connection: Connection;
@@ -68,9 +67,9 @@ export class Reader implements Intake {
   private readonly source: number;
   private unread: Buffer[] = [];
   private unreadBytes = 0;
-  /** The chunk of `unread` that is being read again: a copy already. */
+  /** The chunk of `unread` being replayed, which is already a copy. */
   private again: Buffer | null = null;
-  /** The peer sends nothing more; what it has sent is still handled. */
+  /** The peer has half-closed; its buffered input is still handled. */
   private ended = false;
   private state: 'reading' | 'suspended' | 'closed' = 'reading';
 
@@ -93,16 +92,14 @@ export class Reader implements Intake {
     if (!this.assembler.direct) this.connection.onData((chunk) => this.take(chunk, chunk.length));
   }
 
-  /**
-   * Where the connection puts the next bytes: what it reads is handled before another one reads, so all share a place.
-   */
+  /** The buffer for the next read. Connections can share one, since each read is handled before the next. */
   place(): Buffer {
     const { region, lastBytes } = this.assembler;
     if (region !== null) return region;
     return lastBytes < LARGE_BYTES ? this.core.intake.whole : this.core.intake.head;
   }
 
-  /** Nothing is handled any more. */
+  /** Stops handling input. */
   close(): void {
     this.state = 'closed';
     this.assembler.clear();
@@ -110,10 +107,10 @@ export class Reader implements Intake {
     this.core.budget.release(this.connection);
   }
 
-  /** Stops reading until `promise` has settled, then calls `then` and goes on with what has come meanwhile. */
+  /** Stops reading until `promise` settles, then calls `then` and handles the buffered input. */
   suspend<T>(promise: Promise<T>, then: (value: T) => void): void {
     this.state = 'suspended';
-    // Of a client that is not let in a few bytes are still read: only so is it noticed when it leaves.
+    // Before admission, keep reading a little; otherwise a disconnect would go unnoticed.
     if (this.inbound !== null) this.connection.pause();
     promise.then(
       (value) => this.wake(() => then(value)),
@@ -146,16 +143,16 @@ export class Reader implements Intake {
 
   // ---- inside
 
-  /** Tells of input that has held the loop for longer than it ever should. */
+  /** Reports input that blocked the event loop for too long. */
   private look(sinceMs: number): void {
     const ms = this.core.clock.mono() - sinceMs;
-    // A process that was stopped, or had to wait for a processor, was not held by this client.
+    // Do not blame the client if the process was stopped or starved of CPU.
     if (ms > HELD_MS && this.core.pace.usedMs > HELD_MS) this.handler.held(ms);
   }
 
   /**
-   * Who leaves while it waits to be let in is gone, unless it has sent packets behind its CONNECT: those are for after
-   * it.
+   * On half-close, ends the connection unless buffered packets, such as those after a pending CONNECT, remain to be
+   * handled.
    */
   private peerEnds(): void {
     if (this.state === 'suspended' && this.unreadBytes > 0) this.ended = true;
@@ -165,7 +162,7 @@ export class Reader implements Intake {
     }
   }
 
-  /** Who does not read its answers is not read either; the budget of all clients slows down everybody who sends. */
+  /** Pauses a client that does not read its responses, and any sender while the memory budget is exceeded. */
   private slowDown(): void {
     const { budget } = this.core;
     const room = this.handler.room();
@@ -178,7 +175,7 @@ export class Reader implements Intake {
     if (this.assembler.complete) this.assembled();
   }
 
-  /** Handles the packet that was put together. */
+  /** Handles the reassembled packet. */
   private assembled(): void {
     const packet = this.assembler.take();
     const { bytes } = packet;
@@ -204,7 +201,7 @@ export class Reader implements Intake {
   }
 
   private keep(chunk: Buffer, at: number, end: number): void {
-    // A client that waits for each of its packets would have all the others copied each time.
+    // Avoid recopying the rest of the chunk when a client is suspended on every packet.
     const stays = chunk === this.again && (end - at) * 2 > chunk.buffer.byteLength;
     this.unread.push(stays ? chunk.subarray(at, end) : Buffer.from(chunk.subarray(at, end)));
     this.unreadBytes += end - at;
@@ -219,7 +216,7 @@ export class Reader implements Intake {
     return unread;
   }
 
-  /** Memory for a packet that comes in pieces. Throws ProtocolError when all such packets together hold too much. */
+  /** Reserves memory for a fragmented packet. Throws ProtocolError if the global limit is exceeded. */
   private claim(bytes: number): void {
     const { ledger, limits } = this.core;
     const limit = bytes > 0 ? inputLimit(limits, this.inbound !== null) : 0;
@@ -230,7 +227,7 @@ export class Reader implements Intake {
     ledger.add('input', bytes);
   }
 
-  /** The client has used its share of this round: it goes on behind the others. */
+  /** The client has used up its slice and resumes after the others. */
   private putOff(): void {
     this.state = 'suspended';
     this.connection.pause();
@@ -238,8 +235,8 @@ export class Reader implements Intake {
   }
 
   /**
-   * Handles whole packets of buffer[at, end); returns the offset of the first byte that was not handled.
-   * @param shared the buffer, where nobody writes to it any more
+   * Handles the complete packets in buffer[at, end); returns the offset of the first unhandled byte.
+   * @param shared the buffer, if it is no longer written to
    */
   private packets(buffer: Buffer, at: number, end: number, shared: SharedBytes | null): number {
     const { frame, handler } = this;
@@ -316,7 +313,7 @@ export class Reader implements Intake {
     if (this.state === 'reading' && this.ended) this.connection.end();
   }
 
-  /** What came meanwhile may bring the next thing to wait for, or the end. */
+  /** Replays buffered input, which may suspend or close the reader again. */
   private readAgain(chunk: Buffer): void {
     this.again = chunk;
     if (this.state === 'suspended') this.keep(chunk, 0, chunk.length);

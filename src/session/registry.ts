@@ -1,6 +1,5 @@
-// All sessions of a broker: who has which client id, what happens when a connection ends, when sessions are due; their
-// wills are in wills.ts. Called by opening.ts (open) and client.ts (close). Sources: MQTT 5.0 sections 3.1.2.11.2, 4.1;
-// 3.1.1 section 3.1.2.4.
+// A broker's sessions by client id: opening, disconnect handling and expiry. Wills are in wills.ts. Called by
+// opening.ts (open) and client.ts (close). Sources: MQTT 5.0 sections 3.1.2.11.2, 4.1; 3.1.1 section 3.1.2.4.
 import type { Absentees, Access, Identity } from '../auth/auth.ts';
 import type { Version } from '../mqtt/packet.ts';
 import { isShared } from '../mqtt/topic.ts';
@@ -24,7 +23,7 @@ export class Registry {
     this.wills = new Wills(core, (session) => this.weigh(session));
   }
 
-  /** The gateway stops: no will of a session that is stored is sent any more. */
+  /** Begins shutdown: wills of stored sessions are no longer sent. */
   beginStop(): void {
     this.wills.stopping = true;
   }
@@ -41,15 +40,12 @@ export class Registry {
     return this.sessions.values();
   }
 
-  /**
-   * Whether a client may come with its client id: a session belongs to its user, who may not be robbed of it
-   * (connect.ts refuses).
-   */
+  /** Whether this client may resume the session, which belongs to its user (connect.ts refuses others). */
   mayContinue(session: Session, identity: Identity): boolean {
     return this.core.limits.sessionOwner === 'client_id' || session.isFor(identity);
   }
 
-  /** The session a client continues, or a new one. */
+  /** Resumes the client's session or creates a new one. */
   open(
     identity: Identity,
     version: Version,
@@ -59,13 +55,12 @@ export class Registry {
     if (known !== undefined && !cleanStart && this.mayContinue(known, identity)) {
       known.expiryTimer?.cancel();
       known.expiryTimer = null;
-      // Routes remember who may read: another listener, address, user or token may have other rights.
+      // Routes cache read permissions, which may differ for another listener, address, user or token.
       if (known.subscriptions.size > 0 && !sameArrival(known.identity, identity)) this.core.router.invalidate();
       known.adopt(identity, version, cleanStart);
       return { session: known, present: true, discarded: false }; // [MQTT-3.1.2-5] [MQTT-3.2.2-2]
     }
-    // A clean start discards what was there [MQTT-3.1.2-4], and ends the old session: its will is due now
-    // [MQTT-3.1.3-9].
+    // A clean start discards the old session [MQTT-3.1.2-4], which makes its will due [MQTT-3.1.3-9].
     const discarded = known?.outbox.durable === true;
     if (known !== undefined) this.end(known, 'clean start');
     const session = new Session(this.core, identity, version, cleanStart);
@@ -73,7 +68,7 @@ export class Registry {
     return { session, present: false, discarded };
   }
 
-  /** Counts what the session's record takes now: to be called when its names, will or claims have changed. */
+  /** Updates the session's memory accounting. Call when its names, will or claims change. */
   weigh(session: Session): void {
     if (this.sessions.get(session.clientId) !== session) return;
     const bytes = bytesOf(session);
@@ -81,10 +76,7 @@ export class Registry {
     session.bytes = bytes;
   }
 
-  /**
-   * A client has come: how long the session lives after it. True when the journal was told something its CONNACK has to
-   * wait for.
-   */
+  /** Sets the session's expiry interval. Returns true if this journaled a change that CONNACK must wait for. */
   begin(session: Session, expiryInterval: number): boolean {
     session.expiryInterval = expiryInterval;
     const resumable = expiryInterval > 0;
@@ -120,10 +112,10 @@ export class Registry {
     session.will = null;
     if (will !== null && !withWill) this.wills.forget(session); // [MQTT-3.14.4-3]
     const lives = session.expiryInterval > 0;
-    // A clean stop is no end for a session that is stored: its will waits for the next start (MQTT 5.0 section 3.1.2.5
-    // allows it).
+    // A clean shutdown does not end a stored session: its will waits for the next start (allowed by MQTT 5.0 section
+    // 3.1.2.5).
     const deferred = this.wills.stopping && session.outbox.durable;
-    // Before the will: a session that gets its own is not there to take it, and has not been sent it [MQTT-3.3.1-1].
+    // Detach first, so that a session subscribed to its own will queues it as unsent [MQTT-3.3.1-1].
     session.outbox.detach();
     if (!lives && !takenOver) this.leaveGroups(session);
     if (will !== null && withWill && !deferred) {
@@ -138,7 +130,7 @@ export class Registry {
     this.weigh(session);
   }
 
-  /** Ends a session for good: subscriptions, queue and packet ids go; a will that waits is sent now [MQTT-3.1.2-8]. */
+  /** Ends a session: drops subscriptions, queue and packet ids, and sends any pending will [MQTT-3.1.2-8]. */
   end(session: Session, why: string): void {
     session.expiryTimer?.cancel();
     session.expiryTimer = null;
@@ -170,7 +162,7 @@ export class Registry {
   /** Takes over what the journal has kept; nothing comes due before resume(). */
   restore(restored: readonly RestoredSession[]): void {
     const { absentees } = this.core;
-    // First all of them, then what came due: wills and messages of shared subscriptions find everybody they are for.
+    // Restore all sessions first, so that wills and shared subscription messages reach all their receivers.
     for (const { session: stored, subscriptions, queue, inbound } of restored) {
       const identity = storedIdentity(stored, absentees);
       const session = new Session(this.core, identity, stored.version, false);
@@ -196,7 +188,7 @@ export class Registry {
     for (const { session: stored, will } of restored) {
       const session = this.sessions.get(stored.clientId);
       if (session === undefined) continue;
-      // A session that was connected when the gateway died counts from now.
+      // For a session that was connected when the gateway died, expiry starts now.
       const expiresAt = stored.expiresAt === 0 ? this.expiresAt(session) : stored.expiresAt;
       if (will !== null) this.wills.restore(session, will, now, expiresAt);
       if (expiresAt <= now) this.end(session, 'expired');
@@ -206,8 +198,8 @@ export class Registry {
   }
 
   /**
-   * Makes the session of a client that has not been here yet; one that is there is left as it is, and still open to its
-   * first user.
+   * Creates a session for a client that has not connected yet. An existing one is kept and, if unclaimed, stays open to
+   * its first user.
    */
   preset(clientId: string, subscriptions: readonly StoredSubscription[], access: () => Access): void {
     const known = this.sessions.get(clientId);
@@ -233,7 +225,7 @@ export class Registry {
 
   // ---- inside
 
-  /** Nothing comes due any more: the broker has ended, and what is stored waits for the next start. */
+  /** Cancels all timers on shutdown; stored state waits for the next start. */
   stop(): void {
     this.beginStop();
     for (const session of this.sessions.values()) {
@@ -277,12 +269,12 @@ export class Registry {
   }
 }
 
-/** Whoever comes first: of the global realm until then. */
+/** The placeholder identity, in the global realm, of an unclaimed session. */
 function nobody(clientId: string): Identity {
   return { clientId, username: null, remoteAddress: '', listener: '', claims: null, internal: false };
 }
 
-/** Who a stored session belongs to. A store of an earlier format has kept the user name only. */
+/** The owner of a stored session. Older store formats recorded only the user name. */
 function storedIdentity(stored: StoredSession, absentees: Absentees): Identity {
   const { clientId, username, arrival, validUntil } = stored;
   if (arrival === null) return { ...nobody(clientId), username, realm: absentees.realmOf(username), partial: true };

@@ -1,16 +1,16 @@
-// A run: QoS 0 PUBLISH packets that lie one behind the other in a chunk and go to the same targets, handed on as one
-// piece. Used by publish.ts, one per connection. Looks only for where the run ends and counts by topic; whatever is
-// unusual (cut, malformed, long, not known, not allowed) ends it and is left to the reader. Layout: codec/publish.ts.
-// Allocates nothing.
+// A run: consecutive QoS 0 PUBLISH packets with the same targets, delivered in one piece. Used by publish.ts, one per
+// connection. Only finds the end of the run within a chunk and updates topic counts. Anything unusual (incomplete,
+// malformed, long, uncached, denied) ends the run and is left to the reader. Layout: codec/publish.ts. Allocates
+// nothing.
 import type { Frame } from '../codec/codec.ts';
 import type { PublishScan } from '../codec/publish.ts';
 import type { Origin } from '../mqtt/message.ts';
 import type { KnownTopic, Route, TopicCount } from '../router/router.ts';
 import type { NamedTopics } from './named.ts';
 
-/** Routes that are found within one run. */
+/** Maximum route lookups per run. */
 const ROUTES_FOUND = 8;
-/** Of a run to a receiver that decodes payloads. */
+/** Maximum run size for a receiver that decodes payloads. */
 const COSTLY_BYTES = 4096;
 
 function isCostly({ receiver }: Route['targets'][number]): boolean {
@@ -21,16 +21,16 @@ export class Run {
   count = 0;
   /** Bytes of the longest packet. */
   longest = 0;
-  /** Several topics are in it. */
+  /** The run contains several topics. */
   mixed = false;
   private readonly names: NamedTopics;
   private readonly five: boolean;
   private readonly origin: Origin;
-  /** Routes that had to be found. */
+  /** Route lookups in this run. */
   private found = 0;
   private topic: KnownTopic | null = null;
   private counts: TopicCount | null = null;
-  /** Messages and payload bytes that `counts` has not got yet. */
+  /** Messages and payload bytes not yet added to `counts`. */
   private messages = 0;
   private payloadBytes = 0;
 
@@ -41,8 +41,8 @@ export class Run {
   }
 
   /**
-   * Finds the packets behind the one in `frame`, which is without properties and on `topic`, that go by the same
-   * `route`, null when they are denied. Returns the end of the run; the counts of its topics are then raised.
+   * Extends the run from the packet in `frame` (on `topic`, without properties) over following packets with the same
+   * `route`, which is null if denied. Updates the topic counts and returns the run's end offset.
    */
   extend(
     buffer: Buffer,
@@ -112,14 +112,14 @@ export class Run {
     this.payloadBytes = payloadBytes;
   }
 
-  /** Goes on with another topic and returns its count; null when it does not belong to the run. */
+  /** Switches to another topic and returns its count; null if it cannot join the run. */
   private turnTo(buffer: Buffer, start: number, end: number, route: Route | null): TopicCount | null {
     const { names, topic } = this;
-    // What is denied goes on only with the same topic, and what a shared subscription divides too.
+    // Denied runs and runs to shared subscriptions are limited to one topic.
     if (topic === null || route === null || route.groups.length > 0) return null;
     const other = names.next(buffer, start, end, topic);
     if (other === null) return null;
-    // To find many routes is work for several turns, not for one run.
+    // Spread many route lookups over several turns.
     if (!names.hasRoute(other) && ++this.found > ROUTES_FOUND) return null;
     const { targets, groups, count } = names.route(other);
     if (targets !== route.targets || groups.length > 0) return null;
@@ -128,7 +128,7 @@ export class Run {
     return count;
   }
 
-  /** Raises the count of the topic that ends here; its last payload is buffer[start, end). */
+  /** Updates the current topic's count; its last payload is buffer[start, end). */
   private settle(buffer: Buffer, start: number, end: number): void {
     const { counts } = this;
     if (counts === null) return;

@@ -1,6 +1,6 @@
-// What a client has that is let in: its session, the answers it is owed, and a handler for each of its packets. Made by
-// client.ts when the CONNACK is due; everything here exists exactly while the client is in. PUBLISH goes past this file
-// to publish.ts. Ends nothing itself.
+// An admitted client's state: session, pending acknowledgements and packet handlers. Made by client.ts just before
+// CONNACK; lives until the client disconnects. PUBLISH bypasses this file and goes to publish.ts. Closes nothing
+// itself.
 import type { Access, Credentials } from '../auth/auth.ts';
 import { sleep } from '../base/clock.ts';
 import { ProtocolError } from '../base/errors.ts';
@@ -49,7 +49,7 @@ import { type PublishTaker, Throttle } from './throttle.ts';
 
 /** A client whose Maximum Packet Size is below this gets no reason strings: they might not fit [MQTT-3.4.2-2]. */
 const ROOMY_BYTES = 256;
-/** Acknowledgements handled as one step of the reader; each may let a queued message leave. */
+/** Acknowledgements handled in one reader step; each may release a queued message. */
 const ACK_RUN = 16;
 const PINGRESP_BYTES = Buffer.from([0xd0, 0x00]);
 
@@ -59,15 +59,15 @@ export class Served {
   readonly acks: Acks;
   readonly inbound: Inbound;
   private throttle: Throttle | null = null;
-  /** Bytes that a packet to this client may have [MQTT-3.1.2-24]. */
+  /** The client's Maximum Packet Size in bytes [MQTT-3.1.2-24]. */
   readonly maximumPacketSize: number;
   private readonly core: Core;
   private readonly registry: Registry;
   private readonly client: ServedPeer;
-  /** Set where the client has authenticated with AUTH packets: it may do so again. */
+  /** Set if the client authenticated with AUTH packets, which allows re-authentication. */
   private readonly enhanced: EnhancedAuthentication | null;
   private readonly answers: SubscriptionAnswers;
-  /** Silence after which the connection is closed; 0 = never. */
+  /** Idle timeout; 0 = none. */
   private readonly keepAliveMs: number;
   /** As it was at CONNECT. */
   private readonly expiryInterval: number;
@@ -99,7 +99,7 @@ export class Served {
     this.inbound = new Inbound({ core, session, identity, access, acks, exchanges, version, maxQos });
   }
 
-  /** Who takes the publishes of this client, by the quotas of now. */
+  /** The handler for this client's publishes under the current quotas. */
   taker(): PublishTaker {
     this.throttle?.close();
     const scopes = this.session.scopes.filter((scope) => scope.metered);
@@ -107,7 +107,7 @@ export class Served {
     return this.throttle ?? this.inbound;
   }
 
-  /** The outbox sends from here on: the CONNACK has been written [MQTT-3.2.0-1]. */
+  /** Starts the outbox. CONNACK must already have been written [MQTT-3.2.0-1]. */
   attach({ packet }: Admission): void {
     const asked = packet.properties;
     this.session.outbox.attach({
@@ -123,7 +123,10 @@ export class Served {
     if (this.core.policies !== null) this.subscribeItself();
   }
 
-  /** Why the client has to go now, null = it may stay. @param silentMs since its last bytes; 0 while it is not read */
+  /**
+   * Returns the reason to disconnect the client now, or null.
+   * @param silentMs time since its last input; 0 while reading is paused
+   */
   due(silentMs: number): Refusal | null {
     if (this.keepAliveMs > 0 && silentMs > this.keepAliveMs)
       return { reasonCode: KEEP_ALIVE_TIMEOUT, why: 'keep alive timeout' }; // [MQTT-3.1.2-22]
@@ -133,7 +136,7 @@ export class Served {
     return null;
   }
 
-  /** The connection has gone. */
+  /** Call when the connection closes. */
   close(): void {
     this.acks.close();
     this.throttle?.close();
@@ -178,8 +181,8 @@ export class Served {
   }
 
   /**
-   * Handles the acknowledgements in buffer[at, end) that have the same two first bytes as the short one before `at`,
-   * which has been checked; at most ACK_RUN. Returns the offset behind them. Throws ProtocolError.
+   * Handles up to ACK_RUN acknowledgements in buffer[at, end) with the same two-byte header as the validated short one
+   * before `at`. Returns the next offset. Throws ProtocolError.
    */
   moreAcks(buffer: Buffer, at: number, end: number): number {
     const first = buffer[at - ACK_BYTES];
@@ -196,7 +199,7 @@ export class Served {
 
   private ack(buffer: Buffer, frame: Frame): void {
     checkFrame(this.version, frame, 'client');
-    // Two bytes are the usual form; more are looked at only where they may be.
+    // A two-byte body is the usual form; only longer ones need decoding.
     const short = frame.end - frame.bodyStart === 2;
     const packetId = ackPacketId(buffer, frame);
     const reasonCode = short ? SUCCESS : decodeAck(buffer, frame, this.version).reasonCode;
@@ -210,19 +213,19 @@ export class Served {
     else if (type === PUBREC) fitting = flight.received(packetId, reasonCode);
     else if (type === PUBCOMP) fitting = flight.complete(packetId) || !flight.waits(packetId);
     else this.inbound.release(packetId);
-    // An acknowledgement of another QoS, or a step of QoS 2 before its time [MQTT-4.3.2-3] [MQTT-4.3.3-5].
+    // An acknowledgement for the wrong QoS, or a premature QoS 2 step [MQTT-4.3.2-3] [MQTT-4.3.3-5].
     if (!fitting)
       throw new ProtocolError(PROTOCOL_ERROR, `acknowledgement of the wrong kind for packet identifier ${packetId}`);
   }
 
-  /** The subscriptions that the configuration gives this client. */
+  /** Applies the configured automatic subscriptions. */
   private subscribeItself(): void {
     const { client } = this;
     const waiting = autoSubscribe(this.core, this.session, client.listener, () => client.isOpen());
     if (waiting !== null) client.suspend(waiting, () => {});
   }
 
-  /** The client asks for more than its quotas leave it. */
+  /** Briefly pauses a client that exceeded its quota. */
   private relax(): void {
     const { clock } = this.core;
     this.client.suspend(sleep(clock, RELAX_MS), () => {});
@@ -247,7 +250,7 @@ export class Served {
     });
   }
 
-  /** For authenticating again: a password is not asked for. */
+  /** Credentials for re-authentication, without a password. */
   private credentials(): Credentials {
     const { clientId, username, connection } = this.session.identity;
     const { listener } = this.client;
@@ -266,7 +269,7 @@ export class Served {
     }
     // A normal disconnection ends without the will [MQTT-3.14.4-3].
     const withWill = reasonCode === DISCONNECT_WITH_WILL || reasonCode >= 0x80;
-    // Neither a session that was ended nor a will that was withdrawn is back after a crash.
+    // Wait for the commit, so that a crash cannot bring back an ended session or a withdrawn will.
     const { outbox, will } = this.session;
     this.client.leaves(reasonCode, withWill, told || (outbox.durable && will !== null));
   }

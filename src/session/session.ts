@@ -6,48 +6,48 @@
 //                 \-> refused: CONNACK, close       \-> ProtocolError: (5.0) DISCONNECT, will, close
 //
 // Map (made by `make docs`):
-//   acks.ts           What a client is answered to its QoS 1 and 2 publishes
-//   admission.ts      A client on its way in: runs the steps of connect.ts
-//   autosubscribe.ts  Subscriptions that a client gets by itself when it connects (topics.auto_subscribe)
-//   budget.ts         The memory that all clients together may hold in unsent output and queues
-//   caps.ts           Bounds on what clients together may make a gateway keep: sessions, subscriptions
-//   checks.ts         What is checked at CONNECT before anything of an older connection is touched
-//   client.ts         One connection that speaks MQTT
-//   connack.ts        CONNACK: what a client is told when it is let in, and when it is not
+//   acks.ts           Acknowledges a client's QoS 1 and 2 publishes
+//   admission.ts      Admits a connecting client: runs the steps of connect.ts and sends any refusal
+//   autosubscribe.ts  Automatic subscriptions on connect (topics.auto_subscribe)
+//   budget.ts         The memory budget for all clients' unsent output and queues
+//   caps.ts           Counts and logs refusals caused by global limits
+//   checks.ts         CONNECT checks that run before any takeover; each returns a refusal or null
+//   client.ts         One MQTT connection: dispatches each packet to its current phase
+//   connack.ts        Encodes CONNACK for accepted and refused clients
 //   connect.ts        CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom
-//   contest.ts        Two programs that share a client id throw each other off for ever
-//   delayed.ts        Messages that are published later ($delayed/<seconds>/<topic>)
-//   enhanced.ts       The enhanced authentication of one client (MQTT 5.0 section 4.12)
-//   exchanges.ts      The receiving half of QoS 2
+//   contest.ts        Detects clients that share a client id and keep disconnecting each other
+//   delayed.ts        Delayed messages ($delayed/<seconds>/<topic>)
+//   enhanced.ts       Enhanced authentication of one client (MQTT 5.0 section 4.12)
+//   exchanges.ts      The receiving side of QoS 2: a session's packet ids that await PUBREL
 //   exclusive.ts      Exclusive subscriptions: $exclusive/<filter> is granted to one session at a time
-//   firstpacket.ts    The first packet of a connection by itself
-//   held.ts           How much may wait for acknowledgements that something holds back
-//   intake.ts         The one buffer that all connections of a broker read to
+//   firstpacket.ts    Reads a connection's first packet, for engines that parse the rest themselves
+//   held.ts           Limits on publishes whose acknowledgements wait for a commit or a slow SP peer
+//   intake.ts         The read buffer shared by all connections of a broker
 //   limits.ts         The configured limits that sessions obey
-//   named.ts          The topic of each PUBLISH of one connection: by its bytes or its alias
-//   opening.ts        The session that a client gets: an older connection of its client id ends
-//   origin.ts         What is kept of a client with its messages and session
-//   pace.ts           Time on the event loop for work that one client's input leads to
-//   payloads.ts       What the checks of a topic do with a message: passed, refused, dropped without a word, or tagged
-//   peer.ts           One connection as the rest of session/ sees it: what its phases
-//   publish.ts        PUBLISH from a client (MQTT 5.0 section 3.3, 3.1.1 section 3.3): topic, alias, rights, quota
-//   quotas.ts         The scopes of quotas that a session counts in (policy/policy.ts)
-//   reader.ts         The bytes of one connection as packets, in the order they came
-//   registry.ts       All sessions of a broker: who has which client id, what happens when a connection ends
-//   run.ts            A run: QoS 0 PUBLISH packets that lie one behind the other in a chunk and go to the same targets
-//   served.ts         What a client has that is let in: its session
-//   slices.ts         Work that one packet asks for in many steps
-//   special.ts        The topics of one client that the configuration makes something else of (policy/policy.ts)
-//   stall.ts          A client that does not read what it is sent
-//   state.ts          One session: what MQTT keeps for a client id, connected or not
-//   suback.ts         SUBACK and UNSUBACK: when they leave and what they say
-//   subscribe.ts      SUBSCRIBE and UNSUBSCRIBE (MQTT 5.0 sections 3.8 to 3.11)
-//   subscriptions.ts  The subscriptions of a session: put in force, withdrawn, ended, with what router, journal
-//   throttle.ts       The publishes of one client whose rate is limited by quotas
-//   unreleased.ts     Packet Identifiers of a session's incoming QoS 2 messages between PUBLISH and PUBREL
-//   verdicts.ts       Verdicts of the authorizer kept per client, so that rights cost a map look-up and not a rule walk
-//   weight.ts         What a session weighs in the ledger
-//   wills.ts          Wills from the end of a connection until they are published or nobody wants them: delays, rights
+//   named.ts          Resolves and authorizes the topic of each PUBLISH on a connection, by bytes or alias
+//   opening.ts        Opens a client's session: takeover, lookup or creation, and expiry
+//   origin.ts         The client identity stored with messages and sessions, for offline authorization
+//   pace.ts           Shares event loop time fairly: a client that has used its slice waits behind the others
+//   payloads.ts       Applies a topic's payload checks: pass, refuse, silently drop or tag
+//   peer.ts           The connection interfaces for the rest of session/
+//   publish.ts        Handles a client's PUBLISH: topic, alias, permissions, quota, routing, acknowledgement
+//   quotas.ts         The quota scopes that a session counts towards (policy/policy.ts)
+//   reader.ts         Splits a connection's input into packets, in order
+//   registry.ts       A broker's sessions by client id: opening, disconnect handling and expiry
+//   run.ts            A run: consecutive QoS 0 PUBLISH packets with the same targets, delivered in one piece
+//   served.ts         An admitted client's state: session, pending acknowledgements and packet handlers
+//   slices.ts         Runs a packet's many work steps in time slices, yielding to other clients in between
+//   special.ts        A per-client cache of topic policy results (policy/policy.ts)
+//   stall.ts          Handles a client that does not read its output
+//   state.ts          One session: the MQTT state of a client id, connected or not
+//   suback.ts         Sends SUBACK and UNSUBACK (MQTT 5.0 and 3.1.1 sections 3.9 and 3.11)
+//   subscribe.ts      SUBSCRIBE and UNSUBSCRIBE: grants filters and finds their retained messages
+//   subscriptions.ts  Adds and removes a session's subscriptions
+//   throttle.ts       Rate-limits one client's publishes according to its quotas
+//   unreleased.ts     Packet Identifiers of a session's incoming QoS 2 messages that await PUBREL
+//   verdicts.ts       Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup
+//   weight.ts         Memory estimates for sessions and connections, and their limits
+//   wills.ts          Wills from disconnect until published or cancelled: delay, authorization, persistence
 import type { Absentees, Identity } from '../auth/auth.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
@@ -72,7 +72,7 @@ import type { Pace } from './pace.ts';
 
 export type { SessionLimits } from './limits.ts';
 
-/** Counters of the inbound half, changed in place; declared as metrics by broker/. */
+/** Counters for the inbound path, updated in place; broker/ exposes them as metrics. */
 export interface SessionStats {
   connects: number;
   refused: number;
@@ -89,12 +89,12 @@ export interface SessionStats {
   deniedWill: number;
   rewrittenPublish: number;
   rewrittenSubscribe: number;
-  /** Publishes that the configuration sends nowhere: no topic left of theirs. */
+  /** Publishes discarded because a policy produced an invalid topic. */
   misplacedPublish: number;
   expiredSessions: number;
   duplicatesQos2: number;
   connected: number;
-  /** Times that input of one client held the event loop for longer than 50 ms. */
+  /** How often one client's input blocked the event loop for more than 50 ms. */
   held: number;
 }
 
@@ -123,47 +123,47 @@ export function newSessionStats(): SessionStats {
   };
 }
 
-/** What every client of a broker shares. */
+/** State shared by all clients of a broker. */
 export interface Core {
   readonly clock: Clock;
   readonly turn: Turn;
   readonly pool: BlockPool;
-  /** Where connections are read to. */
+  /** The shared read buffer. */
   readonly intake: IntakeBuffer;
   /** Payloads of messages that are kept. */
   readonly slab: Slab;
   readonly log: Log;
   readonly journal: Journal;
   readonly router: Router;
-  /** Replaced whole on reload; read at use. */
+  /** Replaced on reload; do not cache. */
   limits: SessionLimits;
   readonly stats: SessionStats;
   readonly delivery: DeliveryStats;
   readonly makeOutbox: MakeOutbox;
   readonly budget: Budget;
-  /** How clients that are not here are judged. */
+  /** Authorization of offline clients. */
   readonly absentees: Absentees;
-  /** What everything costs that clients make the gateway keep. */
+  /** Memory accounting. */
   readonly ledger: Ledger;
-  /** Who has used his share of the loop. */
+  /** Fair scheduling on the event loop. */
   readonly pace: Pace;
-  /** What waits for acknowledgements that are held back. */
+  /** Memory of publishes with pending acknowledgements. */
   readonly held: Held;
-  /** What was refused for lack of room. */
+  /** Counts refusals caused by limits. */
   readonly caps: Caps;
   /** Client ids that several programs seem to use. */
   readonly contests: Contests;
-  /** What the configuration says about topics and payloads; null = nothing. Replaced whole on reload. */
+  /** Topic and payload policies, or null. Replaced on reload. */
   policies: Policies | null;
-  /** What clients may use; null = there are no quotas. Replaced whole on reload. */
+  /** Client quotas, or null. Replaced on reload. */
   quotas: Quotas | null;
-  /** What a program makes of each message for one client; null = nothing. */
+  /** Optional hook that alters each message sent to a client. */
   readonly alterFor: ((identity: Identity) => Alter) | null;
-  /** Who is told of what was written to one client; null = nobody. */
+  /** Optional hook notified of each message written to a client. */
   readonly sentFor: ((identity: Identity) => Sent) | null;
-  /** Messages that are published later. */
+  /** Pending delayed messages. */
   readonly delayed: Delayed;
-  /** Who has which exclusive subscription. */
+  /** Holders of exclusive subscriptions. */
   readonly exclusives: Exclusives;
   readonly emit: (event: BrokerEvent) => void;
 }

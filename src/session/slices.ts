@@ -1,15 +1,13 @@
-// Work that one packet asks for in many steps: as many as fit into the client's share of the loop at once, the rest
-// behind everybody else. Used by subscribe.ts, where a packet may hold thousands of filters and each may have to wait
-// for a source of rights.
+// Runs a packet's many work steps in time slices, yielding to other clients in between. Used by subscribe.ts, where a
+// packet may contain thousands of filters and each may wait for authorization.
 import type { Pace } from './pace.ts';
 
-/** Steps between two looks at the clock. */
+/** Steps between clock checks. */
 const STEPS = 16;
 
 /**
- * Does step(0) to step(count - 1) in order. A step that gives a promise is waited for before the next one. True when
- * all is done at once; else a promise of true, or of false when `goOn` said no in between. Rejects with what a step
- * rejects with or throws later.
+ * Runs step(0) to step(count - 1) in order, awaiting any promise that a step returns. Returns true if all finish
+ * synchronously; otherwise a promise, which resolves to false if `goOn` cancelled the work and rejects if a step fails.
  */
 export function inSlices(
   pace: Pace,

@@ -1,31 +1,31 @@
-// The topics of one client that the configuration makes something else of (policy/policy.ts): what was found out about
-// each, so that its rules are gone through once per topic. Made by named.ts where anything concerns the client. Bounded
-// like the verdicts it stands beside: verdicts of such topics are kept here and never in the table of ordinary ones.
+// A per-client cache of topic policy results (policy/policy.ts). Rules are thus evaluated once per topic. Made by
+// named.ts if any policy applies to the client. Bounded like the verdict cache; verdicts for these topics are kept only
+// here.
 import { ENTRY_BYTES, OBJECT_BYTES, textBytes } from '../base/ledger.ts';
 import { TOPIC_NAME_INVALID } from '../mqtt/reason.ts';
 import type { ClientPolicy, TopicPlan } from '../policy/policy.ts';
 import type { KnownTopic } from '../router/router.ts';
 import type { Core } from './session.ts';
 
-/** Topics remembered for one client; above that all are forgotten. */
+/** Topics cached per client; the cache is cleared when full. */
 const TOPICS = 256;
-/** Above this memory of all clients together a client remembers the newest only. */
+/** Above this total cache memory, each client keeps only its newest entry. */
 const ALL_BYTES = 32 * 1024 * 1024;
 
 export interface Special {
   readonly plan: TopicPlan;
-  /** The one it goes by. */
+  /** The effective topic. */
   readonly topic: KnownTopic;
   /** Whether the client may publish there; null = not known. */
   allowed: boolean | null;
-  /** The same for the packet at hand. */
+  /** The verdict for the current packet. */
   may: boolean;
 }
 
 export class Specials {
   private readonly core: Core;
   private readonly policy: ClientPolicy;
-  /** By the serial of the topic as it was published; null: nothing unusual about it. */
+  /** Keyed by the serial of the topic as published; null = no policy applies. */
   private readonly map = new Map<number, Special | null>();
   private bytes = 0;
 
@@ -34,7 +34,7 @@ export class Specials {
     this.policy = policy;
   }
 
-  /** null: nothing is unusual about the topic. */
+  /** Returns null if no policy applies to the topic. */
   of(topic: KnownTopic): Special | null {
     const known = this.map.get(topic.serial);
     if (known !== undefined) return known;

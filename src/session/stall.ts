@@ -1,21 +1,18 @@
-// A client that does not read what it is sent: its own packets are not read either while it is owed too much, and it is
-// closed when nothing moves at all. One per client; asked by client.ts and reader.ts.
+// Handles a client that does not read its output. Its input is paused while too much is pending, and it is disconnected
+// if there is no progress. One per client; serves client.ts and reader.ts.
 import type { Writer } from '../base/writer.ts';
 import type { Connection } from '../transport/transport.ts';
 
-/** Messages stop at one such buffer; answers to the client's own packets may fill another. */
+/** Messages may fill one write buffer, responses to the client's own packets a second. */
 const BUFFERS = 2;
 
 export class Stall {
-  /** Monotonic milliseconds since when nothing has moved; 0 = it moves, or there is room. */
+  /** Monotonic time when the stall began, in milliseconds; 0 = not stalled. */
   private sinceMs = 0;
   private lastBytes = 0;
   private wake: (() => void) | null = null;
 
-  /**
-   * Whether a buffer of `writeBuffer` bytes has been full and at rest for longer than `timeoutMs`. 0 for either =
-   * never.
-   */
+  /** Whether `writeBuffer` bytes have been pending without progress for over `timeoutMs`. 0 for either disables it. */
   lasts(nowMs: number, writer: Writer, connection: Connection, writeBuffer: number, timeoutMs: number): boolean {
     const bytes = connection.queuedBytes;
     if (writeBuffer === 0 || timeoutMs === 0 || writer.queuedBytes < writeBuffer || bytes !== this.lastBytes) {
@@ -27,12 +24,12 @@ export class Stall {
     return nowMs - this.sinceMs > timeoutMs;
   }
 
-  /** Time that has passed so far does not count. */
+  /** Restarts the timeout. */
   excuse(): void {
     this.sinceMs = 0;
   }
 
-  /** Resolves when the client has taken most of what it is owed; null while that is not too much. */
+  /** Resolves when the client has read most of its pending output; null if that is within the limit. */
   room(writer: Writer, writeBuffer: number): Promise<void> | null {
     if (writeBuffer === 0 || writer.queuedBytes < BUFFERS * writeBuffer) return null;
     return new Promise((resolve) => {
@@ -40,7 +37,7 @@ export class Stall {
     });
   }
 
-  /** Bytes have left. */
+  /** Call when bytes have been sent. */
   moved(writer: Writer, writeBuffer: number): void {
     if (this.wake === null || writer.queuedBytes > writeBuffer) return;
     const { wake } = this;

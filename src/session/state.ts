@@ -1,5 +1,5 @@
-// One session: what MQTT keeps for a client id, connected or not (MQTT 5.0 section 4.1, 3.1.1 section 3.1.2.4).
-// Owned by registry.ts, used by served.ts and opening.ts. Must not touch connections except through `client`.
+// One session: the MQTT state of a client id, connected or not. See MQTT 5.0 section 4.1, 3.1.1 section 3.1.2.4. Owned
+// by registry.ts, used by served.ts and opening.ts. Must not touch connections except through `client`.
 
 import type { Access, Identity } from '../auth/auth.ts';
 import type { Timer } from '../base/clock.ts';
@@ -21,10 +21,7 @@ export class Session implements OutboxOwner {
   readonly clientId: string;
   readonly outbox: SessionOutbox;
   readonly subscriptions = new Map<string, StoredSubscription>();
-  /**
-   * Packet ids of QoS 2 publishes received and not yet released [MQTT-4.3.3-10], each with what its message still waits
-   * for.
-   */
+  /** Packet ids of QoS 2 publishes awaiting PUBREL [MQTT-4.3.3-10], each with its message's pending hold. */
   readonly inbound = new Unreleased();
   /** Bytes in the ledger; see weight.ts. */
   bytes = 0;
@@ -32,16 +29,16 @@ export class Session implements OutboxOwner {
   origin: Origin;
   version: Version;
   cleanStart: boolean;
-  /** The client says it is a bridge: it gets no message of its own back, and RETAIN as published. */
+  /** The client declared itself a bridge, which implies No Local and Retain As Published. */
   bridge = false;
   keepAlive = 0;
   /** Seconds; NEVER = does not end. */
   expiryInterval = 0;
   client: ClientLink | null = null;
-  /** Made by the configuration: the first user that continues it owns it. */
+  /** Preset by the configuration: the first user to resume it becomes its owner. */
   unclaimed = false;
   will: Will | null = null;
-  /** Runs while no client is connected: session end or will, whichever comes next. */
+  /** Timers for session expiry and a delayed will; they run only while offline. */
   /** It has ended and receives nothing, although the router still has some of its subscriptions. */
   retired = false;
   expiryTimer: Timer | null = null;
@@ -50,9 +47,9 @@ export class Session implements OutboxOwner {
   since: number;
   remote = '';
   listener = '';
-  /** The scopes of quotas that it counts in. */
+  /** The quota scopes it counts towards. */
   scopes: readonly Usage[] = [];
-  /** Begins all topics of its client, which does not see it; a message on another topic is not for it. */
+  /** Prefix of all the client's topics, hidden from it. Messages outside the prefix are not delivered. */
   mount = '';
   lastError: string | null = null;
   messagesIn = 0;
@@ -60,7 +57,7 @@ export class Session implements OutboxOwner {
   pendingWill: Will | null = null;
   /** SUBSCRIBE packets whose SUBACK waits for the store. */
   unsettled = 0;
-  /** The client as it is judged while it is away: what vouched for it is asked for again when it comes. */
+  /** The identity used while offline, without token expiry; credentials are rechecked on reconnect. */
   private lasting: Identity;
   private access: (() => Access) | null = null;
   private readonly core: Core;
@@ -94,17 +91,17 @@ export class Session implements OutboxOwner {
     return this.expiryInterval > 0;
   }
 
-  /** Whether a client may continue this session: it is that of the same user, of the same realm. */
+  /** Whether a client may resume this session: same user and same realm. */
   isFor(identity: Identity): boolean {
     if (this.unclaimed) return true;
     const { username, realm = '' } = this.identity;
-    // Whose it is may not be known: then it is nobody's who comes now.
+    // If the owner's realm is unknown, no client may resume it.
     return username === identity.username && realm !== null && realm === (identity.realm ?? '');
   }
 
-  /** Another connection of the same user continues the session: rights are those of now. */
+  /** Resumes the session with a new connection's identity and permissions. */
   adopt(identity: Identity, version: Version, cleanStart: boolean): void {
-    // Messages and stored values keep their origin: the same client coming again the same way does not make another.
+    // Stored messages reference their origin, so reuse it if the client reconnects the same way.
     if (!sameArrival(this.identity, identity)) this.origin = originOf(identity);
     this.identity = identity;
     this.lasting = lasting(identity);
@@ -114,17 +111,17 @@ export class Session implements OutboxOwner {
     this.unclaimed = false;
   }
 
-  /** The client has come or gone: its reading rights are looked at again. */
+  /** Invalidates cached read permissions after a connect or disconnect. */
   moved(): void {
     this.readVersion = -1;
   }
 
-  /** What was remembered of rights is forgotten: the session has ended. */
+  /** Releases the cached verdicts when the session ends. */
   forgetVerdicts(): void {
     this.readVerdicts.clear();
   }
 
-  /** How this client's rights are found; those of its listener when it was last here, while it is absent. */
+  /** Sets the source of this client's permissions; while offline, that of its last listener. */
   setAccess(access: () => Access): void {
     this.access = access;
     this.readVersion = -1;
@@ -167,7 +164,7 @@ export class Session implements OutboxOwner {
   }
 }
 
-/** Whether a topic has something left when the mount point is taken off. */
+/** Whether a topic is strictly below the mount point. */
 function isBelow(topic: string, mount: string): boolean {
   return mount === '' || (topic.length > mount.length && topic.startsWith(mount));
 }

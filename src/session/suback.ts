@@ -1,6 +1,5 @@
-// SUBACK and UNSUBACK: when they leave and what they say (MQTT 5.0 sections 3.9 and 3.11, 3.1.1 sections 3.9 and 3.11).
-// One per client, made by served.ts. What a session keeps is acknowledged when it is stored; what
-// could not be stored is taken back, and the answer says so.
+// Sends SUBACK and UNSUBACK (MQTT 5.0 and 3.1.1 sections 3.9 and 3.11). One per client, made by served.ts. Changes to a
+// durable session are acknowledged once stored; if that fails, they are rolled back and the failure is reported.
 import { encodeSuback, encodeUnsuback } from '../codec/subscribe.ts';
 import { Hold } from '../mqtt/message.ts';
 import { SUBACK, UNSUBACK, type UnsubscribePacket, type Version } from '../mqtt/packet.ts';
@@ -11,7 +10,7 @@ import type { Core } from './session.ts';
 import type { Session } from './state.ts';
 import { type Subscribed, type Unsubscribed, unsubscribe } from './subscribe.ts';
 
-/** The connection that is answered; it may have gone by then. */
+/** The connection to respond to; it may have closed by then. */
 export interface SubackReceiver {
   isOpen(): boolean;
   send(packet: Buffer): void;
@@ -25,7 +24,7 @@ export class SubscriptionAnswers {
   private readonly client: SubackReceiver;
   private readonly reasonStrings: boolean;
 
-  /** @param reasonStrings the client takes them */
+  /** @param reasonStrings whether the client accepts reason strings */
   constructor(core: Core, session: Session, version: Version, client: SubackReceiver, reasonStrings: boolean) {
     this.core = core;
     this.session = session;
@@ -34,7 +33,7 @@ export class SubscriptionAnswers {
     this.reasonStrings = reasonStrings;
   }
 
-  /** Answers a SUBSCRIBE; stored messages of the new subscriptions follow. */
+  /** Acknowledges a SUBSCRIBE, then sends the new subscriptions' retained messages. */
   granted(packetId: number, granted: Subscribed): void {
     if (!granted.stored) {
       this.suback(packetId, granted);
@@ -46,13 +45,13 @@ export class SubscriptionAnswers {
     this.core.journal.barrier(hold);
     hold.whenDone((code) => {
       session.unsettled--;
-      // Granted is what a restart would find: anything else is taken back.
+      // Grant only what would survive a restart.
       if (code >= 0x80) granted.takeBack();
       this.suback(packetId, granted);
     });
   }
 
-  /** Carries out an UNSUBSCRIBE and answers it; gives what to wait for when that takes several turns. */
+  /** Handles and acknowledges an UNSUBSCRIBE; returns a promise if that takes several turns. */
   end(packet: UnsubscribePacket, policy: ClientPolicy | null): Promise<void> | null {
     const { packetId } = packet;
     const result = unsubscribe(this.core, this.session, packet, () => this.client.isOpen(), policy);

@@ -1,6 +1,6 @@
-// SUBSCRIBE and UNSUBSCRIBE (MQTT 5.0 sections 3.8 to 3.11): which filters are granted, and what stored messages they
-// bring. Called by served.ts and suback.ts; gives the codes, suback.ts sends them. May have to wait for an authorizer,
-// or for its turn.
+// SUBSCRIBE and UNSUBSCRIBE: grants filters and finds their retained messages. See MQTT 5.0 sections 3.8 to 3.11.
+// Called by served.ts and suback.ts; returns the codes that suback.ts sends. May wait for an authorizer or a time
+// slice.
 
 import type { Access } from '../auth/auth.ts';
 import { ProtocolError } from '../base/errors.ts';
@@ -40,13 +40,13 @@ interface Checked {
   readonly filter: string;
   readonly shareName: string | null;
   readonly exclusive: boolean;
-  /** The filter that rights are judged by. */
+  /** The filter used for authorization. */
   readonly judged: string;
 }
 
 /**
- * Checks one request. `policy` says what its filter stands for, null = for itself. Returns a failure code when it
- * cannot be granted whoever asks. Throws for what closes the connection.
+ * Validates one request; `policy`, if set, may rewrite its filter. Returns a failure code if no client could be granted
+ * it. Throws for errors that close the connection.
  */
 function check(core: Core, policy: ClientPolicy | null, asked: SubscriptionRequest): Checked | number {
   const limits = core.limits;
@@ -69,7 +69,7 @@ function check(core: Core, policy: ClientPolicy | null, asked: SubscriptionReque
   return checkFilter(core, { request, filter, shareName: null, judged: filter }, true);
 }
 
-/** The request with the filter that it stands for, or a reason code. */
+/** The request with its filter rewritten by the policy, or a reason code. */
 function placed(core: Core, policy: ClientPolicy | null, asked: SubscriptionRequest): SubscriptionRequest | number {
   const topicFilter = policy === null ? asked.topicFilter : policy.filter(asked.topicFilter);
   if (typeof topicFilter === 'number') return topicFilter;
@@ -78,12 +78,12 @@ function placed(core: Core, policy: ClientPolicy | null, asked: SubscriptionRequ
   return { ...asked, topicFilter };
 }
 
-/** What is no Topic Filter at all makes the packet malformed; 0x8F is for one that is well-formed and not accepted. */
+/** An invalid Topic Filter makes the packet malformed; 0x8F is for a valid one that is not accepted. */
 function malformed(topicFilter: string): ProtocolError {
   return new ProtocolError(MALFORMED_PACKET, `"${topicFilter.slice(0, SHOWN_CHARACTERS)}" is not a topic filter`);
 }
 
-/** A filter may have 64 KB. */
+/** A filter can be 64 KB long. */
 const SHOWN_CHARACTERS = 100;
 
 function checkFilter(core: Core, found: Omit<Checked, 'exclusive'>, exclusive = false): Checked | number {
@@ -94,23 +94,20 @@ function checkFilter(core: Core, found: Omit<Checked, 'exclusive'>, exclusive = 
   return { ...found, exclusive };
 }
 
-/**
- * Verdicts of one SUBSCRIBE that are asked for at once where a source of rights answers later: a share, not all of its
- * places.
- */
+/** Concurrent asynchronous authorizations per SUBSCRIBE, so that one packet cannot monopolize the authorizer. */
 const ASKED_AT_ONCE = 4;
 
-/** What of a SUBSCRIBE asks for something. */
+/** The request fields of a SUBSCRIBE. */
 interface Requests {
   readonly subscriptions: readonly SubscriptionRequest[];
   readonly properties: SubscribePacket['properties'];
 }
 
 /**
- * Grants what can be granted. Returns one code for each request, in order [MQTT-3.8.4-6]; before 5.0 failures are 0x80
- * [MQTT-3.9.3-2]. `afterAnswer` sends the stored messages of the new subscriptions: SUBACK goes first. Denials with
- * deny_action disconnect throw. Many filters take several turns; null when the client has gone (`isOpen`) in between.
- * Rejects where nobody could say what is allowed.
+ * Grants subscriptions. Returns one code per request, in order [MQTT-3.8.4-6]; before 5.0, failures are 0x80
+ * [MQTT-3.9.3-2]. Call `afterAnswer` after SUBACK to send retained messages. Throws on a denial with deny_action
+ * disconnect. Many filters take several turns; the result is null if the client disconnects meanwhile (`isOpen`).
+ * Rejects if the authorizer fails.
  */
 export function subscribe(
   core: Core,
@@ -132,7 +129,7 @@ export function subscribe(
     if (typeof one === 'number') verdicts.push(false);
     else {
       const verdict = access.authorizer.subscribe(session.identity, one.judged, one.request.qos);
-      // Awaited in its turn; it may reject before that.
+      // It may reject before it is awaited.
       if (typeof verdict !== 'boolean') verdict.catch(() => {});
       verdicts.push(verdict);
     }
@@ -159,20 +156,20 @@ export function subscribe(
 export interface Subscribed {
   /** takeBack() changes them. */
   readonly reasonCodes: number[];
-  /** The journal was told something that SUBACK has to wait for. */
+  /** SUBACK must wait for a commit. */
   readonly stored: boolean;
   readonly afterAnswer: () => void;
-  /** What was granted could not be stored: subscriptions are as they were before, and the codes say so. */
+  /** After a store failure: restores the previous subscriptions and sets failure codes. */
   readonly takeBack: () => void;
 }
 
-/** What a client may do on its listener. */
+/** A client's permissions on its listener. */
 interface Rights {
   readonly access: Access;
   readonly maxQos: Qos;
 }
 
-/** A subscription that the journal was told. */
+/** A subscription reported to the journal. */
 interface Told {
   /** Position of its reason code. */
   readonly at: number;
@@ -190,7 +187,7 @@ class Grant implements Subscribed {
   private readonly maxQos: Qos;
   private readonly subscriptionIdentifier: number;
   private readonly told: Told[] = [];
-  /** The stored messages of a new subscription, by position. */
+  /** Retained messages of each new subscription, by position. */
   private readonly backlogs = new Map<number, Backlog>();
 
   constructor(core: Core, session: Session, { access, maxQos }: Rights, subscriptionIdentifier: number) {
@@ -259,7 +256,7 @@ class Grant implements Subscribed {
       core.caps.refused(full, session.clientId, topicFilter);
       return this.failure(QUOTA_EXCEEDED);
     }
-    // What is known is stored, unless the SUBACK of its first SUBSCRIBE is still waiting.
+    // An unchanged subscription is already stored, unless its first SUBACK is still pending.
     const tell = session.outbox.durable && (!known || session.unsettled > 0);
     const existed = put(core, session, subscription, tell);
     if (tell) {
@@ -287,7 +284,7 @@ class Grant implements Subscribed {
     };
   }
 
-  /** What has no room for this subscription. `more`: it does not take the place of another. */
+  /** The limit that blocks this subscription, if any. `more`: it is new rather than a replacement. */
   private full(topicFilter: string, more: boolean): Cap | null {
     const { core, session } = this;
     const { maxSubscriptions, maxTotalSubscriptions } = core.limits;
@@ -332,13 +329,13 @@ export interface Unsubscribed {
   /** takeBack() changes them. */
   readonly reasonCodes: number[];
   readonly stored: boolean;
-  /** The end of the subscriptions could not be stored: they are there again, and the codes say so. */
+  /** After a store failure: restores the subscriptions and sets failure codes. */
   readonly takeBack: () => void;
 }
 
 /**
- * Ends subscriptions; one code for each filter, in order [MQTT-3.10.4-5] [MQTT-3.11.3-1]. Many filters take several
- * turns; null when the client has gone in between.
+ * Removes subscriptions; returns one code per filter, in order [MQTT-3.10.4-5] [MQTT-3.11.3-1]. Many filters take
+ * several turns; the result is null if the client disconnects meanwhile.
  */
 export function unsubscribe(
   core: Core,
@@ -356,7 +353,7 @@ export function unsubscribe(
   const endOne = (at: number): undefined => {
     const asked = packet.topicFilters[at];
     const meant = policy?.filter(asked) ?? asked;
-    // One of a time when its filter stood for itself.
+    // The subscription may predate the rule that rewrites its filter.
     const topicFilter = typeof meant === 'string' && session.subscriptions.has(meant) ? meant : asked;
     const authorizer = session.currentAccess?.authorizer;
     if (
@@ -379,7 +376,7 @@ export function unsubscribe(
   const takeBack = (): void => {
     for (const { at, subscription } of ended) {
       reasonCodes[at] = UNSPECIFIED_ERROR;
-      // Only in the session it was in: that may have ended, or have the filter again.
+      // Skip it if the session has ended or has resubscribed.
       if (!session.outbox.durable || session.subscriptions.has(subscription.topicFilter)) continue;
       put(core, session, subscription);
       core.emit({ kind: 'subscribed', clientId: session.clientId, topicFilter: subscription.topicFilter });

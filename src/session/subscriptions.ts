@@ -1,6 +1,6 @@
-// The subscriptions of a session: put in force, withdrawn, ended, with what router, journal, counts and exclusive
-// filters ($exclusive/...) each have to know of it. Called by subscribe.ts for packets, and wherever else subscriptions
-// come and go. Checks nothing: who calls has done so.
+// Adds and removes a session's subscriptions. Keeps the router, journal, quota counts and exclusive filters
+// ($exclusive/...) in sync. Called by subscribe.ts for packets, and wherever else subscriptions change. Validation is
+// up to the caller.
 import { EXCLUSIVE_PREFIX, parseShare } from '../mqtt/topic.ts';
 import type { StoredSubscription } from '../store/store.ts';
 import { countSubscriptions } from './quotas.ts';
@@ -11,7 +11,7 @@ import type { Session } from './state.ts';
 /** Subscriptions of an ending session that are withdrawn in one go. Thousands of deep ones would hold the loop. */
 const WITHDRAWN_AT_ONCE = 64;
 
-/** Whether both ask for the same. */
+/** Whether two subscriptions have the same options. */
 export function same(a: StoredSubscription, b: StoredSubscription): boolean {
   return (
     a.qos === b.qos &&
@@ -22,7 +22,7 @@ export function same(a: StoredSubscription, b: StoredSubscription): boolean {
   );
 }
 
-/** Puts a subscription in force; true when its filter was subscribed before. */
+/** Activates a subscription; returns true if its filter was already subscribed. */
 export function put(
   core: Core,
   session: Session,
@@ -39,7 +39,7 @@ export function put(
   return existed;
 }
 
-/** Has messages for a subscription delivered; the router knows nothing of exclusive ones. */
+/** Registers a subscription with the router, which treats exclusive ones as ordinary. */
 function route(core: Core, session: Session, subscription: StoredSubscription): boolean {
   const share = parseShare(subscription.topicFilter);
   const topicFilter = core.exclusives.heldBy(session.clientId, subscription.topicFilter) ?? subscription.topicFilter;
@@ -52,12 +52,12 @@ function route(core: Core, session: Session, subscription: StoredSubscription): 
   });
 }
 
-/** Has no more messages delivered for a subscription that the session no longer has. */
+/** Unregisters a subscription that was already removed from the session. */
 export function withdraw(core: Core, session: Session, topicFilter: string): void {
   const exclusive = core.exclusives.heldBy(session.clientId, topicFilter);
   if (exclusive !== null) core.exclusives.release(exclusive);
   core.router.unsubscribe(session.outbox, exclusive ?? topicFilter);
-  // To the router an exclusive subscription and an ordinary one to the same filter are one: the other one goes on.
+  // Exclusive and ordinary subscriptions to one filter share a router entry: restore the remaining one.
   const twin = session.subscriptions.get(exclusive ?? EXCLUSIVE_PREFIX + topicFilter);
   if (twin === undefined) return;
   if (exclusive !== null || core.exclusives.heldBy(session.clientId, twin.topicFilter) !== null)
@@ -86,7 +86,7 @@ export function withdrawAll(core: Core, session: Session): void {
   core.pace.later(() => void inSlices(core.pace, rest.length, step, () => true));
 }
 
-/** The filter that rights on a subscription are judged by. */
+/** The filter used to authorize a subscription. */
 export function judgedBy(core: Core, topicFilter: string): string {
   const exclusive = core.policies?.exclusive === true && topicFilter.startsWith(EXCLUSIVE_PREFIX);
   return exclusive ? topicFilter.slice(EXCLUSIVE_PREFIX.length) : topicFilter;

@@ -1,5 +1,5 @@
-// The publishes of one client whose rate is limited by quotas: stands before publish.ts, and only where there is such a
-// quota. Made by served.ts. Back-pressure comes first: a client that is ahead of its time is not read until it is due.
+// Rate-limits one client's publishes according to its quotas. Made by served.ts. Placed in front of publish.ts only
+// if such a quota applies. Prefers back-pressure: a client over its rate is paused until it is within it.
 
 import { ProtocolError } from '../base/errors.ts';
 import type { SharedBytes } from '../base/sharedbytes.ts';
@@ -11,16 +11,16 @@ import { RELAX_MS, refusals } from './quotas.ts';
 import type { Core } from './session.ts';
 import type { Session } from './state.ts';
 
-/** The shortest PUBLISH there is. */
+/** The shortest possible PUBLISH. */
 const LEAST_BYTES = 5;
-/** How soon it is looked again whether messages in flight are answered. */
+/** Polling interval while the in-flight quota is full. */
 const LOOK_MS = 20;
-/** Dropping costs time too: after this many messages within RELAX_MS, the client is not read for that long. */
+/** Dropping takes time too: after this many drops within RELAX_MS, the client is paused for that long. */
 const MOST_DROPS = 500;
-/** A message counts once more for each this many bytes. */
+/** A dropped message counts once per this many bytes. */
 const DROP_BYTES = 1024;
 
-/** Who takes PUBLISH packets: publish.ts, or this file before it. */
+/** A handler of PUBLISH packets: Inbound (publish.ts), or a Throttle in front of it. */
 export interface PublishTaker {
   publish(buffer: Buffer, frame: Frame, end: number, shared: SharedBytes | null): number;
   readonly waiting: Promise<unknown> | null;
@@ -35,9 +35,9 @@ export class Throttle implements PublishTaker {
   private readonly member = (): number => this.inner.inflight;
   private pause: Promise<void> | null = null;
   private wake: (() => void) | null = null;
-  /** The publish at hand was waited for and is counted already: those who wait are served in their order. */
+  /** The current publish was charged before it waited, so that waiting clients are served in order. */
   private prepaid = false;
-  /** Monotonic milliseconds until when it rests: its last publish was one too many. */
+  /** Monotonic time until which the client is paused for exceeding a quota, in milliseconds. */
   private relaxUntilMs = 0;
   private drops = 0;
   private dropsUntilMs = 0;
@@ -65,7 +65,7 @@ export class Throttle implements PublishTaker {
     const paid = this.prepaid ? 1 : 0;
     let room = Number.POSITIVE_INFINITY;
     for (const scope of this.scopes) room = Math.min(room, scope.room(nowMs) * LEAST_BYTES, scope.roomBytes(nowMs));
-    // Packets of one run are not counted one by one: as many as may come would fit into this.
+    // Packets in a run are not checked individually, so limit its size to what the quota allows.
     const most = Math.max(frame.end, frame.packetStart + room);
     const before = this.session.messagesIn;
     const refused = refusals(this.session);
@@ -86,7 +86,7 @@ export class Throttle implements PublishTaker {
     return this.inner.crowd();
   }
 
-  /** The connection has gone, or other quotas hold. */
+  /** Call when the connection closes or the quotas change. */
   close(): void {
     for (const scope of this.scopes) scope.members.delete(this.member);
     this.wake?.();
@@ -94,7 +94,7 @@ export class Throttle implements PublishTaker {
 
   // ---- inside
 
-  /** Milliseconds to wait; -1: the message is dropped. Throws ProtocolError where the client has to go. */
+  /** Returns the milliseconds to wait, or -1 to drop the message. Throws ProtocolError to disconnect. */
   private waitMs(qos: number, nowMs: number): number {
     let longest = 0;
     for (const scope of this.scopes) {
@@ -127,7 +127,7 @@ export class Throttle implements PublishTaker {
     return this.inner.skip(buffer, frame);
   }
 
-  /** Gives WAIT. */
+  /** Pauses for `ms` and returns WAIT. */
   private rest(ms: number): number {
     for (const scope of this.scopes) scope.waiting++;
     this.pause = new Promise((resolve) => {

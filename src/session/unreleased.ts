@@ -1,6 +1,6 @@
-// Packet Identifiers of a session's incoming QoS 2 messages between PUBLISH and PUBREL [MQTT-4.3.3-10]. Made by
-// state.ts. Behaves as a Map from identifier to the Hold that its message waits for, or null; a real Map would rebuild
-// its table again and again while identifiers come and go.
+// Packet Identifiers of a session's incoming QoS 2 messages that await PUBREL. See [MQTT-4.3.3-10]. Made by state.ts.
+// Acts as a Map from identifier to the message's Hold, or null; a real Map would keep rehashing as identifiers come and
+// go.
 import type { Hold } from '../mqtt/message.ts';
 
 /** Slots of the ring, a power of two. */
@@ -10,9 +10,9 @@ const MANY = 48;
 
 export class Unreleased {
   size = 0;
-  /** Identifiers whose message waits for nothing, each at its number modulo SLOTS; 0 = free. */
+  /** Identifiers without a hold, indexed modulo SLOTS; 0 = free. */
   private ring: Uint16Array | null = null;
-  /** All that are not in the ring. */
+  /** Identifiers not in the ring. */
   private others: Map<number, Hold | null> | null = null;
 
   has(packetId: number): boolean {
@@ -51,7 +51,7 @@ export class Unreleased {
     this.others = null;
   }
 
-  /** Gives up the ring, which the ledger does not count: for a session whose client has gone. */
+  /** Frees the ring on disconnect, since the ledger does not account for it. */
   shrink(): void {
     const { ring } = this;
     if (ring === null) return;

@@ -1,16 +1,13 @@
-// Verdicts of the authorizer kept per client, so that rights cost a map look-up and not a rule walk. Used by named.ts
-// and state.ts; emptied when the authorizer's version rises. Its memory is bounded whatever topics come.
+// Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup. Used by named.ts and state.ts;
+// cleared when the authorizer's version changes. Memory is bounded regardless of the topics.
 
 import { ENTRY_BYTES, type Ledger, textBytes } from '../base/ledger.ts';
 
-/** Topics remembered for one client; above that all are forgotten. */
+/** Topics cached per client; the cache is cleared when full. */
 const TOPICS = 1000;
-/**
- * Of topics longer than this only the last one is remembered: a thousand of 64 KB each would be a client's way to fill
- * memory.
- */
+/** Only one longer topic is cached: a client could exhaust memory with 1,000 topics of 64 KB. */
 const LONG_CHARACTERS = 256;
-/** Above this memory of all clients together a client remembers nothing new. */
+/** Above this total cache memory, client caches stop growing. */
 const ALL_BYTES = 32 * 1024 * 1024;
 
 export class Verdicts {
@@ -40,7 +37,7 @@ export class Verdicts {
     this.map ??= new Map();
     this.map.set(topic, verdict);
     this.count(ENTRY_BYTES + textBytes(topic));
-    // Only the newest is remembered then: who waits for it must find it.
+    // Keep just the newest verdict, which a caller may be waiting for.
     if (this.map.size > 1 && this.ledger.of('caches') > ALL_BYTES) this.clear(topic, verdict);
   }
 
@@ -57,10 +54,10 @@ export class Verdicts {
   }
 }
 
-/** What TopicVerdicts.get() says: no verdict yet, or a denial (0), or a grant (1). */
+/** Returned by TopicVerdicts.get() on a miss; otherwise 0 = denied, 1 = allowed. */
 export const UNKNOWN = -1;
 const FIRST_SLOTS = 8;
-/** 32 KB for a client that publishes to so many topics. */
+/** 32 KB for a client that publishes to this many topics. */
 const MOST_SLOTS = 4096;
 const SLOT_BYTES = 8;
 
@@ -70,11 +67,11 @@ function freeSlots(count: number): number[] {
 }
 
 /**
- * Verdicts of one client by the serials of topics (router.ts, KnownTopic). Topics that share a slot are asked for again
- * in turn, and the table grows when that happens: topics that were first seen one after another never share one.
+ * One client's verdicts, direct-mapped by topic serial (router.ts, KnownTopic). Colliding topics evict each other and
+ * grow the table; consecutive serials never collide.
  */
 export class TopicVerdicts {
-  /** Twice the serial, and 1 more for a grant; 0 = free. */
+  /** 2 * serial, plus 1 if allowed; 0 = free. */
   private slots = freeSlots(FIRST_SLOTS);
   private readonly ledger: Ledger;
 
@@ -102,7 +99,7 @@ export class TopicVerdicts {
     this.slots.fill(0);
   }
 
-  /** The client has gone. */
+  /** Call when the client disconnects. */
   close(): void {
     this.ledger.add('caches', -SLOT_BYTES * (this.slots.length - FIRST_SLOTS));
     this.slots = freeSlots(FIRST_SLOTS);

@@ -1,6 +1,6 @@
-// Wills from the end of a connection until they are published or nobody wants them: delays, rights, what the journal
-// keeps of them. Made and called by registry.ts; opening.ts takes one back. A will is judged when it is due, by the
-// rights of that moment. Sources: MQTT 5.0 sections 3.1.2.5, 3.1.3.2.2; 3.1.1 section 3.1.2.5.
+// Wills from disconnect until published or cancelled: delay, authorization, persistence. Made and called by
+// registry.ts; opening.ts cancels them. A will is authorized with the permissions in force when it is due. Sources:
+// MQTT 5.0 sections 3.1.2.5, 3.1.3.2.2; 3.1.1 section 3.1.2.5.
 import type { Timer } from '../base/clock.ts';
 import { Hold, Message, Publication } from '../mqtt/message.ts';
 import type { Will } from '../mqtt/packet.ts';
@@ -12,7 +12,7 @@ import { checkPayload } from './payloads.ts';
 import type { Core } from './session.ts';
 import type { Session } from './state.ts';
 
-/** How often, and how long apart, a source of rights is asked about a will. */
+/** Authorization attempts per will, and the delay between them. */
 const WILL_ATTEMPTS = 12;
 const WILL_RETRY_MS = 5000;
 
@@ -24,21 +24,21 @@ export class Wills {
   stopping = false;
   private readonly core: Core;
   private readonly weigh: (session: Session) => void;
-  /** Wills that are to be judged once more. */
+  /** Timers of pending authorization retries. */
   private readonly askAgain = new Set<Timer>();
 
-  /** `weigh` is called when a session holds another will than before. */
+  /** `weigh` is called when a session's will changes. */
   constructor(core: Core, weigh: (session: Session) => void) {
     this.core = core;
     this.weigh = weigh;
   }
 
-  /** Has the journal keep the will of a client that has come: due if it is not back in time after a crash. */
+  /** Persists a connected client's will. After a crash it is sent unless the client reconnects in time. */
   keep(session: Session, will: Will): void {
     this.core.journal.willPut(session.clientId, { message: this.message(session, will), dueAt: -graceMs(session) });
   }
 
-  /** The session ends: a will that waits is sent now [MQTT-3.1.2-8]. */
+  /** Sends any pending will because the session is ending [MQTT-3.1.2-8]. */
   sendNow(session: Session): void {
     const pending = session.pendingWill;
     session.willTimer?.cancel();
@@ -47,12 +47,12 @@ export class Wills {
     if (pending !== null) this.publish(session, pending);
   }
 
-  /** Takes up a will that an earlier process has left, of a session that ends at `expiresAt`. */
+  /** Restores a stored will, for a session that ends at `expiresAt`. */
   restore(session: Session, stored: StoredWill, now: number, expiresAt: number): void {
     const { message } = stored;
     const connected = stored.dueAt <= 0;
     const dueAt = connected ? now - stored.dueAt : stored.dueAt;
-    // The grace after a crash begins once: further restarts do not renew it.
+    // The grace period after a crash starts only once: further restarts do not renew it.
     if (connected) this.core.journal.willPut(session.clientId, { message, dueAt });
     const will: Will = {
       topicName: message.topic,
@@ -66,13 +66,13 @@ export class Wills {
     this.arm(session, will, Math.max(0, delayMs));
   }
 
-  /** Nothing comes due any more. */
+  /** Cancels pending retries. */
   stop(): void {
     for (const timer of this.askAgain) timer.cancel();
     this.askAgain.clear();
   }
 
-  /** A client continues the session in time: a will that waits is not sent [MQTT-3.1.3-9]. */
+  /** Cancels a pending will because the session was resumed in time [MQTT-3.1.3-9]. */
   cancel(session: Session): void {
     if (session.willTimer === null) return;
     session.willTimer.cancel();
@@ -84,7 +84,7 @@ export class Wills {
 
   /** Publishes it after its delay, unless the client is back by then. */
   delay(session: Session, will: Will): void {
-    // At the latest when the session ends [MQTT-3.1.2-8]; end() sees to that.
+    // If the session ends first, end() sends it [MQTT-3.1.2-8].
     const delayMs = will.delayInterval * 1000;
     this.arm(session, will, delayMs);
     if (session.outbox.durable) {
@@ -105,7 +105,7 @@ export class Wills {
     });
   }
 
-  /** The journal need not keep it any longer. */
+  /** Deletes the will from the journal. */
   forget(session: Session): void {
     if (session.outbox.durable) this.core.journal.willDelete(session.clientId);
   }
@@ -117,14 +117,14 @@ export class Wills {
     return new Message(will.topicName, will.payload, will.qos, will.retain, properties, expiresAt, session.origin);
   }
 
-  /** Publishes it now, if its client may; the session need not exist any more. */
+  /** Publishes the will now, if authorized; the session may already have ended. */
   publish(session: Session, will: Will, attempt = 1): void {
     const { core } = this;
     const { identity } = session;
     const access = session.currentAccess ?? core.absentees.access(identity);
     const plan = core.policies?.of(identity)?.plan(will.topicName) ?? null;
     const topic = plan?.topic ?? will.topicName;
-    // The client may be away for long: its user may have been removed meanwhile, and its rights are those of now.
+    // The client may have been offline a long time: check that its user still exists and has permission.
     const allowed = access.vouches(identity) && access.authorizer.publish(identity, topic, will.qos, will.retain);
     const publish = (may: boolean): void => {
       if (!may || (plan !== null && plan.refusal !== 0)) core.stats.deniedWill++;
@@ -154,9 +154,9 @@ export class Wills {
     core.turn.leave();
   }
 
-  /** The source of rights could not say: it is asked again for a while. */
+  /** Retries a failed authorization, up to WILL_ATTEMPTS times. */
   private publishLater(session: Session, will: Will, attempt: number, publish: (may: boolean) => void): void {
-    // Of a broker that stops the stored will is judged at the next start.
+    // During shutdown, leave a stored will to the next start.
     if (this.stopping && session.outbox.durable) return;
     if (attempt >= WILL_ATTEMPTS || this.stopping) {
       publish(false);
@@ -169,19 +169,16 @@ export class Wills {
     this.askAgain.add(timer);
   }
 
-  /** The store forgets the will together with what it brought, not before: a crash between them would lose it. */
+  /** Commits the will's deletion together with its deliveries, or a crash in between would lose it. */
   private settled(session: Session): void {
-    // While a source of rights was asked the client may have come back: its new will stays.
+    // The client may have reconnected during authorization: keep its new will.
     if (!session.outbox.durable || session.will !== null || session.pendingWill !== null) return;
     this.forget(session);
     this.core.journal.barrierAll(new Hold());
   }
 }
 
-/**
- * How long a client has to come back after a restart before it counts as gone: what its keep alive would have given it,
- * or its Will Delay.
- */
+/** Time a client has to reconnect after a restart: its keep alive timeout or Will Delay, whichever is longer. */
 function graceMs(session: Session): number {
   const keepAliveMs = session.keepAlive > 0 ? session.keepAlive * 1500 : UNKNOWN_GRACE_MS;
   return Math.max(keepAliveMs, (session.will?.delayInterval ?? 0) * 1000);

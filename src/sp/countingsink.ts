@@ -1,14 +1,14 @@
-// The transport of a pipe as its writer sees it, counting what was taken and what went down with the connection. Made
-// by pipe.ts, one per stream. Neither holds bytes nor decides anything.
+// Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost. Made by pipe.ts, one per stream. Has
+// no buffer and no policy.
 import type { ByteSink } from '../base/writer.ts';
 import type { Connection } from '../transport/transport.ts';
 
 export class CountingSink implements ByteSink {
   readonly offers: boolean;
   private readonly connection: Connection;
-  /** `error` is set when the bytes went down with the connection. */
+  /** `error` is set if the bytes were lost with the connection. */
   private readonly took: (bytes: number, error: unknown) => void;
-  /** Bytes that were offered and are not known to be taken. */
+  /** Bytes offered but not yet confirmed. */
   private offeredBytes = 0;
 
   constructor(connection: Connection, took: (bytes: number, error: unknown) => void) {

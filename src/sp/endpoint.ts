@@ -1,6 +1,6 @@
-// Listeners and dialers of a native socket: they keep trying for as long as the socket lives, and tell how it goes.
-// Made by native.ts, one for each URL. A busy address, an absent peer, a wrong greeting: all are states here, never
-// exceptions. Retries: 100 ms doubling to reconnectMax, jittered so that many gateways do not come back in step.
+// Listeners and dialers of a native socket: they retry indefinitely and report their state. Made by native.ts, one per
+// URL. A busy address, an absent peer or a bad greeting is a state, never an exception. Backoff: 100 ms doubling up to
+// reconnectMax, with jitter so that gateways do not reconnect in lockstep.
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { type SpUrl, withPort } from '../base/spurl.ts';
@@ -13,12 +13,9 @@ import type { ListenTarget, ProgramTarget, Transports } from './transports.ts';
 const FIRST_RETRY_MS = 100;
 /** For TCP, TLS and WebSocket handshakes, in either role. */
 const CONNECT_TIMEOUT_MS = 10_000;
-/** Peers of one address: each costs about 10 KB, and the file descriptors of the process are for all. */
+/** Peer limit per address: each costs about 10 KB and one of the process's file descriptors. */
 const MAX_PEERS = 4096;
-/**
- * A connection that lasted less counts as a failed try: a peer that takes everybody and hangs up is not dialed ten
- * times a second.
- */
+/** A shorter connection counts as a failure, so a peer that accepts and hangs up is not dialed ten times a second. */
 const STABLE_MS = 1000;
 
 export interface EndpointContext {
@@ -26,9 +23,9 @@ export interface EndpointContext {
   readonly options: SpOptions;
   readonly clock: Clock;
   readonly transports: Transports;
-  /** A connection is there. */
+  /** Called for each new connection. */
   readonly connected: (endpoint: Endpoint, connection: Connection) => void;
-  /** A peer failed before it became a connection (TLS, WebSocket handshake). */
+  /** A peer failed the TLS or WebSocket handshake. */
   readonly rejected: (endpoint: Endpoint, reason: string, remote: string) => void;
   /** State or error changed. */
   readonly changed: (endpoint: Endpoint) => void;
@@ -52,7 +49,7 @@ export abstract class Endpoint implements EndpointView {
   }
 
   abstract start(): void;
-  /** Stops trying and accepting; pipes are the socket's matter. */
+  /** Stops retrying and accepting; the socket closes the pipes. */
   abstract stop(): Promise<void>;
 
   protected enter(state: EndpointState, error: string | null): void {
@@ -82,7 +79,7 @@ export abstract class Endpoint implements EndpointView {
   }
 }
 
-/** A bound address; binds again until it succeeds. */
+/** A listening address; retries the bind until it succeeds. */
 export class ListenEndpoint extends Endpoint {
   readonly mode = 'listen';
   private listener: Listener | null = null;
@@ -125,7 +122,7 @@ export class ListenEndpoint extends Endpoint {
   }
 }
 
-/** A peer that is called until it answers, and again whenever it is gone. */
+/** Dials until the peer answers, and redials after each disconnect. */
 export class DialEndpoint extends Endpoint {
   readonly mode = 'dial';
   private upSince = 0;
@@ -147,14 +144,14 @@ export class DialEndpoint extends Endpoint {
     return Promise.resolve();
   }
 
-  /** The pipe of this endpoint has its greeting. */
+  /** Called when this endpoint's pipe has received the greeting. */
   pipeUp(): void {
     this.upSince = this.context.clock.mono();
     this.bound = this.url;
     this.enter('connected', null);
   }
 
-  /** The pipe of this endpoint is gone. */
+  /** Called when this endpoint's pipe closes. */
   pipeDown(reason: string): void {
     if (this.state === 'connected' && this.context.clock.mono() - this.upSince >= STABLE_MS) this.retrySoonAgain();
     this.retryLater(reason);
@@ -190,7 +187,7 @@ function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {
   }
 }
 
-/** The WebSocket subprotocol of a connection: that of its listening side (sp-websocket-mapping). */
+/** The WebSocket subprotocol, named after the listening side (sp-websocket-mapping). */
 function subprotocol(word: string): string {
   return `${word}.sp.nanomsg.org`;
 }

@@ -1,6 +1,5 @@
-// Messages that wait for one slow pipe, as wire frames in blocks: first in, first out, the oldest can be dropped.
-// Called by pipe.ts only while a peer does not take what the writer holds; a peer that reads never sees it.
-// It bounds nothing itself: the pipe decides by `bytes`. Blocks come from the pool and go back.
+// FIFO queue of wire frames for one slow pipe, stored in pooled blocks. The oldest frame can be dropped. Called by
+// pipe.ts only while the writer is backed up. Enforces no limit itself: the pipe checks `bytes`.
 import { type BlockPool, copyBytes, type Writer } from '../base/writer.ts';
 import { readLength, TCP_HEADER_BYTES } from '../codec/sp.ts';
 
@@ -8,7 +7,7 @@ import { readLength, TCP_HEADER_BYTES } from '../codec/sp.ts';
 const BLOCK_SIZE = 2;
 
 export class FrameQueue {
-  /** Bytes of the frames inside, headers included. */
+  /** Total size of the queued frames, headers included. */
   bytes = 0;
   frames = 0;
   /** The block being filled, valid after reserve(); write a frame at `at`, then call commit(). */
@@ -20,7 +19,7 @@ export class FrameQueue {
   private readonly blocks: Buffer[] = [];
   /** How far each block is filled; frames never span blocks. */
   private readonly ends: number[] = [];
-  /** Index of the oldest block: the array is cut when half of it is read. */
+  /** Index of the oldest block; the array is compacted once half is consumed. */
   private first = 0;
   private headAt = 0;
 
@@ -30,7 +29,7 @@ export class FrameQueue {
     this.prefixBytes = prefixBytes;
   }
 
-  /** Makes room for a frame of `bytes` in a row at block[at]. */
+  /** Reserves `bytes` contiguous bytes at block[at]. */
   reserve(bytes: number): void {
     if (this.block !== null && this.block.length - this.at >= bytes) return;
     const pooled = this.pool.take(BLOCK_SIZE);
@@ -55,14 +54,14 @@ export class FrameQueue {
     return this.prefixBytes + TCP_HEADER_BYTES + readLength(block, this.headAt + this.prefixBytes);
   }
 
-  /** Forgets the oldest frame. */
+  /** Drops the oldest frame. */
   dropHead(): void {
     this.skip(this.headBytes(), 1);
   }
 
   /**
-   * Moves whole frames to the writer until it holds `limit` bytes (an empty one takes a frame of any size); returns how
-   * many.
+   * Moves whole frames to the writer until it holds `limit` bytes; returns the count. An empty writer accepts a frame
+   * of any size.
    */
   moveTo(writer: Writer, limit: number): number {
     let moved = 0;
@@ -85,7 +84,7 @@ export class FrameQueue {
     return moved;
   }
 
-  /** Takes the oldest frame's body out as a copy. */
+  /** Removes the oldest frame and returns a copy of its body. */
   takeBody(): Buffer {
     const bytes = this.headBytes();
     const from = this.headAt + this.prefixBytes + TCP_HEADER_BYTES;

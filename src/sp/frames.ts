@@ -1,20 +1,20 @@
-// Many frames of one head for one pipe, written into its output block in a row: what a burst of small messages costs is
-// decided here. Called by pipe.ts for runs. Copies go eight bytes at a time and may write so many more than they
-// should: the next frame covers them. Layout of a frame: codec/sp.ts.
+// Hot path for bursts of small messages: writes frames with one head into a pipe's output. Called by pipe.ts for runs.
+// Copies eight bytes at a time and may overrun by up to that much; the next frame overwrites the excess. Frame layout:
+// codec/sp.ts.
 import { copyEight } from '../base/words.ts';
 import { copyBytes, type Writer } from '../base/writer.ts';
 import { writeFrameHeader } from '../codec/sp.ts';
 
 const SLACK_BYTES = 8;
-/** Bodies up to here are copied in words, larger ones by the engine. */
+/** Bodies up to this size are copied word by word, larger ones natively. */
 const WORD_BYTES = 256;
 
-/** Where bodies lie in their buffer: start and end of each, one after the other. */
+/** Start and end offsets of bodies in their buffer, in pairs. */
 export type Spans = Int32Array;
 
 /**
- * Appends a frame of head + source[spans[2i], spans[2i+1]) for i from `from` on, as long as the writer holds no more
- * than `window` bytes. Returns the index of the first one that was not written.
+ * Appends a frame of head + source[spans[2i], spans[2i+1]) for each i starting at `from`, while the writer stays within
+ * `window` bytes. Returns the first index not written.
  * @param prefixed whether frames begin with the ipc type byte
  */
 export function appendFrames(
@@ -47,7 +47,7 @@ export function appendFrames(
       lastBytes = -1;
     }
     if (bytes === lastBytes) {
-      // The frame before has the same length and so the same header.
+      // Same length as the previous frame, so copy its header.
       for (let k = 0; k < headerBytes; k += 8) copyEight(view, lastAt + k, view, at + k);
     } else copyBytes(head, 0, block, writeFrameHeader(block, at, head.length + bytes, prefixed), head.length);
     const to = at + headerBytes;

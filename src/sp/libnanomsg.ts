@@ -1,11 +1,11 @@
-// What is used of libnanomsg, the C library, and how it is loaded: the bindings of the npm package nanomsg, without its
-// Socket class, which queues without bound and throws errors as events. Used by nanomsg.ts only. Optional: loaded when
-// a bridge first asks for it. Source: nanomsg(7) and the manual page of each function (nn_socket, nn_setsockopt,
-// nn_bind, nn_send, nn_recv).
+// Types and loader for the libnanomsg bindings of the npm package nanomsg. Avoids the package's Socket class, which
+// queues without bound and reports errors as events. Used by nanomsg.ts only. Optional: loaded when a bridge first
+// needs it. Source: nanomsg(7) and the manual page of each function (nn_socket, nn_setsockopt, nn_bind, nn_send,
+// nn_recv).
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Protocol } from './sp.ts';
 
-/** What is used of the package's bindings. Calls give a number below 0 on failure; Err() and Errno() then say why. */
+/** The bindings we use. Calls return a negative number on failure; Err() and Errno() give the reason. */
 export interface Library {
   Socket(domain: number, protocol: number): number;
   Close(socket: number): number;
@@ -36,10 +36,7 @@ export interface Library {
   readonly EAGAIN: number;
 }
 
-/**
- * Loads the package. Rejects with SP-DRIVER and one line that says what to do when it is not there or was built for
- * another Node.
- */
+/** Loads the package. Rejects with SP-DRIVER and a one-line hint if it is missing or built for another Node. */
 export async function loadLibrary(): Promise<Library> {
   // Not a literal: bundlers and the type checker must not look for an optional package.
   const name: string = 'nanomsg';
@@ -64,12 +61,12 @@ const NAMES: Readonly<Partial<Record<Protocol, 'NN_PAIR' | 'NN_PUB' | 'NN_SUB' |
   pull0: 'NN_PULL',
 };
 
-/** Whether this driver serves a protocol: those of bridges; requests, surveys and buses need the native one. */
+/** Whether this driver supports a protocol; requests, surveys and buses need the native driver. */
 export function hasProtocol(protocol: Protocol): boolean {
   return NAMES[protocol] !== undefined;
 }
 
-/** The library's number of a protocol. Throws SP-DRIVER for one that this driver does not serve. */
+/** The library's number for a protocol. Throws SP-DRIVER if unsupported. */
 export function protocolNumber(nn: Library, protocol: Protocol): number {
   const name = NAMES[protocol];
   if (name === undefined)

@@ -1,18 +1,18 @@
-// The way out of a pipe whose transport keeps messages whole (WebSocket): no frame header, each message is a write of
-// its own. Made by pipe.ts, which decides what may leave and what has to wait. Knows what it has handed over and is not
-// confirmed. Source: sp-websocket-mapping (one SP message is one binary WebSocket message).
+// Pipe output for message-based transports (WebSocket): one write per message, no header. Tracks unconfirmed bytes.
+// Made by pipe.ts, which decides what is sent and what is queued. Source: sp-websocket-mapping (one SP message is one
+// binary WebSocket message).
 import { copyBytes } from '../base/writer.ts';
 import { TCP_HEADER_BYTES } from '../codec/sp.ts';
 import type { Connection } from '../transport/transport.ts';
 
 export class MessageWriter {
-  /** Bytes handed to the transport and not confirmed, with those a frame header would have. */
+  /** Bytes written but not confirmed, counted as if each message had a frame header. */
   pendingBytes = 0;
   private readonly connection: Connection;
   private readonly hopBytes: 0 | 4;
   private readonly confirmed: (bytes: number, error: unknown) => void;
 
-  /** @param confirmed called once for each message; `error` is set when it went down with the connection */
+  /** @param confirmed called once per message; `error` is set if it was lost with the connection */
   constructor(connection: Connection, hopBytes: 0 | 4, confirmed: (bytes: number, error: unknown) => void) {
     this.connection = connection;
     this.hopBytes = hopBytes;
@@ -28,7 +28,7 @@ export class MessageWriter {
     this.write(message);
   }
 
-  /** Sends a message that is complete. */
+  /** Sends an already assembled message. */
   write(message: Buffer): void {
     const bytes = message.length + TCP_HEADER_BYTES;
     this.pendingBytes += bytes;

@@ -1,7 +1,6 @@
-// The SP driver `nanomsg`: the C library through the npm package of that name, an optional dependency that is loaded on
-// demand. For whoever shares inproc:// with other users of libnanomsg in the process. The library keeps its peers to
-// itself and drops for peers that are not ready at once. Passes test/contract/sp.ts except for what that file's list of
-// abilities says.
+// The SP driver `nanomsg`: the C library, through the optional npm package of that name. Loaded on demand. Useful for
+// sharing inproc:// with other libnanomsg users in the process. The library does not expose its peers, and drops
+// messages for peers that are not ready. Passes test/contract/sp.ts, except as noted in that file's capability list.
 import { lookup } from 'node:dns/promises';
 import { chmodSync } from 'node:fs';
 import { isIP } from 'node:net';
@@ -29,12 +28,9 @@ import {
 
 const SCHEMES: readonly string[] = ['tcp', 'ipc', 'inproc', 'ws'];
 const FIRST_RETRY_MS = 100;
-/** Messages taken for one readiness event, so that a busy publisher leaves room for everything else. */
+/** Messages read per readiness event, so that a busy publisher cannot starve the event loop. */
 const RECEIVE_AT_ONCE = 1000;
-/**
- * libnanomsg has no way to say that its workers have sent everything: what a socket that has just sent gets before it
- * is closed.
- */
+/** Grace period between the last send and close: libnanomsg cannot report when everything has been sent. */
 const SETTLE_MS = 100;
 
 export interface NanomsgParts {
@@ -42,10 +38,7 @@ export interface NanomsgParts {
   readonly turn: Turn;
 }
 
-/**
- * Loads the package. Rejects with SP-DRIVER and one line that says what to do when it is not there or was built for
- * another Node.
- */
+/** Loads the package. Rejects with SP-DRIVER and a one-line hint if it is missing or built for another Node. */
 export async function nanomsgDriver(parts: NanomsgParts): Promise<SpDriver> {
   const nn = await loadLibrary();
   return {
@@ -55,14 +48,14 @@ export async function nanomsgDriver(parts: NanomsgParts): Promise<SpDriver> {
   };
 }
 
-/** One URL: bound or connected by the library, which redials by itself; a bind that fails is tried again here. */
+/** One URL. The library redials by itself; failed binds are retried here. */
 class NanomsgEndpoint implements EndpointView {
   readonly url: string;
   readonly mode: 'listen' | 'dial';
   state: EndpointState = 'starting';
   bound: string | null = null;
   lastError: string | null = null;
-  /** The library's numbers, one for each address of a name. */
+  /** The library's endpoint ids, one per resolved address. */
   ids: number[] = [];
   timer: Timer | null = null;
   retryMs = FIRST_RETRY_MS;
@@ -90,7 +83,7 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
   private readonly socket: number;
   private state: 'open' | 'stopped' = 'open';
   private readonly byUrl = new Map<string, NanomsgEndpoint>();
-  /** Of sub0; other protocols hand everything on. */
+  /** sub0 only; other protocols do not filter. */
   private readonly prefixes: Prefixes | null;
   private reading: unknown = null;
   private roomPoll: unknown = null;
@@ -110,8 +103,7 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
     this.set(nn.NN_RCVMAXSIZE, recvMaxSize > 0 ? Math.min(recvMaxSize, 0x7fffffff) : -1);
     this.set(nn.NN_RECONNECT_IVL, Math.min(FIRST_RETRY_MS, reconnectMaxMs));
     this.set(nn.NN_RECONNECT_IVL_MAX, reconnectMaxMs);
-    // The binding passes prefixes as text, which would change bytes: the library lets everything through and the filter
-    // is here.
+    // The binding passes prefixes as text, which would corrupt bytes: subscribe to everything and filter here.
     if (protocol === 'sub0') this.check(nn.Chan(this.socket, nn.NN_SUB_SUBSCRIBE, ''));
     this.pipe = this.anyPeer();
     this.resume();
@@ -169,12 +161,12 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
     return count;
   }
 
-  /** The library does not tell; send() does, where it is asked not to drop. */
+  /** The library does not report readiness; with overflow = block, send() returns false instead. */
   ready(): boolean {
     return true;
   }
 
-  /** Nor does it tell what became of a message. */
+  /** The library does not report delivery. */
   receipt(): Receipt {
     return { state: () => 'taken' };
   }
@@ -189,7 +181,7 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
     this.reading = this.nn.PollSocket(this.socket, false, () => this.receive());
   }
 
-  /** The library does not tell who is connected. */
+  /** The library does not report its peers. */
   pipes(): PipeView[] {
     return [];
   }
@@ -257,7 +249,7 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
       endpoint.ids.push(id);
     }
     endpoint.bound = endpoint.url;
-    // Whether a dialed peer has answered is the library's secret.
+    // The library does not report whether a dial has succeeded.
     this.enter(endpoint, endpoint.mode === 'dial' ? 'starting' : 'listening', null);
   }
 
@@ -307,7 +299,7 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
     this.roomPoll = null;
   }
 
-  /** Stands for whichever peer a message came from. */
+  /** A placeholder for the unknown peer that a message came from. */
   private anyPeer(): PipeView {
     const { stats } = this;
     return {
@@ -325,10 +317,7 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
   }
 }
 
-/**
- * The URL in the library's own words: it binds addresses and "*", not names; names are bound on every address they
- * have.
- */
+/** URLs for the library, which binds only addresses and "*": a host name expands to all its addresses. */
 async function addressesOf(endpoint: NanomsgEndpoint): Promise<string[]> {
   const { parsed, url, mode } = endpoint;
   if (mode === 'dial' || !('port' in parsed) || parsed.host === '*' || isIP(parsed.host) !== 0) return [url];

@@ -1,6 +1,6 @@
-// The native SP driver: sockets in TypeScript over the gateway's own transports. No compiler needed, order kept, queues
-// bounded in bytes. Opened by gateway/ and cli/, for bridge/ through the seam sp.ts. A pattern of protocols/ decides
-// who gets a message and what one means; pipes carry them, endpoints find peers. Must not know MQTT. Passes
+// The native SP driver: TypeScript sockets over the gateway's own transports. Needs no compiler, preserves order,
+// bounds queues in bytes. Opened by gateway/ and cli/, for bridge/ through the seam sp.ts. A pattern from protocols/
+// routes and interprets messages; pipes carry them; endpoints find peers. Must not know MQTT. Passes
 // test/contract/sp.ts.
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
@@ -37,19 +37,19 @@ export interface NativeParts {
   readonly clock: Clock;
   readonly turn: Turn;
   readonly pool: BlockPool;
-  /** Where unfinished frames are counted, and their bytes of all peers together, 0 = no limit. */
+  /** Accounting for partial frames, and their byte limit across all peers (0 = none). */
   readonly ledger?: Ledger;
   readonly frameBytes?: () => number;
 }
 
-/** What the system is asked for at once. */
+/** Size of one socket read. */
 const READ_BYTES = 65_536;
 
-/** A claim on memory for unfinished frames: granted while all of them fit. */
+/** Reserves memory for partial frames; refuses once the total exceeds the limit. */
 function claimOn({ ledger, frameBytes }: NativeParts, largest: number): (bytes: number) => boolean {
   if (ledger === undefined) return () => true;
   return (bytes) => {
-    // At least two of the largest frames fit, whatever the memory.
+    // Always allow at least two maximum-size frames.
     const most = Math.max(frameBytes?.() ?? 0, 2 * largest);
     if (bytes > 0 && most > 0 && ledger.of('sp') + bytes > most) return false;
     ledger.add('sp', bytes);
@@ -57,7 +57,7 @@ function claimOn({ ledger, frameBytes }: NativeParts, largest: number): (bytes: 
   };
 }
 
-/** The driver `native`; it is always there. */
+/** The driver `native`; always available. */
 export function nativeDriver(parts: NativeParts): SpDriver {
   const place = Buffer.allocUnsafeSlow(READ_BYTES);
   return {
@@ -83,9 +83,9 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   private readonly pipeContext: PipeContext;
   private readonly endpointContext: EndpointContext;
   private readonly byUrl = new Map<string, Endpoint>();
-  /** Every pipe, also those that have not greeted. */
+  /** All pipes, including those awaiting the greeting. */
   private readonly all = new Map<Pipe, Endpoint>();
-  /** Those that have, in the order they came: what send() walks. */
+  /** Pipes past the greeting, in connection order; send() iterates over these. */
   readonly peers: Pipe[] = [];
   private lastId = 0;
   private paused = false;
@@ -214,7 +214,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   pipeUp(pipe: Pipe): void {
     const endpoint = this.all.get(pipe);
     if (this.row.single && this.peers.length > 0) {
-      // nng's pair takes its first peer and sends others away.
+      // As in nng, a pair keeps its first peer and refuses others.
       pipe.refuse('second-peer');
       return;
     }
@@ -236,7 +236,7 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
       if (this.state === 'open') this.pattern.peerGone?.(pipe);
     }
     if (endpoint instanceof DialEndpoint) endpoint.pipeDown(reason);
-    // Its full queue may have been what the others waited for.
+    // Its full queue may have been blocking sends to the others.
     this.pipeRoom();
     if (this.all.size === 0) this.emptied?.();
   }

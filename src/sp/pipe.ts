@@ -1,8 +1,7 @@
-// One peer of a native socket: frames in (pipereader.ts), frames out with a bounded queue for a slow reader. Made
-// by native.ts for every connection of its endpoints. Knows no patterns: what a message means is the socket's matter
-// (protocols/). Fast path: a message goes straight into the writer's block. Only while the peer does not take what the
-// writer holds, messages wait in the queue, where they can still be dropped; so a reader that stopped finds the newest
-// `sendBuffer` bytes (or the oldest, by policy).
+// One peer of a native socket: reads frames (pipereader.ts), sends with a bounded queue. Made by native.ts for each
+// connection. Patterns (protocols/) are left to the socket. Fast path: a message goes straight into the writer's block.
+// Only while the writer is backed up do messages wait in the queue, where they can still be dropped; a stalled reader
+// therefore finds the newest `sendBuffer` bytes (or the oldest, by policy).
 import type { Flushable } from '../base/turn.ts';
 import { copyWords, WordView } from '../base/words.ts';
 import { copyBytes, Writer } from '../base/writer.ts';
@@ -16,12 +15,9 @@ import type { PipeView, Receipt, SpPeer } from './pattern.ts';
 import type { Framing, PipeContext } from './pipeowner.ts';
 import { PipeReader } from './pipereader.ts';
 
-/**
- * What the writer and the transport hold for a peer before messages begin to wait: enough to keep any link busy between
- * two turns.
- */
+/** Bytes buffered in writer and transport before queueing starts: enough to keep any link busy between turns. */
 const WINDOW_BYTES = 262_144;
-/** And what one turn may bring beyond that to a peer that had taken everything, where it shows only afterwards. */
+/** Extra allowance per turn for a caught-up peer whose transport reports progress only after the turn. */
 const TURN_BYTES = 1_048_576;
 
 export class Pipe implements SpPeer, Flushable {
@@ -48,18 +44,15 @@ export class Pipe implements SpPeer, Flushable {
   private readonly reader: PipeReader;
   private readonly target = new WordView();
   paused = false;
-  /** Bytes of all messages that were ever sent here, and how many of them the transport has taken. */
+  /** Total bytes passed to send, and how many of them the transport has taken or the queue has dropped. */
   private sentBytes = 0;
   private takenBytes = 0;
   /** How often drop_oldest has made room. Dropped messages do not count in `sentBytes`. */
   private evictions = 0;
-  /** The turn in which the window was exceeded last, and by how much it may be there. */
+  /** The last turn that exceeded the window, and its extra allowance. */
   private overTurn = -1;
   private overBytes = 0;
-  /**
-   * drop_newest: the queue was full and has not been empty since. Dropping goes on, so that a slow peer has one gap and
-   * not many.
-   */
+  /** drop_newest: once the queue is full, keep dropping until it is empty, so a slow peer sees one gap, not many. */
   private dropping = false;
   private closing = '';
 
@@ -86,23 +79,23 @@ export class Pipe implements SpPeer, Flushable {
     return this.connection.remote;
   }
 
-  /** Whether what comes in is still handed on. */
+  /** Whether incoming messages are still delivered. */
   get receiving(): boolean {
     return this.state === 'up' && this.closing === '';
   }
 
-  /** Bytes that wait here for this peer; what the kernel has taken does not count. */
+  /** Bytes pending for this peer, excluding those the kernel has taken. */
   get queuedBytes(): number {
     return this.queue.bytes + this.unconfirmed();
   }
 
-  /** What there is to see, now: without what hangs on a pipe. */
+  /** A plain snapshot, with no references to the pipe. */
   view(): PipeView {
     const { id, url, remote, since, queuedBytes, messagesSent, messagesReceived, dropped } = this;
     return { id, url, remote, since, queuedBytes, messagesSent, messagesReceived, dropped };
   }
 
-  /** Greets and begins to read. */
+  /** Sends the greeting and starts reading. */
   start(): void {
     const { connection } = this;
     connection.onClose((reason) => this.closed(reason));
@@ -123,7 +116,7 @@ export class Pipe implements SpPeer, Flushable {
     };
   }
 
-  /** Whether a body of `bytes` would go out now: nothing waits before it, and the transport has not much left to do. */
+  /** Whether a body of `bytes` would be sent immediately: the queue is empty and the window has room. */
   takes(bytes: number): boolean {
     if (this.queue.frames > 0) return false;
     return this.unconfirmed() === 0 || this.hasRoom(bytes + this.overhead, 0);
@@ -134,7 +127,7 @@ export class Pipe implements SpPeer, Flushable {
     return this.queue.frames === 0 || this.queue.bytes + bytes + this.overhead <= this.context.options.sendBuffer;
   }
 
-  /** Sends head + body[start, end), or lets it wait, or drops by the socket's policy. Copies before it returns. */
+  /** Sends or queues head + body[start, end), or drops by the socket's policy. Copies before it returns. */
   send(head: Uint8Array, body: Uint8Array, start: number, end: number): void {
     const total = this.overhead + head.length + end - start;
     const { writer, messages } = this;
@@ -158,8 +151,8 @@ export class Pipe implements SpPeer, Flushable {
   }
 
   /**
-   * Sends messages from index `from` on that can leave at once, without waiting in the queue; returns the index of the
-   * first that cannot. Nothing where messages are kept whole or have a header of their own.
+   * Sends messages from index `from` while no queueing is needed; returns the first index not sent. Sends none with
+   * message framing or a hop header.
    */
   sendReady(head: Uint8Array, source: Uint8Array, spans: Int32Array, from: number, count: number): number {
     const { writer } = this;
@@ -179,7 +172,7 @@ export class Pipe implements SpPeer, Flushable {
     return next;
   }
 
-  /** Lets queued messages leave, then ends the connection. The socket destroys it when that takes too long. */
+  /** Drains the queue, then ends the connection. The socket destroys it on timeout. */
   finish(): void {
     if (this.state === 'greeting') this.destroy('stopped');
     if (this.state !== 'up') return;
@@ -195,7 +188,7 @@ export class Pipe implements SpPeer, Flushable {
     this.connection.destroy();
   }
 
-  /** Closes a peer for what it sent. */
+  /** Closes the peer for invalid input. */
   refuse(reason: string, size?: number): void {
     if (this.state === 'closed' || this.closing !== '') return;
     this.closing = reason;
@@ -213,7 +206,7 @@ export class Pipe implements SpPeer, Flushable {
     this.connection.resume();
   }
 
-  /** Moves waiting messages on; called by the turn after the transport has taken bytes. */
+  /** Sends queued messages; called by the turn after the transport has taken bytes. */
   flush(): void {
     if (this.state === 'closed') return;
     const { queue, writer, messages } = this;
@@ -230,23 +223,23 @@ export class Pipe implements SpPeer, Flushable {
     }
   }
 
-  /** @param error set when the bytes went down with the connection */
+  /** @param error set if the bytes were lost with the connection */
   private took(bytes: number, error: unknown): void {
     if (error !== undefined && error !== null) return;
-    // A connection that was closed here takes nothing either, unless it was let finish.
+    // After a local close, bytes count as taken only during a graceful finish().
     if (this.state !== 'closed' && (this.closing === '' || this.state === 'ending')) this.takenBytes += bytes;
   }
 
-  /** A message that was written whole has left, or has not. */
+  /** Write callback for message framing. */
   private confirmed(bytes: number, error: unknown): void {
     this.took(bytes, error);
     this.roomMade();
   }
 
   /**
-   * Whether `bytes` more fit what the writer and the transport may hold. The system is given what there is before the
-   * answer is no: only a peer that does not read fills the queue, however much comes in one turn. `turnBytes` is what
-   * one turn may bring beyond the window where that shows only afterwards: none, where other peers could have it.
+   * Whether `bytes` more fit in the window. Flushes to the kernel before saying no, so only a peer that does not read
+   * fills the queue, however large the turn. `turnBytes` is the extra allowance for transports that report progress
+   * only after the turn; pass 0 if another peer could take the message.
    */
   private hasRoom(bytes: number, turnBytes: number): boolean {
     const { connection, context, messages, window, writer } = this;
@@ -256,7 +249,7 @@ export class Pipe implements SpPeer, Flushable {
       writer.flush();
       return writer.queuedBytes + bytes <= window;
     }
-    // What such a transport takes shows when the turn is over.
+    // This transport reports progress only after the turn.
     if (this.overTurn !== context.turn.number) {
       this.overTurn = context.turn.number;
       this.overBytes = connection.queuedBytes === 0 ? TURN_BYTES : 0;
@@ -269,7 +262,7 @@ export class Pipe implements SpPeer, Flushable {
   }
 
   private roomMade(): void {
-    // Not here and now: this runs inside the writer's own flush.
+    // Deferred, because this runs inside the writer's own flush.
     if (this.queue.frames > 0 || this.state === 'ending' || this.context.owner.waiting) this.context.turn.touch(this);
   }
 

@@ -1,5 +1,5 @@
-// What stands between a pipe and its socket: what a pipe is given to work with, and what it tells. Types alone.
-// native.ts is the owner; pipe.ts calls it, for every message and at every change of its state.
+// The interface between a pipe and its socket: context and callbacks. Types only. native.ts is the owner; pipe.ts calls
+// it for every message and state change.
 import type { Clock } from '../base/clock.ts';
 import type { Turn } from '../base/turn.ts';
 import type { WordView } from '../base/words.ts';
@@ -8,23 +8,23 @@ import type { ProtocolRow } from './pattern.ts';
 import type { Pipe } from './pipe.ts';
 import type { SpOptions } from './sp.ts';
 
-/** How bytes become messages: a stream with or without the ipc type byte, or a transport that keeps messages whole. */
+/** A byte stream with or without the ipc type byte, or a message-based transport. */
 export type Framing = 'tcp' | 'ipc' | 'message';
 
-/** What a pipe tells its socket. */
+/** Callbacks from a pipe to its socket. */
 export interface PipeOwner {
-  /** Whether somebody waits for pipeRoom(). */
+  /** Whether a sender is waiting for pipeRoom(). */
   readonly waiting: boolean;
   pipeUp(pipe: Pipe): void;
-  /** Once, whatever state the pipe was in. */
+  /** Called exactly once, from any state. */
   pipeDown(pipe: Pipe, reason: string): void;
   pipeRefused(pipe: Pipe, reason: string, size?: number): void;
   pipeMessage(pipe: Pipe, bytes: Uint8Array, start: number, end: number): void;
-  /** `count` messages of `length` bytes, each `stride` bytes behind the one before; false: give them one by one. */
+  /** `count` messages of `length` bytes, `stride` bytes apart. Returns false to receive them one by one. */
   pipeRun(pipe: Pipe, bytes: Uint8Array, start: number, length: number, stride: number, count: number): boolean;
-  /** The pipe dropped `count` messages of its queue. */
+  /** The pipe dropped `count` messages. */
   pipeDropped(count: number): void;
-  /** There is room again where there was none. */
+  /** The pipe has room again. */
   pipeRoom(): void;
 }
 
@@ -35,10 +35,10 @@ export interface PipeContext {
   readonly turn: Turn;
   readonly pool: BlockPool;
   readonly owner: PipeOwner;
-  /** Asked before memory for an unfinished frame is taken; told with a negative number when it is given back. */
+  /** Reserves memory for a partial frame before allocating; a negative number releases it. */
   readonly claim: (bytes: number) => boolean;
-  /** Of the bodies that are sent, one after another to each pipe. */
+  /** View of the body being sent, shared by all pipes. */
   readonly source: WordView;
-  /** Where all pipes are read to: what is there is handled before the next read. */
+  /** Read buffer shared by all pipes; its contents are handled before the next read. */
   readonly place: Buffer;
 }

@@ -1,16 +1,16 @@
-// The receiving half of a pipe: the peer's greeting, then its frames as messages for the socket. Made by pipe.ts. A
-// peer that is too slow with either, or sends what may not be, is refused. Sources: sp-tcp-mapping, sp-ipc-mapping.
+// The receiving half of a pipe: reads the greeting, then turns frames into messages. Made by pipe.ts. A peer that times
+// out or sends invalid data is refused. Sources: sp-tcp-mapping, sp-ipc-mapping.
 import type { Timer } from '../base/clock.ts';
 import { encodeGreeting, type FrameFault, GreetingReader, SpFrameReader } from '../codec/sp.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { Pipe } from './pipe.ts';
 import type { Framing, PipeContext } from './pipeowner.ts';
 
-/** A peer that has not said who it is by then is closed (nng waits as long). */
+/** Timeout for the peer's greeting; the same as nng's. */
 const GREETING_TIMEOUT_MS = 10_000;
-/** A peer that stops in the middle of a frame, without a byte in this time, is closed. */
+/** A peer that is silent for this long in the middle of a frame is closed. */
 const FRAME_TIMEOUT_MS = 30_000;
-/** Hop counts that pair1 lets pass (nng: NNG_OPT_MAXTTL is 8). */
+/** Maximum hop count for pair1 (nng: NNG_OPT_MAXTTL is 8). */
 const MAX_HOPS = 8;
 
 const ignore = (): void => {};
@@ -22,7 +22,7 @@ export class PipeReader {
   private readonly greeting: GreetingReader;
   private readonly reader: SpFrameReader;
   private greetingTimer: Timer | null = null;
-  /** Runs while a frame is under way. */
+  /** Runs while a frame is incomplete. */
   private frameTimer: Timer | null = null;
   private chunks = 0;
 
@@ -37,17 +37,17 @@ export class PipeReader {
       framing === 'ipc',
       recvMaxSize > 0 ? recvMaxSize + row.headerBytes : 0,
       (bytes, start, end) => this.received(bytes, start, end),
-      // A protocol's own header has to be looked at in each message.
+      // No runs with a hop header: it must be checked in each message.
       row.hops ? null : (bytes, start, length, stride, count) => this.receivedRun(bytes, start, length, stride, count),
       context.claim,
     );
   }
 
-  /** Greets and begins to read. */
+  /** Sends the greeting and starts reading. */
   start(connection: Connection): void {
     const { context } = this;
     if (this.framing === 'message') {
-      // The subprotocol has said it all: sp-websocket-mapping has no greeting.
+      // sp-websocket-mapping has no greeting: the subprotocol identifies the protocol.
       connection.onData((chunk) => this.whole(chunk));
       this.up();
       return;
@@ -97,7 +97,7 @@ export class PipeReader {
     }
   }
 
-  /** Nobody may hold memory by a frame that never ends; who is not read is not blamed. */
+  /** Keeps a stalled frame from holding memory forever; paused pipes are exempt. */
   private watchFrame(): void {
     const seen = this.chunks;
     this.frameTimer = this.context.clock.after(FRAME_TIMEOUT_MS, () => {
@@ -127,7 +127,7 @@ export class PipeReader {
 
   private received(bytes: Uint8Array, start: number, end: number): boolean {
     if (this.context.row.hops) {
-      // nng closes for a header that is cut or whose upper bytes are set, and drops what has come too far.
+      // As in nng: close on a truncated header or non-zero upper bytes; drop on too many hops.
       if (end - start < 4 || bytes[start] !== 0 || bytes[start + 1] !== 0 || bytes[start + 2] !== 0) {
         this.pipe.refuse('bad-frame');
         return false;

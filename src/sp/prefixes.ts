@@ -1,19 +1,18 @@
-// The prefixes a sub0 socket has asked for: which bodies its owner wants to see; none = nothing.
-// Used by protocols/sub.ts and nanomsg.ts, which receive more than was asked for: peers of pub0 send all they have.
-// Source: nng_sub(7), NNG_OPT_SUB_SUBSCRIBE.
+// The subscribed prefixes of a sub0 socket; an empty set matches nothing. Used by protocols/sub.ts and nanomsg.ts to
+// filter locally, since pub0 peers send everything. Source: nng_sub(7), NNG_OPT_SUB_SUBSCRIBE.
 
 export class Prefixes {
-  /** Whether matches() need not be asked: read for every message. */
+  /** True if everything matches, so matches() can be skipped. Read for every message. */
   everything = false;
   private readonly list: Uint8Array[] = [];
 
-  /** The same prefix may be there more than once. */
+  /** Duplicates are allowed. */
   add(prefix: Uint8Array): void {
     this.list.push(Uint8Array.from(prefix));
     this.everything = this.list.some((known) => known.length === 0);
   }
 
-  /** Takes one of those that are the same. */
+  /** Removes one occurrence. */
   remove(prefix: Uint8Array): void {
     const at = this.list.findIndex((known) => Buffer.compare(known, prefix) === 0);
     if (at < 0) return;

@@ -1,5 +1,5 @@
-// The table of Scalability Protocols: each name and its file. A new protocol is a file in protocols/ and a row here.
-// Read by the drivers, native.ts and nanomsg.ts, and by cli/ for the names. What a row says is described in pattern.ts.
+// The table of Scalability Protocols by name. To add one, add a file in protocols/ and a row here. Read by the drivers,
+// native.ts and nanomsg.ts, and by cli/ for the names. pattern.ts describes a row's fields.
 import type { ProtocolRow } from './pattern.ts';
 import { bus0 } from './protocols/bus.ts';
 import { pair0, pair1 } from './protocols/pair.ts';

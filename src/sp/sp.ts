@@ -5,50 +5,50 @@
 // 01 before each.
 //
 // Map (made by `make docs`):
-//   countingsink.ts          The transport of a pipe as its writer sees it
-//   endpoint.ts              Listeners and dialers of a native socket
-//   framequeue.ts            Messages that wait for one slow pipe, as wire frames in blocks: first in, first out
-//   frames.ts                Many frames of one head for one pipe, written into its output block in a row
+//   countingsink.ts          Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost
+//   endpoint.ts              Listeners and dialers of a native socket: they retry indefinitely and report their state
+//   framequeue.ts            FIFO queue of wire frames for one slow pipe, stored in pooled blocks
+//   frames.ts                Hot path for bursts of small messages: writes frames with one head into a pipe's output
 //   handlers.ts              The callbacks that the owner of an SP socket registers
-//   libnanomsg.ts            What is used of libnanomsg, the C library, and how it is loaded
-//   messagewriter.ts         The way out of a pipe whose transport keeps messages whole (WebSocket): no frame header
-//   nanomsg.ts               The SP driver `nanomsg`: the C library through the npm package of that name
-//   native.ts                The native SP driver: sockets in TypeScript over the gateway's own transports
-//   pattern.ts               What a Scalability Protocol is to a socket
-//   pipe.ts                  One peer of a native socket: frames in (pipereader.ts)
-//   pipeowner.ts             What stands between a pipe and its socket
-//   pipereader.ts            The receiving half of a pipe: the peer's greeting
-//   prefixes.ts              The prefixes a sub0 socket has asked for: which bodies its owner wants to see
-//   protocol.ts              The table of Scalability Protocols: each name and its file
-//   transports.ts            What SP sockets need of the transports: somebody else makes them
+//   libnanomsg.ts            Types and loader for the libnanomsg bindings of the npm package nanomsg
+//   messagewriter.ts         Pipe output for message-based transports (WebSocket): one write per message, no header
+//   nanomsg.ts               The SP driver `nanomsg`: the C library, through the optional npm package of that name
+//   native.ts                The native SP driver: TypeScript sockets over the gateway's own transports
+//   pattern.ts               The interface of a Scalability Protocol: a row of constants and a pattern
+//   pipe.ts                  One peer of a native socket: reads frames (pipereader.ts), sends with a bounded queue
+//   pipeowner.ts             The interface between a pipe and its socket: context and callbacks
+//   pipereader.ts            The receiving half of a pipe: reads the greeting, then turns frames into messages
+//   prefixes.ts              The subscribed prefixes of a sub0 socket; an empty set matches nothing
+//   protocol.ts              The table of Scalability Protocols by name
+//   transports.ts            The transport interface that SP sockets depend on
 //   protocols/answers.ts     The answering side of requests and surveys
-//   protocols/backtrace.ts   The header of requests and surveys: the way back as 32-bit words, big-endian
-//   protocols/bus.ts         bus0: each message goes to every peer, and what peers send comes in
-//   protocols/fanout.ts      A copy for every peer: how pub0, bus0 and surveys send
-//   protocols/pair.ts        pair0 and pair1: two sockets, both ways
+//   protocols/backtrace.ts   The backtrace header of requests and surveys: the return path as big-endian 32-bit words
+//   protocols/bus.ts         bus0: sends to and receives from every peer; never relays between peers
+//   protocols/fanout.ts      Fan-out sending for pub0, bus0 and surveys: one copy per peer
+//   protocols/pair.ts        pair0 and pair1: bidirectional, with one peer
 //   protocols/pub.ts         pub0: a copy of each message for every subscriber
-//   protocols/pull.ts        pull0: what pushers send, from whichever has something
-//   protocols/push.ts        push0: each message for one of the pullers, in turn
+//   protocols/pull.ts        pull0: receives from all connected pushers
+//   protocols/push.ts        push0: sends each message to one puller, round-robin
 //   protocols/rep.ts         rep0: answers requests
-//   protocols/req.ts         req0: asks one of its peers and gets one answer
-//   protocols/respondent.ts  respondent0: answers surveys, each once and as long as the surveyor waits
-//   protocols/rotation.ts    One peer for each message, in turn: how push0 and pair send
-//   protocols/silent.ts      A socket that only receives: what it is asked to send goes nowhere
-//   protocols/sub.ts         sub0: what publishers send, as far as it begins with a subscribed prefix
-//   protocols/surveyor.ts    surveyor0: asks all its peers; what they answer comes in until the time is over
+//   protocols/req.ts         req0: sends a request to one peer and receives one reply
+//   protocols/respondent.ts  respondent0: answers each survey once, within the surveyor's deadline
+//   protocols/rotation.ts    Round-robin sending for push0 and pair: one peer per message
+//   protocols/silent.ts      Base for receive-only sockets: sends are discarded
+//   protocols/sub.ts         sub0: receives messages that start with a subscribed prefix
+//   protocols/surveyor.ts    surveyor0: sends a survey to all peers and collects responses until the deadline
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
 import type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler } from './pattern.ts';
 import type { PROTOCOLS } from './protocol.ts';
 
 export type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler, SendReply } from './pattern.ts';
-/** Names of the table of protocols. */
+/** A protocol name from the table. */
 export type Protocol = keyof typeof PROTOCOLS;
 
 export interface SpOptions {
-  /** Bytes that may wait for one pipe; an empty queue takes one frame of any size. */
+  /** Queue limit in bytes per pipe; an empty queue accepts one frame of any size. */
   readonly sendBuffer: number;
   readonly overflow: Overflow;
-  /** Bytes of the largest body taken; 0 = no limit. */
+  /** Largest body accepted, in bytes; 0 = no limit. */
   readonly recvMaxSize: number;
   readonly reconnectMaxMs: number;
   /** Octal text such as "0660", or null. */
@@ -70,14 +70,11 @@ export interface EndpointView {
   readonly lastError: string | null;
 }
 
-/** What happens on a socket, for state, log and metrics. Never per message. */
+/** Socket events for state, log and metrics; never emitted per message. */
 export type SpEvent =
   | { readonly kind: 'endpoint'; readonly endpoint: EndpointView }
   | { readonly kind: 'pipe-up' | 'pipe-down'; readonly pipe: PipeView; readonly reason?: string }
-  /**
-   * A peer was closed for what it sent: bad-greeting, wrong-protocol, greeting-timeout, too-large (size, limit),
-   * bad-frame.
-   */
+  /** A peer was refused: bad-greeting, wrong-protocol, greeting-timeout, too-large (size, limit), bad-frame ... */
   | {
       readonly kind: 'refused';
       readonly url: string;
@@ -97,7 +94,7 @@ export interface SpStats {
   refused: number;
 }
 
-/** What a new socket has counted. */
+/** Zeroed counters for a new socket. */
 export function noStats(): SpStats {
   return { messagesSent: 0, bytesSent: 0, messagesReceived: 0, bytesReceived: 0, dropped: 0, refused: 0 };
 }
@@ -108,8 +105,8 @@ export function noStats(): SpStats {
 export type OnMessage = (bytes: Uint8Array, start: number, end: number, pipe: PipeView) => void;
 
 /**
- * `count` received messages of `length` bytes each, the first at bytes[start], every other `stride` bytes behind the
- * one before. Valid until the handler returns.
+ * `count` received messages of `length` bytes, `stride` bytes apart, starting at bytes[start]. Valid until the handler
+ * returns.
  */
 export type OnRun = (
   bytes: Uint8Array,
@@ -123,46 +120,44 @@ export type OnRun = (
 export interface SpSocket {
   readonly protocol: Protocol;
   readonly stats: SpStats;
-  /** False where the driver cannot tell who is connected: pipes() is empty then, and there are no pipe events. */
+  /** False if the driver does not report peers: pipes() is then empty, and there are no pipe events. */
   readonly knowsPeers: boolean;
   onMessage(handler: OnMessage): void;
-  /** Where a driver can: messages that came in a row go to this handler instead, those of one length together. */
+  /** If supported, runs of equal-length messages go to this handler instead of onMessage. */
   onRun?(handler: OnRun): void;
   onEvent(handler: (event: SpEvent) => void): void;
-  /** sub0 only: prefixes that are let through; none = nothing, "" = everything. */
+  /** sub0 only: adds a prefix to receive; none = nothing, "" = everything. */
   subscribe(prefix: Uint8Array): void;
   unsubscribe(prefix: Uint8Array): void;
-  /**
-   * Never throws for a busy or absent address: the endpoint shows it and retries (a bind at most reconnectMax apart).
-   */
+  /** Never throws for a busy or absent address: the endpoint reports it and retries, at most reconnectMax apart. */
   listen(url: string): void;
   dial(url: string): void;
-  /** Ends one endpoint and its pipes. */
+  /** Closes one endpoint and its pipes. */
   close(url: string): Promise<void>;
   /**
-   * Sends head + body[start, end) as one message, to every pipe (pub0, bus0), to the next that is ready (push0) or to
-   * the one peer (pair). req0 and surveyor0: a request in place of the one before, its replies go to onMessage. rep0
-   * and respondent0: answers the last one. Copies what it needs before it returns. Returns false when it did not fit
-   * somewhere and `overflow` is block: nothing was queued anywhere then, and onRoom is called once there is room again.
+   * Sends head + body[start, end) as one message: to every pipe (pub0, bus0), the next ready one (push0) or the only
+   * peer (pair). req0 and surveyor0: replaces the previous request; replies go to onMessage. rep0 and respondent0:
+   * answers the latest request. Copies before it returns. Returns false if it does not fit and `overflow` is block;
+   * nothing is queued then, and onRoom is called when there is room again.
    */
   send(head: Uint8Array, body: Uint8Array, start: number, end: number): boolean;
   /**
-   * As send() for each of `count` messages head + source[spans[2i], spans[2i+1]), in order. Returns how many were taken
-   * before the first that send() would have returned false for.
+   * Like send() for `count` messages head + source[spans[2i], spans[2i+1]), in order. Stops where send() would return
+   * false; returns the number accepted.
    */
   sendMany(head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): number;
   /**
-   * Whether a message of `bytes` would leave for at least one peer now, without waiting in a queue and without anything
-   * being dropped. When not, onRoom is called once that may have changed.
+   * Whether a message of `bytes` would go to at least one peer now, without queueing or drops. If not, onRoom is called
+   * when that may have changed.
    */
   ready(bytes: number): boolean;
-  /** Of the last message that send() took. For the few that are kept until they have left; costs an object. */
+  /** A receipt for the last message that send() accepted. Allocates: use it only for messages kept until delivery. */
   receipt(): Receipt;
   onRoom(handler: () => void): void;
   /**
-   * req0, surveyor0: asks with `body`; many may be under way. `timeoutMs` 0 = no limit (surveys: a second). Gives the
-   * function that gives up silently; null when requests without an answer fill `sendBuffer`, or when the protocol or
-   * driver has no requests.
+   * req0, surveyor0: sends a request; many may be pending. `timeoutMs` 0 = no limit (surveys: one second). Returns a
+   * function that cancels it without a callback, or null if pending requests fill `sendBuffer` or the protocol or
+   * driver does not support requests.
    */
   request?(body: Uint8Array, timeoutMs: number, asking: ReplyHandler): (() => void) | null;
   /** rep0, respondent0: requests go here instead of onMessage; each may be answered later, in any order. */
@@ -170,17 +165,17 @@ export interface SpSocket {
   /** Stops reading from every peer soon, for a receiver that is behind; peers then wait or drop by their own policy. */
   pause(): void;
   resume(): void;
-  /** A picture of now: plain values. */
+  /** Snapshots, as plain values. */
   pipes(): PipeView[];
   endpoints(): EndpointView[];
-  /** Stops everything: queued messages get up to `deadlineMs` to leave. */
+  /** Stops the socket, draining queued messages for up to `deadlineMs`. */
   stop(deadlineMs: number): Promise<void>;
 }
 
-/** Makes sockets of one driver. Loading may fail (the addon is missing): GatewayError SP-DRIVER with one clear line. */
+/** A driver's socket factory. Loading fails with a one-line GatewayError SP-DRIVER if the addon is missing. */
 export interface SpDriver {
   readonly name: 'native' | 'nanomsg';
   open(protocol: Protocol, options: SpOptions): SpSocket;
-  /** Whether the driver can serve a URL scheme; config is checked against it. */
+  /** Whether the driver supports a URL scheme; used to validate the configuration. */
   supports(scheme: string, protocol: Protocol): boolean;
 }

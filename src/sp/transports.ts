@@ -1,10 +1,9 @@
-// What SP sockets need of the transports: somebody else makes them (gateway/gateway.ts from transport/, tests from a
-// stand-in) and hands them in. Used by native.ts through endpoint.ts. Contract of what comes back:
-// transport/transport.ts. Over ws and wss a Connection carries messages: each write() is one binary message, each
-// onData one whole message.
+// The transport interface that SP sockets depend on. Injected by gateway/gateway.ts from transport/, or faked by tests.
+// Used by native.ts through endpoint.ts. The returned objects follow transport/transport.ts. Over ws and wss a
+// Connection is message-based: each write() and each onData is one whole binary message.
 import type { Connection, DialTarget, Listener, ListenerOptions, TlsServerOptions } from '../transport/transport.ts';
 
-/** Where to listen. A host may be a name (every address of it), "*" (every address of the machine) or an address. */
+/** Where to listen. A host may be an address, a name (all its addresses) or "*" (all local addresses). */
 export type ListenTarget =
   | { readonly kind: 'tcp'; readonly host: string; readonly port: number }
   | { readonly kind: 'tls'; readonly host: string; readonly port: number; readonly tls: TlsServerOptions }
@@ -14,16 +13,16 @@ export type ListenTarget =
       readonly port: number;
       readonly path: string;
       readonly subprotocol: string;
-      /** Bytes of the largest message taken, 0 = no limit. */
+      /** Largest message accepted, in bytes; 0 = no limit. */
       readonly maxMessage: number;
       readonly tls?: TlsServerOptions;
     }
-  /** A path (a dead socket there is replaced, anything else stays), or an abstract name with a leading NUL. */
+  /** A path (only a stale socket there is replaced), or an abstract name with a leading NUL. */
   | { readonly kind: 'unix'; readonly path: string; readonly mode: string | null; readonly group: string | null }
   | { readonly kind: 'memory'; readonly name: string }
   | ProgramTarget;
 
-/** A transport of the program that embeds the gateway, for both roles. */
+/** A transport supplied by the embedding program, for dialling or listening. */
 export interface ProgramTarget {
   readonly kind: 'program';
   readonly name: string;
@@ -31,8 +30,6 @@ export interface ProgramTarget {
 
 export interface Transports {
   listen(target: ListenTarget, options: ListenerOptions): Listener;
-  /**
-   * Connects once. Rejects with the reason, also after `timeoutMs`. `maxMessage`: bytes, for ws and wss, 0 = no limit.
-   */
+  /** Connects once; rejects on failure or after `timeoutMs`. `maxMessage`: bytes, for ws and wss; 0 = no limit. */
   dial(target: DialTarget | ProgramTarget, timeoutMs: number, maxMessage: number): Promise<Connection>;
 }

@@ -1,5 +1,5 @@
-// The metrics that one birth has declared, by name and by alias, with their latest values. Members of a template are
-// metrics of their own, named instance/member. Source: Sparkplug 3.0.0 section 6.4.6.
+// The metrics declared by one birth, by name and by alias, with their latest values. Template members are separate
+// metrics named instance/member. Source: Sparkplug 3.0.0 section 6.4.6.
 import { BUFFER_BYTES, textBytes } from '../base/ledger.ts';
 import type { Payload, WireMetric } from './payload.ts';
 import type { Listed, MetricRow } from './sparkplug.ts';
@@ -8,13 +8,13 @@ import { DecodeBudget, type Integer } from './wire.ts';
 
 const LONGEST_NAME = 512;
 const LONGEST_UNIT = 64;
-/** Longer texts, arrays and files are not kept; of shorter ones no more fields or elements than this are shown. */
+/** Size limit for stored strings, arrays and files, and limit on the fields or elements shown. */
 const LONGEST_VALUE = 1024;
 const SHOWN_ELEMENTS = 256;
 /** The object, its boxed numbers and its entries in two maps. */
 const METRIC_BYTES = 280;
 
-/** Memory of a value beside its metric; Infinity for one that is never kept. */
+/** Extra memory used by a value; Infinity if it is too large to keep. */
 export function rawBytes(raw: WireValue): number {
   if (typeof raw !== 'string' && !(raw instanceof Uint8Array)) return 0;
   if (raw.length > LONGEST_VALUE) return Number.POSITIVE_INFINITY;
@@ -60,10 +60,13 @@ export class Metric implements Listed<MetricRow> {
   }
 }
 
-/** @param name null: only an alias that is not known; @param declared undefined: the birth does not have it */
+/**
+ * @param name null for an unknown alias
+ * @param declared undefined if the birth did not declare it
+ */
 type Visit = (wire: WireMetric, name: string | null, declared: Metric | undefined) => void;
 
-/** Aliases of members count within their template. Maps hash bigints by too few of their bits to be safe keys. */
+/** Member aliases are scoped to their template. Bigints are unsafe Map keys: too few of their bits are hashed. */
 function aliasKey(prefix: string, alias: Integer | null): string | number {
   return prefix === '' && typeof alias === 'number' ? alias : `${prefix}${alias}`;
 }
@@ -76,13 +79,13 @@ function fullName(prefix: string, { name }: WireMetric): string {
 export class Catalog {
   /** Memory, values included. */
   bytes = 0;
-  /** Metrics, without the templates that hold some of them. */
+  /** Number of metrics, not counting the templates themselves. */
   size = 0;
   private readonly byName = new Map<string, Metric>();
-  /** null: several metrics have this alias, so it stands for none of them. */
+  /** null: the alias is ambiguous and resolves to nothing. */
   private readonly byAlias = new Map<string | number, Metric | null>();
 
-  /** Without values yet. Throws for a metric without a usable name. */
+  /** Builds a catalog without values. Throws for a metric without a usable name. */
   static of(birth: Payload): Catalog {
     const catalog = new Catalog();
     catalog.declare(birth.metrics, '');

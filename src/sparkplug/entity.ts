@@ -1,4 +1,4 @@
-// What is known of one edge node or device. Kept by inventory.ts, changed by tracker.ts.
+// The state of one edge node or device. Kept by inventory.ts, updated by tracker.ts.
 import type { Catalog, Metric } from './catalog.ts';
 import type { SparkplugProblem } from './metrics.ts';
 import type { Listed, NodeAddress, NodeRow, Shown } from './sparkplug.ts';
@@ -10,22 +10,22 @@ export function nameOf({ group, node, device }: NodeAddress): string {
 export class Entity implements Listed<NodeRow> {
   readonly name: string;
   readonly address: NodeAddress;
-  /** The edge node of a device; that of an edge node is itself. */
+  /** A device's edge node; an edge node refers to itself. */
   readonly node: Entity;
   state: NodeRow['state'] = 'unknown';
-  /** Wall-clock milliseconds: of the last change of state, birth and message. */
+  /** Wall-clock milliseconds of the last state change, birth and message. */
   since = 0;
   bornAt = 0;
   lastMessageAt = 0;
-  /** Of its last birth; stays after its death. */
+  /** From its last birth; kept after its death. */
   catalog: Catalog | null = null;
   problem: SparkplugProblem | null = null;
-  /** Its last birth could not be read or kept, so asking for it again would not help. */
+  /** Its last birth could not be parsed or stored, so requesting a rebirth would not help. */
   birthFailed = false;
 
-  // Of edge nodes only.
+  // Edge nodes only.
   readonly devices = new Set<Entity>();
-  /** Those that a death of the node has to visit. */
+  /** The devices to update when the node dies. */
   readonly onlineDevices = new Set<Entity>();
   bdSeq: Shown = null;
   seq: number | null = null;

@@ -1,5 +1,5 @@
-// The STATE of host applications, and that of the gateway where it is one. Used by service.ts.
-// Sources: Sparkplug 3.0.0 (spBv1.0/STATE/id, JSON) and 2.2 (STATE/id, ONLINE or OFFLINE).
+// Tracks the STATE of host applications, and publishes the gateway's own if it is a host. Used by service.ts. Sources:
+// Sparkplug 3.0.0 (spBv1.0/STATE/id, JSON) and 2.2 (STATE/id, ONLINE or OFFLINE).
 import type { Clock, Timer } from '../base/clock.ts';
 import { parseJson } from '../base/json.ts';
 import type { Metrics } from '../base/metrics.ts';
@@ -11,7 +11,7 @@ export const STATE_FILTERS = [`${NAMESPACE}/STATE/+`, 'STATE/+'];
 /** A plant has a handful. */
 const MOST_HOSTS = 256;
 const LONGEST_STATE_BYTES = 1024;
-/** A false STATE of the gateway is corrected after this time, which bounds the rate of corrections. */
+/** Delay before correcting a wrong STATE for the gateway; limits the rate of corrections. */
 const CORRECTION_MS = 100;
 
 type State = Pick<HostRow, 'online' | 'timestamp'>;
@@ -36,7 +36,7 @@ export class Hosts {
   private readonly parts: HostsParts;
   private readonly states = new Map<string, State>();
   private online = false;
-  /** Of the gateway's STATE. Never goes back, whatever the clock does: edge nodes ignore an older one. */
+  /** The gateway's STATE timestamp. Never decreases, even if the clock does: edge nodes ignore older ones. */
   private timestamp = 0;
   private correction: Timer | null = null;
 
@@ -48,7 +48,7 @@ export class Hosts {
     return [...this.states].map(([host, state]) => ({ host, ...state, own: host === this.parts.ownId }));
   }
 
-  /** Takes a STATE message; an empty one forgets the host. Gives what is wrong with it. */
+  /** Handles a STATE message; an empty one removes the host. Returns the problem, if any. */
   take(topic: string, bytes: Uint8Array): SparkplugProblem | null {
     const { metrics, ownId } = this.parts;
     const host = topic.slice(topic.lastIndexOf('/') + 1);

@@ -1,5 +1,5 @@
-// All edge nodes and devices that are known, within max_memory. Used by tracker.ts. To make room, those that are not
-// online are forgotten, the oldest first; one that is online never gives way to another.
+// All known edge nodes and devices, bounded by max_memory. Used by tracker.ts. Those not online are evicted, oldest
+// first; online ones are never evicted.
 import type { Clock } from '../base/clock.ts';
 import { textBytes } from '../base/ledger.ts';
 import type { Cell, Metrics } from '../base/metrics.ts';
@@ -13,7 +13,7 @@ import type { NodeAddress } from './sparkplug.ts';
 /** The object, its sets, an empty catalog, and its entries here. */
 const ENTITY_BYTES = 1300;
 
-/** Its ids keep the topic alive that they were cut from. */
+/** Its ids are slices that keep the original topic string alive. */
 function ownBytes({ name }: Entity): number {
   return ENTITY_BYTES + 2 * textBytes(name);
 }
@@ -53,7 +53,7 @@ export class Inventory {
     }
   }
 
-  /** The known one or a new one; undefined when there is no room. */
+  /** Finds or creates an entity; undefined if there is no room. */
   meet(address: NodeAddress): Entity | undefined {
     const known = this.find(address);
     if (known !== undefined) return known;
@@ -69,7 +69,7 @@ export class Inventory {
     return entity;
   }
 
-  /** Any change of an edge node, also a new birth, ends its devices: they have to be born again. */
+  /** Any state change of an edge node, even a new birth, invalidates its devices until they are reborn. */
   setState(entity: Entity, state: Entity['state']): void {
     for (const device of entity.onlineDevices) this.setState(device, state === 'unknown' ? state : 'offline');
     this.countOf(entity).value--;
@@ -83,7 +83,7 @@ export class Inventory {
     this.series.update(entity);
   }
 
-  /** False when there is no room: it then has none. */
+  /** Returns false if there is no room, leaving the entity without a catalog. */
   setCatalog(entity: Entity, catalog: Catalog | null): boolean {
     this.bytes -= entity.catalog?.bytes ?? 0;
     const fits = this.reserve(catalog?.bytes ?? 0, entity);
@@ -91,14 +91,14 @@ export class Inventory {
     return fits;
   }
 
-  /** Counts more bytes, or fewer, for an entity. False when there is no room; nothing is counted then. */
+  /** Charges (or releases) bytes for an entity. Returns false, charging nothing, if there is no room. */
   reserve(bytes: number, entity: Entity): boolean {
     if (bytes > 0 && !this.shrinkTo(this.options().maxMemory - bytes, entity)) return false;
     this.bytes += bytes;
     return true;
   }
 
-  /** After the options have changed. O(metrics). */
+  /** Rebuilds the series after an options change. O(metrics). */
   exportAgain(): void {
     for (const entity of this.entities.values()) this.series.remove(entity);
     for (const entity of this.entities.values()) this.series.update(entity);

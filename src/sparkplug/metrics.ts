@@ -1,4 +1,4 @@
-// The gateway's own metrics about Sparkplug: one table, and the problems that are counted.
+// Declarations of the gateway's own Sparkplug metrics, and the problems it counts.
 import type { MetricSpec } from '../base/metrics.ts';
 
 export const PROBLEMS = [

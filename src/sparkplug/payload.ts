@@ -1,5 +1,5 @@
-// The payload of Sparkplug B, read within bounds, and the command that the gateway writes. Pure. Values stay as they
-// are on the wire, because only the birth gives their types (value.ts). Source: Sparkplug 3.0.0 section 6.4.
+// Bounded decoder for Sparkplug B payloads, and encoder for the rebirth command. Pure. Values stay in wire form,
+// because only the birth declares their types (value.ts). Source: Sparkplug 3.0.0 section 6.4.
 //
 //   Payload      1 timestamp, 2 metrics, 3 seq, 4 uuid, 5 body
 //   Metric       1 name, 2 alias, 3 timestamp, 4 datatype, 5 is_historical, 7 is_null, 9 properties,
@@ -11,12 +11,12 @@ import protobuf from 'protobufjs/minimal.js';
 import { BOOLEAN, type WireValue } from './value.ts';
 import { BYTES, DecodeBudget, type Integer, ProtobufFields, type Scalar, tag, VARINT } from './wire.ts';
 
-/** Templates inside each other. */
+/** Nesting limit for templates. */
 const DEEPEST = 8;
-/** Real payloads have more bytes a field, and shrink by less. Both bound the time that one payload takes. */
+/** Both bound the decoding time. Real payloads have more bytes per field and compress less. */
 const BYTES_A_FIELD = 4;
 const MOST_INFLATION = 32;
-/** The uuid with which Eclipse Tahu marks a body that is the payload in gzip or deflate. */
+/** Eclipse Tahu's uuid for a body that holds the gzip- or deflate-compressed payload. */
 const COMPRESSED = 'SPBV1.0_COMPRESSED';
 
 export class WireMetric {
@@ -30,7 +30,7 @@ export class WireMetric {
   raw: WireValue = null;
   unit: string | null = null;
   quality: number | null = null;
-  /** Of a template; a definition has none here, since it holds no values. */
+  /** Template members; empty for a definition, which holds no values. */
   members: readonly WireMetric[] | null = null;
 }
 
@@ -102,7 +102,7 @@ function readPayload(fields: ProtobufFields): Payload {
   return payload;
 }
 
-/** O(bytes). Throws for a payload that is malformed or, also after inflating, larger than `maxBytes`. */
+/** O(bytes). Throws if the payload is malformed or exceeds `maxBytes`, before or after inflating. */
 export function decodePayload(bytes: Uint8Array, maxBytes: number): Payload {
   if (bytes.length > maxBytes) throw new Error('larger than sparkplug.max_payload');
   const maxOutputLength = Math.min(maxBytes, bytes.length * MOST_INFLATION);

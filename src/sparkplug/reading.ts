@@ -1,5 +1,5 @@
-// One Sparkplug message by itself, with the names and types that a birth gave its aliases: for rules and for people.
-// Changes no state.
+// Decodes a single Sparkplug message for rules and previews. Resolves aliases to the names and types declared in the
+// birth. Changes no state.
 import { errorText } from '../base/errors.ts';
 import { Catalog, valueFields } from './catalog.ts';
 import { decodePayload } from './payload.ts';
@@ -7,17 +7,17 @@ import type { Preview } from './sparkplug.ts';
 import { type MetricValue, shown, typedValue } from './value.ts';
 import { DecodeBudget } from './wire.ts';
 
-/** Elements of all arrays and data sets of one message. */
+/** Limit on array and data set elements per message. */
 const MOST_ELEMENTS = 65_536;
 const PREVIEWED_METRICS = 1000;
 
 /**
- * The current values of a message by name; historical ones are left out. Throws where a name or type would have to be
- * guessed, and for a malformed payload. @param catalog null: no birth is known, or this is one
+ * A message's values by name, excluding historical ones. Throws on an unknown name or type, or a malformed payload.
+ * @param catalog null if no birth is known, or this message is a birth
  */
 export function readValues(bytes: Uint8Array, catalog: Catalog | null, maxBytes: number): Record<string, MetricValue> {
   const values: [string, MetricValue][] = [];
-  // As many as the bits of the payload, so that a compressed one buys no more work than another.
+  // At most one element per payload bit, so that compression cannot amplify the work.
   const budget = new DecodeBudget(Math.min(MOST_ELEMENTS, bytes.length * 8));
   (catalog ?? new Catalog()).walk(decodePayload(bytes, maxBytes).metrics, (wire, name, declared) => {
     const type = declared?.type ?? wire.type;
@@ -25,11 +25,11 @@ export function readValues(bytes: Uint8Array, catalog: Catalog | null, maxBytes:
     if (type === 0 && declared === undefined) throw new Error(`no birth has declared the type of ${name}`);
     if (!wire.historical) values.push([name, typedValue(wire.raw, type, budget)]);
   });
-  // Defines own properties, also one named __proto__.
+  // Defines own properties, even one named __proto__.
   return Object.fromEntries(values);
 }
 
-/** All that can be said of a message; a string says why it is not Sparkplug B. */
+/** Decodes as much as possible; returns an error string if the message is not Sparkplug B. */
 export function preview(bytes: Uint8Array, catalog: Catalog | null, maxBytes: number): Preview | string {
   const metrics: Preview['metrics'][number][] = [];
   const budget = new DecodeBudget(MOST_ELEMENTS);

@@ -1,5 +1,5 @@
-// States and values of edge nodes and devices as series of the gateway's registry. Used by inventory.ts. Their labels
-// are chosen by publishers, so their number is bounded, and values are exported only by a list of names.
+// Exports the states and values of edge nodes and devices as metric series. Used by inventory.ts. Publishers control
+// the labels, so the series count is bounded and only listed names have their values exported.
 import type { Cell, Labels, MetricSpec, Metrics } from '../base/metrics.ts';
 import type { Metric } from './catalog.ts';
 import type { Entity } from './entity.ts';
@@ -27,7 +27,7 @@ export class SeriesExport {
     this.omitted = metrics.cell(SPARKPLUG_METRICS.omitted);
   }
 
-  /** Makes its series fit its state. O(its metrics). */
+  /** Updates an entity's series to match its state. O(its metrics). */
   update(entity: Entity): void {
     this.remove(entity);
     if (entity.state === 'unknown') return;
@@ -36,7 +36,7 @@ export class SeriesExport {
     const { exportMetrics } = this.options();
     if (!online || exportMetrics.length === 0) return;
     for (const metric of entity.listMetrics()) {
-      // The types up to Boolean are the numbers.
+      // The types up to Boolean are numeric.
       if (metric.type <= BOOLEAN && isNamed(metric.name, exportMetrics))
         this.add(entity, SPARKPLUG_METRICS.value, () => numberOf(metric), { metric: metric.name });
     }

@@ -1,6 +1,6 @@
-// Sparkplug on the broker: a client inside the process that subscribes to the namespace, so other topics never meet it.
-// Loaded by gateway/ondemand.ts. It publishes only what is configured or asked for: its STATE, requests for a rebirth,
-// copies of births.
+// The Sparkplug service: an in-process broker client subscribed to the namespace. Other topics never reach it. Loaded
+// by gateway/ondemand.ts. It publishes only as configured or requested: its STATE, rebirth requests and copies of
+// births.
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -20,7 +20,7 @@ import type { HostRow, NodeAddress, SparkplugControl } from './sparkplug.ts';
 import { isBirth, LONGEST_TOPIC, NAMESPACE, parseTopic, TYPES } from './topic.ts';
 import { Tracker } from './tracker.ts';
 
-/** Time for an edge node to answer before it is asked again. */
+/** Minimum interval between automatic rebirth requests to one edge node. */
 const REBIRTH_MS = 10_000;
 const LOG_PERIOD_MS = 10_000;
 
@@ -64,11 +64,11 @@ export class Sparkplug implements SparkplugControl {
     }));
   }
 
-  /** Follows messages for as long as the broker runs. */
+  /** Subscribes for the lifetime of the broker. */
   start(): void {
     this.parts.ledger.watch('sparkplug', () => this.inventory.bytes);
-    // One subscription for each type. The router hands messages that have the same subscriptions to one receiver after
-    // the other in bulk; this way a birth ends the bulk, and a rule never reads data by the aliases of a later birth.
+    // One subscription per type. The router batches messages that have the same subscriptions, receiver by receiver.
+    // This way a birth ends the batch, so a rule never decodes data with the aliases of a later birth.
     for (const type of TYPES.filter((one) => !one.endsWith('CMD')))
       this.subscribe(`${NAMESPACE}/+/${type}/#`, type, (message) => this.receive(message));
     for (const filter of STATE_FILTERS) this.subscribe(filter, 'STATE', (message) => this.receiveState(message));
@@ -100,13 +100,13 @@ export class Sparkplug implements SparkplugControl {
     return this.publish(`${NAMESPACE}/${group}/NCMD/${node}`, encodeRebirth(this.parts.clock.now()), false);
   }
 
-  /** The metrics of a message by name, for rules; undefined on a topic that has none. Throws like readValues(). */
+  /** A message's metrics by name, for rules; undefined for other topics. Throws like readValues(). */
   values(topic: string, payload: Uint8Array): object | undefined {
     if (parseTopic(topic) === null) return undefined;
     return readValues(payload, this.catalogAt(topic, Number.POSITIVE_INFINITY), this.options.maxPayload);
   }
 
-  /** What held for a message that arrived at this wall-clock time; null where that is not known, and for a birth. */
+  /** The catalog in effect at this wall-clock time; null if unknown, or for a birth. */
   catalogAt(topicName: string, time: number): Catalog | null {
     const topic = parseTopic(topicName);
     const entity = topic === null || isBirth(topic) ? undefined : this.find(topic);
@@ -137,7 +137,7 @@ export class Sparkplug implements SparkplugControl {
       this.report('unreadable', publication.topic, 'not a topic of an edge node or device');
       return;
     }
-    // It deletes a retained message, and is neither a birth nor a death.
+    // This only clears a retained message; it is not a birth or a death.
     if (publication.retain && publication.payloadEnd === publication.payloadStart) return;
     this.tracker.take(topic, publication.payload());
     if (!this.options.certificates || !isBirth(topic) || this.find(topic)?.state !== 'online') return;
@@ -157,7 +157,7 @@ export class Sparkplug implements SparkplugControl {
     queueMicrotask(() => this.rebirth(node.address));
   }
 
-  /** Not from within a receiver. True when somebody has a subscription for it. */
+  /** Must not be called from a receiver. Returns true if there was a subscriber. */
   private publish(topic: string, payload: Uint8Array, retain: boolean): boolean {
     const { turn } = this.parts;
     turn.enter();

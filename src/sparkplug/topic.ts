@@ -2,7 +2,7 @@
 import type { NodeAddress } from './sparkplug.ts';
 
 export const NAMESPACE = 'spBv1.0';
-/** Ids are kept, logged and used as labels. */
+/** Limited because ids are stored, logged and used as labels. */
 export const LONGEST_TOPIC = 512;
 export const TYPES = ['NBIRTH', 'NDATA', 'NDEATH', 'NCMD', 'DBIRTH', 'DDATA', 'DDEATH', 'DCMD'] as const;
 
@@ -10,7 +10,7 @@ export interface SparkplugTopic extends NodeAddress {
   readonly type: (typeof TYPES)[number];
 }
 
-/** null for anything but a message of or for an edge node or device. */
+/** Returns null unless it is an edge node or device topic. */
 export function parseTopic(topic: string): SparkplugTopic | null {
   if (topic.length > LONGEST_TOPIC || !topic.startsWith(NAMESPACE)) return null;
   const levels = topic.split('/');

@@ -1,6 +1,6 @@
-// Follows births, data and deaths as a host application does. Called by service.ts for each message. Aliases hold from
-// a birth to the next birth or death, and never beyond: no value is better than one under another metric's name.
-// Source: Sparkplug 3.0.0 chapter 5.
+// Tracks births, data and deaths like a host application. Called by service.ts for each message. Aliases are valid only
+// until the next birth or death: a missing value is better than one under the wrong name. Source: Sparkplug 3.0.0
+// chapter 5.
 import type { Clock } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { Catalog, type Metric, rawBytes } from './catalog.ts';
@@ -13,7 +13,7 @@ import type { NodeAddress, Shown } from './sparkplug.ts';
 import { isBirth, type SparkplugTopic } from './topic.ts';
 import { shown, type WireValue } from './value.ts';
 
-/** seq goes from 255 to 0. */
+/** seq wraps from 255 to 0. */
 const SEQUENCE = 256;
 
 export interface TrackerParts {
@@ -21,7 +21,7 @@ export interface TrackerParts {
   readonly clock: Clock;
   readonly options: () => SparkplugOptions;
   readonly report: (problem: SparkplugProblem, address: NodeAddress, detail?: string) => void;
-  /** Only new births of this edge node can complete what is known. */
+  /** Called when only a rebirth of this edge node can resynchronize its state. */
   readonly outOfStep: (node: Entity) => void;
 }
 
@@ -37,13 +37,13 @@ export class Tracker {
     this.parts = parts;
   }
 
-  /** Takes a birth, data or a death. Keeps no view of `bytes` and never throws. */
+  /** Handles a birth, data or death message. Keeps no view of `bytes` and never throws. */
   take(topic: SparkplugTopic, bytes: Uint8Array): void {
     const { inventory, clock, options, report } = this.parts;
     const entity = inventory.meet(topic);
     if (entity === undefined) {
       const node = inventory.find({ ...topic, device: '' });
-      // The seq of a message that is not read is not known: the next one is no gap.
+      // This message's seq is unknown, so do not report the next one as a gap.
       if (node !== undefined) node.seq = null;
       report('memory', topic);
       return;
@@ -126,20 +126,20 @@ export class Tracker {
     if (unknown !== null) this.miss(entity, 'unknown-metric', unknown);
   }
 
-  /** Gives the change in bytes. Without room for the new value, the old one goes too. */
+  /** Returns the change in bytes. If the new value does not fit, the old one is discarded too. */
   private keep(entity: Entity, metric: Metric, raw: WireValue): number {
     const { inventory } = this.parts;
     const before = rawBytes(metric.raw);
     inventory.reserve(-before, entity);
     metric.omitted = !inventory.reserve(rawBytes(raw), entity);
     if (metric.omitted) metric.raw = null;
-    // A copy: the view is into the read buffer.
+    // Copy, because `raw` is a view into the read buffer.
     else metric.raw = raw instanceof Uint8Array ? new Uint8Array(raw) : raw;
     return rawBytes(metric.raw) - before;
   }
 
   private miss(entity: Entity, problem: SparkplugProblem, detail?: string): void {
-    // The reason why its birth failed stays on show.
+    // Keep showing why its birth failed.
     if (entity.birthFailed || entity.node.birthFailed) this.parts.report(problem, entity.address, detail);
     else {
       this.note(entity, problem, detail);

@@ -1,5 +1,5 @@
-// The value of a Sparkplug metric, from what is on the wire and its data type. Pure. Signed integers travel as unsigned
-// ones, arrays as little-endian bytes. Source: Sparkplug 3.0.0 sections 6.4.11 to 6.4.17.
+// Converts a Sparkplug metric's wire value according to its data type. Pure. Signed integers are encoded as unsigned,
+// arrays as little-endian bytes. Source: Sparkplug 3.0.0 sections 6.4.11 to 6.4.17.
 //
 //   DataSet  2 columns, 3 types, 4 rows (1 elements (1-6 scalar))
 import type { Shown } from './sparkplug.ts';
@@ -8,7 +8,7 @@ import { BYTES, type DecodeBudget, narrow, ProtobufFields, type Scalar, VARINT }
 export type WireValue = Scalar | Uint8Array | null;
 export type MetricValue = WireValue | MetricValue[] | { readonly columns: string[]; readonly rows: MetricValue[][] };
 
-/** By their numbers. */
+/** Indexed by type number. */
 const TYPE_NAMES = `Unknown Int8 Int16 Int32 Int64 UInt8 UInt16 UInt32 UInt64 Float Double Boolean String DateTime Text
   UUID DataSet Bytes File Template PropertySet PropertySetList Int8Array Int16Array Int32Array Int64Array UInt8Array
   UInt16Array UInt32Array UInt64Array FloatArray DoubleArray BooleanArray StringArray DateTimeArray`.split(/\s+/);
@@ -16,7 +16,7 @@ export const BOOLEAN = 11;
 
 const SIGNED_BITS: Readonly<Record<string, number>> = { Int8: 8, Int16: 16, Int32: 32, Int64: 64, DateTime: 64 };
 
-/** Bytes of an element, and how one is read. */
+/** Element size and reader per array type. */
 const ARRAYS: Readonly<Record<string, readonly [number, (bytes: Buffer, at: number) => Scalar]>> = {
   Int8Array: [1, (bytes, at) => bytes.readInt8(at)],
   Int16Array: [2, (bytes, at) => bytes.readInt16LE(at)],
@@ -81,7 +81,7 @@ function readDataSet(bytes: Buffer, budget: DecodeBudget): MetricValue {
   return { columns, rows: rows.map((row) => row.map((raw, i) => scalarOf(raw, types[i]))) };
 }
 
-/** A count of four bytes, then bits, the highest of each byte first. */
+/** A four-byte count, then packed bits, most significant first. */
 function readBooleans(bytes: Buffer, budget: DecodeBudget): boolean[] {
   const length = bytes.readUInt32LE(0);
   budget.spend(length);
@@ -89,7 +89,7 @@ function readBooleans(bytes: Buffer, budget: DecodeBudget): boolean[] {
   return Array.from({ length }, (_, i) => (bytes[4 + (i >> 3)] & (0x80 >> (i & 7))) !== 0);
 }
 
-/** Each ends with a NUL. */
+/** NUL-terminated strings. */
 function readStrings(bytes: Buffer, budget: DecodeBudget): string[] {
   const strings: string[] = [];
   for (let at = 0; at < bytes.length; budget.spend(1)) {

@@ -1,13 +1,13 @@
-// The fields of protobuf messages, one by one, by the reader of protobufjs. Used by payload.ts and value.ts. Generated
-// decoders build whatever a payload describes; here every field counts against a budget first.
-// Source: https://protobuf.dev/programming-guides/encoding/.
+// Reads protobuf messages field by field with the protobufjs reader. Used by payload.ts and value.ts. Unlike generated
+// decoders, which build whatever a payload describes, it charges every field to a budget first. Source:
+// https://protobuf.dev/programming-guides/encoding/.
 import protobuf from 'protobufjs/minimal.js';
 
 export const VARINT = 0;
 const FIXED64 = 1;
 export const BYTES = 2;
 const FIXED32 = 5;
-/** The wire types of int, long, float, double, boolean and string, in the order that every value of Sparkplug has. */
+/** Wire types of int, long, float, double, boolean and string: the field order in every Sparkplug value. */
 const SCALARS = [VARINT, VARINT, FIXED32, FIXED64, VARINT, BYTES];
 
 /** A bigint only beyond 2^53. */
@@ -22,7 +22,7 @@ export class DecodeBudget {
     this.left = count;
   }
 
-  /** Throws when there are not that many left. */
+  /** Throws when the budget is exceeded. */
   spend(count: number): void {
     this.left -= count;
     if (this.left < 0) throw new Error('too many fields');
@@ -40,7 +40,7 @@ export function tag(field: number, wireType: number): number {
 /** Every method throws for malformed input. */
 export class ProtobufFields {
   readonly reader: protobuf.Reader;
-  /** Of the field that next() has found. */
+  /** The current field's tag. */
   tag = 0;
   private readonly budget: DecodeBudget;
 
@@ -69,7 +69,7 @@ export class ProtobufFields {
     this.reader.skipType(this.tag & 7, 0, this.tag >>> 3);
   }
 
-  /** Reads the field as a message of its own; `read` must read it to its end. */
+  /** Reads the field as a nested message; `read` must consume all of it. */
   inside<T>(read: (fields: ProtobufFields) => T): T {
     const { reader } = this;
     const outer = reader.len;
@@ -88,7 +88,7 @@ export class ProtobufFields {
     return (BigInt(high >>> 0) << 32n) | BigInt(low >>> 0);
   }
 
-  /** The value, if the field is one of the six scalars that begin at number `first`; else it is skipped: null. */
+  /** Reads the field if it is one of the six scalars numbered from `first`; otherwise skips it and returns null. */
   scalar(first: number): Scalar | null {
     const { reader } = this;
     const index = (this.tag >>> 3) - first;
@@ -101,7 +101,7 @@ export class ProtobufFields {
     return index === 4 ? reader.bool() : reader.string();
   }
 
-  /** The scalar of a message that wraps one; null: it has none. */
+  /** Reads the scalar in a wrapper message; null if it has none. */
   wrapped(first: number): Scalar | null {
     return this.inside(() => {
       let value: Scalar | null = null;

@@ -1,7 +1,7 @@
-// Applies a frame of events to the tables: one transaction a batch, rows in groups, bound parameters only. Called by
-// the writer thread (worker.ts) and by `tidegate store import`. The journal (log.ts) has put the events in order and
-// left out what cancels itself, so within one batch no row of `queued` is both written and deleted; applying a batch
-// twice gives the same rows.
+// Applies a frame of events to the tables. One transaction per batch, multi-row inserts, bound parameters only. Called
+// by the writer thread (worker.ts) and by `tidegate store import`. The journal (log.ts) has ordered the events and
+// elided those that cancel out, so no batch both writes and deletes a row of `queued`. Applying a batch twice gives the
+// same rows.
 import type { Database, Statement, Value } from './driver.ts';
 import {
   DONE,
@@ -23,9 +23,7 @@ import {
 } from './event.ts';
 import { FrameReader } from './frame.ts';
 
-/**
- * Rows of one INSERT: a call into the driver costs as much as four rows (measured: 3.6 us alone, 0.9 us a row in 32).
- */
+/** Rows per INSERT: a driver call costs as much as four rows (3.6 us for one row, 0.9 us per row for 32). */
 const GROUP = 32;
 
 /** Inserts rows of `width` values, GROUP at a time. */
@@ -72,12 +70,12 @@ class Inserter {
   }
 }
 
-/** Publishers whose number is remembered; then those that nothing names any more are deleted. */
+/** Size of the publisher id cache; when it fills up, unreferenced publishers are deleted. */
 const PUBLISHERS = 4096;
 export const LOOSE_PUBLISHERS =
   'DELETE FROM publisher WHERE id NOT IN (SELECT publisher FROM retained WHERE publisher IS NOT NULL)';
 
-/** expiresAt of a session: Infinity (never) has no integer. */
+/** Stored expiresAt of a session that never expires, since Infinity is not an integer. */
 export const NEVER = -1;
 
 export class Applier {
@@ -85,7 +83,7 @@ export class Applier {
   private readonly messages: Inserter;
   private readonly queued: Inserter;
   private readonly statements = new Map<string, Statement>();
-  /** Messages that more than one row of `queued` names. */
+  /** Reference counts of messages shared by several rows of `queued`. */
   private readonly references = new Map<number, number>();
   private readonly publishers = new Map<string, number>();
   private nextMessage: number;
@@ -111,8 +109,8 @@ export class Applier {
   }
 
   /**
-   * One transaction. Throws SqliteError, then nothing of the batch is applied.
-   * @returns milliseconds of the commit alone
+   * Applies a batch in one transaction. On failure it rolls back and throws SqliteError.
+   * @returns duration of the commit itself, in milliseconds
    */
   apply(buffer: ArrayBuffer, bytes: number): number {
     const nextMessage = this.nextMessage;
@@ -157,7 +155,7 @@ export class Applier {
     this.doneSequences = [];
   }
 
-  /** The reference count of the message written last is known when the next one comes. */
+  /** Records the previous message's reference count, which is final once the next message begins. */
   private countUses(): void {
     if (this.uses > 1) this.changed.set(this.current, this.uses);
     this.current = 0;
@@ -221,7 +219,7 @@ export class Applier {
       }
       case SPOOL_DELETE: {
         const bridge = r.text();
-        // Infinity has no place in an INTEGER column; the largest exact number is above every sequence.
+        // An INTEGER column cannot hold Infinity; MAX_SAFE_INTEGER is above every sequence.
         const upTo = Math.min(r.f64(), Number.MAX_SAFE_INTEGER);
         this.prepared('DELETE FROM spool WHERE bridge = ? AND sequence <= ?').run([bridge, upTo]);
         return;
@@ -306,14 +304,14 @@ export class Applier {
     ).run([topic, payload, flags, expiresAt, properties, origin, this.publisher(r.text())]);
   }
 
-  /** The number of a publisher in its table, where each stands once. */
+  /** Finds or inserts a publisher and returns its id. */
   private publisher(arrival: string | null): Value {
     if (arrival === null) return null;
     const known = this.publishers.get(arrival);
     if (known !== undefined) return known;
     if (this.publishers.size >= PUBLISHERS) {
       this.publishers.clear();
-      // Those whose last message has been replaced since.
+      // Delete publishers that no retained message references any more.
       this.db.exec(LOOSE_PUBLISHERS);
     }
     this.prepared('INSERT OR IGNORE INTO publisher (arrival) VALUES (?)').run([arrival]);
@@ -323,8 +321,7 @@ export class Applier {
   }
 
   private deleteSession(slot: number): void {
-    // What this batch has queued elsewhere is not touched; the rows of this session are all in the table (log.ts kills
-    // open ones).
+    // Buffered inserts belong to other sessions: this one's rows are all in the table (log.ts drops pending ones).
     const messages = this.prepared('DELETE FROM queued WHERE session = ? RETURNING message', true).all([slot]);
     for (const [id] of messages) this.orphans.push(id as number);
     for (const table of ['subscription', 'inbound', 'will'])
@@ -332,7 +329,7 @@ export class Applier {
     this.prepared('DELETE FROM session WHERE id = ?').run([slot]);
   }
 
-  /** Deletes what sessions are done with: runs of sequences and of message numbers go in one statement each. */
+  /** Deletes completed messages, with one statement per run of consecutive sequences or message ids. */
   private finishDone(): void {
     const slots = this.doneSlots;
     const sequences = this.doneSequences;

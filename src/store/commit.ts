@@ -1,7 +1,6 @@
-// From the open log to the disk: closes batches, hands them to the writer thread, releases whoever waits when they are
-// committed, and keeps trying when they cannot be. Made by sqlite.ts, which tells it events. States: closed -> opening
-// -> running <-> failing, and closing -> closed from both. Must not lose an event: a batch that failed is open again,
-// in order, before anything told since.
+// Commits the open log to disk. Closes batches, sends them to the writer thread, releases holds on commit, and retries
+// on failure. Made by sqlite.ts, which feeds it events. States: closed -> opening -> running <-> failing, and from
+// either closing -> closed. Must not lose events: a failed batch is reopened, in order, ahead of newer ones.
 import type { Timer } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -19,25 +18,25 @@ import { StoreStats } from './stats.ts';
 import { WriterThread } from './thread.ts';
 import type { Noted } from './time.ts';
 
-/** A batch that nobody waits for closes after this; what may be elided has two such rounds. */
+/** A batch with no waiters closes after this time; events that may be elided get two rounds. */
 const ROUND_MS = 4;
-/** With a batch on its way, the next one closes when it has so many events. */
+/** While a batch is in flight, the next closes at this many events. */
 export const BATCH_EVENTS = 1000;
-/** Batches on their way at a time: the second one keeps the writer busy while the first is being confirmed. */
+/** Batches in flight: the second keeps the writer busy while the first is being confirmed. */
 const UNDERWAY = 2;
 /** sync = off: commits this often. */
 const OFF_MS = 1000;
-/** A batch closes early when so much is told. */
+/** A batch closes early when this many bytes are pending. */
 const EARLY_BYTES = 8 * 1024 * 1024;
-/** Told and not committed; past it the store is behind and takes no new messages. */
+/** With more uncommitted bytes than this, the store is behind and accepts no new messages. */
 const BEHIND_BYTES = 128 * 1024 * 1024;
-/** After a failed write: how long until the next attempt, doubling from the first to the last. */
+/** Exponential backoff after a failed write: initial and maximum delay. */
 const RETRY_FIRST_MS = 250;
 const RETRY_LAST_MS = 4000;
-/** How often the store notes that the gateway runs; while there is nothing else to write, every so many of these. */
+/** How often the store records the time; when idle, only once in IDLE_NOTES intervals. */
 const NOTE_MS = 60_000;
 const IDLE_NOTES = 10;
-/** A stop does not wait for a writer that has hung. */
+/** Shutdown timeout, in case the writer hangs. */
 const CLOSE_MS = 15_000;
 
 export class Committer {
@@ -60,7 +59,7 @@ export class Committer {
   private full = false;
   private pendingBytes = 0;
   private noteTimer: Timer | null = null;
-  /** The last batch when the time was noted, and how often it was not since. */
+  /** The batch serial when the time was last recorded, and the intervals skipped since. */
   private notedSerial = 0;
   private unnoted = 0;
   private drained: (() => void) | null = null;
@@ -93,11 +92,11 @@ export class Committer {
       this.state = 'closed';
       throw error;
     });
-    // Taking messages is the normal state and no news; not taking them is.
+    // Start as accepting, so that only the abnormal state is logged.
     this.accepting = true;
     this.stats.ok.value = 1;
     if (this.thread.link === null) {
-      // No file could be made yet.
+      // The file could not be created yet.
       this.state = 'failing';
       this.retryLater();
     } else this.state = 'running';
@@ -138,7 +137,7 @@ export class Committer {
     this.state = 'closed';
   }
 
-  /** While closing: sends all that is open, then asks the writer to close. */
+  /** While closing: sends all pending events, then asks the writer to close. */
   private drain(link: Link): void {
     while (this.log.length > 0 && this.post(link, true, Infinity));
     if (this.posted.length === 0) link.post({ kind: 'close', note: this.noted() });
@@ -149,7 +148,7 @@ export class Committer {
     return { steadyMs: clock.steady(), wallMs: clock.now(), boot: clock.boot() };
   }
 
-  /** While there is something to write anyway, every time; else now and then: flash wears. */
+  /** Records the time; less often when idle, to reduce flash wear. */
   private note(): void {
     const idle = this.serial === this.notedSerial;
     if (idle && ++this.unnoted < IDLE_NOTES) return;
@@ -166,7 +165,7 @@ export class Committer {
     if (this.timer === null) this.arm();
   }
 
-  /** Counts bytes that wait; a batch does not wait for its time when they are many. */
+  /** Counts pending bytes and closes the batch early if there are many. */
   pending(bytes: number): void {
     this.pendingBytes += bytes;
     if (this.pendingBytes <= EARLY_BYTES) return;
@@ -175,7 +174,7 @@ export class Committer {
     if (this.pendingBytes > BEHIND_BYTES) this.judge();
   }
 
-  /** Bytes that need not be written any more. */
+  /** Subtracts bytes that no longer need to be written. */
   forget(bytes: number): void {
     this.pendingBytes -= bytes;
   }
@@ -212,12 +211,12 @@ export class Committer {
     return false;
   }
 
-  /** The batch sent last, if it is still on its way. */
+  /** The most recent batch, if still in flight. */
   private get last(): Batch | null {
     return this.posted.length > 0 ? this.posted[this.posted.length - 1] : null;
   }
 
-  /** Closes at the end of this turn, when everything that was read with it has been told. */
+  /** Closes the batch after this turn, once all of its input has been journaled. */
   private hurry(): void {
     if (this.immediate) return;
     this.immediate = true;
@@ -251,12 +250,12 @@ export class Committer {
     if (this.log.length > 0) this.arm();
   }
 
-  /** Sends what is due. False when nothing was. */
+  /** Sends the events that are due. Returns false if there are none. */
   private post(link: Link, all: boolean, limit: number): boolean {
     const batch = new Batch(++this.serial);
     const frame = new FrameWriter(link.frame());
     if (!this.log.take(frame, batch, all, limit)) {
-      // Everything was elided: whoever waited for the batch waits for what is on its way, or for nothing.
+      // Everything was elided: move the holds to the batch in flight, or release them.
       const { last } = this;
       for (const hold of batch.holds) {
         if (last === null) hold.done(0);
@@ -307,7 +306,7 @@ export class Committer {
     for (const event of batch.events) {
       event.place = GONE;
       this.pendingBytes -= sizeOf(event);
-      // The event stays in the list of its session for a while; what it told need not.
+      // The event stays in its session's list for a while, so release its body now.
       event.body = null;
       if (event.kind === STATE && event.slot?.states.get(event.sequence) === event)
         event.slot.states.delete(event.sequence);
@@ -329,7 +328,7 @@ export class Committer {
     this.takeBack();
   }
 
-  /** What was on its way is open again, before anything told since; who waited for it is told that it is not kept. */
+  /** Reopens in-flight batches ahead of newer events and fails their holds. */
   private takeBack(): void {
     const holds = this.log.reopen(this.posted);
     this.posted.length = 0;
@@ -355,7 +354,7 @@ export class Committer {
     this.retryMs = Math.min(RETRY_LAST_MS, this.retryMs * 2);
   }
 
-  /** Tries again: first what makes room, then the rest in pieces. */
+  /** Retries: deletions first, to free space, then the rest in pieces. */
   private retry(): void {
     if (this.state !== 'failing' || this.posted.length > 0) return;
     const link = this.thread.link;
@@ -369,7 +368,7 @@ export class Committer {
     if (!this.post(link, true, freeing > 0 ? freeing : BATCH_EVENTS)) this.recovered();
   }
 
-  /** A batch went through while failing: the next piece, or the end of the trouble. */
+  /** After a successful retry: sends the next piece or completes the recovery. */
   private recovering(): void {
     const link = this.thread.link;
     if (link === null) return;
@@ -382,7 +381,7 @@ export class Committer {
     this.judge();
   }
 
-  /** Whether new messages may come. */
+  /** Updates `accepting`. */
   private judge(): void {
     if (this.state === 'opening') return;
     const accepting = this.state === 'running' && !this.full && this.pendingBytes <= BEHIND_BYTES;

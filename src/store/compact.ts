@@ -1,6 +1,6 @@
-// Keeps the open log small while the writer cannot write: of everything told about one row only the last word stays.
-// Called by commit.ts when a batch has failed and whenever the log has doubled since; pure but for the events' own
-// fields. Afterwards deletions stand in front, so that they can make the room that the rest needs.
+// Compacts the open log while writes fail, keeping only the latest event per row. Called by commit.ts after a failed
+// batch and whenever the log has doubled since. Pure except for the events' own fields. Deletions move to the front, to
+// free space for the rest.
 
 import type { Message } from '../mqtt/message.ts';
 import {
@@ -23,7 +23,7 @@ import {
 } from './event.ts';
 import type { StoredSubscription } from './store.ts';
 
-/** Names the row an event is about. */
+/** The key of the row that an event affects. */
 function rowOf(event: Event): string {
   const slot = event.slot === null ? 0 : event.slot.id;
   switch (event.kind) {
@@ -53,7 +53,7 @@ function rowOf(event: Event): string {
   }
 }
 
-/** Whether applying it can only make room. */
+/** Whether the event can only free space. */
 export function isDeletion(event: Event): boolean {
   switch (event.kind) {
     case DONE:
@@ -69,7 +69,7 @@ export function isDeletion(event: Event): boolean {
   }
 }
 
-/** The events that are left, deletions first, each part in the order told. O(events). */
+/** Returns the remaining events: deletions first, otherwise in their original order. O(events). */
 export function compact(events: readonly Event[]): Event[] {
   const last = new Map<string, Event>();
   const ended = new Set<number>();
@@ -96,7 +96,7 @@ export function compact(events: readonly Event[]): Event[] {
       last.set(row, event);
       kept.push(event);
     } else if (event.kind === QUEUED && later.kind === STATE) {
-      // The message takes over the state that was told later, and stands for both.
+      // Merge the later STATE event into the QUEUED event.
       event.state = later.state;
       event.packetId = later.packetId;
       later.place = GONE;

@@ -1,8 +1,7 @@
-// The one file that knows which SQLite there is: node:sqlite where the running Node has it, else the optional package
-// libsql. Called by the writer thread (worker.ts) and by `tidegate store`. Nobody else may touch either package. Traps
-// it hides: libsql aborts the process on run(buffer) or a boolean (always arrays, booleans are 0 and 1), binds every
-// number as REAL (columns need INTEGER affinity), and its close() keeps the file locked until the statements are
-// collected or the thread ends.
+// The SQLite driver: node:sqlite if available, otherwise the optional libsql package. Called by the writer thread
+// (worker.ts) and by `tidegate store`. No other file may use either package. It hides libsql's pitfalls: run(buffer) or
+// a boolean aborts the process (so pass arrays, and 0 or 1); every number is bound as REAL (columns need INTEGER
+// affinity); and close() keeps the file locked until the statements are collected or the thread ends.
 import { createRequire } from 'node:module';
 
 export type Value = number | string | Uint8Array | null;
@@ -18,15 +17,12 @@ export interface Statement {
 export interface Database {
   readonly driver: 'node:sqlite' | 'libsql';
   exec(sql: string): void;
-  /** `rows`: the statement gives rows (SELECT, PRAGMA that answers, RETURNING). */
+  /** `rows`: the statement returns rows (SELECT, a PRAGMA query, RETURNING). */
   prepare(sql: string, rows: boolean): Statement;
   close(): void;
 }
 
-/**
- * Result codes of SQLite that decide what to do (https://www.sqlite.org/rescode.html); the low byte is the primary
- * code.
- */
+/** The SQLite result codes we act on (https://www.sqlite.org/rescode.html); the low byte is the primary code. */
 export const SQLITE_BUSY = 5;
 export const SQLITE_LOCKED = 6;
 export const SQLITE_READONLY = 8;
@@ -36,7 +32,7 @@ export const SQLITE_FULL = 13;
 export const SQLITE_CANTOPEN = 14;
 export const SQLITE_NOTADB = 26;
 
-/** An error of SQLite with its primary result code, 0 when it has none. */
+/** A SQLite error with its primary result code, or 0 if it has none. */
 export class SqliteError extends Error {
   readonly code: number;
 
@@ -68,7 +64,7 @@ function asSqliteError(thrown: unknown): SqliteError {
   let code = 0;
   if (typeof error.errcode === 'number') code = error.errcode;
   else if (typeof error.rawCode === 'number') code = error.rawCode;
-  // libsql's constructor gives the code only as the end of its text.
+  // libsql's constructor reports the code only at the end of its message.
   else if (text.startsWith('ConnectionFailed(')) code = Number(/: (\d{1,4})"\)$/.exec(text)?.[1] ?? SQLITE_CANTOPEN);
   return new SqliteError(code & 0xff, text, thrown);
 }
@@ -153,10 +149,10 @@ class NodeStatement implements Statement {
   }
 }
 
-/** Milliseconds to wait for a lock: an earlier process of the same store may still be ending. */
+/** Lock timeout: a previous process using this store may still be exiting. */
 const BUSY_MS = 3000;
 
-/** node:sqlite, or undefined where Node has none (before 22.13 it hid behind a flag). */
+/** node:sqlite, or undefined if unavailable (before 22.13 it needed a flag). */
 function builtin(): RawConstructor | undefined {
   const ask = (process as { getBuiltinModule?: (id: string) => unknown }).getBuiltinModule;
   const found = ask?.call(process, 'node:sqlite') as { DatabaseSync?: RawConstructor } | undefined;
@@ -164,9 +160,8 @@ function builtin(): RawConstructor | undefined {
 }
 
 /**
- * Opens a database file, creating it when it is absent. Throws SqliteError; code 0 with text when there is no SQLite at
- * all.
- * @param only 'node:sqlite' or 'libsql' to insist on one of them (tests)
+ * Opens or creates a database file. Throws SqliteError, with code 0 if no SQLite is available.
+ * @param only forces 'node:sqlite' or 'libsql' (for tests)
  */
 export function openDatabase(path: string, only?: Database['driver']): Database {
   const Builtin = only === 'libsql' ? undefined : builtin();

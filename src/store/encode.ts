@@ -1,10 +1,10 @@
-// An event as bytes for the writer thread; apply.ts is its counterpart there. Called by log.ts when a batch closes.
+// Encodes events for the writer thread, where apply.ts decodes them. Called by log.ts when a batch closes.
 import type { Message } from '../mqtt/message.ts';
 import * as kinds from './event.ts';
 import { type FrameWriter, messageFlags, subscriptionOptions } from './frame.ts';
 import type { StoredMessage, StoredSession, StoredSubscription, StoredWill } from './store.ts';
 
-/** The layouts are drawn in frame.ts. */
+/** See frame.ts for the layouts. */
 export function writeEvent(frame: FrameWriter, event: kinds.Event): void {
   frame.event(event.kind, event.slot === null ? 0 : event.slot.id);
   switch (event.kind) {

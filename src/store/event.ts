@@ -1,6 +1,5 @@
-// What the journal is told, as records that wait for the close of their batch, and the book-keeping of each session
-// (Slot). Made by sqlite.ts, ordered and written by log.ts. One class for every kind: all code that touches them sees
-// one shape.
+// Journal events waiting for their batch, and per-session bookkeeping (Slot). Made by sqlite.ts, ordered and written by
+// log.ts. All kinds share one class, so the code that handles them stays monomorphic.
 import type { Hold, Message } from '../mqtt/message.ts';
 import type { StoredMessage, StoredSession, StoredSubscription, StoredWill } from './store.ts';
 
@@ -8,7 +7,7 @@ export const SESSION_PUT = 1;
 export const SESSION_DELETE = 2;
 export const SUBSCRIPTION_PUT = 3;
 export const SUBSCRIPTION_DELETE = 4;
-/** Only in frames: the message that the QUEUED events behind it refer to. */
+/** Only in frames: the message that the following QUEUED events refer to. */
 export const MESSAGE = 5;
 export const QUEUED = 6;
 export const STATE = 7;
@@ -27,7 +26,7 @@ export const WAITING = 0;
 export const SENT = 1;
 export const RECEIVED = 2;
 
-/** Where an event is: in the open log, in a batch on its way, or of no more concern (committed or elided). */
+/** An event's place: in the open log, in an in-flight batch, or finished (committed or elided). */
 export const OPEN = 0;
 export const POSTED = 1;
 export const GONE = 2;
@@ -52,13 +51,13 @@ export class Event {
   state = WAITING;
   packetId = 0;
   place = OPEN;
-  /** Its batch was taken back, but may be on the disk: a writer can die between a commit and its answer. */
+  /** Its batch was reopened but may be on disk: a writer can die between committing and replying. */
   inDoubt = false;
-  /** Number of what is stored together, 0 = by itself (log.ts). */
+  /** Id of the group it must be committed with; 0 = none (log.ts). */
   group = 0;
   /** Waits for this one message to be durable or done. */
   hold: Hold | null = null;
-  /** Round of the linger timer in which it was told. */
+  /** The linger timer round in which it was added. */
   readonly born: number;
 
   constructor(kind: number, slot: Slot | null, sequence: number, body: Body, born: number) {
@@ -70,29 +69,26 @@ export class Event {
   }
 }
 
-/** So many messages in a row that were not acknowledged in time, and a session is not waited for any more. */
+/** After this many consecutive late acknowledgements, a session's writes are no longer delayed for elision. */
 export const PATIENCE = 32;
 
-/**
- * A session (or the spool of a bridge) as the journal sees it: its number in the tables and its events that are not
- * committed yet.
- */
+/** A session or bridge spool in the journal: its row id and uncommitted events. */
 export class Slot {
   readonly id: number;
   readonly name: string;
-  /** Messages in a row that had to be written because nobody was done with them in time. */
+  /** Consecutive messages that had to be written because they were not acknowledged in time. */
   misses: number;
   /**
-   * The close that writes a later message of this session: earlier ones may not stay behind, order would be lost in a
-   * crash.
+   * Serial of the batch that writes a later message of this session. Earlier ones must go with it, or a crash would
+   * break their order.
    */
   mark = 0;
-  /** Where in the log that later message stands. */
+  /** That later message's index in the log. */
   markAt = 0;
-  /** Spools: the highest sequence that has gone to the writer, and up to which they were deleted again. */
+  /** Spools: the highest sequence sent to the writer, and the highest deleted. */
   top = -1;
   deleted = -1;
-  /** Something of it has gone to the writer: only then is there anything to delete. */
+  /** Set once any event was sent to the writer; before that there is nothing to delete. */
   written = false;
   /** QUEUED or SPOOL_PUT events, ascending by sequence; those before `head` are GONE. */
   private readonly pending: Event[] = [];
@@ -135,7 +131,7 @@ export class Slot {
     return null;
   }
 
-  /** The event of this sequence that is not committed yet, or null. O(1) in order, else O(log n). */
+  /** The uncommitted event with this sequence, or null. O(1) in order, otherwise O(log n). */
   find(sequence: number): Event | null {
     const first = this.first();
     if (first === null || first.sequence === sequence) return first;
@@ -152,13 +148,13 @@ export class Slot {
     return null;
   }
 
-  /** Everything not committed yet, in order. */
+  /** All uncommitted events, in order. */
   *open(): Iterable<Event> {
     for (let i = this.head; i < this.pending.length; i++) if (this.pending[i].place !== GONE) yield this.pending[i];
   }
 }
 
-/** Whoever waits for this message waits no longer. */
+/** Releases the hold waiting for this message. */
 export function release(event: Event): void {
   const hold = event.hold;
   if (hold === null) return;
@@ -166,7 +162,7 @@ export function release(event: Event): void {
   hold.done(0);
 }
 
-/** What an event adds to the bytes that wait for the writer. */
+/** An event's contribution to the pending byte count. */
 export function sizeOf(event: Event): number {
   switch (event.kind) {
     case QUEUED:

@@ -1,6 +1,6 @@
-// The bytes that carry one batch of events to the writer thread: FrameWriter (main thread) packs, FrameReader (worker)
-// walks. Called by log.ts and apply.ts. In place, no object per field; every event is one kind byte and its fields,
-// little-endian:
+// The binary format that carries a batch of events to the writer thread. FrameWriter (main thread) encodes, FrameReader
+// (worker) decodes. Called by log.ts and apply.ts. Works in place, with no object per field. Each event is a kind byte
+// followed by little-endian fields:
 //
 //   u8 kind | u32 slot | fields        f64 = number, text/bytes = u32 length + bytes (length FFFFFFFF = null)
 //   SESSION_PUT          text clientId, text username, f64 expiresAt, f64 expiryInterval, u8 version, text arrival,
@@ -8,7 +8,7 @@
 //   SESSION_DELETE       -
 //   SUBSCRIPTION_PUT     text topicFilter, u8 options, f64 identifier
 //   SUBSCRIPTION_DELETE  text topicFilter
-//   MESSAGE              message   (slot is 0; the QUEUED events behind it mean this message)
+//   MESSAGE              message   (slot is 0; the following QUEUED events refer to it)
 //   QUEUED               f64 sequence, u8 flags, u8 state, u32 packetId, bytes identifiers (u32 each), text share
 //   STATE                f64 sequence, u8 state, u32 packetId
 //   DONE                 f64 sequence
@@ -28,12 +28,9 @@ import type { Properties } from '../mqtt/property.ts';
 import type { StoredSubscription } from './store.ts';
 
 const NULL = 0xffffffff;
-/** A frame begins with this size and doubles: 1,000 small messages fit. */
+/** Initial frame size, enough for 1,000 small messages; doubled as needed. */
 const FIRST_BYTES = 256 * 1024;
-/**
- * Texts up to this length are tried as ASCII in a loop before the engine's encoder is called (1.5 times faster for
- * topics).
- */
+/** Strings up to this length try an ASCII loop before the built-in encoder (1.5 times faster for topics). */
 const LOOP_CHARS = 64;
 
 const ORIGIN_KINDS = ['client', 'bridge', 'api', 'server'] as const;
@@ -58,14 +55,14 @@ export class FrameWriter {
   private lastArrival: Arrival | null = null;
   private lastArrivalText = '';
 
-  /** @param buffer memory of an earlier frame to use again */
+  /** @param buffer an earlier frame's memory to reuse */
   constructor(buffer: ArrayBuffer | null = null) {
     const memory = buffer ?? new ArrayBuffer(FIRST_BYTES);
     this.bytes = Buffer.from(memory);
     this.view = new DataView(memory);
   }
 
-  /** The memory it wrote into; transferring it ends the use of this writer. */
+  /** The underlying memory; transferring it makes this writer unusable. */
   get buffer(): ArrayBuffer {
     return this.view.buffer as ArrayBuffer;
   }
@@ -151,7 +148,7 @@ export class FrameWriter {
     for (let i = 0; i < values.length; i++) this.u32(values[i]);
   }
 
-  /** An Application Message; sets of properties and origins that follow each other are packed once. */
+  /** Writes an Application Message, reusing the previous encoding of properties and origin if unchanged. */
   message(message: Message): void {
     this.text(message.topic);
     this.u8(messageFlags(message.qos, message.retain));
@@ -172,7 +169,7 @@ export class FrameWriter {
     this.blob(message.payload);
   }
 
-  /** How whoever it came from came, as a text for the writer thread; sets that follow each other are packed once. */
+  /** Writes an Arrival as text, reusing the previous encoding if unchanged. */
   arrival(arrival: Arrival | null): void {
     if (arrival === null) {
       this.u32(NULL);
@@ -201,7 +198,7 @@ function packOrigin(origin: Origin): Uint8Array {
   return out;
 }
 
-/** The origin of stored bytes; a client without a name, which has the fewest rights, when they are damaged. */
+/** Decodes a stored origin. Damaged bytes yield an anonymous client, which has the fewest permissions. */
 export function unpackOrigin(stored: Uint8Array | null): Origin {
   const nobody: Origin = { kind: 'client', clientId: '', username: null, bridge: null };
   if (stored === null || stored.length < 13) return nobody;

@@ -1,6 +1,5 @@
-// The first hundred bytes of a database file: whether they can be those of a store. SQLite takes some damage there for
-// a read-only file or for one of another program; that damage is told from what is meant. Called by open.ts before
-// SQLite sees the file; reads only.
+// Validates the 100-byte header of a database file. SQLite mistakes some header damage for a read-only or foreign file;
+// this check tells them apart. Called by open.ts before SQLite opens the file. Never writes.
 //
 //   offset  bytes  field                          in a store
 //   0       16     magic                          "SQLite format 3\0"
@@ -16,7 +15,7 @@ import { closeSync, openSync, readSync } from 'node:fs';
 const HEADER_BYTES = 100;
 const MAGIC = Buffer.from('SQLite format 3\0', 'latin1');
 
-/** What is wrong with the header of a file, null when nothing is. Throws as the file system does. */
+/** Describes any damage to a file's header, or returns null. Throws on file system errors. */
 export function headerDamage(path: string): string | null {
   const bytes = Buffer.alloc(HEADER_BYTES);
   const fd = openSync(path, 'r');
@@ -28,7 +27,7 @@ export function headerDamage(path: string): string | null {
   return damageOf(bytes);
 }
 
-/** The same for the bytes themselves. */
+/** Like headerDamage(), for a header in memory. */
 export function damageOf(bytes: Buffer): string | null {
   if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return 'no SQLite header';
   const pageBytes = bytes.readUInt16BE(16);

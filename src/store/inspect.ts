@@ -1,7 +1,6 @@
-// Looks into the file of a store without changing it, whatever its format: `tidegate store check` and `export`. An
-// older format is brought up to date in a transaction that is never committed; a file that cannot be written is looked
-// at in a copy. Must not repair, set aside or sweep anything. Sources: https://www.sqlite.org/lang_transaction.html,
-// /wal.html.
+// Reads a store file without changing it, for `tidegate store check` and `export`. An older format is migrated in a
+// transaction that is never committed; an unwritable file is copied first. Must not repair, set aside or sweep
+// anything. Sources: https://www.sqlite.org/lang_transaction.html, /wal.html.
 import { accessSync, constants, copyFileSync, existsSync, mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
@@ -10,7 +9,7 @@ import { identify, OpenError, refusal } from './open.ts';
 import { upgrades } from './schema.ts';
 
 export interface Inspected {
-  /** With the tables of the present format. */
+  /** Its tables are in the current format. */
   readonly db: Database;
   /** The format in the file. */
   readonly format: number;
@@ -18,8 +17,8 @@ export interface Inspected {
 }
 
 /**
- * Opens a store to read it. Throws OpenError: not there, not a store, damaged beyond reading, in use, of a newer
- * version. O(1) but for an older format; pages are not checked.
+ * Opens a store for reading. Throws OpenError if it is missing, not a store, unreadable, in use or too new. O(1) unless
+ * it needs migrating; pages are not checked.
  */
 export function inspectStore(file: string): Inspected {
   const path = resolve(file);
@@ -39,7 +38,7 @@ export function inspectStore(file: string): Inspected {
 function open(path: string, copy: string | null): Inspected {
   const db = openDatabase(copy ?? path);
   try {
-    // A gateway that runs holds the file: this fails then, instead of reading what is about to change.
+    // Fail if a running gateway holds the file, rather than read data that is about to change.
     db.prepare('PRAGMA locking_mode = EXCLUSIVE', true).all([]);
     const format = identify(db, path);
     if (format === 0) throw new OpenError(`${path} is empty`);
@@ -67,7 +66,7 @@ function isWritable(path: string): boolean {
   }
 }
 
-/** A copy with its write-ahead log, where the system keeps temporary files. */
+/** Copies the database and its write-ahead log to a temporary folder. */
 function copyOf(path: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'tidegate-inspect-'));
   try {

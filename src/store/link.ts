@@ -1,5 +1,5 @@
-// The main thread's end of the writer thread: starts it, hands it frames, passes on what it answers, notices its death.
-// Called by commit.ts only. Keeps no events; it does own the memory of frames that come back for reuse.
+// The main thread's link to the writer thread. Starts it, sends it frames, forwards its replies and detects its exit.
+// Called by commit.ts only. Keeps no events, but pools returned frames for reuse.
 import type { Worker } from 'node:worker_threads';
 import { spawnThread } from '../base/thread.ts';
 import type { SqliteOptions } from './options.ts';
@@ -8,19 +8,17 @@ import type { FromWriter, ToWriter, WriterOptions } from './protocol.ts';
 /** Frames kept for reuse; larger ones go to the garbage collector. */
 const KEPT_FRAMES = 4;
 const KEPT_BYTES = 1024 * 1024;
-/** Bytes of the write-ahead log that a commit copies into the database; small stores keep it smaller. */
+/** Write-ahead log size that triggers a checkpoint; lower for small stores. */
 const CHECKPOINT_BYTES = 4 * 1024 * 1024;
 const LEAST_CHECKPOINT_BYTES = 256 * 1024;
 
 export interface LinkEvents {
   onMessage(message: FromWriter): void;
-  /** The thread ended without being asked to. */
+  /** The thread exited unexpectedly. */
   onDeath(reason: string): void;
 }
 
-/**
- * Where the writer's code is: bundled beside this file, or its source while this file is source (development, tests).
- */
+/** The URL of the writer's code: the bundle next to this file, or its source in development and tests. */
 function writerUrl(): URL {
   return new URL(import.meta.url.endsWith('.ts') ? './worker.ts' : './worker.js', import.meta.url);
 }
@@ -48,7 +46,7 @@ export class Link {
     });
   }
 
-  /** Memory for the next frame, or null for new memory. */
+  /** A reusable buffer for the next frame, or null. */
   frame(): ArrayBuffer | null {
     return this.frames.pop() ?? null;
   }
@@ -73,7 +71,10 @@ export class Link {
   }
 }
 
-/** Starts the writer thread of a store. @param load whether it sends everything there is before it takes batches */
+/**
+ * Starts a store's writer thread.
+ * @param load whether it sends the stored data before accepting batches
+ */
 export function openLink(options: SqliteOptions, load: boolean, events: LinkEvents): Link {
   const { path, sync, clock, driver, small = false } = options;
   const maxSize = options.maxSize === 0 ? Number.MAX_SAFE_INTEGER : options.maxSize;

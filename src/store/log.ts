@@ -1,11 +1,10 @@
-// The open batch: events told and not yet sent to the writer, who waits for them, and which may stay behind for a
-// moment. Called by commit.ts only. Knows no thread and no clock: it is told when a round of the linger timer is over.
+// The open batch: events not yet sent to the writer, and the holds that wait for them. Called by commit.ts only. Has no
+// thread or clock; the caller advances the linger timer's round.
 //
-// Elision: a message that its session is done with before it is written is never written, and whoever waits for it is
-// released. To let that happen, a message just sent to a client that acknowledges quickly may be carried into the next
-// batch, until it has seen two rounds. What keeps a crash harmless: nothing is carried past a later message of its
-// session (order), past an inbound QoS 2 id or any event somebody waits for (pinned), and deletions told after a
-// carried message are carried with it.
+// Elision: a message that its session completes before it is written is never written, and its hold is released. To
+// allow this, a message just sent to a client that acknowledges quickly may be carried over to the next batch, for up
+// to two rounds. For crash safety, nothing is carried past a later message of its session (order), an inbound QoS 2 id
+// or any awaited event (pinned), and deletions that follow a carried message are carried with it.
 import type { Hold, Message } from '../mqtt/message.ts';
 import { isDeletion } from './compact.ts';
 import { writeEvent } from './encode.ts';
@@ -26,16 +25,13 @@ import {
 import type { FrameWriter } from './frame.ts';
 import type { StoredMessage } from './store.ts';
 
-/**
- * A batch on its way: its events and waiters are kept until the writer confirms, so that a failed one can be told
- * again.
- */
+/** An in-flight batch. Its events and holds are kept until the writer confirms, so that it can be retried. */
 export class Batch {
   readonly serial: number;
   readonly events: Event[] = [];
   readonly holds: Hold[] = [];
   postedMs = 0;
-  /** False once it is committed or taken back. */
+  /** False once committed or reopened. */
   underway = true;
 
   constructor(serial: number) {
@@ -43,28 +39,28 @@ export class Batch {
   }
 }
 
-/** A batch stops growing at this size, with the message that has reached it; what is left becomes the next one. */
+/** A batch ends with the message that reaches this size; the rest goes into the next. */
 const BATCH_BYTES = 4 * 1024 * 1024;
 
 export class OpenLog {
-  /** Somebody waits for something that will not be elided soon. */
+  /** A hold is waiting for an event that will not be elided soon. */
   urgent = false;
   /** Rounds of the linger timer so far. */
   round = 0;
   private events: Event[] = [];
-  /** Number of what is stored together: a message at all its receivers, and the packet id under which it came. */
+  /** Id of the latest atomic group: a message for all its receivers, plus its inbound packet id. */
   private group = 0;
-  /** Events told since another message began. */
+  /** Events added since the current message began. */
   private fresh = 0;
-  /** What is told belongs to one message until its packet id comes. */
+  /** New events belong to one message until its packet id is added. */
   private gathering = false;
   /** Events before this index belong to barriers already called. */
   private grouped = 0;
   private holds: Hold[] = [];
   private pinned = false;
-  /** Events told since the last barrier that a barrier waits for. */
+  /** Events added since the last barrier that the next one must wait for. */
   private told = 0;
-  /** An open event of an earlier group has changed since the last barrier in a way that a barrier waits for. */
+  /** An earlier open event has changed since the last barrier, and the next one must wait for it. */
   private touched = false;
   /** The last batch that took events before their barrier was called. */
   private strayed: Batch | null = null;
@@ -83,18 +79,18 @@ export class OpenLog {
     if (event.kind !== DONE && event.kind !== SPOOL_DELETE) this.told++;
     // Carried past a later put, the deletion of a whole spool would delete that too.
     else if (event.sequence === Number.POSITIVE_INFINITY) this.pinned = true;
-    // A repeated PUBLISH with this id would be taken for one that is stored: nothing told with it may come later.
+    // Once this id is stored, a resent PUBLISH counts as a duplicate, so its message must not be written later.
     if (event.kind !== INBOUND_PUT) return;
     this.pinned = true;
     this.join();
   }
 
-  /** An open event has taken over a new state that the next barrier is to wait for. */
+  /** Makes the next barrier wait for an open event whose state has changed. */
   touch(): void {
     this.touched = true;
   }
 
-  /** What is told from here on belongs to another message: a batch may end in between. */
+  /** Marks a message boundary, at which a batch may end. */
   separate(): void {
     if (!this.gathering) this.fresh = 0;
   }
@@ -105,7 +101,7 @@ export class OpenLog {
     this.fresh = 0;
   }
 
-  /** A packet id was told behind its message: both are stored together. O(receivers). */
+  /** Groups a packet id with the preceding message so that they commit together. O(receivers). */
   private join(): void {
     const { events } = this;
     this.group++;
@@ -113,9 +109,7 @@ export class OpenLog {
     this.gather(false);
   }
 
-  /**
-   * `hold` waits for what was told since the last barrier, or for everything if that is nothing. O(events since then).
-   */
+  /** Makes `hold` wait for the events since the last barrier, or for all if there are none. O(new events). */
   barrier(hold: Hold, posted: Batch | null): void {
     const strayed = this.strayed;
     this.strayed = null;
@@ -149,7 +143,7 @@ export class OpenLog {
     this.everything(hold, posted);
   }
 
-  /** `hold` waits for all that was told so far; what the next barrier covers stays as it is. */
+  /** Makes `hold` wait for all events so far, without affecting the next barrier. */
   everything(hold: Hold, posted: Batch | null): void {
     if (this.anyOpen()) this.wait(hold);
     else if (posted !== null) {
@@ -158,7 +152,7 @@ export class OpenLog {
     }
   }
 
-  /** Amortised O(1): what has been passed over is never open again. */
+  /** Amortised O(1): a skipped event never becomes open again. */
   private anyOpen(): boolean {
     const events = this.events;
     while (this.passed < events.length && events[this.passed].place !== OPEN) this.passed++;
@@ -173,10 +167,10 @@ export class OpenLog {
   }
 
   /**
-   * Writes what is due into `frame` and moves it to `batch`; the rest stays open.
-   * @param all nothing is carried
-   * @param limit events at most
-   * @returns false when nothing was written
+   * Writes due events into `frame` and moves them to `batch`; the rest stay open.
+   * @param all carry nothing over
+   * @param limit maximum number of events
+   * @returns false if nothing was written
    */
   take(frame: FrameWriter, batch: Batch, all: boolean, limit: number): boolean {
     const whole = all || this.pinned;
@@ -200,7 +194,7 @@ export class OpenLog {
       }
       if (event.kind === QUEUED) {
         const stored = event.body as StoredMessage;
-        // Receivers of one message are told in a row: its bytes go once.
+        // A message's receivers are consecutive, so its bytes are written once.
         if (stored.message !== message) {
           message = stored.message;
           frame.event(MESSAGE, 0);
@@ -231,7 +225,7 @@ export class OpenLog {
     return batch.events.length > 0;
   }
 
-  /** Marks the sessions of which a later message has to be written now. */
+  /** Marks sessions that have a later message that must be written now. */
   private mark(serial: number): void {
     const events = this.events;
     for (let i = events.length - 1; i >= 0; i--) {
@@ -243,7 +237,7 @@ export class OpenLog {
     }
   }
 
-  /** Takes everything back that was on its way, before what is open; gives whoever waits. */
+  /** Puts in-flight events back ahead of the open ones; returns all waiting holds. */
   reopen(batches: readonly Batch[]): Hold[] {
     const holds: Hold[] = [];
     const events: Event[] = [];
@@ -275,7 +269,7 @@ export class OpenLog {
     return holds;
   }
 
-  /** Replaces what is open (compaction while the writer cannot write). */
+  /** Replaces the open events (compaction while writes fail). */
   rearrange(order: (events: Event[]) => Event[]): void {
     this.events = order(this.events);
     this.passed = 0;
@@ -292,7 +286,7 @@ export class OpenLog {
     return this.events.reduce((sum, event) => (event.place === OPEN ? sum + size(event) : sum), 0);
   }
 
-  /** Forgets what is GONE. Amortised O(1) an event. */
+  /** Removes GONE events. Amortised O(1) per event. */
   private prune(): void {
     const events = this.events;
     let kept = 0;
@@ -314,15 +308,15 @@ function isOpen(event: Event): boolean {
 }
 
 /**
- * Whether a batch may end between two events: never between a message and the packet id under which it came, however
- * large both are. Deletions make room and stand for themselves (compact.ts).
+ * Whether a batch may end between two events: never between a message and its inbound packet id, regardless of size.
+ * Deletions free space and may be committed on their own (compact.ts).
  */
 function separable(before: Event | null, event: Event): boolean {
   if (before === null || event.group === 0 || before.group !== event.group) return true;
   return isDeletion(before) && !isDeletion(event);
 }
 
-/** Whether its session is likely to be done with it within a moment. */
+/** Whether its session is likely to complete it soon. */
 function hopeful(event: Event): boolean {
   if (event.slot === null || event.slot.misses >= PATIENCE) return false;
   return event.kind === SPOOL_PUT || (event.kind === QUEUED && event.state === SENT);

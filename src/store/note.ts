@@ -1,12 +1,11 @@
-// The row in which the store notes when the gateway was last known to run (time.ts says what that is for). Called by
-// worker.ts.
+// The row that records when the gateway was last known to be running. See time.ts for its purpose. Called by worker.ts.
 import type { Database } from './driver.ts';
 import type { Noted } from './time.ts';
 
 /** Formats before this one have no such table. */
 const FIRST_FORMAT = 4;
 
-/** null: there is none. Throws SqliteError. */
+/** Returns null if there is none. Throws SqliteError. */
 export function readNote(db: Database, format: number): Noted | null {
   if (format < FIRST_FORMAT) return null;
   const row = db.prepare('SELECT steady, wall, uptime, boot FROM clock WHERE id = 0', true).get([]);

@@ -1,6 +1,6 @@
-// Opens the file of a store: checks what it is and whether it is whole; brings it up to date; sets a damaged one aside.
-// Called by the writer thread (worker.ts), by `tidegate store` (inspect.ts), and by commit.ts to set aside. Reads and
-// writes no session data. Sources: https://www.sqlite.org/fileformat2.html, /pragma.html, /wal.html.
+// Opens a store file, verifies its format and integrity, and sets damaged files aside. Called by the writer thread
+// (worker.ts), by `tidegate store` (inspect.ts), and by commit.ts to set aside. Does not touch session data. Sources:
+// https://www.sqlite.org/fileformat2.html, /pragma.html, /wal.html.
 import {
   accessSync,
   closeSync,
@@ -32,19 +32,19 @@ import { APPLICATION_ID, FORMAT_VERSION, isOurs } from './schema.ts';
 
 export interface OpenOptions {
   readonly path: string;
-  /** full: a commit is on the disk when it returns; normal: it survives the process, the last ones not a power cut. */
+  /** full: commits are on disk on return; normal: they survive a crash, but a power cut may lose the latest. */
   readonly synchronous: 'full' | 'normal';
-  /** Bytes of the write-ahead log at which a commit also copies it into the database. */
+  /** Write-ahead log size at which a commit triggers a checkpoint. */
   readonly checkpointBytes: number;
   readonly driver?: Database['driver'];
-  /** Keeps few pages in memory. */
+  /** Use a small page cache. */
   readonly small?: boolean;
 }
 
 export interface OpenDatabase {
   readonly db: Database;
   readonly pageBytes: number;
-  /** Format in the file; 0: nothing is in it. */
+  /** The file's format version; 0 = empty. */
   readonly version: number;
 }
 
@@ -73,7 +73,7 @@ export function openStore(options: OpenOptions): OpenDatabase {
   try {
     return tryOpen(path, options);
   } catch (error) {
-    // What was made and never filled would be taken for a damaged file at the next start.
+    // A file created but never initialized would look damaged at the next start.
     if (made) rmSync(path, { force: true });
     const full = made && error instanceof SqliteError && error.code === SQLITE_FULL;
     throw full
@@ -82,22 +82,22 @@ export function openStore(options: OpenOptions): OpenDatabase {
   }
 }
 
-/** Pages in memory on a small machine; SQLite's own choice is 2,000. */
+/** Page cache size on a small machine; SQLite's default is 2,000 KB. */
 const SMALL_CACHE_KB = 512;
-/** The smallest page of a database; a file below that is what is left of one. */
+/** The smallest page size; a shorter file is truncated. */
 const LEAST_BYTES = 512;
 
 /** Readable by the service's group, as the folder is. */
 export const FILE_MODE = 0o640;
 
-/** Whether the file had to be made. */
+/** Checks or creates the file; returns true if it was created. */
 function prepare(path: string): boolean {
   try {
     makeFolder(dirname(path));
-    // SQLite would tell a read-only file system only as "disk I/O error".
+    // SQLite would report a read-only file system only as "disk I/O error".
     accessSync(dirname(path), constants.W_OK);
     if (!existsSync(path)) {
-      // SQLite would let every user of the machine read the messages; it gives its log the mode of the database.
+      // SQLite would create the file world-readable. The write-ahead log inherits this mode.
       closeSync(openSync(path, 'ax', FILE_MODE));
       return true;
     }
@@ -108,26 +108,26 @@ function prepare(path: string): boolean {
   }
   const found = statSync(path);
   if (!found.isFile()) throw new OpenError(`${path} is not a file`);
-  // SQLite takes nothing, and a few bytes, for an empty database and would write over them.
+  // SQLite would treat an empty or tiny file as a new database and overwrite it.
   const damage = found.size < LEAST_BYTES ? `${found.size} bytes are not a database` : plainDamage(path);
   if (damage !== null) throw new OpenError(`${path} is damaged (${damage})`, undefined, true);
   return false;
 }
 
-/** What is wrong with the header, unless a write-ahead log may hold a newer one: SQLite then decides (refusal). */
+/** Checks the header, unless the write-ahead log may hold a newer one; SQLite then decides (see refusal). */
 function plainDamage(path: string): string | null {
   const log = statSync(`${path}-wal`, { throwIfNoEntry: false });
   return log === undefined || log.size === 0 ? headerDamage(path) : null;
 }
 
-/** As mkdir -p. (mkdirSync's own recursion never ends where the kernel answers ENOENT for a folder in /proc.) */
+/** Like mkdir -p. Recursive mkdirSync loops forever when the kernel returns ENOENT for a folder in /proc. */
 export function makeFolder(path: string): void {
   if (existsSync(path)) return;
   makeFolder(dirname(path));
   mkdirSync(path, { mode: 0o750 });
 }
 
-/** What went wrong with a file, told in one line. */
+/** Converts an error to an OpenError with a one-line message. */
 export function refusal(path: string, error: unknown): OpenError {
   if (error instanceof OpenError) return error;
   const code = error instanceof SqliteError ? error.code : 0;
@@ -154,7 +154,7 @@ function tryOpen(path: string, options: OpenOptions): OpenDatabase {
     // a -shm file.
     db.prepare('PRAGMA locking_mode = EXCLUSIVE', true).all([]);
     const version = identify(db, path);
-    // Writes even where it changes nothing; it has to be set before the first table.
+    // This pragma always writes, and must be set before the first table is created.
     if (version === 0) db.exec('PRAGMA auto_vacuum = INCREMENTAL');
     const mode = String(db.prepare('PRAGMA journal_mode = WAL', true).get([])?.[0]);
     if (mode !== 'wal')
@@ -166,7 +166,7 @@ function tryOpen(path: string, options: OpenOptions): OpenDatabase {
       `PRAGMA wal_autocheckpoint = ${Math.max(64, Math.floor(options.checkpointBytes / pageBytes))}`,
       true,
     ).all([]);
-    // The log is kept at its usual size for reuse: overwriting is cheaper than growing a file anew.
+    // Keep the log at its usual size: overwriting is cheaper than regrowing the file.
     db.prepare(`PRAGMA journal_size_limit = ${options.checkpointBytes * 2}`, true).all([]);
     if (version > 0) check(db);
     return { db, pageBytes, version };
@@ -176,10 +176,10 @@ function tryOpen(path: string, options: OpenOptions): OpenDatabase {
   }
 }
 
-/** Formats that a newer version may be ahead by. */
+/** How far ahead a newer format version can plausibly be. */
 const PLAUSIBLE_STEPS = 100;
 
-/** The format version, 0 for an empty file. Throws OpenError for a newer one or a database of something else. */
+/** The format version, 0 for an empty file. Throws OpenError for a newer format or a foreign database. */
 export function identify(db: Database, path: string): number {
   const tables = Number(db.prepare('SELECT count(*) FROM sqlite_schema', true).get([])?.[0] ?? 0);
   const application = number(db, 'application_id');
@@ -187,7 +187,7 @@ export function identify(db: Database, path: string): number {
   if (tables === 0 && application === 0) return 0;
   const ours = isOurs(db);
   if (application !== APPLICATION_ID && !ours) throw new OpenError(`${path} is a database of another program`);
-  // What the header says is in a table as well: where they differ, the header is damaged.
+  // The version is also stored in a table; a mismatch means that the header is damaged.
   const noted = ours ? Number(db.prepare('SELECT max(version) FROM format', true).get([])?.[0] ?? 0) : 0;
   const newer = version > FORMAT_VERSION && (version === noted || version <= FORMAT_VERSION + PLAUSIBLE_STEPS);
   if (application !== APPLICATION_ID || (version !== noted && !newer)) {
@@ -207,9 +207,8 @@ function check(db: Database): void {
 }
 
 /**
- * Renames a damaged database (or another one in its place) and its companions to `<name>.<word>-<time>`; gives the new
- * name. The thread that opened it must have ended: a connection that closes later would remove the write-ahead log of
- * its successor by name.
+ * Renames a damaged or foreign database and its companion files to `<name>.<word>-<time>`; returns the new name. The
+ * thread that opened it must have exited, or closing its connection would delete the new database's write-ahead log.
  */
 export function setAside(file: string, now: number, word: 'bad' | 'other' = 'bad'): string {
   const path = resolve(file);

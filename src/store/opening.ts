@@ -1,17 +1,17 @@
-// A start of the store that is under way: collects the packs the writer thread reads, until it has answered in one way
-// or another. Made by commit.ts for each attempt. Decides nothing: what a damaged file means is the caller's matter.
+// One attempt to open the store: collects packs until the writer thread reports a result. Made by commit.ts for each
+// attempt. The caller decides how to handle a damaged file.
 import type { Pack } from './restore.ts';
 import { Restorer } from './restore.ts';
 
-/** What a start found. */
+/** The result of loading the store. */
 export interface StoreContents {
   readonly restorer: Restorer;
-  /** The steady time now; null: nothing is stored, and there is no room for a file. */
+  /** The current steady time; null if nothing is stored and there is no room for a file. */
   readonly steadyMs: number | null;
 }
 
 export class Opening {
-  /** What was read, or null when the file is damaged. */
+  /** The loaded data, or null if the file is damaged. */
   readonly answer: Promise<StoreContents | null>;
   private readonly restorer = new Restorer();
   private resolve: (found: StoreContents | null) => void = () => {};

@@ -1,13 +1,12 @@
-// Whether the files of a store are still where they were opened. A database that was deleted under a running gateway
-// still takes commits, which nobody would ever find again: they are not confirmed before the database is back in its
-// place. Called by the writer thread (worker.ts) after every batch and now and then. Sources:
-// https://www.sqlite.org/lang_vacuum.html, unlink(2).
+// Detects and restores store files that were deleted or replaced while open. A deleted database still accepts commits
+// that would be lost, so none is confirmed until the file is restored. Called by the writer thread (worker.ts) after
+// every batch and periodically. Sources: https://www.sqlite.org/lang_vacuum.html, unlink(2).
 import { chmodSync, closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import type { Database } from './driver.ts';
 import { FILE_MODE, makeFolder, setAside } from './open.ts';
 
-/** Tells one file from another, null where there is none. */
+/** A file's device and inode, or null if it does not exist. */
 function identity(path: string): string | null {
   const found = statSync(path, { throwIfNoEntry: false });
   return found === undefined ? null : `${found.dev}:${found.ino}`;
@@ -18,7 +17,7 @@ export class Place {
   private readonly database: string | null;
   private readonly log: string | null;
 
-  /** To be made when the database is open and has been written once: its log is there then. */
+  /** Construct after the database's first write, so that its log exists. */
   constructor(file: string) {
     this.path = resolve(file);
     this.database = identity(this.path);
@@ -31,9 +30,8 @@ export class Place {
   }
 
   /**
-   * Puts everything that is committed where it belongs; the connection must not be used afterwards. What somebody else
-   * has put there is set aside. Throws when that cannot be done: the connection then still has everything. O(size of
-   * the database).
+   * Writes all committed data back to the original path, setting aside any foreign file there. The connection must not
+   * be used afterwards. If it throws, the connection still has all data. O(database size).
    */
   restore(db: Database, now: number): void {
     const { path } = this;
@@ -43,15 +41,15 @@ export class Place {
       sync(path);
       return;
     }
-    const anew = `${path}.anew`;
+    const copy = `${path}.anew`;
     makeFolder(dirname(path));
-    rmSync(anew, { force: true });
-    db.prepare('VACUUM INTO ?', false).run([anew]);
-    chmodSync(anew, FILE_MODE);
-    sync(anew);
+    rmSync(copy, { force: true });
+    db.prepare('VACUUM INTO ?', false).run([copy]);
+    chmodSync(copy, FILE_MODE);
+    sync(copy);
     if (existsSync(path)) setAside(path, now, 'other');
     rmSync(`${path}-wal`, { force: true });
-    renameSync(anew, path);
+    renameSync(copy, path);
     sync(dirname(path));
   }
 }

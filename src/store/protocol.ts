@@ -1,4 +1,4 @@
-// What the main thread (link.ts) and the writer thread (worker.ts) say to each other.
+// Messages between the main thread (link.ts) and the writer thread (worker.ts).
 // Frames and packs are transferred, never copied.
 import type { OpenOptions } from './open.ts';
 import type { Pack } from './restore.ts';
@@ -7,17 +7,17 @@ import type { Moment, Noted } from './time.ts';
 /** The writer's workerData. */
 export interface WriterOptions extends OpenOptions {
   readonly now: Moment;
-  /** Bytes of the database at which no new messages are taken. */
+  /** Database size at which new messages are refused. */
   readonly maxSize: number;
-  /** Whether rows are to be read at start; not when a writer takes the place of one that died. */
+  /** Whether to read all rows at start; false when replacing a writer that died. */
   readonly load: boolean;
 }
 
 export type ToWriter =
   | { readonly kind: 'batch'; readonly serial: number; readonly buffer: ArrayBuffer; readonly bytes: number }
-  /** After a failed batch: the next one is a new beginning. Batches before this are refused. */
+  /** After a failed batch, all batches are refused until this message. */
   | { readonly kind: 'resume' }
-  /** The gateway is running at this moment. */
+  /** Records that the gateway is running at this time. */
   | { readonly kind: 'note'; readonly note: Noted }
   | { readonly kind: 'close'; readonly note: Noted };
 
@@ -29,7 +29,7 @@ export interface Space {
   /** Bytes this thread has written to disk so far. */
   readonly writtenBytes: number;
   readonly checkpoints: number;
-  /** max_size is reached or the disk is nearly full: only what frees room or is small may come. */
+  /** max_size is reached or the disk is nearly full: send only deletions and small changes. */
   readonly full: boolean;
 }
 
@@ -38,7 +38,7 @@ export type FromWriter =
   | { readonly kind: 'refused'; readonly text: string; readonly damaged: boolean; readonly full: boolean }
   | { readonly kind: 'pack'; readonly pack: Pack }
   | { readonly kind: 'loaded'; readonly steadyMs: number }
-  /** Opened and read, and nothing can be written yet: what the start would have written is made up for first. */
+  /** Loaded, but not writable yet; the startup writes will be retried before any batch. */
   | { readonly kind: 'unwritten'; readonly text: string }
   | {
       readonly kind: 'done';

@@ -1,7 +1,6 @@
-// Reading a whole store: rows out of the tables in packs of bytes (writer thread), packs into a Restored (main thread).
-// Called by worker.ts and opening.ts at start, and by `tidegate store export`. Writes only to throw away what expired
-// or belongs to nothing. A pack holds rows of one table: each value is a tag byte (0 null, 1 number, 2 text, 3 bytes)
-// and f64, or u32 length + bytes.
+// Loads a whole store: rows to packs (writer thread), packs to a Restored (main thread). Called by worker.ts and
+// opening.ts at start, and by `tidegate store export`. Writes only to delete expired and orphaned rows. A pack holds
+// rows of one table: each value is a tag byte (0 null, 1 number, 2 text, 3 bytes) and f64, or u32 length + bytes.
 import { unpackProperties } from '../codec/property.ts';
 import { unpackArrival } from '../mqtt/arrival.ts';
 import { type Arrival, Message, type Origin } from '../mqtt/message.ts';
@@ -20,7 +19,7 @@ import type {
   StoredWill,
 } from './store.ts';
 
-/** In the order in which rows refer to each other. */
+/** In dependency order. */
 export const TABLES = [
   'session',
   'subscription',
@@ -34,10 +33,7 @@ export const TABLES = [
 ] as const;
 export type Table = (typeof TABLES)[number];
 
-/**
- * Most messages come from the origin of the one before: it is read, carried and taken apart once. 0 stands for "the
- * same".
- */
+/** Most messages share the previous row's origin; 0 means "the same", so it is transferred and decoded once. */
 const ORIGIN = 'CASE WHEN origin IS NOT NULL AND origin IS lag(origin) OVER (ORDER BY';
 const SAME = 0;
 
@@ -60,20 +56,17 @@ const SELECT: Record<Table, string> = {
     'publisher FROM retained WHERE rowid > ? ORDER BY rowid LIMIT ?',
   spool: 'SELECT id, bridge, sequence, bytes FROM spool WHERE id > ? ORDER BY id LIMIT ?',
 };
-/** Tables whose rows carry payloads are read in steps, so that a large store does not stand in memory twice. */
+/** Tables with payloads are read in pages, so that a large store is not held in memory twice. */
 const STEPPED: ReadonlySet<Table> = new Set(['session', 'message', 'publisher', 'retained', 'spool']);
 const STEP = 2000;
 
-/**
- * Throws away what expired while the gateway was down, what belongs to no session, and sessions that a later one
- * replaced. To be called in a transaction. O(rows).
- */
+/** Deletes expired messages, orphaned rows and superseded sessions. Call within a transaction. O(rows). */
 export function sweep(db: Database, now: number): void {
   db.exec('DELETE FROM session WHERE id NOT IN (SELECT max(id) FROM session GROUP BY client_id)');
   for (const table of ['subscription', 'inbound', 'will', 'queued']) {
     db.exec(`DELETE FROM ${table} WHERE session NOT IN (SELECT id FROM session)`);
   }
-  // What has been sent already is finished whatever its age: the receiver may hold its packet id [MQTT-3.3.2-5].
+  // Messages already sent never expire: the receiver may hold their packet id [MQTT-3.3.2-5].
   const expired = 'expires_at > 0 AND expires_at <= ?';
   db.prepare(`DELETE FROM queued WHERE state = 0 AND message IN (SELECT id FROM message WHERE ${expired})`, false).run([
     now,
@@ -134,7 +127,7 @@ const NO_IDENTIFIERS: readonly number[] = Object.freeze([]);
 
 const STATES: readonly QueuedState[] = ['queued', 'sent', 'received'];
 
-/** A session being put together. */
+/** A session being assembled. */
 interface Draft {
   readonly session: StoredSession;
   readonly subscriptions: StoredSubscription[];
@@ -145,19 +138,19 @@ interface Draft {
 
 /** Builds a Restored from packs given in the order of readPacks. */
 export class Restorer {
-  /** Number of each session in the tables, by client id. */
+  /** Row id of each session, by client id. */
   readonly sessionIds = new Map<string, number>();
   private readonly drafts = new Map<number, Draft>();
   private readonly messages = new Map<number, Message>();
   private readonly retained: Message[] = [];
   private readonly spools = new Map<string, SpoolEntry[]>();
   private readonly publishers = new Map<number, Arrival | null>();
-  /** The origin of the last retained message, without and with how it came. */
+  /** The last retained message's origin, without and with its arrival. */
   private bare: Origin | null = null;
   private whole: Origin | null = null;
   private text = '';
   private origin: Origin = unpackOrigin(null);
-  /** Rows left out because a value cannot be what it should be: damage that SQLite's own check does not see. */
+  /** Rows skipped because of invalid values: damage that SQLite's own check misses. */
   skipped = 0;
 
   add(pack: Pack): void {
@@ -186,7 +179,7 @@ export class Restorer {
         return reader.f64();
       case 2: {
         const text = reader.text() ?? '';
-        // Texts often repeat from row to row (topics): one string is kept, not many.
+        // Consecutive rows often repeat a string (topics), so share one copy.
         if (text === this.text) return this.text;
         this.text = text;
         return text;
@@ -229,7 +222,7 @@ export class Restorer {
     }
   }
 
-  /** The session that column 0 names. */
+  /** The session referenced by column 0. */
   private draft(row: Row): Draft {
     const draft = this.drafts.get(whole(row[0]));
     if (draft === undefined) throw new RangeError('no such session');
@@ -253,7 +246,7 @@ export class Restorer {
     this.drafts.set(id, { session, subscriptions: [], queue: [], inbound: [], will: null });
   }
 
-  /** A retained message, with how its publisher came. Messages of one publisher share one origin. */
+  /** A retained message with its publisher's arrival. Consecutive ones from a publisher share an origin. */
   private published(row: Row): Message {
     const message = this.message(row, 1);
     const arrival = row[7] === null ? null : (this.publishers.get(whole(row[7])) ?? null);
@@ -272,7 +265,7 @@ export class Restorer {
    */
   private message(row: Row, at: number): Message {
     const origin = row[at + 5];
-    // First of all: a row that is left out for another column still is the one before the next.
+    // Do this first: the next row may refer to this origin even if this row is skipped.
     if (origin !== SAME) this.origin = unpackOrigin(bytes(origin));
     const flags = whole(row[at + 2], 7);
     const properties = bytes(row[at + 4]);

@@ -1,16 +1,14 @@
-// The tables of a store and how an older file becomes a current one. One list of migrations; PRAGMA user_version says
-// how many have run. Called by open.ts. A released migration is never changed: what is different becomes the next one.
-// INTEGER and BLOB are declared everywhere: the affinity turns the driver's REAL numbers back into integers
-// (driver.ts).
+// The store's schema, as a list of migrations. PRAGMA user_version records how many have run. Called by open.ts. Never
+// edit a released migration; add a new one. INTEGER and BLOB are always declared, because the affinity converts the
+// driver's REAL numbers back to integers (driver.ts).
 import type { Database } from './driver.ts';
 
-/** "TDGT": tells our files from other people's databases (PRAGMA application_id). */
+/** "TDGT": identifies our database files (PRAGMA application_id). */
 export const APPLICATION_ID = 0x54444754;
 
 /**
- * Messages are stored once and counted by the rows of `queued` that name them. Retained messages and wills have a life
- * of their own and keep their bytes themselves. No constraint can fail on what a client sends: a batch that cannot be
- * written would stop all others.
+ * Messages are stored once and referenced by rows of `queued`. Retained messages and wills have separate lifetimes and
+ * store their own bytes. Client input can never violate a constraint, since one failing batch would block all others.
  */
 const VERSION_1 = `
 CREATE TABLE format (version INTEGER PRIMARY KEY, applied_at INTEGER);
@@ -35,14 +33,13 @@ CREATE UNIQUE INDEX spool_order ON spool (bridge, sequence);
 `;
 
 /**
- * A message of a shared subscription names it, so that another member gets it when its session ends. What is there
- * already names none.
+ * Records a message's shared subscription, so that another member gets it when the session ends. NULL in existing rows.
  */
 const VERSION_2 = 'ALTER TABLE queued ADD COLUMN share TEXT';
 
 /**
- * Whose a session is and who published a retained message (arrival.ts, JSON): rights of those who are away are judged
- * by it. Publishers are kept once. What is there already has none: not known, and what depends on it is denied.
+ * Records session owners and retained message publishers (arrival.ts, JSON) for offline authorization. Each publisher
+ * is stored once. Existing rows get NULL (unknown), so checks that need it are denied.
  */
 const VERSION_3 = `
 ALTER TABLE session ADD COLUMN arrival TEXT;
@@ -60,12 +57,12 @@ const MIGRATIONS: readonly string[] = [VERSION_1, VERSION_2, VERSION_3, VERSION_
 /** The format this program writes. */
 export const FORMAT_VERSION = MIGRATIONS.length;
 
-/** What makes the present tables of those of version `from`, in order. */
+/** The migrations from version `from` to the current one, in order. */
 export function upgrades(from: number): readonly string[] {
   return MIGRATIONS.slice(from);
 }
 
-/** Brings tables of version `from` (0: an empty file) to FORMAT_VERSION; to be called in a transaction. */
+/** Migrates from version `from` (0 = empty file) to FORMAT_VERSION. Call within a transaction. */
 export function migrate(db: Database, from: number, now: number): void {
   if (from === FORMAT_VERSION) return;
   for (let version = from; version < FORMAT_VERSION; version++) {

@@ -1,7 +1,6 @@
-// The Journal over SQLite: turns what it is told into events, and takes back what its session is done with before it is
-// written. Built by gateway/gateway.ts when persistence.path is set. Never blocks and never throws after load(): what
-// cannot be written stays in memory, is refused a promise (unstored(0x97)) and is written when it can be (commit.ts).
-// Architecture: docs/durability.md.
+// The SQLite Journal: turns changes into events and elides those undone before writing. Built by gateway/gateway.ts
+// when persistence.path is set. Never blocks or throws after load(): a change that cannot be written fails its hold
+// (unstored(0x97)), stays in memory and is retried (commit.ts). Architecture: docs/durability.md.
 import type { Hold, Message } from '../mqtt/message.ts';
 import { BATCH_EVENTS, Committer } from './commit.ts';
 import {
@@ -55,11 +54,11 @@ class SqliteJournal implements Journal {
   private readonly committer: Committer;
   private readonly slots = new Map<string, Slot>();
   private readonly spools = new Map<string, Slot>();
-  /** The last value told of a topic, while it may still be open. */
+  /** Each topic's latest retained event, while it may still be open. */
   private readonly retained = new Map<string, Event>();
   private lastSlot: Slot | null = null;
   private nextSlotId = 1;
-  /** Only to tell spools apart: their rows go by the bridge's name. */
+  /** Distinguishes spools in memory only; their rows are keyed by bridge name. */
   private nextSpoolId = 0x8000_0000;
 
   constructor(options: SqliteOptions) {
@@ -94,7 +93,7 @@ class SqliteJournal implements Journal {
     return this.committer.close();
   }
 
-  // ---- what is told
+  // ---- events
 
   sessionPut(session: StoredSession): void {
     this.add(SESSION_PUT, this.slot(session.clientId), 0, session);
@@ -145,7 +144,7 @@ class SqliteJournal implements Journal {
     }
     event.state = number;
     event.packetId = packetId;
-    // A QoS 2 exchange goes on only when its step is durable; for QoS 1 "sent" is no more than a hint for DUP.
+    // Each QoS 2 step must be durable before the next; for QoS 1, "sent" is only a hint for DUP.
     if (number === RECEIVED || event.kind === STATE || (event.body as StoredMessage).qos === 2)
       this.committer.log.touch();
   }
@@ -183,7 +182,7 @@ class SqliteJournal implements Journal {
     this.retain(topic, RETAINED_DELETE, topic);
   }
 
-  /** Of several values for one topic in a batch only the last is written; the barrier of each waits for that one. */
+  /** Only a topic's last value in a batch is written; barriers for earlier values wait for it. */
   private retain(topic: string, kind: number, body: Message | string): void {
     const earlier = this.retained.get(topic);
     if (earlier !== undefined && earlier.place === OPEN) {
@@ -255,7 +254,7 @@ class SqliteJournal implements Journal {
     return slot;
   }
 
-  /** A spool is waited for only once its remote end has proved quick. */
+  /** A spool's writes are delayed for elision only once its peer has proved fast. */
   private spool(bridge: string): Slot {
     let slot = this.spools.get(bridge);
     if (slot === undefined) {
@@ -281,7 +280,7 @@ class SqliteJournal implements Journal {
       event.body = null;
       this.committer.stats.elided++;
     } else if (slot !== null) {
-      // If its batch fails it need not be tried again; if not, the row goes with the next batch.
+      // If its batch fails, no retry is needed; otherwise the next batch deletes the row.
       event.place = GONE;
       this.add(DONE, slot, event.sequence, null);
     }

@@ -1,5 +1,5 @@
-// The figures of a durable store, declared once in the registry of base/metrics.ts: shown in /metrics, REST, console
-// and `ctl store`. Called by commit.ts. Only numbers: no paths, no client ids.
+// Metrics of the durable store, shown in /metrics, REST, the console and `ctl store`. Declared once in the registry of
+// base/metrics.ts. Called by commit.ts. Numbers only: no paths or client ids.
 import type { Cell, Histogram, Metrics } from '../base/metrics.ts';
 import type { Space } from './protocol.ts';
 
@@ -11,7 +11,7 @@ const NO_SPACE: Space = { databaseBytes: 0, freeBytes: 0, walBytes: 0, writtenBy
 
 export class StoreStats {
   space: Space = NO_SPACE;
-  /** Events told, and messages that never had to be written. */
+  /** Events received, and messages that never had to be written. */
   told = 0;
   elided = 0;
   /** 1 while the store takes new messages. */

@@ -1,36 +1,36 @@
-// SEAM of store/: what survives the process. The state in memory (session/, router/, delivery/) is the truth while the
-// gateway runs; a Journal is told every change and gives it back at the next start. memory.ts forgets, sqlite.ts
-// commits in groups. Calls return at once and never throw; what must be durable before it is acknowledged takes part in
-// a Hold through barrier(). Contract (test/contract/store.ts): after barrier() has released a hold with 0, load() of a
-// new process gives what the barrier covers.
+// SEAM of store/: persistence across restarts. At run time the in-memory state (session/, router/, delivery/) is
+// authoritative; a Journal records every change and restores it at the next start. memory.ts discards changes,
+// sqlite.ts commits them in batches. Calls never block or throw; to delay an acknowledgement until a change is durable,
+// pass its Hold to barrier(). Contract (test/contract/store.ts): once barrier() has released a hold with 0, load() in a
+// new process returns everything the barrier covers.
 //
 // Map (made by `make docs`):
-//   apply.ts     Applies a frame of events to the tables: one transaction a batch, rows in groups
-//   commit.ts    From the open log to the disk: closes batches, hands them to the writer thread
-//   compact.ts   Keeps the open log small while the writer cannot write
-//   driver.ts    The one file that knows which SQLite there is: node:sqlite where the running Node has it
-//   encode.ts    An event as bytes for the writer thread; apply.ts is its counterpart there
-//   event.ts     What the journal is told
-//   frame.ts     The bytes that carry one batch of events to the writer thread: FrameWriter (main thread) packs
-//   header.ts    The first hundred bytes of a database file: whether they can be those of a store
-//   inspect.ts   Looks into the file of a store without changing it, whatever its format
-//   link.ts      The main thread's end of the writer thread: starts it, hands it frames, passes on what it answers
-//   log.ts       The open batch: events told and not yet sent to the writer
-//   memory.ts    The journal of a gateway without persistence: it forgets everything and never makes anybody wait
-//   note.ts      The row in which the store notes when the gateway was last known to run
-//   open.ts      Opens the file of a store: checks what it is and whether it is whole; brings it up to date
-//   opening.ts   A start of the store that is under way: collects the packs the writer thread reads
-//   options.ts   What a durable journal is built from
-//   place.ts     Whether the files of a store are still where they were opened
-//   protocol.ts  What the main thread (link.ts) and the writer thread (worker.ts) say to each other
-//   restore.ts   Reading a whole store: rows out of the tables in packs of bytes (writer thread), packs into a Restored
-//   schema.ts    The tables of a store and how an older file becomes a current one
-//   sqlite.ts    The Journal over SQLite
-//   stats.ts     The figures of a durable store, declared once in the registry of base/metrics.ts: shown in /metrics
-//   thread.ts    The life of the writer thread: started, reading the file, refusing it, dead, stopped
-//   time.ts      The time that expiries are measured with, over restarts
-//   upkeep.ts    What the writer thread does besides writing: measures the files
-//   worker.ts    The writer thread: owns the database file, applies batches one after the other
+//   apply.ts     Applies a frame of events to the tables
+//   commit.ts    Commits the open log to disk
+//   compact.ts   Compacts the open log while writes fail, keeping only the latest event per row
+//   driver.ts    The SQLite driver: node:sqlite if available, otherwise the optional libsql package
+//   encode.ts    Encodes events for the writer thread, where apply.ts decodes them
+//   event.ts     Journal events waiting for their batch, and per-session bookkeeping (Slot)
+//   frame.ts     The binary format that carries a batch of events to the writer thread
+//   header.ts    Validates the 100-byte header of a database file
+//   inspect.ts   Reads a store file without changing it, for `tidegate store check` and `export`
+//   link.ts      The main thread's link to the writer thread
+//   log.ts       The open batch: events not yet sent to the writer, and the holds that wait for them
+//   memory.ts    The no-op journal of a gateway without persistence
+//   note.ts      The row that records when the gateway was last known to be running
+//   open.ts      Opens a store file, verifies its format and integrity, and sets damaged files aside
+//   opening.ts   One attempt to open the store: collects packs until the writer thread reports a result
+//   options.ts   Options of the durable journal
+//   place.ts     Detects and restores store files that were deleted or replaced while open
+//   protocol.ts  Messages between the main thread (link.ts) and the writer thread (worker.ts)
+//   restore.ts   Loads a whole store: rows to packs (writer thread), packs to a Restored (main thread)
+//   schema.ts    The store's schema, as a list of migrations
+//   sqlite.ts    The SQLite Journal: turns changes into events and elides those undone before writing
+//   stats.ts     Metrics of the durable store, shown in /metrics, REST, the console and `ctl store`
+//   thread.ts    The writer thread's lifecycle: start, load, open failure, crash and stop
+//   time.ts      Continues the expiry clock across restarts by estimating the downtime
+//   upkeep.ts    Database maintenance in the writer thread
+//   worker.ts    The writer thread: owns the database file and applies batches in order
 import type { Arrival, Hold, Message } from '../mqtt/message.ts';
 import type { Qos, SubscriptionRequest } from '../mqtt/packet.ts';
 
@@ -41,8 +41,8 @@ export interface StoredSubscription extends SubscriptionRequest {
 export interface StoredWill {
   readonly message: Message;
   /**
-   * Steady milliseconds when it is to be published. Zero or less while the client is connected: minus the milliseconds
-   * it has to come back after a restart of the gateway before the will is published.
+   * When to publish it, in steady milliseconds. Zero or negative while the client is connected: the negated grace
+   * period in which it may reconnect after a gateway restart.
    */
   readonly dueAt: number;
 }
@@ -55,9 +55,9 @@ export interface StoredSession {
   /** Session Expiry Interval in seconds, 0xFFFFFFFF = never. */
   readonly expiryInterval: number;
   readonly version: 3 | 4 | 5;
-  /** How its client came when it was last here; null: not known, or nobody has claimed the session yet. */
+  /** How its client last connected; null if unknown or the session is unclaimed. */
   readonly arrival: Arrival | null;
-  /** Wall-clock milliseconds when what vouched for the client ends, 0 = it does not. */
+  /** When the client's credentials expire, in wall-clock milliseconds; 0 = never. */
   readonly validUntil: number;
 }
 
@@ -85,7 +85,7 @@ export interface RestoredSession {
   readonly session: StoredSession;
   readonly subscriptions: readonly StoredSubscription[];
   readonly queue: readonly StoredMessage[];
-  /** Packet ids of QoS 2 publishes that have their PUBREC and not their PUBREL. */
+  /** Packet ids of incoming QoS 2 publishes that await PUBREL. */
   readonly inbound: readonly number[];
   readonly will: StoredWill | null;
 }
@@ -105,60 +105,55 @@ export interface Restored {
 }
 
 export interface Journal {
-  /** Whether anything survives: where false, callers need not tell and never wait. */
+  /** Whether anything is persisted. If false, callers need not report changes or wait. */
   readonly durable: boolean;
-  /** Opens and reads everything. Throws GatewayError STORE-OPEN when it cannot and policy says not to go on. */
+  /** Opens and reads everything. Throws GatewayError STORE-OPEN on failure, unless policy allows continuing. */
   load(): Promise<Restored>;
-  /** After load(): steady milliseconds (base/clock.ts) as they go on from the process before; null: they begin. */
+  /** After load(): the steady time (base/clock.ts) continued from the previous process; null if there is none. */
   readonly steadyMs: number | null;
   /** Writes what is left and closes. */
   close(): Promise<void>;
 
-  /** Comes before anything else is told of a client id. */
+  /** Must precede all other calls for a client id. */
   sessionPut(session: StoredSession): void;
   /** With its subscriptions, queue, inbound ids and will. */
   sessionDelete(clientId: string): void;
   subscriptionPut(clientId: string, subscription: StoredSubscription): void;
   subscriptionDelete(clientId: string, topicFilter: string): void;
-  /**
-   * State and packet id are taken now: those of `entry` may change afterwards, each change is told by messageState().
-   */
+  /** Captures the current state and packet id of `entry`; report later changes with messageState(). */
   messageQueued(clientId: string, entry: StoredMessage): void;
   messageState(clientId: string, sequence: number, state: QueuedState, packetId: number): void;
   /**
-   * The session needs it no more: acknowledged, dropped or expired. Whoever waits for its commit is released at once,
-   * for there is nothing left to store. A message that moves to another session is told there first, and is done here
-   * when that is durable.
+   * The message was acknowledged, dropped or has expired. Any hold on its commit is released immediately, since nothing
+   * is left to store. To move a message to another session, queue it there first and call this once that is durable.
    */
   messageDone(clientId: string, sequence: number): void;
-  /** Told again for a repeated PUBLISH, so that its PUBREC waits as the first one did. */
+  /** Call again for a duplicate PUBLISH, so that its PUBREC waits like the first. */
   inboundPut(clientId: string, packetId: number): void;
   inboundDelete(clientId: string, packetId: number): void;
   retainedPut(message: Message): void;
   retainedDelete(topic: string): void;
   willPut(clientId: string, will: StoredWill): void;
   willDelete(clientId: string): void;
-  /** Keeps a frame of a bridge; `bytes` must not change afterwards. */
+  /** Stores a bridge's frame; `bytes` must not change afterwards. */
   spoolPut(bridge: string, sequence: number, bytes: Uint8Array): void;
-  /** Forgets the frames of a bridge up to and including `upToSequence` (Infinity: all of them). */
+  /** Deletes a bridge's frames up to and including `upToSequence` (Infinity = all). */
   spoolDelete(bridge: string, upToSequence: number): void;
 
   /**
-   * Takes part in `hold`: done() when what was told since the barrier before this one is durable (a message whose
-   * session is done with it counts as durable), unstored(0x97) when it cannot be for now. Where nothing was told since,
-   * it covers everything told so far. Never waits for messageDone and spoolDelete: a crash then repeats a delivery and
-   * loses nothing.
+   * Adds a wait to `hold`. Calls done() when the changes since the previous barrier are durable (a completed message
+   * counts as durable), or unstored(0x97) if they cannot be written now. With no new changes, it covers all so far.
+   * Never waits for messageDone or spoolDelete: losing those in a crash only repeats a delivery.
    */
   barrier(hold: Hold): void;
   /**
-   * What is told from here on belongs to one message, barriers in between or not, until its packet id comes
-   * (inboundPut) or `on` is false. It is stored together with that packet id. For a message that is published in
-   * several parts; ends within the same turn.
+   * Treats the following changes as one message, even across barriers, until inboundPut() or gather(false). They are
+   * committed together with that packet id. For a message published in several parts; must end within the same turn.
    */
   gather(on: boolean): void;
   /**
-   * Takes part in `hold`: done() when everything told so far is durable, whatever barriers were called before;
-   * unstored(0x97) when it cannot be for now. Leaves alone what the next barrier() covers.
+   * Adds a wait to `hold`. Calls done() when all changes so far are durable, regardless of earlier barriers, or
+   * unstored(0x97) if they cannot be written now. Does not affect the next barrier().
    */
   barrierAll(hold: Hold): void;
   /** False while QoS>0 messages for durable sessions have to be refused: disk full, max_size reached. */

@@ -1,5 +1,5 @@
-// The life of the writer thread: started, reading the file, refusing it, dead, stopped. Made by commit.ts, which gets
-// the answers that concern batches. Knows no event and no batch.
+// The writer thread's lifecycle: start, load, open failure, crash and stop. Made by commit.ts, which receives the
+// replies about batches. Independent of events and batches.
 import { GatewayError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { type Link, openLink } from './link.ts';
@@ -12,9 +12,9 @@ export interface ThreadUser {
   message(message: FromWriter): void;
   /** A damaged file was moved away. */
   setAside(): void;
-  /** A thread that was to replace another could not open the file, and has stopped. */
+  /** A replacement thread could not open the file and has stopped. */
   refused(): void;
-  /** The thread ended unasked: what it had not confirmed may not be written. */
+  /** The thread exited unexpectedly; unconfirmed batches may not have been written. */
   died(): void;
 }
 
@@ -34,7 +34,7 @@ export class WriterThread {
 
   /** Opens the file and reads everything; a damaged one is set aside where that is allowed. Throws STORE-OPEN. */
   async load(): Promise<StoreContents> {
-    // SQLite reports a read that fails (EIO) as damage: only what a second reading finds too costs the stored data.
+    // SQLite reports a failed read (EIO) as corruption, so try twice before giving up the stored data.
     let found = (await this.open(true)) ?? (await this.open(true));
     if (found === null) {
       const path = setAside(this.options.path, this.options.clock.now());
@@ -46,7 +46,7 @@ export class WriterThread {
     return found;
   }
 
-  /** Makes a load() that is under way fail. */
+  /** Fails any load() in progress. */
   abandon(): void {
     this.opening?.fail(new GatewayError('GW-STATE', 'closed while it was opening'));
   }
@@ -105,7 +105,7 @@ export class WriterThread {
 
   private refused(text: string, damaged: boolean, full: boolean): void {
     if (this.opening === null) {
-      // A writer that was to take the place of another.
+      // This is a replacement writer.
       this.complain('error', 'STO-FAILED', { reason: text });
       void this.stop().then(() => this.user.refused());
       return;

@@ -1,8 +1,7 @@
-// The time that expiries are measured with, over restarts: how much of it has passed while the gateway was down. Called
-// by the writer thread (worker.ts) with what an earlier process noted in the store. Pure. The wall clock is believed
-// only as far as it can be: boards without a battery start in 1970, and clocks are set. Within one boot the uptime of
-// the machine tells exactly; across boots it is the least that has passed, and the wall clock may say more, up to a
-// bound.
+// Continues the expiry clock across restarts by estimating the downtime. Called by the writer thread (worker.ts) with
+// the time recorded by the previous process. Pure. The wall clock is only partly trusted: boards without a battery
+// start in 1970, and clocks get adjusted. Within one boot, uptime gives the exact answer; across boots it is a lower
+// bound, which the wall clock may raise up to a limit.
 import type { Boot } from '../base/clock.ts';
 
 /** A moment on all clocks. */
@@ -11,17 +10,17 @@ export interface Moment {
   readonly boot: Boot;
 }
 
-/** A moment as noted in the store, with the steady time of then. */
+/** A moment recorded in the store, with its steady time. */
 export interface Noted extends Moment {
   readonly steadyMs: number;
 }
 
-/** Wall clocks that say less have not been set (1 January 2023). */
+/** A wall clock earlier than this (1 January 2023) has not been set. */
 const PLAUSIBLE_MS = Date.UTC(2023, 0, 1);
-/** Longer rests are not believed: the clock was wrong then or is wrong now. */
+/** Longer downtimes are implausible: the clock was wrong then or is wrong now. */
 export const LONGEST_REST_MS = 366 * 24 * 3600 * 1000;
 
-/** Steady milliseconds now, given what was noted last; without a note the wall clock is all there is. */
+/** The current steady time, based on the last record; without one, the wall clock. */
 export function resumedMs(noted: Noted | null, now: Moment): number {
   return noted === null ? now.wallMs : noted.steadyMs + restMs(noted, now);
 }

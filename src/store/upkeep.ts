@@ -1,7 +1,6 @@
-// What the writer thread does besides writing: measures the files, copies the write-ahead log into the database while
-// it is idle, gives free pages back slowly (flash wears by writing), and says when there is no room for new messages.
-// Called by worker.ts. Sources: https://www.sqlite.org/wal.html, /pragma.html#pragma_incremental_vacuum, proc(5) for
-// /proc/.../io.
+// Database maintenance in the writer thread. Measures the files, checkpoints while idle, releases free pages slowly (to
+// limit flash wear), and reports when the store is full. Called by worker.ts. Sources: https://www.sqlite.org/wal.html,
+// /pragma.html#pragma_incremental_vacuum, proc(5) for /proc/.../io.
 import { readFileSync, statfsSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { setTimeout as after } from 'node:timers';
@@ -9,29 +8,23 @@ import type { Statement } from './driver.ts';
 import type { OpenDatabase } from './open.ts';
 import type { Space, WriterOptions } from './protocol.ts';
 
-/** Idle for so long, and a log of at least a quarter of its limit is copied: the next burst finds it empty. */
+/** After this idle time, a log at least a quarter full is checkpointed, ready for the next burst. */
 const IDLE_MS = 250;
-/**
- * Free pages are given back after a longer rest, so many at a time, and only when they are a quarter of the file and
- * this many bytes.
- */
+/** Incremental vacuum: idle time, pages per step, and minimum free bytes (also at least a quarter of the file). */
 const VACUUM_IDLE_MS = 10_000;
 const VACUUM_PAGES = 256;
 const VACUUM_BYTES = 4 * 1024 * 1024;
-/** How often a full store looks whether there is room again. */
+/** How often a full store checks for free space. */
 const FULL_POLL_MS = 500;
-/**
- * Room on the disk that is left alone: a tenth of the file system, at most 16 MB. Acknowledgements and deletions still
- * need some.
- */
+/** Disk space reserved for acknowledgements and deletions: a tenth of the file system, at most 16 MB. */
 const RESERVE_BYTES = 16 * 1024 * 1024;
 
-/** What the keeper asks of the writer. */
+/** The keeper's callbacks to the writer. */
 export interface KeeperUser {
   tell(space: Space): void;
-  /** False while the store is behind with what its start should have written: it counts as full then. */
+  /** False while the startup writes are outstanding; the store then counts as full. */
   mayTake(): boolean;
-  /** Tries to write that. Throws SqliteError. */
+  /** Retries the startup writes. Throws SqliteError. */
   makeUp(): void;
 }
 
@@ -62,16 +55,16 @@ export class Upkeep {
     this.writtenAtCheckpoint = this.written();
   }
 
-  /** After a batch of so many bytes. */
+  /** Call after writing a batch of `bytes`. */
   worked(bytes: number): void {
     this.countedBytes += bytes;
     this.lastWorkMs = performance.now();
     if (this.timer === null) this.timer = after(() => this.idle(), IDLE_MS);
   }
 
-  /** After a batch that could not be written. */
+  /** Call after a failed batch. */
   failed(): void {
-    // A log that has been copied is used again from its start: that alone may make room on a full disk.
+    // A checkpointed log is reused from its start, which may be enough on a full disk.
     this.tryCheckpoint();
     this.watch();
   }
@@ -90,7 +83,7 @@ export class Upkeep {
     };
   }
 
-  /** Before closing: the database alone then holds everything. */
+  /** Final checkpoint before closing, so that the database file holds everything. */
   finish(): void {
     if (this.timer !== null) clearTimeout(this.timer);
     this.timer = null;
@@ -109,10 +102,7 @@ export class Upkeep {
     return statSync(`${this.path}-wal`, { throwIfNoEntry: false })?.size ?? 0;
   }
 
-  /**
-   * What this thread gave to write calls; on systems that do not count it, twice the bytes of the batches as an
-   * estimate.
-   */
+  /** Bytes written by this thread; estimated as twice the batch bytes if the system does not count them. */
   private written(): number {
     if (this.ioFile !== null) {
       try {
@@ -124,7 +114,7 @@ export class Upkeep {
     return this.countedBytes * 2;
   }
 
-  /** Full begins at the limit and ends at 95 % of it (disk: at 1.25 times the reserve), so that it does not flutter. */
+  /** With hysteresis: full at the limit, until usage drops to 95 % (disk: until 1.25 times the reserve is free). */
   private judge(usedBytes: number): void {
     const limit = this.options.maxSize * (this.full ? 0.95 : 1);
     let full = usedBytes >= limit || !this.user.mayTake();
@@ -133,13 +123,13 @@ export class Upkeep {
       const reserve = Math.min(RESERVE_BYTES, (disk.blocks * disk.bsize) / 10) * (this.full ? 1.25 : 1);
       if (disk.bavail * disk.bsize < reserve) full = true;
     } catch {
-      // Not every file system tells; then only a failing write does.
+      // Not every file system reports this; a full disk then shows only as a failed write.
     }
     this.full = full;
     if (full) this.watch();
   }
 
-  /** Looks again soon, for nobody else would notice that there is room. */
+  /** Polls again soon, since nothing else would notice freed space. */
   private watch(): void {
     if (this.timer !== null) clearTimeout(this.timer);
     this.timer = after(() => this.idle(), FULL_POLL_MS);
@@ -194,7 +184,7 @@ export class Upkeep {
         return;
       }
     }
-    // Comes back until the file is tight again; a batch in between makes it wait anew.
+    // Repeat until the file is compact; a new batch restarts the idle wait.
     this.timer = after(() => this.idle(), restMs >= VACUUM_IDLE_MS ? IDLE_MS : VACUUM_IDLE_MS);
   }
 }

@@ -1,6 +1,6 @@
-// The writer thread: owns the database file, applies batches one after the other, tidies up while there is nothing to
-// do. Run as a thread of link.ts with WriterOptions; speaks protocol.ts. Must never die of an SQLite error: it reports
-// and waits. Sources: https://www.sqlite.org/wal.html (checkpoints), /pragma.html (incremental_vacuum).
+// The writer thread: owns the database file and applies batches in order. Does maintenance while idle. Run as a thread
+// of link.ts with WriterOptions; speaks protocol.ts. Must never exit on an SQLite error: it reports it and waits.
+// Sources: https://www.sqlite.org/wal.html (checkpoints), /pragma.html (incremental_vacuum).
 import { resolve } from 'node:path';
 import { parentPort, workerData } from 'node:worker_threads';
 import { Applier } from './apply.ts';
@@ -14,7 +14,7 @@ import { migrate } from './schema.ts';
 import { type Noted, resumedMs } from './time.ts';
 import { Upkeep } from './upkeep.ts';
 
-/** How often an idle writer looks whether its files are still there. */
+/** How often an idle writer checks that its files still exist. */
 const LOOK_MS = 2000;
 
 class Writer {
@@ -24,11 +24,11 @@ class Writer {
   private applier: Applier | null = null;
   private keeper: Upkeep | null = null;
   private place: Place | null = null;
-  /** What the start could not write yet. */
+  /** Startup writes that are not committed yet. */
   private preparation: (() => void) | null = null;
   /** failed: batches are refused until the main thread has put its events in order again. */
   private state: 'running' | 'failed' = 'running';
-  /** The connection is not to be used any more. */
+  /** The connection must no longer be used. */
   private ended = false;
 
   constructor(options: WriterOptions, send: (message: FromWriter, transfer?: ArrayBuffer[]) => void) {
@@ -59,13 +59,13 @@ class Writer {
   }
 
   /**
-   * Brings the tables up to date and sends what is in them, in one transaction: on a disk without room it is read all
-   * the same, taken back, and made up for as soon as something can be written. Gives the steady time now.
+   * Migrates the tables and sends their contents in one transaction. On a full disk the data is still read; the writes
+   * are rolled back and retried later. Returns the current steady time.
    */
   private read(opened: OpenDatabase): number {
     const { db, version } = opened;
     const { load, now } = this.options;
-    // Until the commit everything stays in memory, so that there is something to read on a full disk.
+    // Keep changes in memory until the commit, so that reading works on a full disk.
     db.exec('PRAGMA cache_spill = OFF');
     db.exec('BEGIN IMMEDIATE');
     const steadyMs = resumedMs(readNote(db, version), now);
@@ -90,7 +90,7 @@ class Writer {
     return steadyMs;
   }
 
-  /** Writes what the start could not. Throws SqliteError while that is still so. */
+  /** Retries the startup writes. Throws SqliteError if they still fail. */
   private makeUp(): void {
     const { preparation, opened } = this;
     if (preparation === null || opened === null) return;
@@ -140,7 +140,7 @@ class Writer {
       keeper.worked(bytes);
       this.send({ kind: 'done', serial, buffer, applyMs, commitMs, space: keeper.space() }, [buffer]);
     } catch (error) {
-      // Another writer begins on the files as they are now.
+      // Exit, so that a new writer opens the restored files.
       if (this.ended) throw error;
       this.state = 'failed';
       const code = error instanceof SqliteError ? error.code : 0;
@@ -149,20 +149,20 @@ class Writer {
     }
   }
 
-  /** A note that cannot be written is out of date, no more. */
+  /** Records the time; a failure only leaves the record stale. */
   private note(note: Noted): void {
     const { opened } = this;
     if (opened === null || this.state === 'failed' || this.preparation !== null || this.ended) return;
     try {
       writeNote(opened.db, note);
     } catch {
-      // The next batch says what is wrong.
+      // The next batch will report the error.
     }
   }
 
   /**
-   * Nothing is confirmed that stands in files nobody will find. Throws when they cannot be put back; else this thread
-   * ends.
+   * Restores deleted or replaced files before anything is confirmed. Throws if that fails; on success it also throws,
+   * to end this thread.
    */
   private putBack(): void {
     const { place, opened } = this;
@@ -178,7 +178,7 @@ class Writer {
       this.putBack();
     } catch (error) {
       if (this.ended) throw error;
-      // The next batch finds out again, and fails.
+      // The next batch will detect it again and fail.
     }
   }
 
@@ -186,7 +186,7 @@ class Writer {
     try {
       this.putBack();
     } catch {
-      // Put back, or not to be had: there is nothing more to do.
+      // Whether or not the files were restored, there is nothing more to do.
     }
     try {
       if (!this.ended) this.keeper?.finish();
@@ -199,12 +199,12 @@ class Writer {
   }
 }
 
-/** SQLite may have taken it back already. */
+/** SQLite may already have rolled back. */
 function rollBack(db: Database): void {
   try {
     db.exec('ROLLBACK');
   } catch {
-    // There is nothing to take back.
+    // No transaction to roll back.
   }
 }
 

@@ -1,7 +1,7 @@
-// Sends spans and metrics to the collector: spans in batches from a bounded queue, one request at a time, metrics as
-// they are at the moment. Made by tracing.ts. A collector that is away or busy is asked again, later and later (or when
-// it says); what it refuses is dropped and counted, and so is what finds the queue full. Metrics that could not be sent
-// are in the next ones. Source: the OTLP specification, "OTLP/HTTP Response" and "Failures".
+// Exports spans and metrics to the collector. Spans go in batches from a bounded queue, one request at a time; metrics
+// as snapshots. Made by tracing.ts. An unreachable or busy collector is retried with backoff, honouring Retry-After.
+// Refused spans and queue overflow are dropped and counted. A failed metrics export is covered by the next. Source: the
+// OTLP specification, "OTLP/HTTP Response" and "Failures".
 import { hostname } from 'node:os';
 import { sleep, type Timer } from '../base/clock.ts';
 import { parseJson } from '../base/json.ts';
@@ -16,16 +16,16 @@ import type { TracingParts, TracingSettings } from './tracing.ts';
 
 const TRACES_PATH = '/v1/traces';
 const METRICS_PATH = '/v1/metrics';
-/** Pauses while the collector is away: doubling from the first to the longest. */
+/** Exponential backoff range while the collector is unavailable. */
 const FIRST_PAUSE_MS = 1000;
 const LONGEST_PAUSE_MS = 60_000;
-/** A collector may ask for a longer pause, up to this. */
+/** Cap on the collector's Retry-After. */
 const LONGEST_ASKED_MS = 300_000;
 const WARN_EVERY_MS = 60_000;
 const DRAIN_MS = 20;
-/** What the collector says is logged this far. */
+/** Characters of the collector's response to log. */
 const LONGEST_WORD = 200;
-/** Answers after which a request is sent again. */
+/** HTTP status codes that cause a retry. */
 const RETRYABLE: readonly number[] = [429, 502, 503, 504];
 const REASONS = ['queue-full', 'refused', 'stopped'] as const;
 
@@ -39,12 +39,12 @@ export class Exporter implements SpanTaker {
   private readonly queueFull: Cell;
   private readonly startMs: number;
   private readonly queue = new Fifo<Span>();
-  /** Spans of the request that is under way or will be repeated. */
+  /** The batch in flight or awaiting a retry. */
   private sending: readonly Span[] = [];
   private underway = false;
   private measuring = false;
   private pauseMs = 0;
-  /** Runs while the collector is left alone. */
+  /** The backoff timer. */
   private pause: Timer | null = null;
   private timers: Timer[] = [];
   private stopped = false;
@@ -57,7 +57,7 @@ export class Exporter implements SpanTaker {
     this.resource = { serviceName, version: parts.version, host: hostname(), pid: process.pid };
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.exported = parts.metrics.cell(TRACING_METRICS.exported);
-    // There from the start: a rate needs a value before the first drop.
+    // Created up front: a rate needs a value before the first drop.
     const [queueFull] = REASONS.map((reason) => parts.metrics.cell(TRACING_METRICS.dropped, { reason }));
     this.queueFull = queueFull;
     for (const signal of ['traces', 'metrics']) parts.metrics.cell(TRACING_METRICS.failures, { signal });
@@ -90,7 +90,7 @@ export class Exporter implements SpanTaker {
     if (this.queue.length >= this.settings.batch) this.flush();
   }
 
-  /** What waits is sent as far as it goes within the time, then the last metrics. */
+  /** Sends the final metrics and drains the span queue until the deadline. */
   async stop(deadlineMs: number): Promise<void> {
     if (this.stopped) return;
     const { clock } = this.parts;
@@ -196,12 +196,12 @@ export class Exporter implements SpanTaker {
   }
 }
 
-/** Whether the same request may go through later. */
+/** Whether a retry may succeed. */
 function isTemporary({ status, unsendable }: PostAnswer): boolean {
   return status === null ? !unsendable : RETRYABLE.includes(status);
 }
 
-/** What the collector did not take of a request that it answered with success. */
+/** The number of items rejected in a partial success response. */
 function rejectedOf(body: string, key: 'rejectedSpans' | 'rejectedDataPoints'): number {
   const answer = parseJson(body) as { partialSuccess?: Record<string, unknown> | null } | null | undefined;
   const rejected = Number(answer?.partialSuccess?.[key] ?? 0);

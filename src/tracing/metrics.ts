@@ -1,4 +1,4 @@
-// The metrics of tracing/, each once. Used by exporter.ts and sampler.ts.
+// Metric declarations of tracing/. Used by exporter.ts and sampler.ts.
 import type { MetricSpec } from '../base/metrics.ts';
 
 export const TRACING_METRICS = {

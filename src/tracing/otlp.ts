@@ -1,11 +1,10 @@
-// Spans and metrics as OTLP's JSON (ExportTraceServiceRequest, ExportMetricsServiceRequest). Called by exporter.ts.
-// Pure. Ids are hexadecimal, 64-bit numbers are texts, enumerations are numbers, names are in lowerCamelCase:
-// protobuf's JSON mapping with OTLP's exceptions. Source: the OTLP specification, "JSON Protobuf Encoding"; its .proto
-// files.
+// Spans and metrics as OTLP JSON (ExportTraceServiceRequest, ExportMetricsServiceRequest). Called by exporter.ts. Pure.
+// Protobuf's JSON mapping with OTLP's exceptions: hex ids, 64-bit numbers as strings, enums as numbers, names in
+// lowerCamelCase. Source: the OTLP specification, "JSON Protobuf Encoding"; its .proto files.
 import type { Family, Histogram, Labels } from '../base/metrics.ts';
 import type { Span } from './span.ts';
 
-/** Characters of a text that a client may choose. */
+/** Length limit for strings, which clients may control. */
 const LONGEST_TEXT = 256;
 /** Status code ERROR. */
 const ERROR = 2;
@@ -21,7 +20,7 @@ interface Attribute {
   readonly value: Value;
 }
 
-/** Who exports. */
+/** Identifies the exporting process. */
 export interface Resource {
   readonly serviceName: string;
   readonly version: string;
@@ -42,7 +41,7 @@ export function metricsBody(resource: Resource, families: readonly Family[], sta
   return Buffer.from(JSON.stringify({ resourceMetrics: [{ resource: resourceOf(resource), scopeMetrics }] }));
 }
 
-/** Milliseconds with a fraction as whole nanoseconds, without the loss that a 64-bit number would have as a double. */
+/** Converts fractional milliseconds to nanoseconds, as a string because a double would lose precision. */
 export function nanoseconds(ms: number): string {
   const whole = Math.floor(ms);
   const rest = Math.min(999_999, Math.round((ms - whole) * 1e6));
@@ -101,7 +100,7 @@ function spanOf(span: Span): object {
   };
 }
 
-/** The units of base/metrics.ts as UCUM has them. */
+/** Maps the units of base/metrics.ts to UCUM. */
 const UNITS: Readonly<Record<string, string>> = { bytes: 'By', seconds: 's', ratio: '1', none: '1' };
 
 interface Times {
@@ -119,7 +118,7 @@ function metricsOf({ spec, series, histograms }: Family, times: Times): object[]
   const dataPoints: object[] = [];
   for (const one of series.values()) {
     const asDouble = one.read();
-    // JSON has no other numbers.
+    // JSON cannot represent NaN or infinity.
     if (Number.isFinite(asDouble)) dataPoints.push({ attributes: labelsOf(one.labels), ...times, asDouble });
   }
   if (dataPoints.length === 0) return [];

@@ -1,7 +1,7 @@
-// Which messages are traced, and the spans of each: receive, then one for each rule, bridge or client that got it. Made
-// by tracing.ts; asked by the router for each message and by the senders of clients. A message without a traceparent
-// that is chosen gets one, so that bridges and MQTT 5.0 clients go on with its trace; one that has a traceparent keeps
-// it. Source: W3C Trace Context, sections 3 and 4; OpenTelemetry's conventions for messaging.
+// Samples messages for tracing and creates their spans. One receive span, then one per rule, bridge or client. Made by
+// tracing.ts; the router calls it for each message, and client senders for each delivery. A sampled message keeps its
+// traceparent or is given one, so that bridges and MQTT 5.0 clients continue the trace. Source: W3C Trace Context,
+// sections 3 and 4; OpenTelemetry's messaging conventions.
 import { randomBytes } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
@@ -16,13 +16,13 @@ import { CONSUMER, INTERNAL, PRODUCER, type Span, type SpanTaker } from './span.
 import type { TracingParts, TracingSettings } from './tracing.ts';
 
 const DOLLAR = 0x24;
-/** Where the two clocks are this far apart, the wall clock was set. */
+/** A larger difference between the two clocks means the wall clock was adjusted. */
 const JUMP_MS = 20;
 const RULE = 'rule-in:';
-/** Reason codes from here on are refusals. */
+/** Reason codes from this value up are refusals. */
 const REFUSAL = 0x80;
 
-/** Milliseconds since the epoch with a fraction. */
+/** Fractional milliseconds since the epoch. */
 class FineTime {
   private readonly clock: Clock;
   private wallMs = 0;
@@ -43,7 +43,7 @@ class FineTime {
   }
 }
 
-/** Where a message entered, for the spans of those it is delivered to later. */
+/** A message's receive span: the parent of its later delivery spans. */
 interface Entered {
   readonly traceId: string;
   readonly spanId: string;
@@ -56,12 +56,12 @@ export class Sampler implements RouteTracer {
   private readonly spans: SpanTaker;
   private readonly messages: Cell;
   private readonly skipped: Cell;
-  /** Messages without a traceparent that pass before the next one is chosen. */
+  /** Messages without a traceparent to skip before the next sample. */
   private passing: number;
   /** Messages that may still be traced, as of `filledMs`. */
   private tokens: number;
   private filledMs: number;
-  /** By the properties that a traced message has, wherever it waits. */
+  /** Keyed by a traced message's properties object, which stays with it in every queue. */
   private readonly entered = new WeakMap<Properties, Entered>();
 
   constructor(
@@ -108,12 +108,12 @@ export class Sampler implements RouteTracer {
     return this.make(publication, null);
   }
 
-  /** A message was written to a client. What is sent as retained may have entered long ago: that is no delivery. */
+  /** Records a delivery to a client. Skips retained messages, which may have arrived long ago. */
   sent(clientId: string, publication: Publication, qos: Qos, retain: boolean): void {
     const { properties } = publication;
     if (properties === null || retain) return;
     const entered = this.entered.get(properties);
-    // After a restart nobody knows any more whether the gateway had traced it.
+    // Not traced, or traced before a restart.
     if (entered === undefined) return;
     this.spans.take({
       name: 'deliver',
@@ -135,7 +135,7 @@ export class Sampler implements RouteTracer {
   // ---- inside
 
   private make(publication: Publication, parent: TraceParent | null): TracedMessage | null {
-    // The gateway's own values and commands are no messages of anybody.
+    // Do not trace the gateway's own $ topics.
     if (publication.topic.charCodeAt(0) === DOLLAR) return null;
     if (!this.allowed()) {
       this.skipped.value++;
@@ -151,7 +151,7 @@ export class Sampler implements RouteTracer {
     return new Trace(this.spans, this.time, publication, { traceId, spanId, startMs }, parent?.spanId ?? null);
   }
 
-  /** Whether one more message may be traced now: maxRate a second, a second's worth at once. */
+  /** Token bucket: maxRate messages per second, with a burst of one second's worth. */
   private allowed(): boolean {
     const { maxRate } = this.settings;
     const now = this.time.now();
@@ -163,7 +163,7 @@ export class Sampler implements RouteTracer {
     return true;
   }
 
-  /** How many pass before the next one: as if each were chosen by itself with the probability `ratio`. */
+  /** Messages to skip before the next sample; equivalent to sampling each with probability `ratio`. */
   private gap(): number {
     const { ratio } = this.settings;
     if (ratio >= 1) return 0;
@@ -204,7 +204,7 @@ class Trace implements TracedMessage {
   }
 
   handed({ local }: Receiver): void {
-    // Sessions tell of what was written to their clients, which may be later.
+    // Sessions report their deliveries themselves, when they write to the client.
     if (local === undefined) return;
     const isRule = local.startsWith(RULE);
     const part = isRule ? local.slice(RULE.length) : local;
@@ -215,7 +215,7 @@ class Trace implements TracedMessage {
   }
 
   routed(publication: Publication): void {
-    // What is stored is acknowledged when it is on the disk: the hold for that is made behind this call.
+    // A stored message is acknowledged on commit; that barrier is added to the hold after this call.
     const hold = publication.stored ? publication.hold() : publication.held;
     if (hold === null) this.received(0);
     else queueMicrotask(() => hold.whenDone((reasonCode) => this.received(reasonCode)));

@@ -1,36 +1,36 @@
-// One step of one traced message, as it waits to be exported. Made by sampler.ts, queued by exporter.ts, written by
-// otlp.ts. Holds no payload.
+// A span: one step of a traced message, awaiting export. Made by sampler.ts, queued by exporter.ts, encoded by otlp.ts.
+// Holds no payload.
 import type { Qos } from '../mqtt/packet.ts';
 
-/** Of SpanKind in OTLP's trace.proto. */
+/** SpanKind values from OTLP's trace.proto. */
 export const INTERNAL = 1;
 export const PRODUCER = 4;
 export const CONSUMER = 5;
 
 export interface Span {
-  /** Few different ones: what was handled is in the attributes. */
+  /** Low cardinality: details go in the attributes. */
   readonly name: 'receive' | 'rule' | 'bridge' | 'deliver';
   readonly kind: typeof INTERNAL | typeof PRODUCER | typeof CONSUMER;
   /** In hexadecimal, 32 and 16 digits. */
   readonly traceId: string;
   readonly spanId: string;
   readonly parentId: string | null;
-  /** Milliseconds since the epoch, with a fraction. */
+  /** Fractional milliseconds since the epoch. */
   readonly startMs: number;
   readonly endMs: number;
   readonly topic: string;
-  /** Of the payload. */
+  /** Payload size. */
   readonly bytes: number;
   readonly qos: Qos;
-  /** Of the publisher or the receiver; null inside the gateway. */
+  /** The publisher or receiver; null for internal steps. */
   readonly clientId: string | null;
   /** The rule, "nng:<name>" or "mqtt:<name>" of the bridge, or the name of another part of the gateway. */
   readonly part: string | null;
-  /** What the message was refused with; 0 = it was not. */
+  /** The refusal's reason code; 0 = accepted. */
   readonly reasonCode: number;
 }
 
-/** Takes spans; never waits and never throws. */
+/** Accepts spans; never blocks or throws. */
 export interface SpanTaker {
   take(span: Span): void;
 }

@@ -1,14 +1,14 @@
-// SEAM of tracing/: traces of single messages and the gateway's metrics for an OpenTelemetry collector. Built by
-// gateway/tracing.ts, loaded only when `tracing` is configured. Never makes the broker wait: spans queue up to a bound,
-// what does not fit is dropped and counted. Payloads never leave the gateway by it; topics and client ids do. Sources:
-// OTLP 1.x over HTTP with JSON; OpenTelemetry's conventions for messaging; docs/tracing.md.
+// SEAM of tracing/: exports message traces and metrics to an OpenTelemetry collector. Built by gateway/tracing.ts,
+// loaded only when `tracing` is configured. Never blocks the broker: the span queue is bounded, and overflow is dropped
+// and counted. Exports topics and client ids, but never payloads. Sources: OTLP 1.x over HTTP with JSON;
+// OpenTelemetry's messaging conventions; docs/tracing.md.
 //
 // Map (made by `make docs`):
-//   exporter.ts  Sends spans and metrics to the collector: spans in batches from a bounded queue, one request at a time
-//   metrics.ts   The metrics of tracing/, each once
-//   otlp.ts      Spans and metrics as OTLP's JSON (ExportTraceServiceRequest, ExportMetricsServiceRequest)
-//   sampler.ts   Which messages are traced, and the spans of each: receive, then one for each rule
-//   span.ts      One step of one traced message, as it waits to be exported
+//   exporter.ts  Exports spans and metrics to the collector
+//   metrics.ts   Metric declarations of tracing/
+//   otlp.ts      Spans and metrics as OTLP JSON (ExportTraceServiceRequest, ExportMetricsServiceRequest)
+//   sampler.ts   Samples messages for tracing and creates their spans
+//   span.ts      A span: one step of a traced message, awaiting export
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
@@ -39,17 +39,17 @@ export class Tracing implements Service {
     this.sampler = new Sampler(settings, parts, this.exporter);
   }
 
-  /** What may fail, before start(): throws TRANSPORT-TLS for a certificate that cannot be read. */
+  /** Call before start(). Throws TRANSPORT-TLS for an unreadable certificate. */
   prepare(): Promise<void> {
     return this.exporter.prepare();
   }
 
-  /** Chooses the messages, for the router. */
+  /** The sampler, for the router. */
   get tracer(): RouteTracer {
     return this.sampler;
   }
 
-  /** Takes the deliveries to one client. */
+  /** Returns the callback that records deliveries to one client. */
   sentFor(clientId: string): Sent {
     return (publication, qos, retain) => this.sampler.sent(clientId, publication, qos, retain);
   }

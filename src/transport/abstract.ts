@@ -1,13 +1,13 @@
-// Abstract Unix socket names, to the byte. The engine pads such a name with NULs to the size of sun_path, and a padded
-// name is another name to the kernel: nng and everybody else would not find it. So the socket is made by the C library
-// (package koffi, loaded when a name is first used) and its descriptor handed to the engine. Used by unix.ts and
-// dial.ts. Source: unix(7).
+// Abstract Unix sockets with byte-exact names. Node.js pads such a name with NULs to the size of sun_path, which the
+// kernel treats as a different name, so nng and others would not find it. The socket is therefore created through libc
+// (package koffi, loaded on first use) and its descriptor passed to Node.js. Used by unix.ts and dial.ts. Source:
+// unix(7).
 import type { Socket } from 'node:net';
 import { Socket as NetSocket } from 'node:net';
 import { constants } from 'node:os';
 import { errorText } from '../base/errors.ts';
 
-/** The calls that are needed, and the error of the last one. */
+/** The libc functions in use, and errno. */
 interface Libc {
   socket(domain: number, type: number, protocol: number): number;
   bind(fd: number, address: Uint8Array, bytes: number): number;
@@ -40,7 +40,7 @@ async function loadLibc(): Promise<Libc> {
   };
 }
 
-/** sockaddr_un with exactly the bytes of the name: family in the byte order of the machine, then NUL and name. */
+/** An unpadded sockaddr_un: the family in host byte order, then NUL and the name. */
 function addressOf(name: string): Uint8Array {
   const text = Buffer.from(name);
   const address = Buffer.alloc(2 + text.length);
@@ -75,8 +75,7 @@ export async function connectAbstract(name: string): Promise<Socket> {
   const fd = libc.socket(AF_UNIX, STREAM, 0);
   if (fd < 0) throw failure(libc, 'socket');
   const address = addressOf(name);
-  // Connecting on the same machine takes no time: it succeeds, or the listener's queue is full (EAGAIN) and is tried
-  // again later.
+  // A local connect does not block: if the listener's queue is full, it fails with EAGAIN and is retried later.
   if (libc.connect(fd, address, address.length) < 0) {
     const error = failure(libc, 'connect');
     libc.close(fd);

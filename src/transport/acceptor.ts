@@ -1,6 +1,6 @@
-// The doors of a listener: binds its addresses, counts and limits what comes in, hands sockets on. Used by tcp.ts,
-// tls.ts, ws.ts and unix.ts, each of which makes Connections of the sockets. Must not read from a socket itself except
-// for a PROXY protocol header, and never lets an error of one peer reach another.
+// Binds a listener's addresses, and accepts, counts and limits incoming sockets. Used by tcp.ts, tls.ts, ws.ts and
+// unix.ts, which wrap the sockets in Connections. Must not read from a socket, except for a PROXY protocol header. One
+// peer's error never affects another.
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import type { AddressInfo, ListenOptions, Server, Socket } from 'node:net';
@@ -19,17 +19,17 @@ export interface AcceptorOptions extends Omit<ListenerOptions, 'accept'> {
   readonly ipv6Only?: boolean;
   readonly keepAliveDelayMs?: number;
   readonly backlog?: number;
-  /** Names a new socket's ends; TCP addresses when left out. */
+  /** Names the endpoints of a new socket; defaults to its TCP addresses. */
   readonly nameOf?: (socket: Socket) => PeerAddress;
-  /** Takes a socket on which nothing is left to wait for. */
+  /** Receives a socket that is ready for use. */
   readonly onSocket: (socket: Socket, peer: PeerAddress) => void;
-  /** The listener has a handshake of its own: it gets the sockets this way, and never through onSocket. */
+  /** For listeners with their own handshake: receives the sockets instead of onSocket. */
   readonly onHandshake?: (handshake: Handshake) => void;
 }
 
-/** Probes start after this silence: a dead peer without MQTT keep alive is found in minutes instead of never. */
+/** Idle time before TCP keep-alive probes, so a dead peer without MQTT keep alive is detected within minutes. */
 const KEEP_ALIVE_DELAY_MS = 60_000;
-/** The kernel cuts it to net.core.somaxconn. */
+/** The kernel caps it at net.core.somaxconn. */
 const BACKLOG = 1024;
 /** A port picked for the first address of a name may be taken on the next one. */
 const PORT_TRIES = 8;
@@ -38,7 +38,7 @@ export class Acceptor {
   private readonly options: AcceptorOptions;
   private servers: Server[] = [];
   private readonly handshakes = new Set<Handshake>();
-  /** Whether a peer may say who the client is; null = every peer may. */
+  /** Whether a peer's PROXY header is trusted; null = all are. */
   private readonly trusts: AddressTest | null;
   private readonly descriptors = new Descriptors();
   private open = 0;
@@ -51,14 +51,14 @@ export class Acceptor {
     this.trusts = trustOf(options);
   }
 
-  /** Connections that came through these doors and are not closed. */
+  /** Accepted connections that are still open. */
   get openCount(): number {
     return this.open;
   }
 
   /**
-   * Binds `host` (a name, an address, "*") on every address it means, all with the same port.
-   * Throws TRANSPORT-BIND and leaves nothing bound.
+   * Binds every address that `host` (a name, an address, "*") resolves to, on the same port. Throws TRANSPORT-BIND and
+   * leaves nothing bound.
    */
   async bindHost(host: string, port: number): Promise<{ address: string; port: number }[]> {
     const where = `${formatHostPort(host, port)}`;
@@ -74,10 +74,7 @@ export class Acceptor {
     }
   }
 
-  /**
-   * Binds one place that is not a host: a Unix socket, or a descriptor that listens already. Rejects with the system's
-   * error.
-   */
+  /** Binds one endpoint, such as a Unix socket or an already listening descriptor. Rejects with the system error. */
   async bind(where: ListenOptions | { readonly fd: number }): Promise<Server> {
     const { keepAliveDelayMs, backlog } = this.options;
     const server = createServer({
@@ -99,11 +96,11 @@ export class Acceptor {
     return server;
   }
 
-  /** Accepts nothing more; sockets that were handed on are not touched. */
+  /** Stops accepting. Sockets already handed over stay open. */
   async close(): Promise<void> {
     const servers = this.servers;
     this.servers = [];
-    // Not waited for: the callback of close() comes when the last connection has ended, the port is free at once.
+    // Do not wait: close() frees the port at once, but calls back only after the last connection ends.
     for (const server of servers) server.close();
     for (const handshake of [...this.handshakes]) handshake.abandon();
     await new Promise<void>((closed) => setImmediate(closed));
@@ -118,7 +115,7 @@ export class Acceptor {
         const info = server.address() as AddressInfo;
         bound.push({ address: info.address, port: info.port });
       } catch (error) {
-        // A name such as localhost may mean an address family that this machine has switched off.
+        // A name such as localhost may resolve to an address family that is disabled on this machine.
         if (!isCode(error, 'EADDRNOTAVAIL') && !isCode(error, 'EAFNOSUPPORT')) throw error;
         skipped = error;
       }
@@ -141,13 +138,13 @@ export class Acceptor {
     const { nameOf, maxConnections, reject, onSocket } = this.options;
     const peer = nameOf === undefined ? peerOf(socket) : nameOf(socket);
     if (nameOf === undefined && peer.remoteAddress === '') {
-      // Gone before it was looked at. A peer without an address must not pass rules about addresses.
+      // Already disconnected. A peer without an address must not bypass address rules.
       socket.on('error', ignore);
       socket.destroy();
       reject('gone', '');
       return;
     }
-    // Before it is counted: who has no business here takes nobody's place.
+    // Check before counting, so an untrusted peer does not take up a slot.
     if (this.trusts !== null && !this.trusts(peer.remoteAddress)) {
       socket.on('error', ignore);
       socket.destroy();
@@ -190,7 +187,7 @@ export class Acceptor {
 
 function ignore(): void {}
 
-/** Throws TRANSPORT-BIND for what is no network: believing everybody instead would let anybody be anyone. */
+/** Throws TRANSPORT-BIND on an invalid network: ignoring it would trust every peer. */
 function trustOf({ proxyProtocol, proxyProtocolFrom = [] }: AcceptorOptions): AddressTest | null {
   if (!proxyProtocol || proxyProtocolFrom.length === 0) return null;
   const test = networkTest(proxyProtocolFrom);
@@ -218,7 +215,7 @@ async function resolve(host: string, where: string): Promise<string[]> {
   return [...new Set(found.map((entry) => entry.address))];
 }
 
-/** The failure of a listener, with the place and what the system said about it. */
+/** A TRANSPORT-BIND error with the address and the system's reason. */
 export function bindError(where: string, cause: unknown): GatewayError {
   if (cause instanceof GatewayError) return cause;
   return new GatewayError('TRANSPORT-BIND', `${where}: ${listenErrorText(cause)}`, cause);

@@ -1,19 +1,18 @@
-// Addresses as text: "host:port" taken apart and put together, the forms that IPv6 and dual-stack sockets bring made
-// plain. Called by every listener and by dial.ts; gateway/transports.ts reads configured addresses with it. Pure, never
-// resolves a name. Source: RFC 3986 section 3.2.2 (brackets), RFC 4291 section 2.5.5.2 (IPv4-mapped addresses), RFC
-// 1035 section 2.3.4 (length of a name).
+// Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses. Called by every listener and by
+// dial.ts; gateway/transports.ts parses configured addresses with it. Pure; never resolves a name. Source: RFC 3986
+// section 3.2.2 (brackets), RFC 4291 section 2.5.5.2 (IPv4-mapped addresses), RFC 1035 section 2.3.4 (name length).
 import { isIP } from 'node:net';
 
 export interface HostPort {
   /** A name, an IPv4 or IPv6 address without brackets, or "*" for every address. */
   readonly host: string;
   readonly port: number;
-  /** What follows the port, with its leading slash; null when nothing does. */
+  /** The path after the port, with its leading slash; null if none. */
   readonly path: string | null;
 }
 
 const LONGEST_NAME = 253;
-/** A name, brackets, a port and a path of a reasonable length. */
+/** Enough for a name, brackets, a port and a reasonable path. */
 const LONGEST_TEXT = 2048;
 const NAME = /^[A-Za-z0-9_]([A-Za-z0-9_.-]*[A-Za-z0-9_.])?$/;
 const PORT = /^[0-9]{1,5}$/;
@@ -50,7 +49,7 @@ export function formatHostPort(host: string, port: number): string {
   return host.includes(':') ? `[${host}]:${port}` : `${host}:${port}`;
 }
 
-/** The IPv4 address inside an IPv4-mapped IPv6 one, anything else as it is; "" for undefined. */
+/** Unwraps an IPv4-mapped IPv6 address and returns others unchanged; "" for undefined. */
 export function plainAddress(address: string | undefined): string {
   if (address === undefined) return '';
   if (address.startsWith('::ffff:') && address.includes('.')) return address.slice(7);

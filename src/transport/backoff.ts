@@ -1,5 +1,5 @@
-// How long to wait before the next attempt: doubling up to a limit, with jitter so that many who lost the same peer do
-// not return together. Given by gateway/transports.ts to bridges to remote brokers. Owns at most one timer.
+// Exponential backoff with a limit and jitter. The jitter keeps clients that lost the same peer from reconnecting
+// together. gateway/transports.ts provides it to bridges to remote brokers. Owns at most one timer.
 import type { Clock, Timer } from '../base/clock.ts';
 
 export interface BackoffOptions {
@@ -13,7 +13,7 @@ export interface BackoffOptions {
 }
 
 const INITIAL_MS = 100;
-/** The part of a wait that is drawn: half of it is certain, so that a peer is never flooded. */
+/** The random fraction of a wait. The other half is fixed, so a peer is never flooded. */
 const JITTER = 0.5;
 
 export class Backoff {
@@ -33,9 +33,7 @@ export class Backoff {
     return fullMs * (1 - JITTER * this.options.random());
   }
 
-  /**
-   * Calls `again` after the next wait; an earlier one that still waits is forgotten. Returns the wait in milliseconds.
-   */
+  /** Calls `again` after the next wait, replacing any pending call. Returns the wait in milliseconds. */
   schedule(again: () => void): number {
     this.timer?.cancel();
     const delayMs = this.next();
@@ -46,7 +44,7 @@ export class Backoff {
     return delayMs;
   }
 
-  /** An attempt has succeeded: the next wait is the first one again. */
+  /** Returns to the initial wait after a successful attempt. */
   reset(): void {
     this.waitMs = this.firstMs();
   }

@@ -1,8 +1,7 @@
-// TLS contexts and peer certificates.
-// Keys and certificates as files, or as the PEM text itself: read, checked and turned into TLS contexts; what a peer's
-// certificate says. Called by tls.ts for both sides. Nothing fails open: a file that holds no certificate, no key or no
-// list is an error, because an empty text would quietly mean "none" or "the system's authorities" to TLS.
-// Source: RFC 2253 (subject), RFC 7468 (PEM), Node's tls.createSecureContext.
+// TLS contexts and peer certificates. Reads and validates keys and certificates (files or inline PEM), builds contexts
+// from them, and extracts a peer certificate's fields. Called by tls.ts for both sides. Fails closed: a file without
+// the expected certificate, key or CRL is an error, because TLS would silently take empty text to mean "none" or "the
+// system CAs". Source: RFC 2253 (subject), RFC 7468 (PEM), Node's tls.createSecureContext.
 
 import { constants, createHash, randomBytes, type X509Certificate } from 'node:crypto';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
@@ -17,7 +16,7 @@ import type { PeerCertificate, TlsInfo, TlsServerOptions } from './transport.ts'
 
 const LIST = '-----BEGIN X509 CRL-----';
 
-/** What a server's context is made of, read and found usable together. Throws TRANSPORT-TLS with the file at fault. */
+/** Reads a server's context options and checks that they work together. Throws TRANSPORT-TLS naming the file. */
 export function serverMaterial(options: TlsServerOptions): SecureContextOptions {
   const { cacertfile, keyPassword, psk } = options;
   const versions = { minVersion: options.minVersion ?? 'TLSv1.2' } as const;
@@ -45,7 +44,7 @@ export function serverMaterial(options: TlsServerOptions): SecureContextOptions 
 
 const TICKET_KEYS_BYTES = 48;
 
-/** Name, HMAC key and AES key of session tickets. Throws TRANSPORT-TLS for a file that cannot be they. */
+/** Reads the name, HMAC key and AES key for session tickets. Throws TRANSPORT-TLS on an invalid file. */
 function readTicketKeys(file: string): Buffer {
   let keys: Buffer;
   try {
@@ -62,8 +61,8 @@ function readTicketKeys(file: string): Buffer {
 }
 
 /**
- * What sessions belong to: of another context, none is taken up again. With ticket keys it stays the same as long as
- * they do, and all that decides on certificates: a ticket must not carry a verdict past a new list of revocations.
+ * The session id context; sessions from another context are not resumed. With ticket keys, it is stable until they or
+ * the verification settings change: a ticket must not bypass a new CRL.
  */
 export function sessionContextOf(options: TlsServerOptions): string {
   const { cacertfile, crlfile, ticketKeys, verifyPeer, failIfNoPeerCert } = options;
@@ -96,19 +95,19 @@ export function revocationsOf(options: TlsServerOptions): Revocations | null {
   }
 }
 
-/** A certificate that must be there must also be good. */
+/** Requiring a certificate implies verifying it. */
 export function verifiesPeers(options: TlsServerOptions): boolean {
   return options.verifyPeer || options.failIfNoPeerCert;
 }
 
-/** What a finished handshake has shown. `verified` says whether the peer's certificate counts. */
+/** Details of a completed handshake. The peer certificate is included only if `verified`. */
 export function tlsInfo(socket: TLSSocket, serverName: string | null, verified: boolean): TlsInfo {
   const certificate = verified ? socket.getPeerX509Certificate() : undefined;
   return {
     version: socket.getProtocol() ?? '',
     cipher: socket.getCipher().name,
     serverName,
-    // false and null both mean that none was agreed on.
+    // false and null both mean that none was negotiated.
     alpn: socket.alpnProtocol || null,
     peer: certificate === undefined ? null : peerCertificate(certificate),
   };
@@ -123,7 +122,7 @@ function peerCertificate(certificate: X509Certificate): PeerCertificate {
   };
 }
 
-/** OpenSSL escapes the values by RFC 2253 already and gives a line an RDN, least specific first. */
+/** OpenSSL already escapes values per RFC 2253 and writes one RDN per line, least specific first. */
 function subjectOf(certificate: X509Certificate): string {
   // Absent for an empty subject, whatever the types say.
   const subject: string | undefined = certificate.subject;
@@ -134,9 +133,7 @@ function notEmpty(text: string): boolean {
   return text !== '';
 }
 
-/**
- * The first common name; null for none, an empty one, and one with a NUL inside, which is made to be read in two ways.
- */
+/** The first common name; null if it is missing, empty, or contains a NUL (crafted to be ambiguous). */
 function commonName(certificate: X509Certificate): string | null {
   const subject: unknown = certificate.toLegacyObject().subject;
   if (typeof subject !== 'object' || subject === null) return null;

@@ -1,20 +1,19 @@
-// As much of ASN.1 DER as revocation lists need: elements with one-byte tags and definite lengths. Called by
-// revocations.ts. Nothing is read beyond the bytes there are; what does not fit is an Error. Source: X.690 sections 8
-// and 10, RFC 5280 section 4.1.2.5.
+// A minimal ASN.1 DER reader for revocation lists: one-byte tags and definite lengths. Called by revocations.ts. Never
+// reads out of bounds; malformed input throws an Error. Source: X.690 sections 8 and 10, RFC 5280 section 4.1.2.5.
 
 export interface Der {
   readonly tag: number;
   readonly body: Buffer;
-  /** With tag and length. */
+  /** Including tag and length. */
   readonly whole: Buffer;
 }
 
 const UTC_TIME = 0x17;
 const GENERALIZED_TIME = 0x18;
-/** Lengths of more bytes are beyond any file that is read here. */
+/** No file read here needs a longer length field. */
 const LONGEST_LENGTH = 4;
 
-/** The element that begins at an offset. Throws an Error when it is not whole. */
+/** Reads the element at an offset. Throws an Error if it is truncated. */
 export function readDer(bytes: Buffer, at: number): Der {
   let length = bytes[at + 1];
   let start = at + 2;

@@ -1,28 +1,19 @@
-// How near this process is to the end of its file descriptors. Asked by acceptor.ts for each connection, by
-// gateway/transports.ts before a proxy dials, and at the start. When none is left the event loop closes new connections
-// unseen; that must not happen: some are kept back, so that whoever comes too late is refused and counted, and files
-// can still be opened. Source: getrlimit(2), open(2): a new descriptor is the lowest number that is free.
+// Tracks how close this process is to its file descriptor limit. acceptor.ts checks it for each connection,
+// gateway/transports.ts before a proxy dials; it is also checked at start. With none left, the event loop silently
+// closes new connections, so a reserve is kept: excess clients are refused and counted, and files can still be opened.
+// Source: getrlimit(2), open(2): a new descriptor gets the lowest free number.
 import { closeSync, openSync, readFileSync } from 'node:fs';
 
-/**
- * Kept back when a connection is accepted: it may need another one towards a server, and so may the others that were
- * just accepted.
- */
+/** Reserve when accepting: this connection and others just accepted may each need a second one for a server. */
 export const ACCEPT_RESERVE = 64;
-/** Kept back when a server is dialled: logs, the store, name lookups. */
+/** Reserve when dialing a server, for logs, the store and name lookups. */
 export const DIAL_RESERVE = 32;
 
-/**
- * While more than half are free, so many questions go by before the system is asked again: a tenth of the cost of an
- * accept otherwise.
- */
+/** Checks skipped between probes while more than half are free. A probe costs a tenth of an accept. */
 const UNASKED = 8;
 
 export class Descriptors {
-  /**
-   * How many there may be, null where the system does not tell. Node.js has raised it to the hard limit when it
-   * started.
-   */
+  /** The descriptor limit; null if unknown. Node.js raises it to the hard limit at startup. */
   readonly limit: number | null;
   private unasked = 0;
 
@@ -30,7 +21,7 @@ export class Descriptors {
     this.limit = limit;
   }
 
-  /** How many are left about now, null where the system does not tell. Costs two system calls. */
+  /** Approximate number of free descriptors; null if unknown. Costs two system calls. */
   get free(): number | null {
     const { limit } = this;
     try {
@@ -42,14 +33,14 @@ export class Descriptors {
     }
   }
 
-  /** Whether fewer than `reserve` are left. Costs two system calls when it asks. */
+  /** Whether fewer than `reserve` are left. A probe costs two system calls. */
   short(reserve: number): boolean {
     if (this.unasked > 0) {
       this.unasked--;
       return false;
     }
     try {
-      // The lowest free number: were it as high as this, all below are taken.
+      // open() returns the lowest free number, so all below it are in use.
       const lowest = openSync('/dev/null', 'r');
       closeSync(lowest);
       const { limit } = this;

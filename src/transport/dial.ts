@@ -1,7 +1,6 @@
-// Outgoing connections of every kind. Given by gateway/transports.ts to sp/ (dialers), proxy/ (upstreams) and bridges
-// to remote brokers. One attempt per call: whoever wants more waits with backoff.ts. The socket is open and all
-// handshakes are done when the promise resolves. Source: RFC 8305 (several addresses of a name are tried side by side;
-// Node does it).
+// Outgoing connections of every kind. gateway/transports.ts provides it to sp/ (dialers), proxy/ (upstreams) and
+// bridges to remote brokers. One attempt per call; callers retry with backoff.ts. The promise resolves once the socket
+// is open and all handshakes are done. Source: RFC 8305 (Node tries a name's addresses in parallel).
 import type { Socket } from 'node:net';
 import { connect, isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
@@ -16,26 +15,26 @@ import type { Connection, DialTarget, TlsInfo } from './transport.ts';
 import { printablePath } from './unix.ts';
 
 export interface DialOptions {
-  /** For everything together: name lookup, connecting, TLS and WebSocket handshakes. Default 10,000. */
+  /** Total for name lookup, connecting, TLS and WebSocket handshakes. Default 10,000. */
   readonly timeoutMs?: number;
   /** Where memory targets are looked up. */
   readonly network?: MemoryNetwork;
-  /** Bytes sent in clear before everything else, TLS included: a PROXY protocol header. Not for unix and memory. */
+  /** Sent unencrypted before anything else, even TLS: a PROXY protocol header. Not for unix and memory. */
   readonly preface?: Uint8Array;
-  /** ws and wss: bytes of the largest message taken, 0 = no limit (the default). */
+  /** ws and wss: maximum message size, 0 = no limit (the default). */
   readonly maxMessageBytes?: number;
-  /** ws and wss: each message is delivered by itself, empty ones too. */
+  /** ws and wss: deliver each message separately, including empty ones. */
   readonly framed?: boolean;
-  /** Gives up the attempt. */
+  /** Aborts the attempt. */
   readonly signal?: AbortSignal;
-  /** Silence before the kernel asks whether the peer is still there; default 60,000. */
+  /** Idle time before TCP keep-alive probes; default 60,000. */
   readonly keepAliveDelayMs?: number;
 }
 
 const TIMEOUT_MS = 10_000;
 const KEEP_ALIVE_DELAY_MS = 60_000;
 
-/** A target for people and error texts. */
+/** Formats a target for display and error messages. */
 export function printableTarget(target: DialTarget): string {
   switch (target.kind) {
     case 'tcp':
@@ -51,7 +50,7 @@ export function printableTarget(target: DialTarget): string {
   }
 }
 
-/** What a failed attempt becomes; `cause` has the errno name. */
+/** The error for a failed attempt; `cause` has the errno name. */
 export function dialError(where: string, cause: unknown): GatewayError {
   if (cause instanceof GatewayError) return cause;
   return new GatewayError('TRANSPORT-DIAL', `${where}: ${systemErrorText(cause)}`, cause);
@@ -67,8 +66,8 @@ async function dialAbstract(name: string, where: string): Promise<Socket> {
 }
 
 /**
- * Connects once. Rejects with TRANSPORT-DIAL (unreachable, refused, timeout, given up) or TRANSPORT-TLS (files, the
- * peer was not trusted).
+ * Connects once. Rejects with TRANSPORT-DIAL (unreachable, refused, timeout, aborted) or TRANSPORT-TLS (bad files,
+ * untrusted peer).
  */
 export async function dial(target: DialTarget, options: DialOptions = {}): Promise<Connection> {
   const where = printableTarget(target);
@@ -113,7 +112,7 @@ async function dialTls(target: Omit<TlsTarget, 'kind'>, attempt: Attempt, option
   const { secure } = await import('./tls.ts');
   const socket = await dialSocket(tcpPlace(target), attempt);
   const peer = peerOf(socket);
-  // Under TLS nobody else listens to it; what goes wrong shows on the TLS socket.
+  // The raw socket has no other error listener; errors surface on the TLS socket.
   socket.on('error', ignore);
   if (options.preface !== undefined) socket.write(options.preface);
   const [secured, info] = await attempt.within(socket, secure(socket, tls, { host, alpn }));
@@ -149,7 +148,7 @@ function parseUrl(target: WsTarget): URL {
 
 function ignore(): void {}
 
-/** One deadline, and one way to be given up, for all the steps of an attempt. */
+/** One deadline and abort signal for all steps of an attempt. */
 class Attempt {
   readonly where: string;
   readonly keepAliveDelayMs: number;
@@ -168,7 +167,7 @@ class Attempt {
     return Math.max(0, this.startMs + this.timeoutMs - systemClock.mono());
   }
 
-  /** What `step` gives; on expiry, abort or failure the socket is destroyed and the result is an error with a place. */
+  /** Awaits `step`. On timeout, abort or failure, destroys the socket and throws an error naming the target. */
   async within<T>(socket: Socket, step: Promise<T>): Promise<T> {
     let stopped: string | null = null;
     const stop = (why: string): void => {
@@ -199,7 +198,7 @@ function tcpPlace(target: { host: string; port: number; interface?: string }): P
   return { host, port, localAddress: interfaceAddress(target.interface, isIP(host)) };
 }
 
-/** The address of a network interface, of the wanted family if it is 4 or 6; an address is taken as it is. */
+/** A network interface's address, of the given family if that is 4 or 6. A literal address is returned unchanged. */
 function interfaceAddress(name: string, family: number): string {
   if (isIP(name) !== 0) return name;
   const addresses = new Map(Object.entries(networkInterfaces())).get(name) ?? [];
@@ -208,7 +207,7 @@ function interfaceAddress(name: string, family: number): string {
   return found.address;
 }
 
-/** Opens one socket and gives it back without any listener on it. */
+/** Opens one socket and returns it with no listeners attached. */
 function dialSocket(place: Place, attempt: Attempt): Promise<Socket> {
   const socket = connect({
     ...place,

@@ -1,7 +1,6 @@
-// One question to the DNS, with the Times To Live that Node's own resolver keeps to itself: UDP first, TCP when the
-// answer did not fit. Called by gateway/transports.ts for the discovery of the proxy. Uses the package dns-packet for
-// the bytes. An answer counts only from the server asked, with the id and the question that were sent. Sources: RFC
-// 1035 section 4.2, RFC 7766.
+// A DNS query that returns the TTLs that Node's resolver hides. Uses UDP, then TCP if the response is truncated. Called
+// by gateway/transports.ts for proxy discovery. The dns-packet package does the encoding. A response is accepted only
+// from the queried server, with a matching id and question. Sources: RFC 1035 section 4.2, RFC 7766.
 import { randomInt } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { getServers } from 'node:dns';
@@ -14,7 +13,7 @@ import type { DnsQuery, DnsRecord } from './transport.ts';
 const DNS_PORT = 53;
 const MAX_TCP_BYTES = 65_535;
 
-/** Records of this type for `name`, aliases followed by the server. Rejects with TRANSPORT-DIAL and the reason. */
+/** Records of this type for `name`; the server follows aliases. Rejects with TRANSPORT-DIAL and the reason. */
 export async function queryDns(
   name: string,
   type: DnsRecord['type'],
@@ -107,12 +106,12 @@ function overUdp(host: string, port: number, bytes: Buffer, fits: Fits, signal: 
       const packet = decoded(message);
       if (packet !== null && fits(packet)) end(null, packet);
     });
-    // Connected: what another address sends is not received.
+    // A connected socket ignores datagrams from other addresses.
     socket.connect(port, host, (error?: Error) => (error ? end(error) : socket.send(bytes)));
   });
 }
 
-/** null for what is no DNS message: somebody else's datagram, which must not end the question. */
+/** Returns null if this is not a DNS message: a stray datagram must not fail the query. */
 function decoded(message: Buffer): DecodedPacket | null {
   try {
     return dnsPacket.decode(message);

@@ -1,12 +1,12 @@
-// A Connection over any Duplex of Node.js that an embedding program hands over: a tunnel, a serial line, a worker. Made
-// by index.ts. As stream.ts for what every Duplex can do; there are no addresses but what the program says. Bytes given
-// to write() are taken when the stream says so.
+// A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker. Made by index.ts. Like
+// stream.ts, but limited to what every Duplex supports; addresses come only from the program. A write completes when
+// the stream calls back.
 import type { Duplex } from 'node:stream';
 import { systemClock, type Timer } from '../base/clock.ts';
 import { errorName, GRACE_MS } from './stream.ts';
 import type { CloseReason, Connection } from './transport.ts';
 
-/** A stream with `emitClose: false` does not say when its program destroys it, so it is looked at this often. */
+/** Polling interval: a stream with `emitClose: false` emits nothing when the program destroys it. */
 const WATCH_MS = 1000;
 
 export class DuplexConnection implements Connection {
@@ -103,7 +103,7 @@ export class DuplexConnection implements Connection {
     this.by = 'us';
     this.state = 'ending';
     this.timer = systemClock.after(graceMs, () => this.abort());
-    // What still comes in is thrown away, or the stream would never see its end.
+    // Discard further input, or the stream would never reach its end.
     this.stream.resume();
     this.stream.end(() => this.abort());
   }
@@ -135,7 +135,7 @@ export class DuplexConnection implements Connection {
   }
 }
 
-/** A stream in object mode, or with an encoding, gives other things than bytes. */
+/** A stream in object mode or with an encoding yields values other than Buffers. */
 function bytesOf(chunk: unknown): Buffer {
   if (Buffer.isBuffer(chunk)) return chunk;
   if (chunk instanceof Uint8Array) return Buffer.from(chunk.buffer, chunk.byteOffset, chunk.byteLength);

@@ -1,6 +1,6 @@
-// A look at a TLS server: which certificate it shows, for which names, until when, and whether it would be trusted.
-// Called by gateway/probe.ts for "test connection" and `tidegate doctor`. Makes a connection of its own that sends
-// nothing after the handshake, so that an untrusted server learns nothing. Source: RFC 5280, Node's verification codes.
+// Inspects a TLS server's certificate: names, validity and whether it would be trusted. Called by gateway/probe.ts for
+// "test connection" and `tidegate doctor`. Uses a separate connection that sends nothing after the handshake, so an
+// untrusted server learns nothing. Source: RFC 5280, Node's verification codes.
 import type { X509Certificate } from 'node:crypto';
 import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect } from 'node:tls';
@@ -11,18 +11,18 @@ import type { CertificateFacts, TlsClientOptions } from './transport.ts';
 export interface TlsLook {
   readonly version: string;
   readonly cipher: string;
-  /** null: the server has shown none. */
+  /** null if the server presented none. */
   readonly certificate: CertificateFacts | null;
-  /** null: it is trusted. Else Node's code, such as CERT_HAS_EXPIRED. */
+  /** null if trusted, otherwise Node's code, such as CERT_HAS_EXPIRED. */
   readonly distrust: string | null;
 }
 
 const WRONG_NAME = 'ERR_TLS_CERT_ALTNAME_INVALID';
-/** Characters of a name that is shown. */
+/** Maximum length of a displayed name. */
 const MAX_TEXT = 300;
 const MAX_NAMES = 20;
 
-/** "CN=a, O=b" of the lines that Node gives. */
+/** Formats Node's multi-line name as "CN=a, O=b". */
 function oneLine(name: string | undefined): string {
   return (name ?? '').split('\n').filter(Boolean).reverse().join(', ').slice(0, MAX_TEXT);
 }
@@ -47,8 +47,8 @@ function codeOf(error: unknown): string {
 }
 
 /**
- * Shakes hands on a connected socket and ends it. Rejects with TRANSPORT-TLS where own files cannot be used or the
- * handshake fails for another reason than trust.
+ * Performs a handshake on a connected socket, then closes it. Rejects with TRANSPORT-TLS if local files are unusable or
+ * the handshake fails for a reason other than trust.
  */
 export function lookAtTls(socket: Socket, tls: TlsClientOptions, host: string, alpn?: readonly string[]) {
   return new Promise<TlsLook>((resolve, reject) => {
@@ -59,7 +59,7 @@ export function lookAtTls(socket: Socket, tls: TlsClientOptions, host: string, a
       secureContext: clientContext(tls),
       rejectUnauthorized: false,
       servername: isIP(name) === 0 ? name : undefined,
-      // Kept, and told below: the handshake goes on.
+      // Record a name mismatch for the result instead of failing the handshake.
       checkServerIdentity: (_, shown) => {
         isNamed = tls.verifyName === false || checkServerIdentity(name, shown) === undefined;
         return undefined;

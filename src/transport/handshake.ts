@@ -1,6 +1,6 @@
-// A socket between its accept and the moment it becomes a Connection: PROXY protocol header, TLS, WebSocket. Made by
-// acceptor.ts where a listener needs one; tls.ts and ws.ts finish it. One deadline holds for all of it, and whatever
-// goes wrong is told once, with a stable word. It reads only the PROXY header and gives back what follows.
+// A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket. Made by acceptor.ts if the
+// listener needs one; tls.ts and ws.ts finish it. One deadline covers all stages, and a failure is reported once, with
+// a stable reason. Reads only the PROXY header and pushes back what follows.
 import type { Socket } from 'node:net';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
@@ -13,9 +13,9 @@ type Stage = 'proxy' | 'tls' | 'ws';
 
 export class Handshake {
   readonly socket: Socket;
-  /** Who the peer is; a PROXY header changes it. */
+  /** The peer's addresses; a PROXY header replaces them. */
   peer: PeerAddress;
-  /** What the peer is expected to send now; part of the reason when it goes away instead. */
+  /** The current stage; part of the reason if the peer disconnects. */
   stage: Stage = 'proxy';
   private state: 'waiting' | 'finished' | 'failed' = 'waiting';
   private failure: Error | null = null;
@@ -26,12 +26,12 @@ export class Handshake {
     this.failure ??= error;
   };
   private readonly onClose = (): void => {
-    // The TLS socket above closes in this turn too and may know better why.
+    // The TLS socket on top closes in this turn too and may have a better reason.
     if (this.stage === 'tls') setImmediate(() => this.fail(this.reasonOfClose()));
     else this.fail(this.reasonOfClose());
   };
 
-  /** Counts itself in `all` until it is over. `timeoutMs` runs from now to finish(). */
+  /** Stays in `all` until it is over. `timeoutMs` runs from now until finish(). */
   constructor(socket: Socket, peer: PeerAddress, timeoutMs: number, reject: Reject, all: Set<Handshake>) {
     this.socket = socket;
     this.peer = peer;
@@ -39,7 +39,7 @@ export class Handshake {
     this.all = all;
     all.add(this);
     this.timer = systemClock.after(timeoutMs, () => this.fail('handshake-timeout'));
-    // Stays for the socket's life: under TLS nobody else listens to it.
+    // Never removed: under TLS, the raw socket has no other error listener.
     socket.on('error', ignore);
     socket.on('error', this.onError);
     socket.once('close', this.onClose);
@@ -50,15 +50,15 @@ export class Handshake {
   }
 
   /**
-   * Reads the PROXY protocol header, puts back what follows it and calls `next`; a bad one ends the connection, and
-   * with `tls` required one that does not tell of a verified certificate of the client.
+   * Reads the PROXY protocol header, pushes back what follows and calls `next`. Closes the connection on a bad header,
+   * or if `tls` is 'required' and the header reports no verified client certificate.
    */
   readProxyHeader(tls: ProxyTls, next: () => void): void {
     const { socket } = this;
     let held: Buffer = Buffer.alloc(0);
     const onEnd = (): void => this.fail(this.reasonOfClose());
     const onData = (chunk: Buffer): void => {
-      // Only what can belong to a header is looked at, and nothing more is read meanwhile.
+      // Buffer and parse no more than the longest possible header.
       const rest = Math.max(0, PROXY_HEADER_LONGEST - held.length);
       const bytes = held.length === 0 ? chunk : Buffer.concat([held, chunk.subarray(0, rest)]);
       const header = parseProxyHeader(bytes.subarray(0, PROXY_HEADER_LONGEST));
@@ -90,14 +90,14 @@ export class Handshake {
     socket.on('end', onEnd);
   }
 
-  /** The listener's part has come to its end; false when the peer has been given up meanwhile. */
+  /** Marks the handshake as complete. Returns false if it has already failed. */
   finish(): boolean {
     if (this.state !== 'waiting') return false;
     this.settle('finished');
     return true;
   }
 
-  /** Ends the connection and says why, once. */
+  /** Closes the connection and reports the reason, once. */
   fail(reason: string): void {
     if (this.state !== 'waiting') return;
     this.settle('failed');
@@ -105,14 +105,14 @@ export class Handshake {
     this.reject(reason, this.peer.remote);
   }
 
-  /** Says why, once, and leaves closing to the caller, who still has an answer to send. */
+  /** Reports the reason, once, and leaves closing to the caller, which still has a response to send. */
   refuse(reason: string): void {
     if (this.state !== 'waiting') return;
     this.settle('failed');
     this.reject(reason, this.peer.remote);
   }
 
-  /** Ends the connection because the listener stops: nobody's fault, not counted. */
+  /** Closes the connection because the listener is stopping. Not counted as a failure. */
   abandon(): void {
     if (this.state !== 'waiting') return;
     this.settle('failed');

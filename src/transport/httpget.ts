@@ -1,6 +1,5 @@
-// One HTTP GET with a time limit and a bound on bytes. Called by gateway/transports.ts for the discovery of the proxy.
-// Redirects are not followed; user and password in the URL become Basic authentication. Rejects with TRANSPORT-DIAL and
-// the reason.
+// One HTTP GET with a timeout and a size limit. Called by gateway/transports.ts for proxy discovery. Redirects are not
+// followed; user and password in the URL become Basic authentication. Rejects with TRANSPORT-DIAL and the reason.
 import { request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest, type RequestOptions } from 'node:https';
 import { errorText, GatewayError } from '../base/errors.ts';

@@ -1,5 +1,5 @@
-// TLS for the HTTPS server of the console, by the same rules as for listeners: files checked, revocation lists over
-// chains, OCSP stapling. Loaded by gateway/console.ts when http_server has a tls block.
+// TLS for the console's HTTPS server, with the same rules as listeners. Validates files, checks chains against
+// revocation lists and staples OCSP. Loaded by gateway/console.ts when http_server has a tls block.
 import type { TLSSocket } from 'node:tls';
 import { revocationsOf, serverMaterial, sessionContextOf } from './certificate.ts';
 import { paceHandshakes } from './handshaketurns.ts';
@@ -10,7 +10,7 @@ import type { HttpsContext, TlsServerOptions } from './transport.ts';
 export function httpsContext(given: TlsServerOptions): HttpsContext {
   const tls = { ...given, failIfNoPeerCert: given.verifyPeer && given.failIfNoPeerCert };
   const revocations = revocationsOf(tls);
-  // A certificate that is shown must be good, also where showing none is allowed.
+  // A presented certificate must be valid, even if certificates are optional.
   const admits = (socket: TLSSocket): boolean => {
     const peer = socket.getPeerX509Certificate();
     if (peer === undefined) return !tls.failIfNoPeerCert;

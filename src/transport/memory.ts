@@ -1,6 +1,6 @@
-// Connections inside the process: a pair for tests, and the named places behind inproc:// and memory targets. Built by
-// gateway/ (inproc), cli/ and tests. Behaves like a socket: nothing is delivered within the call that wrote it. Bytes
-// are not copied: the reader sees the writer's own buffer, and done() is called when the reader has returned.
+// In-process connections: a pair for tests, and named endpoints for inproc:// and memory. Built by gateway/ (inproc),
+// cli/ and tests. As with a socket, delivery is never synchronous with the write. Bytes are not copied: the reader sees
+// the writer's buffer, and done() is called after the reader returns.
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
@@ -8,7 +8,7 @@ import { GRACE_MS, LINGER_MS } from './stream.ts';
 import type { Bound, CloseReason, Connection, Listener, ListenerOptions } from './transport.ts';
 
 export interface MemoryOptions {
-  /** Largest chunk that is delivered, for tests of packets in pieces; 0 = as written. */
+  /** Maximum chunk size, for testing fragmented packets; 0 = as written. */
   readonly chunkBytes?: number;
   /** Names of both ends, as `remote` of the other. */
   readonly names?: readonly [string, string];
@@ -42,7 +42,7 @@ class MemoryConnection implements Connection {
   private onEnded: (() => void) | null = null;
   private onClosed: ((reason: CloseReason) => void) | null = null;
   private closeTold = false;
-  /** For whoever counts connections; tests and users have onClose. */
+  /** For connection counting; tests and users use onClose. */
   onGone: (() => void) | null = null;
   private timer: Timer | null = null;
   private readonly pump = (): void => {
@@ -128,11 +128,11 @@ class MemoryConnection implements Connection {
     setImmediate(this.pump);
   }
 
-  /** Reads what the peer has written, as far as this side wants it. */
+  /** Delivers the peer's writes while this side is reading. */
   private deliver(): void {
     const peer = this.peer;
     if (peer === null) return;
-    // What is written while this runs comes in a later turn, as from a socket.
+    // Writes made during this loop are delivered in a later turn, as with a socket.
     for (let left = peer.queue.length; left > 0; left--) {
       if (!this.wants()) return;
       const piece = peer.queue[0];
@@ -153,7 +153,7 @@ class MemoryConnection implements Connection {
     return this.state === 'ending' || (this.state !== 'closed' && this.reader !== null && !this.paused);
   }
 
-  /** Hands over one chunk; false when a part of the piece is left. */
+  /** Delivers one chunk. Returns false if part of the piece remains. */
   private take(piece: Piece, peer: MemoryConnection): boolean {
     const all = piece.bytes;
     const part = this.chunkBytes > 0 && all.length > this.chunkBytes ? all.subarray(0, this.chunkBytes) : all;
@@ -177,20 +177,20 @@ class MemoryConnection implements Connection {
     peer.maybeClose();
   }
 
-  /** Everything has left; a peer that keeps its own side open holds this one only for a while. */
+  /** All output is sent; wait only briefly for the peer to close its side. */
   private linger(): void {
     if (this.state !== 'ending' || this.peerHasEnded) return;
     this.timer?.cancel();
     this.timer = systemClock.after(LINGER_MS, () => this.destroy());
   }
 
-  /** Both directions are done: nothing is left to send, and the peer has said its last. */
+  /** Closes once both directions have ended and nothing is left to send. */
   private maybeClose(): void {
     if (this.state === 'open' || this.state === 'closed' || !this.peerHasEnded || this.queue.length > 0) return;
     if (this.peer?.peerHasEnded === true) this.close();
   }
 
-  /** The peer is gone without a word. */
+  /** The peer closed abruptly. */
   private lost(reset: boolean): void {
     if (this.state === 'closed') return;
     if (reset && this.by !== 'us') {
@@ -224,7 +224,7 @@ class MemoryConnection implements Connection {
   }
 }
 
-/** Two connections that are each other's peer. */
+/** Creates a connected pair. */
 export function memoryPair(options: MemoryOptions = {}): [Connection, Connection] {
   const [a, b] = options.names ?? ['memory:a', 'memory:b'];
   const chunkBytes = options.chunkBytes ?? 0;
@@ -240,12 +240,12 @@ interface Place {
   open: number;
 }
 
-/** The named places of one process or test: what listens under a name can be dialled under it. */
+/** The named endpoints of one process or test, for listening and dialing. */
 export class MemoryNetwork {
   private readonly places = new Map<string, Place>();
   private count = 0;
 
-  /** Takes the name; false when it is taken. */
+  /** Claims the name; false if it is in use. */
   open(name: string, options: ListenerOptions): boolean {
     if (this.places.has(name)) return false;
     this.places.set(name, { options, open: 0 });
@@ -305,7 +305,7 @@ class MemoryListener implements Listener {
   }
 
   async stop(): Promise<void> {
-    // The name may be another's: that of whoever won it when start() failed.
+    // If start() failed, the name belongs to another listener.
     if (this.state === 'listening') this.options.network.close(this.options.name);
     this.state = 'closed';
   }

@@ -1,6 +1,6 @@
-// The PROXY protocol header, versions 1 and 2: read from incoming connections, written for upstream servers. Called by
-// handshake.ts (incoming) and, for proxy/, gateway/transports.ts (outgoing). Pure; bytes are bounded before they are
-// looked at. Source: the PROXY protocol, HAProxy, sections 2.1 (version 1), 2.2 (version 2), 2.2.7 (TLVs).
+// The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams. Called by handshake.ts
+// (incoming) and, for proxy/, gateway/transports.ts (outgoing). Pure; lengths are checked before parsing. Source: the
+// PROXY protocol, HAProxy, sections 2.1 (version 1), 2.2 (version 2), 2.2.7 (TLVs).
 //
 //  version 1   "PROXY TCP4 <source> <destination> <source port> <destination port>\r\n", at most 107 bytes
 //  version 2   0..11 signature | 12 version, command | 13 family, transport | 14..15 length | addresses, TLVs
@@ -12,12 +12,12 @@ import type { TlsInfo } from './transport.ts';
 export interface ProxyHeader {
   /** Bytes of the header; what follows belongs to the connection. */
   readonly bytes: number;
-  /** null: the header names no addresses (LOCAL, UNKNOWN, Unix sockets), those of the socket hold. */
+  /** null: the header has no addresses (LOCAL, UNKNOWN, Unix sockets), so the socket's apply. */
   readonly source: HostPort | null;
   readonly destination: HostPort | null;
   /**
-   * What the sender says of its client's TLS (section 2.2.7), null without it. `peer` is there for a certificate that
-   * was verified; of it the sender tells the common name alone.
+   * The client's TLS as reported by the sender (section 2.2.7), or null. `peer` is set for a verified certificate and
+   * has only its common name.
    */
   readonly tls: TlsInfo | null;
 }
@@ -26,7 +26,7 @@ const V1_LONGEST = 107;
 const V1_START = Buffer.from('PROXY ');
 const V2_START = Buffer.from([0x0d, 0x0a, 0x0d, 0x0a, 0x00, 0x0d, 0x0a, 0x51, 0x55, 0x49, 0x54, 0x0a]);
 const V2_FIXED = 16;
-/** With TLVs: what fits a minimal TCP segment, which a sender has to stay below to arrive in one piece. */
+/** Including TLVs: the minimum TCP segment size, which a header must fit to arrive in one piece. */
 const V2_LONGEST = 536;
 /** No valid header is longer. */
 export const PROXY_HEADER_LONGEST = V2_LONGEST;
@@ -77,7 +77,7 @@ function endOf(family: string, address: string, portText: string): HostPort | nu
   return { host: usualForm(address), port, path: null };
 }
 
-/** RFC 5952: lower case, the longest row of zeros shortened, so that rules and limits see one form. */
+/** Canonical form (RFC 5952): lower case, longest run of zeros compressed, so rules and limits see one spelling. */
 function usualForm(address: string): string {
   return plainAddress(new SocketAddress({ address, family: 'ipv6' }).address);
 }
@@ -100,7 +100,7 @@ function parseV2(bytes: Buffer): ProxyHeader | 'more' | 'bad' {
   return family === 1 ? v4Header(bytes, end, tls) : v6Header(bytes, end, tls);
 }
 
-/** Type-length-value triples; null when they do not fill their place. */
+/** Parses type-length-value triples; null unless they fill `bytes` exactly. */
 function triplesOf(bytes: Buffer): Map<number, Buffer> | null {
   const found = new Map<number, Buffer>();
   let at = 0;
@@ -108,24 +108,24 @@ function triplesOf(bytes: Buffer): Map<number, Buffer> | null {
     if (at + 3 > bytes.length) return null;
     const end = at + 3 + bytes.readUInt16BE(at + 1);
     if (end > bytes.length) return null;
-    // Of a type that comes twice the first holds.
+    // If a type is repeated, the first wins.
     if (!found.has(bytes[at])) found.set(bytes[at], bytes.subarray(at + 3, end));
     at = end;
   }
   return found;
 }
 
-/** Null too for what cannot be read: the addresses hold, a certificate is not told of. */
+/** Also returns null for malformed TLVs: the addresses still apply, but no certificate is reported. */
 function readTls(bytes: Buffer): TlsInfo | null {
   const triples = triplesOf(bytes);
   const ssl = triples?.get(SSL);
   if (triples === null || ssl === undefined || ssl.length < SSL_FIXED || (ssl[0] & CLIENT_SSL) === 0) return null;
   const inner = triplesOf(ssl.subarray(SSL_FIXED));
   if (inner === null) return null;
-  // A name that is no text would be read in more than one way: it is none.
+  // Invalid text is ambiguous, so treat it as absent.
   const text = (value: Buffer | undefined): string =>
     value !== undefined && isUtf8(value) && !value.includes(0) ? value.toString('utf8') : '';
-  // Verified is 0, as what OpenSSL gives: sections 2.2.7 and PP2_TYPE_SSL.
+  // 0 means verified, as in OpenSSL: see section 2.2.7 and PP2_TYPE_SSL.
   const verified = (ssl[0] & CLIENT_CERTIFICATE) !== 0 && ssl.readUInt32BE(1) === 0;
   const name = text(inner.get(SSL_CN));
   const alpn = text(triples.get(ALPN));
@@ -166,9 +166,9 @@ function v6Header(bytes: Buffer, end: number, tls: TlsInfo | null): ProxyHeader 
 }
 
 /**
- * The header that tells a server where a connection came from. Ends that are not both TCP addresses (null, names) make
- * one that says so: UNKNOWN, or unspecified in version 2. Ends of two families are both written as IPv6. Version 2 also
- * says what TLS has shown.
+ * Encodes the header that tells a server where a connection came from. Unless both endpoints are IP addresses (not null
+ * or names), it is UNKNOWN, or unspecified in version 2. Mixed families are both written as IPv6. Version 2 also
+ * carries the TLS details.
  */
 export function encodeProxyHeader(
   version: 1 | 2,
@@ -196,12 +196,12 @@ const SSL = 0x20;
 const SSL_VERSION = 0x21;
 const SSL_CN = 0x22;
 const SSL_CIPHER = 0x23;
-/** Client and verify, before what is told of them. */
+/** Size of the client and verify fields, which precede the sub-TLVs. */
 const SSL_FIXED = 5;
 const CLIENT_SSL = 0x01;
-/** The certificate came with this connection, and with this session. */
+/** A certificate was presented on this connection, or in this TLS session. */
 const CLIENT_CERTIFICATE = 0x02 | 0x04;
-/** A value that is longer is left out: the whole header has to stay below V2_LONGEST. */
+/** Longer values are omitted to keep the header within V2_LONGEST. */
 const VALUE_LONGEST = 128;
 const ALPN_LONGEST = 32;
 
@@ -209,7 +209,7 @@ const ALPN_LONGEST = 32;
 function tlsValues(tls: TlsInfo | null): Buffer {
   if (tls === null) return Buffer.alloc(0);
   const { peer } = tls;
-  // 0 only for a certificate that came and was verified.
+  // The verify field is 0 only for a presented and verified certificate.
   const head = Buffer.from([CLIENT_SSL | (peer === null ? 0 : CLIENT_CERTIFICATE), 0, 0, 0, peer === null ? 1 : 0]);
   const said = [value(SSL_VERSION, tls.version), value(SSL_CN, peer?.commonName ?? ''), value(SSL_CIPHER, tls.cipher)];
   const { alpn } = tls;

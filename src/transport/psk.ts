@@ -1,18 +1,18 @@
-// Pre-shared keys of TLS: the file of identities and keys that a listener takes, and a key as it is written. Called by
-// tls.ts. Nothing fails open: an unknown identity has no key, and a file that cannot be read whole is an error. Source:
-// RFC 4279 (identities, keys), mosquitto.conf(5) psk_file.
+// TLS pre-shared keys: parses a listener's identity file and hexadecimal keys. Called by tls.ts. Fails closed: an
+// unknown identity has no key, and any problem in the file is an error. Source: RFC 4279 (identities, keys),
+// mosquitto.conf(5) psk_file.
 import { constants } from 'node:crypto';
 import { errorText, GatewayError } from '../base/errors.ts';
 import { readRegularFile } from '../base/regularfile.ts';
 
-/** Both as RFC 4279 section 5.3 asks for; OpenSSL takes no longer ones. */
+/** Both satisfy RFC 4279 section 5.3; OpenSSL accepts nothing longer. */
 const LONGEST_IDENTITY_BYTES = 128;
 const LONGEST_KEY_BYTES = 256;
 
-/** A session that is taken up again would not say whose key it was. */
+/** No tickets: a resumed session would not report its PSK identity. */
 export const PSK_OPTIONS = constants.SSL_OP_NO_TICKET;
 
-/** The bytes of a key in hexadecimal; a string is what is wrong with it. */
+/** Decodes a hexadecimal key. Returns an error message if it is invalid. */
 export function pskBytes(text: string): Buffer | string {
   if (!/^(?:[0-9a-f]{2})+$/i.test(text)) return 'a key of an even number of hexadecimal digits expected';
   const key = Buffer.from(text, 'hex');
@@ -31,7 +31,7 @@ export function readPskFile(file: string): ReadonlyMap<string, Buffer> {
   for (const [i, written] of text.split('\n').entries()) {
     const line = written.trim();
     if (line === '' || line.startsWith('#')) continue;
-    // A key holds no colon.
+    // Split at the last colon: a key contains none.
     const at = line.lastIndexOf(':');
     const identity = at < 0 ? '' : line.slice(0, at).trim();
     const key = pskBytes(line.slice(at + 1).trim());

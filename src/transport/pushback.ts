@@ -1,13 +1,13 @@
-// A connection from which something has been read already, given to somebody who is to read it from the beginning.
-// Given by gateway/transports.ts to proxy/, for when a client that was pre-read goes to the built-in broker. Costs
-// nothing once the bytes are delivered: from then on the reader is attached to the connection below.
+// Wraps a partly read connection so that a new reader sees it from the start. gateway/transports.ts provides it to
+// proxy/, for preread clients routed to the built-in broker. No overhead once the bytes are delivered: the reader is
+// then attached to the underlying connection.
 
 import { ConnectionLayer } from './layer.ts';
 import type { CloseReason, Connection, TransportKind } from './transport.ts';
 
 class Pushback extends ConnectionLayer<Connection> implements Connection {
   readonly kind: TransportKind;
-  /** What comes first; null once it is delivered or nobody wants it any more. */
+  /** The pushed-back bytes; null once delivered or discarded. */
   private bytes: Buffer | null;
   private reader: ((chunk: Buffer) => void) | null = null;
   private scheduled = false;
@@ -17,7 +17,7 @@ class Pushback extends ConnectionLayer<Connection> implements Connection {
     if (bytes === null || reader === null || this.paused) return;
     this.bytes = null;
     reader(bytes);
-    // The reader may have set another one, paused, or ended the connection: all of that is in the state by now.
+    // The reader may have replaced itself, paused, or ended the connection, so use the current state.
     this.attach(this.reader ?? reader);
   };
 
@@ -25,7 +25,7 @@ class Pushback extends ConnectionLayer<Connection> implements Connection {
     super(below);
     this.bytes = bytes.length > 0 ? bytes : null;
     this.kind = below.kind;
-    // Whoever read before is still attached and must not get what belongs to the next reader.
+    // The previous reader is still attached and must not receive the next reader's data.
     below.pause();
   }
 
@@ -83,8 +83,8 @@ class Pushback extends ConnectionLayer<Connection> implements Connection {
 }
 
 /**
- * The same connection, whose reader gets `bytes` first and then what comes. Whoever read before has to leave the
- * connection alone from now on, its handlers are replaced; the bytes must not change.
+ * Wraps a connection so that its reader gets `bytes` first. The previous user must stop using the connection; its
+ * handlers are replaced. `bytes` must not change.
  */
 export function withPushback(connection: Connection, bytes: Buffer): Connection {
   return new Pushback(connection, bytes);

@@ -1,22 +1,19 @@
-// Buffers that a connection reads into again and again, for readers that are done with a chunk when they return: what
-// is read costs no memory of its own, so passing bytes on gives the garbage collector nothing to do. Used by stream.ts.
-// Every connection has a small buffer; one that fills it is lent a large one until it has little to read again. Large
-// ones are bounded in number for all connections together: where none is left, small ones have to do. Must not let two
-// connections read into the same buffer, nor touch one that a reader has kept.
+// Reusable read buffers, for readers that are done with a chunk when they return. Reads allocate nothing, so forwarding
+// creates no garbage. Used by stream.ts. Every connection has a small buffer; one that fills it borrows a large one
+// until its traffic drops. Large buffers are limited across all connections; when none is left, small ones are used.
+// Must never share a buffer between connections or reuse one that a reader has kept.
 import type { Socket } from 'node:net';
 import type { LentReader, ReadBuffers } from './transport.ts';
 
-/** Holds most telemetry in one piece, and costs 10,000 idle clients 40 MB (two directions each). */
+/** Fits most telemetry in one read; 10,000 idle clients cost 40 MB (two directions each). */
 const SMALL_BYTES = 2048;
-/** What the system is asked for at once otherwise too. */
+/** The same as Node's default read size. */
 const LARGE_BYTES = 65_536;
-/**
- * Less than this in a large buffer while they are scarce, and it is given back; else when a small one would have done.
- */
+/** While large buffers are scarce, a read below this size returns one. Otherwise the threshold is SMALL_BYTES. */
 const LITTLE_BYTES = LARGE_BYTES / 4;
 /** 32 MB. */
 const LARGE_MOST = 512;
-/** Large buffers kept for the next one who wants one: 1 MB. */
+/** Large buffers kept for reuse: 1 MB. */
 const SPARE_MOST = 16;
 
 /** The large buffers of a group of connections. */
@@ -24,7 +21,7 @@ export class LargeBuffers implements ReadBuffers {
   private readonly spare: Buffer[] = [];
   private lentCount = 0;
 
-  /** Large buffers that connections have now. */
+  /** Large buffers currently lent out. */
   get lent(): number {
     return this.lentCount;
   }
@@ -46,9 +43,9 @@ export class LargeBuffers implements ReadBuffers {
 }
 
 /**
- * Has the socket read into buffers that are given to it: `first`, then after each read what `next` says. `read` gets
- * what came. False where this Node.js cannot: nothing has changed then. Node offers it for sockets that a program dials
- * (`onread` of net.connect) and not for those that it accepts; this sets the same fields.
+ * Makes the socket read into the caller's buffers: `first`, then whatever `next` returns after each read. `read`
+ * receives the data. Returns false, changing nothing, if this Node.js version cannot do it. Node supports this only for
+ * outgoing sockets (`onread` of net.connect); this sets the same internal fields on accepted ones.
  */
 export function readInto(
   socket: Socket,
@@ -85,7 +82,7 @@ export class ReadBuffer {
     this.reader = reader;
   }
 
-  /** Has the socket read into this buffer from now on. False where this Node.js cannot: nothing has changed then. */
+  /** Makes the socket read into this buffer. Returns false, changing nothing, if this Node.js version cannot. */
   attach(socket: Socket): boolean {
     return readInto(
       socket,
@@ -95,7 +92,7 @@ export class ReadBuffer {
     );
   }
 
-  /** The connection has closed: nothing is read into it any more. */
+  /** Releases the buffer after the connection has closed. */
   close(): void {
     if (this.over) return;
     this.over = true;
@@ -107,7 +104,7 @@ export class ReadBuffer {
     this.kept = this.reader(into.subarray(0, bytes));
   }
 
-  /** Where the next bytes go. */
+  /** Chooses the buffer for the next read. */
   private next(): Buffer {
     const { current, filled, kept } = this;
     if (this.over) return current;

@@ -1,7 +1,7 @@
-// Whether a client's certificate has been revoked. Built by certificate.ts for each TLS configuration, asked by tls.ts
-// after a handshake whose chain OpenSSL has verified. Node makes OpenSSL demand a list of every authority of the chain;
-// here, as in mosquitto, the issuer of the client's own certificate needs one, and what other lists name is refused
-// too. Pure but for the clock. Source: RFC 5280 section 5.
+// Checks client certificates against revocation lists. Built by certificate.ts for each TLS configuration; tls.ts calls
+// it after OpenSSL has verified the chain. Node makes OpenSSL require a CRL for every CA in the chain; here, as in
+// mosquitto, only the leaf's issuer needs one, but certificates on any other list are refused too. Pure except for the
+// clock. Source: RFC 5280 section 5.
 import { constants, type KeyObject, type VerifyKeyObjectInput, verify, X509Certificate } from 'node:crypto';
 import { booleanOf, children, type Der, readDer, readTime, timeTag } from './der.ts';
 
@@ -9,7 +9,7 @@ import { booleanOf, children, type Der, readDer, readTime, timeTag } from './der
 const MOST_SENT = 16;
 
 const PSS = '2a864886f70d01010a';
-/** Digests by signature algorithm (its OID, DER in hex); null: the algorithm has its own. SHA-1 is not taken. */
+/** Digests by signature algorithm (OID as hex DER); null: built into the algorithm. SHA-1 is not accepted. */
 const SIGNATURES: ReadonlyMap<string, string | null> = new Map([
   ['2a864886f70d01010b', 'sha256'],
   ['2a864886f70d01010c', 'sha384'],
@@ -37,9 +37,9 @@ interface List {
   readonly fromMs: number;
   readonly untilMs: number;
   readonly serials: ReadonlySet<string>;
-  /** Only certificates of authorities are in it. */
+  /** The list covers only CA certificates. */
   readonly authoritiesOnly: boolean;
-  /** Where not empty, it covers certificates that name one of these places. */
+  /** If not empty, the list covers only certificates with one of these distribution points. */
   readonly points: readonly Buffer[];
   readonly signedBy: (key: KeyObject) => boolean;
   /** Set once an authority's key has verified it. */
@@ -57,13 +57,13 @@ export class Revocations {
   private readonly lists: readonly List[];
   private readonly authorities: readonly Certificate[];
 
-  /** Texts with PEM blocks. Throws an Error that says which list cannot be used, and why. */
+  /** Takes PEM text. Throws an Error that names the unusable list and the reason. */
   constructor(lists: string, authorities: string) {
     this.lists = blocks(lists, 'X509 CRL').map((der, index) => readList(der, `list ${index + 1}`));
     this.authorities = blocks(authorities, 'CERTIFICATE').map((der) => certificateOf(new X509Certificate(der)));
   }
 
-  /** Why a client is refused, or null. `resumed`: the certificates above its own were seen in an earlier handshake. */
+  /** Why a client is refused, or null. `resumed`: its chain was presented in an earlier handshake. */
   refusal(peer: X509Certificate, resumed: boolean, nowMs: number): string | null {
     try {
       return this.judge(peer, resumed, nowMs);
@@ -82,7 +82,7 @@ export class Revocations {
     }
     const known = [...this.authorities, ...sent];
     const chain = new Set([leaf, ...sent]);
-    // The path that was verified is among these: everything that signed something in it, wherever it came from.
+    // Add every known signer, configured or sent, so that the set includes the verified path.
     for (const one of chain) for (const issuer of known) if (signed(issuer, one)) chain.add(issuer);
     for (const one of chain) if (this.lists.some((list) => names(list, one))) return 'tls-revoked';
     const issuers = known.filter((issuer) => signed(issuer, leaf));
@@ -217,7 +217,7 @@ function verifier(algorithm: Der, signed: Buffer, signature: Buffer, name: strin
     try {
       return verify(used, signed, { key, ...padding }, signature);
     } catch {
-      // A key of another kind than the signature has not made it.
+      // A key of the wrong type cannot have made this signature.
       return false;
     }
   };

@@ -10,10 +10,10 @@ import type { TlsServerOptions } from './transport.ts';
 
 const SEQUENCE = 0x30;
 const NEXT_UPDATE = 0xa0;
-/** What fits an extension of TLS 1.3. */
+/** Fits in a TLS 1.3 extension. */
 const LARGEST_BYTES = 65_000;
 
-/** The listener of a TLS server's event OCSPRequest. */
+/** A handler for a TLS server's OCSPRequest event. */
 export type Stapler = (
   certificate: Buffer,
   issuer: Buffer,
@@ -39,7 +39,7 @@ function answerOf(single: Der): [bigint, number] {
   return [BigInt(`0x${children(id)[3].body.toString('hex')}`), untilMs];
 }
 
-/** null without a file. Throws TRANSPORT-TLS for one that is not about the certificate. */
+/** Returns null if no file is configured. Throws TRANSPORT-TLS if it is invalid or for another certificate. */
 export function staplerOf({ ocspFile, certfile }: TlsServerOptions): Stapler | null {
   if (!ocspFile) return null;
   const { raw, serialNumber } = new X509Certificate(readCertificates(certfile));
@@ -47,7 +47,7 @@ export function staplerOf({ ocspFile, certfile }: TlsServerOptions): Stapler | n
     const response = readRegularFile(ocspFile, LARGEST_BYTES);
     const untilMs = answersOf(response).get(BigInt(`0x${serialNumber}`));
     if (untilMs === undefined) throw new Error('the OCSP response is for another certificate');
-    // Clients that would do without a response refuse one that has expired.
+    // Never staple an expired response: even clients that need none would refuse it.
     return (certificate, _, done) => done(null, raw.equals(certificate) && Date.now() < untilMs ? response : null);
   } catch (error) {
     throw new GatewayError('TRANSPORT-TLS', `${ocspFile}: ${errorText(error)}`, error);

@@ -1,7 +1,7 @@
-// A Connection over a socket of Node: tcp, tls and unix are the same but for their kind. Built by the listeners and by
-// dial.ts once their handshakes are done. Must not know what the bytes mean, nor add work per chunk: the reader's
-// function is attached to the socket itself, writes go to the socket with the caller's own `done`. Source: RFC 9293
-// section 3.6 (half close), RFC 1122 section 4.2.2.13 (why a close with unread bytes loses what was sent).
+// A Connection over a Node socket; tcp, tls and unix differ only in their kind. Built by the listeners and by dial.ts
+// after their handshakes. Must not interpret the bytes or add work per chunk: the reader is attached directly to the
+// socket, and writes pass the caller's own `done`. Source: RFC 9293 section 3.6 (half close), RFC 1122 section 4.2.2.13
+// (why closing with unread bytes loses sent data).
 import type { Socket } from 'node:net';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
@@ -10,12 +10,12 @@ import { ReadBuffer, readInto } from './readbuffers.ts';
 import { FULL_READ_BYTES, ReadShare } from './readshare.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
 
-/** Who is at the other end, as it will be shown. */
+/** The addresses of a connection, formatted for display. */
 export interface PeerAddress {
   readonly remote: string;
   readonly remoteAddress: string;
   readonly local: string;
-  /** What a PROXY header says of the client's TLS, where that is believed. */
+  /** The client's TLS details from a PROXY header, if trusted. */
   readonly tls?: TlsInfo | null;
 }
 
@@ -36,10 +36,7 @@ export function errorName(error: Error): string {
 }
 
 export const GRACE_MS = 5000;
-/**
- * How long a closed sending side waits for the peer to close its own: closing with unread bytes would reset what is
- * under way.
- */
+/** How long to wait for the peer's close after ours: closing with unread bytes would reset data in flight. */
 export const LINGER_MS = 1000;
 
 type State = 'open' | 'shut' | 'ending' | 'closed';
@@ -52,14 +49,14 @@ export class StreamConnection implements Connection {
   readonly tls: TlsInfo | null;
   readonly offers: boolean;
   private readonly socket: Socket;
-  /** The TCP socket under TLS, which alone can be reset. */
+  /** The TCP socket under TLS; only it can be reset. */
   private readonly carrier: Socket;
   private state: State = 'open';
   private paused = false;
   private by: CloseReason['by'] | null = null;
   private failure: string | undefined;
   private reader: ((chunk: Buffer) => void) | null = null;
-  /** Gets chunks that are lent, while nobody reads by onData. */
+  /** Receives borrowed chunks; null while onData is in use. */
   private lentReader: LentReader | null = null;
   private readBuffer: ReadBuffer | null = null;
   private share: ReadShare | null = null;
@@ -95,7 +92,7 @@ export class StreamConnection implements Connection {
   }
 
   get taken(): boolean {
-    // What failed at once was not taken: it is told to the next write.
+    // A write that failed synchronously does not count as taken; the next write reports the failure.
     if (this.state !== 'open') return true;
     const { socket } = this;
     return socket.writableLength === 0 && socket.errored === null && !socket.destroyed;
@@ -112,12 +109,12 @@ export class StreamConnection implements Connection {
       const buffer = new ReadBuffer(buffers, (chunk) => this.readLent(chunk));
       if (!buffer.attach(this.socket)) return false;
       this.readBuffer = buffer;
-      // What the stream reads into buffers of its own stops here. Now it can be stopped at once, before it overtakes
-      // what it still holds.
+      // The stream no longer reads into its own buffers. Pausing now takes effect at once, so new data cannot overtake
+      // what it has buffered.
       this.socket.pause();
     }
     this.lentReader = reader;
-    // Chunks that the stream has read before come this way.
+    // Chunks that the stream has already buffered arrive through this handler.
     this.read((chunk) => {
       reader(chunk);
     });
@@ -138,7 +135,7 @@ export class StreamConnection implements Connection {
       () => intake.place(),
     );
     if (!attached) return false;
-    // As in readInto(): what the stream has read before comes first, and this way.
+    // As in readInto(): already buffered data arrives first, through this handler.
     this.socket.pause();
     this.read((chunk) => intake.take(chunk, chunk.length));
     return true;
@@ -194,7 +191,7 @@ export class StreamConnection implements Connection {
     this.by ??= 'us';
     this.state = 'ending';
     if (this.reader !== null) this.socket.removeListener('data', this.reader);
-    // Reads on, into nothing: a peer's close is noticed, and unread bytes cannot turn our close into a reset.
+    // Keep reading and discarding, so the peer's close is noticed and unread bytes cannot cause a reset.
     this.socket.resume();
     this.timer = systemClock.after(graceMs, () => this.socket.destroy());
     this.socket.end(() => this.linger(graceMs));
@@ -204,7 +201,7 @@ export class StreamConnection implements Connection {
     if (this.state === 'closed') return;
     this.by ??= 'us';
     this.state = 'ending';
-    // What was corked gets the same chance to leave as any other write.
+    // Give corked data the same chance to be sent as any other write.
     while (this.socket.writableCorked > 0) this.socket.uncork();
     // The system refuses to reset a socket that is shutting down, and Node would then never close it.
     const can = reset && this.kind !== 'unix' && !this.carrier.destroyed && !this.socket.writableEnded;
@@ -235,7 +232,7 @@ export class StreamConnection implements Connection {
       if (beganMs > 0) this.charge(beganMs);
       return kept;
     }
-    // The reader of today may keep what it gets.
+    // Copy, because an onData reader may keep the chunk.
     this.reader?.(Buffer.from(chunk));
     return false;
   }

@@ -1,7 +1,7 @@
-// TLS: the listener, its reload, and the client's half for dial.ts. Built by gateway/transports.ts. The server that
-// shakes hands has no port of its own: sockets come from acceptor.ts (PROXY header read, counted), so a reload is
-// simply another server for the next socket, and connections that exist keep theirs. Loaded only when TLS is
-// configured. Source: RFC 8446, RFC 5246, RFC 6066 section 3 (SNI), RFC 7301 (ALPN).
+// TLS: the listener, its reload, and the client side for dial.ts. Built by gateway/transports.ts. The TLS server has no
+// port of its own: acceptor.ts counts each socket, reads its PROXY header and passes it in. A reload therefore just
+// swaps the server for new sockets; existing connections keep theirs. Loaded only when TLS is configured. Source: RFC
+// 8446, RFC 5246, RFC 6066 section 3 (SNI), RFC 7301 (ALPN).
 import type { Socket } from 'node:net';
 import { isIP } from 'node:net';
 import type { ConnectionOptions, SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
@@ -22,16 +22,14 @@ import type { Bound, Listener, TlsClientOptions, TlsInfo, TlsServerOptions } fro
 
 export interface TlsListenerOptions extends TcpListenerOptions {
   readonly tls: TlsServerOptions;
-  /**
-   * Other certificates by server name; "*.example.org" stands for one more label. Their authorities are those of `tls`.
-   */
+  /** Additional certificates by server name; the * in "*.example.org" matches one label. They use the CAs of `tls`. */
   readonly names?: Names;
 }
 
 export interface TlsListener extends Listener {
   /**
-   * New files and flags for the connections that come from now on; without arguments the files there are, read again.
-   * Throws TRANSPORT-TLS and changes nothing when they cannot be used.
+   * Applies new files and flags to future connections; without arguments, rereads the current files. Throws
+   * TRANSPORT-TLS and changes nothing if they are unusable.
    */
   reload(tls?: TlsServerOptions, names?: Names): void;
 }
@@ -40,14 +38,14 @@ type Names = ReadonlyMap<string, TlsServerOptions>;
 
 const NO_NAMES: Names = new Map();
 
-/** The server's side of handshakes, for sockets that somebody else has accepted. Also used under WebSockets. */
+/** Performs server handshakes on already accepted sockets. Also used under WebSockets. */
 export class TlsDoor {
   private server: Server;
   private tls: TlsServerOptions;
   private names: Names;
   private readonly timeoutMs: number;
   private readonly next: (handshake: Handshake, socket: TLSSocket, info: TlsInfo) => void;
-  /** Handshakes under way, by the socket below them. */
+  /** Pending handshakes, by underlying socket. */
   private readonly under = new WeakMap<object, Handshake>();
 
   /** Throws TRANSPORT-TLS when the files cannot be used. */
@@ -64,7 +62,7 @@ export class TlsDoor {
     this.server = this.build(tls, names);
   }
 
-  /** Throws TRANSPORT-TLS and stays as it is when the files cannot be used. */
+  /** Throws TRANSPORT-TLS and changes nothing if the files are unusable. */
   reload(tls: TlsServerOptions = this.tls, names: Names = this.names): void {
     this.server = this.build(tls, names);
     this.tls = tls;
@@ -74,8 +72,8 @@ export class TlsDoor {
   begin(handshake: Handshake): void {
     handshake.stage = 'tls';
     this.under.set(handshake.socket, handshake);
-    // A peer that ends within the handshake has gone; from then on half-open is allowed again. Node hands this on to
-    // the TLS socket.
+    // During the handshake, a half close is a disconnect; half-open is allowed again afterwards. The TLS socket
+    // inherits this setting.
     handshake.socket.allowHalfOpen = false;
     this.server.emit('connection', handshake.socket);
   }
@@ -142,7 +140,7 @@ export class TlsDoor {
   }
 
   private failed(error: Error, socket: TLSSocket): void {
-    // Its own errors come here; any that follow are of no interest.
+    // The first error is handled here; ignore any later ones.
     socket.on('error', ignore);
     const handshake = this.handshakeOf(socket);
     const verdict: unknown = socket.authorizationError;
@@ -153,14 +151,16 @@ export class TlsDoor {
     else handshake.fail(failureReason(errorName(error)));
   }
 
-  /** Node keeps the socket below a TLS socket in `_parent`; without it the peer is given up, never let in unchecked. */
+  /**
+   * Node keeps the underlying socket in `_parent`. If that is missing, the peer is dropped, never accepted unchecked.
+   */
   private handshakeOf(socket: TLSSocket): Handshake | undefined {
     const below: unknown = Reflect.get(socket, '_parent');
     return typeof below === 'object' && below !== null ? this.under.get(below) : undefined;
   }
 }
 
-/** A key for each identity that has one; what follows is OpenSSL's. Throws TRANSPORT-TLS for a file it cannot use. */
+/** Server options that look up the key for an identity. Throws TRANSPORT-TLS if the file is unusable. */
 function pskServer(psk: NonNullable<TlsServerOptions['psk']>, identities: WeakMap<object, string>): TlsOptions {
   const keys = readPskFile(psk.file);
   return {
@@ -174,7 +174,7 @@ function pskServer(psk: NonNullable<TlsServerOptions['psk']>, identities: WeakMa
   };
 }
 
-/** The same for a client. A server that shows a certificate has not used the key: whoever it is, it is not ours. */
+/** PSK options for a client. A server that presents a certificate has not used the key and is refused. */
 function pskClient({ psk, pskIdentity }: TlsClientOptions): ConnectionOptions | null {
   if (!psk) return null;
   const key = pskBytes(psk);
@@ -240,14 +240,14 @@ export function listenTls(options: TlsListenerOptions): TlsListener {
 }
 
 export interface SecureOptions {
-  /** The host that was dialled: the name in the certificate unless the options have another. */
+  /** The dialed host, which the certificate must match unless serverName is set. */
   readonly host: string;
   readonly alpn?: readonly string[];
 }
 
 /**
- * The client's half of a handshake on a connected socket. Rejects with TRANSPORT-TLS; its caller destroys `socket` when
- * it has waited long enough, which rejects too.
+ * Performs the client handshake on a connected socket. Rejects with TRANSPORT-TLS. To time out, the caller destroys
+ * `socket`, which also rejects.
  */
 export function secure(socket: Socket, tls: TlsClientOptions, options: SecureOptions): Promise<[TLSSocket, TlsInfo]> {
   return new Promise((resolve, reject) => {
@@ -258,7 +258,7 @@ export function secure(socket: Socket, tls: TlsClientOptions, options: SecureOpt
       socket,
       secureContext: context,
       rejectUnauthorized: tls.verify,
-      // A name is asked for, an address never (RFC 6066 section 3); both are checked against the certificate.
+      // SNI carries names, never addresses (RFC 6066 section 3); both are checked against the certificate.
       servername: isIP(name) === 0 ? name : undefined,
       checkServerIdentity: (_, certificate) =>
         tls.verifyName === false ? undefined : checkServerIdentity(name, certificate),

@@ -1,7 +1,7 @@
-// Why a TLS handshake failed, as a stable word for metrics and log: one table for what OpenSSL and Node say. Called by
-// tls.ts. Pure. Source: OpenSSL's reason names as Node shows them (ERR_SSL_...), X509_verify_cert_error_string(3).
+// Maps OpenSSL and Node handshake errors to stable reasons for metrics and logs. Called by tls.ts. Pure. Source:
+// OpenSSL's reason names as Node reports them (ERR_SSL_...), X509_verify_cert_error_string(3).
 
-/** Reasons in OpenSSL's codes; the first that the code contains decides. */
+/** Substrings of OpenSSL error codes and their reasons; the first match wins. */
 const CODES: readonly (readonly [part: string, reason: string])[] = [
   ['ERR_TLS_HANDSHAKE_TIMEOUT', 'handshake-timeout'],
   ['UNKNOWN_CA', 'tls-alert-unknown-ca'],
@@ -23,7 +23,7 @@ const CODES: readonly (readonly [part: string, reason: string])[] = [
   ['NO_APPLICATION_PROTOCOL', 'tls-alpn'],
 ];
 
-/** The reason of a failed handshake from the error's code; what nobody has named is "tls-handshake". */
+/** The reason for a handshake error code; "tls-handshake" if the code is unknown. */
 export function failureReason(code: string): string {
   for (const [part, reason] of CODES) if (code.includes(part)) return reason;
   return 'tls-handshake';
@@ -46,7 +46,7 @@ const VERIFY: ReadonlyMap<string, string> = new Map([
   ['CRL_SIGNATURE_FAILURE', 'tls-crl'],
 ]);
 
-/** The reason for a peer's certificate that was not accepted. */
+/** The reason for a peer certificate that failed verification. */
 export function verifyReason(code: string): string {
   return VERIFY.get(code) ?? 'tls-bad-certificate';
 }

@@ -6,52 +6,52 @@
 //    that pools them must be another kind.
 //  - write() keeps order; the bytes may not change until done() is called, which happens exactly once, also when the
 //    connection dies.
-//  - onClose is called exactly once, after the last onData, whoever ended the connection. Nothing is ever thrown at the
+//  - onClose is called exactly once, after the last onData, whichever side closed. Nothing is ever thrown at the
 //    user.
 //  - pause() stops onData soon (a chunk already read may still come); resume() goes on.
 //
 // Map (made by `make docs`):
-//   abstract.ts        Abstract Unix socket names, to the byte
-//   acceptor.ts        The doors of a listener: binds its addresses, counts and limits what comes in, hands sockets on
-//   address.ts         Addresses as text: "host:port" taken apart and put together
-//   backoff.ts         How long to wait before the next attempt: doubling up to a limit
+//   abstract.ts        Abstract Unix sockets with byte-exact names
+//   acceptor.ts        Binds a listener's addresses, and accepts, counts and limits incoming sockets
+//   address.ts         Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses
+//   backoff.ts         Exponential backoff with a limit and jitter
 //   certificate.ts     TLS contexts and peer certificates
-//   der.ts             As much of ASN.1 DER as revocation lists need: elements with one-byte tags and definite lengths
-//   descriptors.ts     How near this process is to the end of its file descriptors
+//   der.ts             A minimal ASN.1 DER reader for revocation lists: one-byte tags and definite lengths
+//   descriptors.ts     Tracks how close this process is to its file descriptor limit
 //   dial.ts            Outgoing connections of every kind
-//   dnsquery.ts        One question to the DNS, with the Times To Live that Node's own resolver keeps to itself
-//   duplex.ts          A Connection over any Duplex of Node.js that an embedding program hands over: a tunnel
-//   examine.ts         A look at a TLS server: which certificate it shows, for which names
-//   handshake.ts       A socket between its accept and the moment it becomes a Connection: PROXY protocol header, TLS
+//   dnsquery.ts        A DNS query that returns the TTLs that Node's resolver hides
+//   duplex.ts          A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker
+//   examine.ts         Inspects a TLS server's certificate: names, validity and whether it would be trusted
+//   handshake.ts       A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket
 //   handshaketurns.ts  TLS handshakes take turns
-//   httpget.ts         One HTTP GET with a time limit and a bound on bytes
-//   https.ts           TLS for the HTTPS server of the console, by the same rules as for listeners: files checked
+//   httpget.ts         One HTTP GET with a timeout and a size limit
+//   https.ts           TLS for the console's HTTPS server, with the same rules as listeners
 //   layer.ts           The base of a connection that runs on top of another
-//   memory.ts          Connections inside the process
-//   proxyline.ts       The PROXY protocol header, versions 1 and 2: read from incoming connections
-//   psk.ts             Pre-shared keys of TLS
-//   pushback.ts        A connection from which something has been read already
-//   readbuffers.ts     Buffers that a connection reads into again and again
+//   memory.ts          In-process connections: a pair for tests, and named endpoints for inproc:// and memory
+//   proxyline.ts       The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
+//   psk.ts             TLS pre-shared keys: parses a listener's identity file and hexadecimal keys
+//   pushback.ts        Wraps a partly read connection so that a new reader sees it from the start
+//   readbuffers.ts     Reusable read buffers, for readers that are done with a chunk when they return
 //   readshare.ts       One socket's share of the event loop
-//   revocations.ts     Whether a client's certificate has been revoked
+//   revocations.ts     Checks client certificates against revocation lists
 //   staple.ts          OCSP stapling from a file
-//   stream.ts          A Connection over a socket of Node: tcp, tls and unix are the same but for their kind
+//   stream.ts          A Connection over a Node socket; tcp, tls and unix differ only in their kind
 //   tcp.ts             The TCP listener
-//   tls.ts             TLS: the listener, its reload, and the client's half for dial.ts
-//   tlsreason.ts       Why a TLS handshake failed, as a stable word for metrics and log
-//   udp.ts             Datagram sockets for the proxy's `protocol = udp`: one bound where clients send to
+//   tls.ts             TLS: the listener, its reload, and the client side for dial.ts
+//   tlsreason.ts       Maps OpenSSL and Node handshake errors to stable reasons for metrics and logs
+//   udp.ts             Datagram sockets for the proxy's `protocol = udp`
 //   unix.ts            Unix socket listeners: files and, on Linux, abstract names
-//   websocket.ts       A Connection over a WebSocket that is open, of either side
+//   websocket.ts       A Connection over an open WebSocket, client or server
 //   ws.ts              The WebSocket listener, with and without TLS
-//   wsdial.ts          The client's half of a WebSocket handshake, on a socket that dial.ts has connected and secured
-//   wsframes.ts        WebSocket frames, read as a stream: payload is unmasked where it lies and handed on as it comes
+//   wsdial.ts          The client side of a WebSocket handshake, on a socket that dial.ts has connected
+//   wsframes.ts        A streaming WebSocket frame codec
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { ByteSink } from '../base/writer.ts';
 import type { Stapler } from './staple.ts';
 
 export type TransportKind = 'tcp' | 'tls' | 'ws' | 'wss' | 'unix' | 'memory';
 
-/** What TLS knows of a peer that has shown a verified certificate. */
+/** A peer's verified certificate. */
 export interface PeerCertificate {
   readonly commonName: string | null;
   /** RFC 2253 form, most specific attribute first. */
@@ -64,16 +64,16 @@ export interface TlsInfo {
   readonly version: string;
   readonly cipher: string;
   readonly serverName: string | null;
-  /** The application protocol that both agreed on; absent or null = none. */
+  /** The negotiated application protocol; absent or null = none. */
   readonly alpn?: string | null;
   readonly peer: PeerCertificate | null;
-  /** Whose pre-shared key it was; absent: there was none. */
+  /** The identity of the pre-shared key, if one was used. */
   readonly pskIdentity?: string;
 }
 
 /**
- * What a PROXY header tells of the client's TLS. told: a connection without TLS of its own has it as `tls`. required:
- * the same, and a peer whose header does not tell of a verified certificate is rejected with "proxy-certificate".
+ * How the TLS details in a PROXY header are used. told: they become `tls` of a connection without its own TLS.
+ * required: the same, and a header without a verified certificate is rejected with "proxy-certificate".
  */
 export type ProxyTls = 'ignored' | 'told' | 'required';
 
@@ -85,52 +85,45 @@ export interface CloseReason {
 
 /** Large buffers that connections share for reading: readbuffers.ts. */
 export interface ReadBuffers {
-  /** Many are lent: who has little to read should not keep one. */
+  /** Many are lent out, so connections with little traffic should return theirs. */
   readonly scarce: boolean;
-  /** null = as many are lent as may be. */
+  /** Returns null if the limit has been reached. */
   take(): Buffer | null;
-  /** `kept`: somebody needs what is in it, it must not be written to again. */
+  /** `kept`: the contents are still in use, so the buffer must not be reused. */
   giveBack(buffer: Buffer, kept: boolean): void;
 }
 
-/** Gets what was read. True = the bytes are still needed: their buffer is left to the reader. */
+/** Receives a borrowed chunk. Return true to keep it; its buffer is then not reused. */
 export type LentReader = (chunk: Buffer) => boolean;
 
 /**
- * A reader that says where bytes go: one that is done with them before the next read, or puts large pieces together
- * where they lie. take() gets buffer[0, bytes): the buffer that place() gave last or, for what the carrier had read
- * before, one of the carrier's own.
+ * A reader that supplies its own buffers, to reuse them between reads or to assemble large packets in place. take()
+ * gets buffer[0, bytes): the last buffer from place() or, for data buffered earlier, one of the carrier's.
  */
 export interface Intake {
-  /** Asked before the first read and after each take(). Not empty; the carrier writes to it until the next take(). */
+  /** Called before the first read and after each take(). Must not be empty; the carrier owns it until take(). */
   place(): Buffer;
   take(buffer: Buffer, bytes: number): void;
 }
 
 export interface Connection extends ByteSink {
   readonly kind: TransportKind;
-  /**
-   * Printable, "127.0.0.1:50312", "[::1]:1", "unix:<pid or counter>": the real client where the PROXY protocol told it.
-   */
+  /** For display: "127.0.0.1:50312", "[::1]:1", "unix:<pid or counter>". With the PROXY protocol, the real client. */
   readonly remote: string;
   /** The address without port, for limits and ACL rules; "" for unix and memory. */
   readonly remoteAddress: string;
   readonly local: string;
   readonly tls: TlsInfo | null;
-  /** Bytes written and not yet taken by the system. */
+  /** Bytes written but not yet accepted by the OS. */
   readonly queuedBytes: number;
-  /** Reading starts with the first handler; a later one takes the place of the one before. */
+  /** The first handler starts reading; a later one replaces it. */
   onData(handler: (chunk: Buffer) => void): void;
   /**
-   * Reads into buffers that are used again, for one who passes bytes on: a chunk is lent until `reader` returns, or
-   * left to it for good when that says so. Takes the place of onData. False where the carrier has no such thing:
-   * nothing has changed then, and onData is to be used.
+   * Replaces onData with reads into reusable buffers, for forwarding. A chunk is valid until `reader` returns, or
+   * permanently if it returns true. Returns false, changing nothing, if unsupported; use onData then.
    */
   readInto?(buffers: ReadBuffers, reader: LentReader): boolean;
-  /**
-   * Reads to where `intake` says, in the place of onData. False where the carrier has no such thing: nothing has
-   * changed then.
-   */
+  /** Replaces onData with reads into the buffers of `intake`. Returns false, changing nothing, if unsupported. */
   fill?(intake: Intake): boolean;
   onClose(handler: (reason: CloseReason) => void): void;
   /** The peer has sent its last byte; writing is still possible. Without a handler the connection ends by itself. */
@@ -138,14 +131,11 @@ export interface Connection extends ByteSink {
   pause(): void;
   resume(): void;
   /**
-   * Half close: sends what is queued, then tells the peer that nothing follows; reading goes on. Later writes are lost
-   * (done() is called). Where the carrier has no half close (ws, wss) it is end().
+   * Half close: flushes, then signals the end of output; reading continues. Later writes are discarded (done() is still
+   * called). Same as end() on carriers without half close (ws, wss).
    */
   shutdown(): void;
-  /**
-   * Sends what is queued, then closes; after `graceMs` without that (default 5000) it destroys. What still comes in is
-   * thrown away.
-   */
+  /** Flushes, then closes; destroys the connection after `graceMs` (default 5000). Further input is discarded. */
   end(graceMs?: number): void;
   /** Closes at once; `reset` sends RST where the transport can. */
   destroy(reset?: boolean): void;
@@ -160,46 +150,42 @@ export interface Bound {
   readonly port: number;
 }
 
-/**
- * Something that accepts connections. A failed start() throws GatewayError TRANSPORT-BIND and leaves nothing behind.
- */
+/** Accepts connections. A failed start() throws GatewayError TRANSPORT-BIND and leaves nothing behind. */
 export interface Listener {
-  /** One entry for each address bound: a name that resolves to several has several. */
+  /** Returns one entry per bound address; a name may resolve to several. */
   start(): Promise<Bound[]>;
-  /** Stops accepting. Connections that exist go on; they belong to whoever got them. */
+  /** Stops accepting. Existing connections stay open; their users own them. */
   stop(): Promise<void>;
 }
 
-/** Called for each connection, TLS, WebSocket and PROXY handshakes done. */
+/** Called for each connection once its TLS, WebSocket and PROXY handshakes are done. */
 export type Accept = (connection: Connection) => void;
 
 /**
- * Called for each peer that failed before it became a connection, with a stable word for the metric: tls-unknown-ca,
+ * Called for each peer that fails before becoming a connection, with a stable reason for metrics: tls-unknown-ca,
  * tls-no-shared-cipher, plain-on-tls, ws-path, ws-subprotocol, proxy-header, handshake-timeout, full, descriptors (the
- * process has hardly any left) ...
+ * process is nearly out of them), etc.
  */
 export type Reject = (reason: string, remote: string) => void;
 
-/** Limits that hold before a listener's user sees anything of a peer. */
+/** Limits enforced before a peer reaches the listener's user. */
 export interface ListenerOptions {
   readonly accept: Accept;
   readonly reject: Reject;
-  /** Connections at once, 0 = no limit. Above it new ones are closed and rejected with "full". */
+  /** Maximum concurrent connections, 0 = no limit. Further ones are closed and rejected with "full". */
   readonly maxConnections: number;
   /** For TLS, WebSocket and PROXY protocol handshakes. */
   readonly handshakeTimeoutMs: number;
   /** A PROXY protocol header (v1 or v2) is required and read first. */
   readonly proxyProtocol: boolean;
   /**
-   * Addresses and networks whose header is believed; peers from elsewhere are rejected with "proxy-untrusted" before a
-   * byte is read. Empty or left out = any. Peers of a Unix socket have no address: not for them.
+   * Addresses and networks whose header is trusted; other peers are rejected with "proxy-untrusted" before anything is
+   * read. Empty or omitted = any. Not for Unix sockets, whose peers have no address.
    */
   readonly proxyProtocolFrom?: readonly string[];
-  /** What becomes of what the header (version 2) tells of TLS; ignored when left out. */
+  /** How the TLS details in a version 2 header are used; ignored by default. */
   readonly proxyTls?: ProxyTls;
-  /**
-   * Asked before a TLS or WebSocket handshake, with the address that PROXY has told: a reason to reject with, or null.
-   */
+  /** Called before a TLS or WebSocket handshake, after any PROXY header. Returns a reason to reject, or null. */
   readonly admit?: (remoteAddress: string) => string | null;
 }
 
@@ -221,18 +207,18 @@ export interface TlsServerOptions {
   readonly ciphers?: string | null;
   /** Groups for the key exchange in OpenSSL notation; absent or null: those of Node.js. */
   readonly curves?: string | null;
-  /** false: a session is not taken up again. */
+  /** false disables session resumption. */
   readonly sessionTickets?: boolean;
-  /** A file of 48 random bytes: sessions are taken up again after a restart, and by others that have the same. */
+  /** A file of 48 random bytes. Lets sessions resume after a restart, and on other servers with the same file. */
   readonly ticketKeys?: string | null;
   /** Keys instead of certificates: a file of identities and keys, and the hint for clients. */
   readonly psk?: { readonly file: string; readonly hint: string | null } | null;
 }
-/** What a certificate says, in plain values. */
+/** The fields of a certificate as plain values. */
 export interface CertificateFacts {
   readonly subject: string;
   readonly issuer: string;
-  /** Host names and addresses it is for. */
+  /** The host names and addresses it is valid for. */
   readonly names: readonly string[];
   /** Milliseconds since the epoch. */
   readonly validFrom: number;
@@ -247,7 +233,7 @@ export interface TlsClientOptions {
   readonly key: string | null;
   readonly keyPassword: string | null;
   readonly verify: boolean;
-  /** false: any certificate of a trusted authority is good, whatever name it is for. */
+  /** false: accept any certificate from a trusted CA, regardless of its name. */
   readonly verifyName?: boolean;
   readonly serverName: string | null;
   /** Absent: TLS 1.2. */
@@ -274,22 +260,19 @@ export type DialTarget =
       readonly url: string;
       readonly subprotocol: string;
       readonly tls?: TlsClientOptions;
-      /** Connected to in the place of the URL's host, which is still asked for. */
+      /** Dialed instead of the URL's host, which is still used for the Host header and TLS. */
       readonly address?: string;
     }
   /** A path, or an abstract name with a leading NUL. */
   | { readonly kind: 'unix'; readonly path: string }
   | { readonly kind: 'memory'; readonly name: string };
 
-/**
- * A socket for datagrams: bound for anybody's, or connected to one address (udp.ts). A datagram that cannot be sent is
- * lost.
- */
+/** A datagram socket, either bound or connected to one address (udp.ts). A datagram that cannot be sent is lost. */
 export interface DatagramSocket {
   /** "127.0.0.1:1883". */
   readonly local: string;
   readonly port: number;
-  /** To `address`, or to the other end of a connected socket. The bytes may not change afterwards. */
+  /** Sends to `address`, or to the peer of a connected socket. The bytes must not change afterwards. */
   send(bytes: Buffer, port?: number, address?: string): void;
   onMessage(handler: (bytes: Buffer, address: string, port: number) => void): void;
   onError(handler: (error: Error) => void): void;
@@ -314,10 +297,10 @@ export interface DnsQuery {
   readonly signal: AbortSignal;
 }
 
-/** What an HTTPS server is made of (https.ts). */
+/** The TLS setup of an HTTPS server (https.ts). */
 export interface HttpsContext {
   readonly options: TlsOptions;
-  /** Whether a peer may stay after its handshake. */
+  /** Whether to accept a peer after its handshake. */
   admits(socket: TLSSocket): boolean;
   readonly staple: Stapler;
   /** To be called once for a server: its handshakes take turns. */

@@ -1,6 +1,6 @@
-// Datagram sockets for the proxy's `protocol = udp`: one bound where clients send to, one connected for each session
-// with a server. Built by gateway/transports.ts. A datagram that cannot be sent is lost, as datagrams are; errors are
-// told, never thrown. Source: RFC 768; udp(7) (a connected socket learns that nobody listens at the other end).
+// Datagram sockets for the proxy's `protocol = udp`. One is bound for the clients, and each session has one connected
+// to its server. Built by gateway/transports.ts. A datagram that cannot be sent is lost; errors are reported to
+// onError. Source: RFC 768; udp(7) (a connected socket is notified when the remote port is closed).
 import { createSocket, type Socket } from 'node:dgram';
 import { isIPv4, isIPv6 } from 'node:net';
 import { bindError } from './acceptor.ts';
@@ -14,7 +14,7 @@ class UdpSocket implements DatagramSocket {
   readonly port: number;
   private readonly socket: Socket;
   private readonly connected: boolean;
-  /** IPv4 clients of an IPv6 socket have mapped addresses, which are shown and taken in their plain form. */
+  /** IPv4 clients of an IPv6 socket have mapped addresses; this class reports and accepts the plain form. */
   private readonly mapped: boolean;
   private open = true;
 
@@ -62,7 +62,7 @@ export async function bindUdp(host: string, port: number): Promise<DatagramSocke
   return new UdpSocket(socket, false);
 }
 
-/** A socket that sends to, and hears from, one address only. Rejects with TRANSPORT-DIAL. */
+/** Opens a socket connected to one address. Rejects with TRANSPORT-DIAL. */
 export async function connectUdp(address: string, port: number): Promise<DatagramSocket> {
   const socket = createSocket({ type: isIPv6(address) ? 'udp6' : 'udp4' });
   try {

@@ -1,7 +1,7 @@
 // Unix socket listeners: files and, on Linux, abstract names. Built by gateway/transports.ts for MQTT and SP (ipc,
-// abstract). A socket file is made in a private folder, gets its mode and group there and only then its name, so nobody
-// connects earlier. A live socket of somebody else and a file that is no socket are never touched. Source: unix(7),
-// nng_ipc(7).
+// abstract). A socket file is created in a private folder and moved into place only after its mode and group are set,
+// so nobody can connect earlier. Never touches another process's live socket or a file that is not a socket. Source:
+// unix(7), nng_ipc(7).
 import { randomBytes } from 'node:crypto';
 import {
   chmodSync,
@@ -23,32 +23,29 @@ import { errorName, type PeerAddress, StreamConnection } from './stream.ts';
 import type { Bound, Listener, ListenerOptions } from './transport.ts';
 
 export interface UnixListenerOptions extends ListenerOptions {
-  /**
-   * A path, or an abstract name with a leading NUL. The `proxyProtocol` of a Unix socket is read like that of any
-   * other.
-   */
+  /** A path, or an abstract name with a leading NUL. `proxyProtocol` works as on any other socket. */
   readonly path: string;
   /** Permission bits such as 0o660; null leaves them to the umask. Not for abstract names. */
   readonly mode: number | null;
-  /** A group's name in /etc/group or its number; null leaves it. Not for abstract names. */
+  /** A group name from /etc/group, or a gid; null keeps the default. Not for abstract names. */
   readonly group: string | null;
   readonly backlog?: number;
 }
 
-/** sun_path has 108 bytes, one for the closing NUL. */
+/** sun_path has 108 bytes, including the terminating NUL. */
 const LONGEST_PATH = 107;
 /** The private folder's name: a dot and the six characters that mkdtemp adds; then "/s". */
 const PRIVATE_BYTES = 9;
-/** The kernel cuts it to net.core.somaxconn. */
+/** The kernel caps it at net.core.somaxconn. */
 const BACKLOG = 1024;
-/** How long a socket file may take to show that somebody listens behind it. */
+/** Timeout for probing whether an existing socket file has a listener. */
 const PROBE_MS = 2000;
 
 class UnixListener implements Listener {
   private readonly options: UnixListenerOptions;
   private readonly acceptor: Acceptor;
   private count = 0;
-  /** The file as it was made here: stop() removes that and no other. */
+  /** Identifies the file created here, so that stop() removes no other. */
   private made: Stats | null = null;
 
   constructor(options: UnixListenerOptions) {
@@ -76,7 +73,7 @@ class UnixListener implements Listener {
   async stop(): Promise<void> {
     const made = this.made;
     this.made = null;
-    // The name goes first: whoever dials from now on finds nothing instead of a socket that does not answer.
+    // Unlink first, so new dialers find no file rather than a dead socket.
     if (made !== null && sameFile(made, lstatOrNull(this.options.path))) unlinkSync(this.options.path);
     await this.acceptor.close();
   }
@@ -120,7 +117,7 @@ export function listenUnix(options: UnixListenerOptions): Listener {
   return new UnixListener(options);
 }
 
-/** A socket path for people: abstract names with "@" for the NUL, as ss(8) shows them. */
+/** A socket path for display: abstract names get "@" for the NUL, as in ss(8). */
 export function printablePath(path: string): string {
   return path.startsWith('\0') ? `@${path.slice(1)}` : path;
 }
@@ -133,7 +130,7 @@ function sameFile(a: Stats, b: Stats | null): boolean {
   return b !== null && a.ino === b.ino && a.dev === b.dev && a.isSocket() && b.isSocket();
 }
 
-/** The dead socket file at `path`, null when there is nothing. Throws for what may not be replaced. */
+/** The stale socket file at `path`; null if there is no file. Throws if the file must not be replaced. */
 async function staleSocket(path: string): Promise<Stats | null> {
   const found = lstatOrNull(path);
   if (found === null) return null;
@@ -144,9 +141,7 @@ async function staleSocket(path: string): Promise<Stats | null> {
   throw new GatewayError('TRANSPORT-BIND', `${path}: address already in use (EADDRINUSE), ${outcome}`);
 }
 
-/**
- * What connecting to a socket file gives: "answers" or an errno name. Only ECONNREFUSED says that its owner is gone.
- */
+/** Connects to a socket file. Returns "answers", "no answer" or an errno name; only ECONNREFUSED means stale. */
 function probe(path: string): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect({ path });
@@ -161,7 +156,7 @@ function probe(path: string): Promise<string> {
   });
 }
 
-/** Moves the dead socket out of the way; when another process has put its own there meanwhile, that one goes back. */
+/** Moves the stale socket aside. If another process has replaced it meanwhile, restores that socket and throws. */
 function takeAway(path: string, stale: Stats, hidden: string): void {
   const aside = join(hidden, randomBytes(4).toString('hex'));
   try {
@@ -175,14 +170,14 @@ function takeAway(path: string, stale: Stats, hidden: string): void {
   throw new GatewayError('TRANSPORT-BIND', `${path}: address already in use (EADDRINUSE)`);
 }
 
-/** Gives a socket its public name, never over something that exists. */
+/** Gives a socket its public name without overwriting an existing file. */
 function giveName(made: string, path: string): void {
   try {
     linkSync(made, path);
   } catch (error) {
     const code = (error as NodeJS.ErrnoException).code;
     if (code === 'EEXIST') throw new GatewayError('TRANSPORT-BIND', `${path}: address already in use (EADDRINUSE)`);
-    // A file system without hard links: the check and the rename are two steps there.
+    // No hard links on this file system: fall back to a non-atomic check and rename.
     if (lstatOrNull(path) !== null) throw error;
     renameSync(made, path);
     return;

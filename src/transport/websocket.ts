@@ -1,6 +1,6 @@
-// A Connection over a WebSocket that is open, of either side. Built by ws.ts and wsdial.ts on the stream below it.
-// Incoming payload is chunks: packets may straddle frames freely [MQTT-6.0.0-2]; each write leaves as one binary
-// message. The peer's Close frame is its last byte; there is no half close of our own: RFC 6455 sections 1.4 and 5.5.1.
+// A Connection over an open WebSocket, client or server. Built by ws.ts and wsdial.ts on the underlying stream.
+// Incoming payload is delivered as chunks: packets may span frames [MQTT-6.0.0-2]. Each write is sent as one binary
+// message. The peer's Close frame ends its input; we cannot half-close (RFC 6455 sections 1.4 and 5.5.1).
 import { createHash } from 'node:crypto';
 import { ConnectionLayer } from './layer.ts';
 import type { StreamConnection } from './stream.ts';
@@ -19,16 +19,16 @@ import {
 
 /** RFC 6455 section 7.4.1. */
 const NORMAL = 1000;
-/** A shorter payload is copied behind its header: that costs less than a write of two pieces. */
+/** Shorter payloads are copied into one buffer with their header, which is cheaper than writing two pieces. */
 const COPIED_BYTES = 2048;
-/** Pongs that may wait to be sent; beyond them only the latest Ping is answered (section 5.5.3). */
+/** Maximum queued Pongs; beyond that, only the latest Ping is answered (section 5.5.3). */
 const PONGS = 16;
 const NOTHING = Buffer.alloc(0);
 
 export interface WebSocketOptions {
-  /** Bytes of the largest message taken, 0 = no limit. */
+  /** Maximum size of an incoming message, 0 = no limit. */
   readonly maxMessageBytes: number;
-  /** Each message is delivered whole and by itself, and empty ones are delivered and sent. */
+  /** Preserve message boundaries; empty messages are delivered and sent too. */
   readonly framed?: boolean;
 }
 
@@ -43,10 +43,10 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
   private readonly isClient: boolean;
   private readonly framed: boolean;
   private readonly decoder: FrameDecoder;
-  /** last: the peer has sent its last byte; ended: the reader knows that. */
+  /** last: the peer has sent its last byte; ended: the reader has been notified. */
   private state: 'open' | 'last' | 'ended' | 'closing' = 'open';
   private closeCode = NORMAL;
-  /** Where the stream below cannot know it. */
+  /** A close reason that the underlying stream cannot know. */
   private reason: CloseReason | null = null;
   private reader: ((chunk: Buffer) => void) | null = null;
   private onEnded: (() => void) | null = null;
@@ -54,12 +54,12 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
   private masked: WeakRef<Buffer<ArrayBuffer>> | null = null;
   private pongs = 0;
   private latestPing: Buffer | null = null;
-  /** Framed: the message that earlier chunks have begun, and where the next one begins in this chunk. */
+  /** Framed mode: the partial message from earlier chunks, and the start of the next message in this chunk. */
   private begun: Buffer = NOTHING;
   private begunBytes = 0;
   private messageAt = 0;
 
-  /** `below` has its handshake behind it and is not read yet. */
+  /** `below` must have completed the handshake and have no reader yet. */
   constructor(below: StreamConnection, side: 'client' | 'server', options: WebSocketOptions) {
     super(below);
     this.kind = below.tls === null ? 'ws' : 'wss';
@@ -182,7 +182,7 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
 
   // ---- inside
 
-  /** Returns the last piece of the frame for `bytes`, having written what comes before it. */
+  /** Frames `bytes` and returns the piece left to write; a separate header is written here. */
   private frame(bytes: Uint8Array): Uint8Array {
     if (bytes.length === 0 && !this.framed) return bytes;
     if (bytes.length < COPIED_BYTES) return encodeFrame(BINARY, bytes, this.isClient);
@@ -191,7 +191,7 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
     return bytes;
   }
 
-  /** For a masked copy: that of the last one, once the system has taken it. */
+  /** A buffer for a masked copy. Reuses the previous one once it has been flushed. */
   private memory(bytes: number): Buffer<ArrayBuffer> {
     const last = this.below.queuedBytes === 0 ? this.masked?.deref() : undefined;
     if (last !== undefined && last.length >= bytes) return last.subarray(0, bytes);
@@ -200,7 +200,7 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
     return fresh;
   }
 
-  /** Adds to the message under way, which holds at most twice what has really come. */
+  /** Appends to the partial message. Its buffer is at most twice the bytes actually received. */
   private gather(buffer: Buffer, end: number): void {
     const total = this.begunBytes + end - this.messageAt;
     if (total > this.begun.length) {
@@ -227,7 +227,7 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
     this.reason = { by: 'peer' };
   }
 
-  /** A fault or the peer's end takes effect behind the payload that came before it. */
+  /** Applies a fault or the peer's close, after the payload that preceded it has been delivered. */
   private afterRead(): void {
     const { fault } = this.decoder;
     if (fault !== null && this.state === 'open') {

@@ -1,6 +1,6 @@
 // The WebSocket listener, with and without TLS. Built by gateway/transports.ts for MQTT and SP (ws:// and wss:// URLs).
-// Sockets come from acceptor.ts; an HTTP server without a port reads the request, websocket.ts speaks the frames.
-// A bad request is answered, counted and closed. Source: RFC 6455 sections 4.2 and 5, MQTT 5.0 section 6.
+// Sockets come from acceptor.ts; an unbound HTTP server parses the request, and websocket.ts handles the frames. A bad
+// request is answered, counted and closed. Source: RFC 6455 sections 4.2 and 5, MQTT 5.0 section 6.
 import type { Server as HttpServer, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { systemClock } from '../base/clock.ts';
@@ -14,27 +14,27 @@ import type { Bound, TlsInfo, TlsServerOptions } from './transport.ts';
 import { acceptValue, WebSocketConnection, type WebSocketOptions } from './websocket.ts';
 
 export interface WsListenerOptions extends TcpListenerOptions, WebSocketOptions {
-  /** The path of the request, compared whole and without its query; "/mqtt". */
+  /** The request path, such as "/mqtt". Matched exactly, ignoring the query. */
   readonly path: string;
-  /** In its place: several paths, or null for any. */
+  /** Overrides `path`: several paths, or null for any. */
   readonly paths?: readonly string[] | null;
-  /** Names that are spoken here; the first one a client asks for is taken. */
+  /** Supported subprotocols; the client's first match is chosen. */
   readonly subprotocols: readonly string[];
   /**
-   * Values of the Origin header that browsers may come with; "*": any; null: pages of the same host. Clients without
-   * one are no browsers.
+   * Allowed Origin values; "*": any; null: pages from the same host. Non-browser clients send no Origin and are not
+   * checked.
    */
   readonly origins?: readonly string[] | null;
-  /** Makes it wss. The application protocol is HTTP/1.1 whatever `alpn` says. */
+  /** Enables wss. The application protocol is always HTTP/1.1, regardless of `alpn`. */
   readonly tls?: TlsServerOptions;
   /** Other certificates by server name, as in tls.ts. */
   readonly names?: ReadonlyMap<string, TlsServerOptions>;
 }
 
-/** The names MQTT goes by [MQTT-6.0.0-3], and its 3.1 name. */
+/** MQTT's subprotocol name [MQTT-6.0.0-3] and its 3.1 variant. */
 export const MQTT_SUBPROTOCOLS: readonly string[] = ['mqtt', 'mqttv3.1'];
 
-/** Bytes of a request's head; cookies of a browser have to fit. */
+/** Maximum size of the request headers; must fit a browser's cookies. */
 const HEAD_BYTES = 16_384;
 
 const STATUS_TEXTS = {
@@ -71,7 +71,7 @@ class WsListener implements TlsListener {
 
   async start(): Promise<Bound[]> {
     const { tls, names = new Map(), handshakeTimeoutMs, host, port, path } = this.options;
-    // The bundles know the default export alone (scripts/builtins.ts).
+    // The bundles provide only the default export (scripts/builtins.ts).
     const { default: http } = await import('node:http');
     if (tls !== undefined) {
       const { TlsDoor } = await import('./tls.ts');
@@ -154,7 +154,7 @@ class WsListener implements TlsListener {
     return origins.includes('*') || origins.includes(origin) || isFromHost(origin, origins);
   }
 
-  /** Says no in HTTP, counts it, and closes: also when the peer does not. */
+  /** Sends an HTTP error, counts it, and closes the socket even if the peer does not. */
   private answer(socket: Socket, status: Refusal, reason: string): void {
     this.pending.get(socket)?.handshake.refuse(reason);
     socket.on('error', ignore);
@@ -174,17 +174,14 @@ class WsListener implements TlsListener {
 
 function ignore(): void {}
 
-/** A page that came from the host it connects to, whatever the port: a console beside the broker. */
+/** Whether the page is from the host it connects to, on any port, such as a console next to the broker. */
 function isSameHost(origin: string, host: string): boolean {
   const here = `http://${host}`;
   if (host === '' || !URL.canParse(origin) || !URL.canParse(here)) return false;
   return new URL(origin).hostname === new URL(here).hostname;
 }
 
-/**
- * Whether the page comes from one of the bare hosts among `origins`, whatever its scheme and, unless it is given, its
- * port.
- */
+/** Whether the origin matches a bare host in `origins`: any scheme, and any port unless one is given. */
 function isFromHost(origin: string, origins: readonly string[]): boolean {
   if (!URL.canParse(origin)) return false;
   const { hostname, host } = new URL(origin);

@@ -1,5 +1,5 @@
-// The client's half of a WebSocket handshake, on a socket that dial.ts has connected and secured. Loaded by the first
-// such target. Must not connect, follow redirects or compress. Source: RFC 6455 section 4.1.
+// The client side of a WebSocket handshake, on a socket that dial.ts has connected. Any TLS is already set up. Loaded
+// on first use. Must not connect, follow redirects or compress. Source: RFC 6455 section 4.1.
 import { randomBytes } from 'node:crypto';
 import { type IncomingHttpHeaders, request } from 'node:http';
 import type { Socket } from 'node:net';
@@ -12,10 +12,7 @@ export interface WsClientOptions extends WebSocketOptions {
   readonly subprotocol: string;
 }
 
-/**
- * Asks for the WebSocket. Rejects with the server's refusal; the caller destroys `socket` when it has waited long
- * enough.
- */
+/** Requests the upgrade. Rejects if the server refuses. To time out, the caller destroys `socket`. */
 export function openWebSocket(
   socket: Socket,
   carrier: Socket,

@@ -1,6 +1,6 @@
-// WebSocket frames, read as a stream: payload is unmasked where it lies and handed on as it comes, so a frame that
-// is announced and never finished holds no memory. Used by websocket.ts. Knows no socket and no extension.
-// Source: RFC 6455 sections 5.2 to 5.5.
+// A streaming WebSocket frame codec. Payload is unmasked in place and delivered as it arrives, so an unfinished frame
+// holds no memory. Used by websocket.ts. Independent of sockets; supports no extensions. Source: RFC 6455 sections 5.2
+// to 5.5.
 //
 //   byte 1    FIN 0x80 | reserved 0x70 | opcode 0x0F
 //   byte 2    MASK 0x80 | length; 126: in the next 2 bytes, 127: in the next 8
@@ -16,16 +16,16 @@ export const PING = 9;
 export const PONG = 10;
 
 const CONTROL_BYTES = 125;
-/** Fewer bytes are not worth a view of words. */
+/** Below this size, creating a typed-array view for word-wise masking does not pay off. */
 const FEW_BYTES = 128;
-/** Words of 64 bits halve the time of masking (8 us for 64 KB), but on a 32-bit machine each would be allocated. */
+/** 64-bit words halve the masking time (8 us for 64 KB), but on a 32-bit machine each would be allocated. */
 const WIDE = process.arch.endsWith('64');
-/** Scratch memory that turns a key into words in the byte order of the machine. */
+/** Scratch memory for converting a key to words in host byte order. */
 const KEY_WIDE = new BigInt64Array(1);
 const KEY_WORD = new Int32Array(KEY_WIDE.buffer);
 const KEY_BYTES = new DataView(KEY_WIDE.buffer);
 
-/** What a peer may do wrong, with the status code of the Close frame that answers it (section 7.4.1). */
+/** Protocol faults and the status codes of their Close frames (section 7.4.1). */
 export const FAULTS = {
   'ws-text': 1003, // [MQTT-6.0.0-1]
   'ws-mask': 1002,
@@ -37,7 +37,7 @@ export const FAULTS = {
 export type Fault = keyof typeof FAULTS;
 
 export interface FrameEvents {
-  /** A whole Close, Ping or Pong frame; the payload belongs to the callee. Nothing is read behind a Close. */
+  /** A complete Close, Ping or Pong frame; the callee owns the payload. Nothing is read after a Close. */
   control(opcode: number, payload: Buffer): void;
   /** A binary message ends at offset `end` of the payload that this decode() has gathered. */
   messageEnd(buffer: Buffer, end: number): void;
@@ -52,12 +52,12 @@ export class FrameDecoder {
   private readonly events: FrameEvents;
   private opcode = 0;
   private final = true;
-  /** Bytes still to come: of a long length or a key, and of the payload. */
+  /** Remaining bytes of the extended length or key, and of the payload. */
   private fieldLeft = 0;
   private left = 0;
-  /** The masking key, its lowest byte being the one for the next byte of payload. */
+  /** The masking key, rotated so that its lowest byte applies to the next payload byte. */
   private key = 0;
-  /** Announced so far for the message under way; -1 between messages. */
+  /** Bytes announced so far for the current message; -1 between messages. */
   private messageBytes = -1;
   private controlPayload: Buffer | null = null;
 
@@ -68,7 +68,7 @@ export class FrameDecoder {
     this.events = events;
   }
 
-  /** Reads buffer[0, end) and gathers the payload of its binary frames at its beginning; returns how many bytes. */
+  /** Decodes buffer[0, end) and compacts the binary payload to the start of the buffer. Returns its length. */
   decode(buffer: Buffer, end: number): number {
     let gathered = 0;
     for (let at = 0; at < end && this.state !== 'over'; ) {
@@ -171,7 +171,7 @@ function moveMasked(buffer: Buffer, from: number, to: number, bytes: number, key
   return key;
 }
 
-/** Masks the whole words of buffer[at, end), which begins at a multiple of 8 in memory. Returns where they end. */
+/** Masks the whole words of buffer[at, end), which must start 8-byte aligned. Returns their end offset. */
 function maskWords({ buffer, byteOffset }: Buffer, at: number, end: number, key: number): number {
   KEY_BYTES.setInt32(0, key, true);
   KEY_BYTES.setInt32(4, key, true);
@@ -190,7 +190,7 @@ function maskWords({ buffer, byteOffset }: Buffer, at: number, end: number, key:
   return at + words.byteLength;
 }
 
-/** The header of a final, unmasked frame with `length` bytes of payload, and `more` bytes of room behind it. */
+/** The header of a final, unmasked frame with `length` bytes of payload, followed by `more` spare bytes. */
 export function frameHeader(opcode: number, length: number, more = 0, allocate = Buffer.allocUnsafe): Buffer {
   const long = length <= CONTROL_BYTES ? 0 : length < 65_536 ? 2 : 8;
   const header = allocate(2 + long + more);
@@ -201,7 +201,7 @@ export function frameHeader(opcode: number, length: number, more = 0, allocate =
   return header;
 }
 
-/** A whole frame with a copy of `payload`; `masked` with a key that nobody can foresee (section 5.3). */
+/** A complete frame with a copy of `payload`. If `masked`, the key is unpredictable (section 5.3). */
 export function encodeFrame(
   opcode: number,
   payload: Uint8Array,

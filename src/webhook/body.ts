@@ -1,14 +1,14 @@
-// The bodies of webhook requests, in NanoMQ's shapes. Called by webhook.ts. Pure.
-// Source: NanoMQ's webhook; base62 as EMQX writes it: six bits a character, A-Z a-z 0-8, and 9 before what is left.
+// Webhook request bodies in NanoMQ's format. Called by webhook.ts. Pure. Source: NanoMQ's webhook; base62 as in EMQX:
+// six bits per character, A-Z a-z 0-8, with 9 as an escape for the remaining values.
 import type { BrokerEvent, ClientView } from '../broker/broker.ts';
 import type { Publication } from '../mqtt/message.ts';
 
 export type Encoding = 'plain' | 'base64' | 'base62';
 
-/** NanoMQ's word for a client without a user name. */
+/** NanoMQ's placeholder for a missing user name. */
 const NOBODY = 'undefined';
 
-/** Bytes of the longest text that stands in the head of a body; a reason string may be as long as a peer wants it. */
+/** Length limit for reason strings, which the peer controls. */
 const REASON_CHARS = 512;
 
 function bytes(body: object): Buffer {
@@ -60,7 +60,7 @@ export function publishBody(publication: Publication, encoding: Encoding, nowMs:
   });
 }
 
-/** Plain is text: bytes that are no UTF-8 become replacement characters, so binary payloads want base64. */
+/** `plain` turns invalid UTF-8 into replacement characters, so use base64 for binary payloads. */
 function encodePayload(payload: Uint8Array, encoding: Encoding): string | null {
   const view = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
   if (encoding === 'plain') return view.toString();

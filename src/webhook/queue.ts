@@ -1,18 +1,17 @@
-// What waits for a webhook: a bounded queue of events, taken out singly or as batches, put back when a request fails.
-// Called by webhook.ts. A batch that fails again, or is refused, is taken apart: its halves go alone, so that one bad
-// event costs nobody else his place.
+// Bounded queue of webhook events, taken singly or in batches and requeued on failure. Called by webhook.ts. A batch
+// that is refused or fails repeatedly is split in half, so that one bad event does not take the others with it.
 import { Fifo } from '../base/queue.ts';
 
-/** Events and bytes that may wait. */
+/** Queue limits: events and bytes. */
 const MOST_EVENTS = 10_000;
 const MOST_BYTES = 16 * 1024 * 1024;
-/** Bytes of the bodies of one batch; a longer event goes alone. */
+/** Size limit per batch; a larger event is sent alone. */
 const MOST_BATCH_BYTES = 1024 * 1024;
 
 export interface Item {
   readonly body: Buffer;
   attempts: number;
-  /** With how many events it may share a request at most, itself included. */
+  /** The largest batch this event may be sent in. */
   together: number;
 }
 
@@ -44,16 +43,14 @@ export class WebhookQueue {
     this.queuedBytes += body.length;
   }
 
-  /**
-   * Whether a request would be full, or there is a reason not to wait until it is: something in front was sent before.
-   */
+  /** True if a batch is full, or the first event is a retry and should not wait. */
   get isDue(): boolean {
     const first = this.items.peek();
     if (first === undefined) return false;
     return first.attempts > 0 || this.items.length >= first.together || this.queuedBytes >= MOST_BATCH_BYTES;
   }
 
-  /** What the next request takes, in order; empty when nothing waits. */
+  /** Removes and returns the next batch, in order; empty if the queue is. */
   take(): Item[] {
     const taken: Item[] = [];
     let bytes = 0;
@@ -69,7 +66,7 @@ export class WebhookQueue {
     return taken;
   }
 
-  /** Puts back what take() gave. */
+  /** Requeues a batch at the front. */
   putBack(items: readonly Item[]): void {
     for (let i = items.length - 1; i >= 0; i--) {
       this.items.unshift(items[i]);
@@ -77,7 +74,7 @@ export class WebhookQueue {
     }
   }
 
-  /** Puts a batch back whose events shall share smaller requests. */
+  /** Requeues a batch to be sent in halves. */
   putBackApart(items: readonly Item[]): void {
     for (const item of items) {
       item.together = Math.ceil(items.length / 2);

@@ -1,12 +1,12 @@
-// Tells an HTTP service what happens: one POST for each event that is configured or for a batch of them, at most
-// pool_size at once, on connections that stay open. Built by gateway/ondemand.ts, loaded only when webhook is
-// configured. Never makes the broker wait: events queue up to a bound, and what does not fit is dropped and counted. An
-// answer of 2xx takes an event; a service that is away or busy is asked again, later and later; any other answer drops
-// the event. Source: NanoMQ's webhook block and bodies; docs/rest-api.md.
+// Posts the configured events to an HTTP service, singly or in batches. Uses up to pool_size concurrent requests on
+// keep-alive connections. Built by gateway/ondemand.ts, loaded only when webhook is configured. Never blocks the
+// broker: the queue is bounded, and overflow is dropped and counted. 2xx means delivered; an unreachable or busy
+// service is retried with backoff; any other response drops the event. Source: NanoMQ's webhook block and bodies;
+// docs/rest-api.md.
 //
 // Map (made by `make docs`):
-//   body.ts   The bodies of webhook requests, in NanoMQ's shapes
-//   queue.ts  What waits for a webhook: a bounded queue of events, taken out singly or as batches
+//   body.ts   Webhook request bodies in NanoMQ's format
+//   queue.ts  Bounded queue of webhook events, taken singly or in batches and requeued on failure
 import { type Clock, sleep, type Timer } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Cell, MetricSpec, Metrics } from '../base/metrics.ts';
@@ -18,18 +18,18 @@ import type { TlsClientOptions } from '../transport/transport.ts';
 import { connackBody, disconnectedBody, type Encoding, publishBody, refusedBody } from './body.ts';
 import { batchBody, type Item, WebhookQueue } from './queue.ts';
 
-/** `webhook`; the configuration's WebhookConfig fits. */
+/** The `webhook` settings; the configuration's WebhookConfig is compatible. */
 export interface WebhookSettings {
   readonly url: string;
   readonly headers: readonly (readonly [string, string])[];
-  /** `encoding`: of payloads. */
+  /** `encoding` applies to payloads. */
   readonly body: { readonly encoding: Encoding };
   readonly poolSize: number;
   readonly cancelTimeoutMs: number;
   readonly batch: {
-    /** Events in one request: 1 = each alone, NanoMQ's way; more = a JSON array of them. */
+    /** Events per request: 1 = a single object, as in NanoMQ; more = a JSON array. */
     readonly size: number;
-    /** Longest time an event waits for others of its batch. */
+    /** Longest time an event waits for its batch to fill. */
     readonly intervalMs: number;
   };
   /** For https. */
@@ -74,19 +74,17 @@ export const WEBHOOK_METRICS = {
 const DROP_REASONS = ['queue-full', 'refused', 'failed', 'stopped'] as const;
 type DropReason = (typeof DROP_REASONS)[number];
 
-/** Pauses while the service is away: doubling from the first to the longest. */
+/** Exponential backoff range while the service is unavailable. */
 const FIRST_PAUSE_MS = 100;
 const LONGEST_PAUSE_MS = 30_000;
-/** From the second failure on a batch is taken apart. */
+/** A batch is split after this many failures. */
 const WHOLE_ATTEMPTS = 2;
-/**
- * Times an event is sent that the service answers with an error: one that it cannot digest must not stop the others.
- */
+/** Attempts per event on error responses, so that one bad event cannot block the others. */
 const ATTEMPTS = 5;
 const WARN_EVERY_MS = 10_000;
 const DRAIN_MS = 20;
 
-/** Events that are sent; NanoMQ knows more names and sends no others either. */
+/** Events that are actually sent; NanoMQ also accepts more names than it sends. */
 const SENT: ReadonlySet<string> = new Set([
   'on_client_connack',
   'on_client_connected',
@@ -94,7 +92,7 @@ const SENT: ReadonlySet<string> = new Set([
   'on_message_publish',
 ]);
 
-/** taken, dropped for good, worth another try, or nobody there. */
+/** Delivered, rejected permanently, retryable, or unreachable. */
 type Outcome = 'taken' | 'refused' | 'busy' | 'away';
 
 export class Webhook implements Service, LocalReceiver {
@@ -105,17 +103,17 @@ export class Webhook implements Service, LocalReceiver {
   private readonly failures: Cell;
   private readonly poster: Poster;
   private readonly queue: WebhookQueue;
-  /** Requests, and the events in them. */
+  /** Requests in flight, and the events in them. */
   private underway = 0;
   private sending = 0;
   private pauseMs = 0;
-  /** Runs while the service is left alone. */
+  /** The backoff timer. */
   private timer: Timer | null = null;
-  /** Runs while events wait for others of their batch. */
+  /** Runs while a batch is filling. */
   private filling: Timer | null = null;
   private client: LocalClient | null = null;
   private forget: (() => void) | null = null;
-  /** What waits is sent, nothing new comes. */
+  /** Stopping: queued events are sent, and no new ones arrive. */
   private draining = false;
   private stopped = false;
 
@@ -126,13 +124,13 @@ export class Webhook implements Service, LocalReceiver {
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.sent = parts.metrics.cell(WEBHOOK_METRICS.sent);
     this.failures = parts.metrics.cell(WEBHOOK_METRICS.failures);
-    // There from the start: a rate needs a value before the first drop.
+    // Created up front: a rate needs a value before the first drop.
     for (const reason of DROP_REASONS) parts.metrics.cell(WEBHOOK_METRICS.dropped, { reason });
     const { url, headers, poolSize: connections, cancelTimeoutMs: timeoutMs, tls } = settings;
     this.poster = new Poster({ url, headers, connections, timeoutMs, tls, name: 'webhook.tls' }, parts.clock);
   }
 
-  /** What may fail, before start(): throws TRANSPORT-TLS for a certificate that cannot be read. */
+  /** Call before start(). Throws TRANSPORT-TLS for an unreadable certificate. */
   async prepare(): Promise<void> {
     await this.poster.prepare();
   }
@@ -171,7 +169,7 @@ export class Webhook implements Service, LocalReceiver {
 
   /** A message that the broker has accepted. */
   receive(publication: Parameters<LocalReceiver['receive']>[0]): void {
-    // Looked at before the body is made: a queue that is full costs nothing more.
+    // Check first, to avoid building a body when the queue is full.
     if (this.full(publication.payloadEnd - publication.payloadStart)) return;
     this.add(publishBody(publication, this.settings.body.encoding, this.parts.clock.now()));
   }
@@ -213,10 +211,7 @@ export class Webhook implements Service, LocalReceiver {
     this.pump(false);
   }
 
-  /**
-   * Sends what may be sent. While the service is away one request at a time asks whether it is back. `all`: batches
-   * need not be full.
-   */
+  /** Sends due batches; only one request at a time while the service is down. `all`: send partial batches too. */
   private pump(all: boolean): void {
     if (this.stopped || this.timer !== null) return;
     const most = this.pauseMs > 0 ? 1 : this.settings.poolSize;
@@ -231,7 +226,7 @@ export class Webhook implements Service, LocalReceiver {
     if (this.queue.length > 0 && this.filling === null && this.underway < most) this.fill();
   }
 
-  /** What waits now is sent after batch.interval, whether its batch is full then or not. */
+  /** Flushes the queue after batch.interval, even if the batch is not full. */
   private fill(): void {
     this.filling = this.parts.clock.after(this.settings.batch.intervalMs, () => {
       this.filling = null;
@@ -259,7 +254,7 @@ export class Webhook implements Service, LocalReceiver {
     this.failures.value++;
     const alone = items.length === 1;
     if (outcome === 'refused') {
-      // The service answers: one of them is what it does not want.
+      // The service is up but rejects one of these events; split the batch to find it.
       if (alone) this.lose('refused', why);
       else this.queue.putBackApart(items);
       return;
@@ -291,6 +286,6 @@ export class Webhook implements Service, LocalReceiver {
 function outcomeOf({ status, unsendable }: PostAnswer): Outcome {
   if (status === null) return unsendable ? 'refused' : 'away';
   if (status >= 200 && status < 300) return 'taken';
-  // Asked to come again, or something is wrong over there.
+  // Retry if the service asks for it or reports a server error.
   return status === 408 || status === 425 || status === 429 || status >= 500 ? 'busy' : 'refused';
 }

@@ -99,7 +99,7 @@ describe('a client', () => {
     expect(value('active')).toBe(0);
   });
 
-  it('is told why it is refused, in its version, with reject = connack', async () => {
+  it('learns why it is refused, in its version, with reject = connack', async () => {
     const { send } = await proxy({ reject: 'connack' });
     expect((await send(connectBytes())).all.toString('hex')).toBe('20020003');
     expect((await send(connectBytes({ version: 5 }))).all.toString('hex')).toBe('2003008800');

@@ -1,7 +1,7 @@
-// SEAM of auth/accounts/: users, groups and roles that are managed at run time. One file keeps them. Built by
-// realms.ts from auth.dynamic_security; asked by users.ts (who may log in) and authorizer.ts (what they may do);
-// changed by the control topic and the REST API, one request after the other. A change is on the disk before it is
-// answered and holds from then on; one that cannot be written changes nothing.
+// SEAM of auth/accounts/: users, groups and roles managed at run time, stored in one file. Built by realms.ts from
+// auth.dynamic_security. Serves users.ts (login) and authorizer.ts (permissions). The control topic and the REST API
+// change it, one request at a time. A change is persisted before it takes effect and is answered; if the write fails,
+// nothing changes.
 
 import { type Account, type Book, EMPTY_BOOK, objectOf } from '../../base/accounts.ts';
 import { BookError, bookText, parseBook } from '../../base/accountsfile.ts';
@@ -17,23 +17,23 @@ import { type AccountAction, type ClientNames, Judge } from './judge.ts';
 import { KeptText, type ReadText } from './kepttext.ts';
 import type { Hashed } from './request.ts';
 
-/** Commands in one request, and requests that may wait. */
+/** Limits on commands per request and on queued requests. */
 export const MOST_COMMANDS = 1000;
 export const MOST_WAITING = 64;
-/** Bytes of one request. */
+/** Maximum size of a request. */
 export const MOST_REQUEST_BYTES = 1024 * 1024;
 
-/** Who changes something, for the log. */
+/** The author of a change, for the log. */
 export interface Changer {
   readonly user: string;
   readonly remote: string;
   readonly via: 'mqtt' | 'http';
 }
 
-/** What came of a request; `ended`: users whose connections have to end. */
+/** The effect of a request. `ended`: users who must be disconnected. */
 export interface AccountsChange {
   readonly ended: ReadonlySet<string>;
-  /** What was done, for whoever keeps a record. */
+  /** The commands that changed something, for auditing. */
   readonly done: readonly { readonly command: string; readonly name: string }[];
   readonly by: Changer | null;
 }
@@ -43,7 +43,7 @@ export type CommandsOutcome =
   /** Nothing has been changed. */
   | { readonly ok: false; readonly why: 'busy' | 'unwritable'; readonly message: string };
 
-/** A book that was read and does not hold yet. */
+/** A book that has been read but is not yet in effect. */
 export interface Reading {
   readonly book: Book;
   readonly text: ReadText;
@@ -57,9 +57,9 @@ export interface AccountsDeps {
 
 export class Accounts {
   readonly path: string;
-  /** Whether clients with the right to do so may send commands over MQTT. */
+  /** Whether authorized clients may send commands over MQTT. */
   served = false;
-  /** Called after each change, when it holds; its answer waits until what it takes away has ended. Never rejects. */
+  /** Called once a change is in effect. The response waits until its revocations are complete. Never rejects. */
   onChange: (change: AccountsChange) => Promise<void> = async () => {};
   private readonly deps: AccountsDeps;
   private readonly file: KeptText;
@@ -83,7 +83,7 @@ export class Accounts {
     return this.current.accounts.get(username);
   }
 
-  /** Reads the file; a file that is not there is an empty book. Throws AUTH-SOURCE. Changes nothing. */
+  /** Reads the file without applying it. A missing file is an empty book. Throws AUTH-SOURCE. */
   async read(): Promise<Reading> {
     let text: ReadText;
     try {
@@ -91,7 +91,7 @@ export class Accounts {
     } catch (error) {
       throw new GatewayError('AUTH-SOURCE', `${this.path}: ${errorText(error)}`, error);
     }
-    // One that has vanished is no order to forget everybody.
+    // A file that has disappeared must not wipe all accounts.
     if (text.text === null && this.current.accounts.size > 0)
       throw new GatewayError('AUTH-SOURCE', `${this.path}: no such file`);
     if (text.text === null) return { book: EMPTY_BOOK, text, warnings: [] };
@@ -103,7 +103,7 @@ export class Accounts {
     }
   }
 
-  /** What was read holds from now on. Gives the users whose connections have to end. */
+  /** Applies the result of read(). Returns the users who must be disconnected. */
   adopt({ book, text, warnings }: Reading): ReadonlySet<string> {
     for (const warning of warnings) this.deps.log('warn', 'AUTH-WARNING', { text: `${this.path}: ${warning}` });
     if (text.text !== null && (text.mode & 0o007) !== 0)
@@ -115,12 +115,12 @@ export class Accounts {
     return draft.ended;
   }
 
-  /** What is decided here; null: nothing is, others may say. */
+  /** The verdict of the roles, or null to leave the decision to other sources. */
   verdict(who: ClientNames, action: AccountAction, topic: string): Explanation | null {
     return this.judge.judge(who, action, topic);
   }
 
-  /** Why this client may not be here under this name, whoever vouches for it; null = it may. */
+  /** Why the account bars this client, whichever source authenticated it; null if it does not. */
   bar(username: string | null, clientId: string): 'disabled' | 'client-id' | null {
     const account = username === null ? undefined : this.get(username);
     if (account === undefined) return null;
@@ -128,9 +128,7 @@ export class Accounts {
     return account.clientId === null || fitsClientId(account, clientId) ? null : 'client-id';
   }
 
-  /**
-   * Does the commands of one request, in order. Each answers for itself; `whole`: one that is refused undoes them all.
-   */
+  /** Runs the commands of a request in order, with one response each. With `whole`, one failure undoes them all. */
   run(requests: readonly unknown[], by: Changer, whole = false): Promise<CommandsOutcome> {
     return this.inLine(async () => {
       const hashes = await this.hashesOf(requests);
@@ -146,7 +144,7 @@ export class Accounts {
     });
   }
 
-  /** Takes the place of everything. Throws BookError for what cannot be read. */
+  /** Replaces the whole book. Throws BookError if the text is invalid. */
   replace(text: string, by: Changer): Promise<CommandsOutcome> {
     const { book } = parseBook(text);
     return this.inLine(() => {
@@ -198,7 +196,7 @@ export class Accounts {
     return next;
   }
 
-  /** The hash of each request's password, not on the event loop. */
+  /** Hashes the password of each request, off the event loop. */
   private async hashesOf(requests: readonly unknown[]): Promise<(Hashed | null)[]> {
     const hashes: (Hashed | null)[] = [];
     for (const request of requests) {
@@ -216,7 +214,7 @@ export class Accounts {
   }
 }
 
-/** A `*` of a pattern stands for any text. Linear: each part is looked for once. */
+/** A `*` in a pattern matches any text. Linear: each part is searched for once. */
 function fitsClientId({ clientId, isPattern }: Account, given: string): boolean {
   if (clientId === null || !isPattern) return clientId === given;
   const parts = clientId.split('*');

@@ -1,7 +1,7 @@
-// The commands of mosquitto's dynamic security: the JSON of $CONTROL/dynamic-security/v1, of `mosquitto_ctrl dynsec`
-// and of the REST API. Called by accounts.ts with the requests of one message. Each command answers for itself, in
-// mosquitto's words; one that is refused changes nothing. Passwords come here hashed already. Sources: the plugin's
-// documentation; mosquitto 2.0.11 on the wire; docs/from-mosquitto.md lists the differences.
+// The commands of mosquitto's dynamic security. This is the JSON of $CONTROL/dynamic-security/v1, `mosquitto_ctrl
+// dynsec` and the REST API. Called by accounts.ts with the requests of one message. Each command gets its own response,
+// in mosquitto's wording; a refused command changes nothing. Passwords arrive already hashed. Sources: the plugin's
+// documentation; mosquitto 2.0.11 on the wire. docs/from-mosquitto.md lists the differences.
 import {
   type AccountRole,
   type Book,
@@ -19,16 +19,16 @@ import { shownAccount, shownGroup, shownRole } from './shown.ts';
 
 export interface CommandResult {
   readonly response: JsonRecord;
-  /** The name of what was changed, for the log; null: nothing was, or it was refused. */
+  /** The command and its target, for the log; null if it was read-only or refused. */
   readonly changed: { readonly command: string; readonly name: string } | null;
 }
 
 type Command = (draft: BookDraft, request: JsonRecord, hash: Hashed | null) => JsonRecord | undefined;
 
-/** Characters of answers after which a request reads nothing more: one list of 50,000 users has about as many. */
+/** Response size in characters above which further read commands are refused: about one list of 50,000 users. */
 const MOST_ANSWERED = 8 * 1024 * 1024;
 
-/** The commands of one request in order. Each may walk the whole book, so other work gets its turn between them. */
+/** Runs the commands of a request in order. Each may scan the whole book, so it yields between them. */
 export async function answerAll(
   draft: BookDraft,
   requests: readonly unknown[],
@@ -46,7 +46,7 @@ export async function answerAll(
   return all;
 }
 
-/** One command; `hash` is that of its password. */
+/** Runs one command. `hash` is the hash of its password. */
 function answer(draft: BookDraft, request: unknown, hash: Hashed | null, mayRead: boolean): CommandResult {
   const json = objectOf(request);
   if (json === null) return failed('Unknown command', 'Command not an object', {});
@@ -90,7 +90,7 @@ export function members(book: Book, groupname: string): Use[] {
   return found;
 }
 
-/** Names in the order of their bytes, as far as count and offset reach; mosquitto takes a count of 0 for 1. */
+/** One page of the sorted names, by count and offset. As in mosquitto, a count of 0 means 1. */
 function page(names: Iterable<string>, { count, offset }: JsonRecord): string[] {
   const from = typeof offset === 'number' && offset > 0 ? Math.floor(offset) : 0;
   const most = typeof count === 'number' && count >= 0 ? Math.max(1, Math.floor(count)) : Number.POSITIVE_INFINITY;
@@ -247,7 +247,7 @@ const GROUPS: Record<string, Command> = {
   getAnonymousGroup: (draft) => ({ group: { groupname: draft.book.anonymousGroup ?? '' } }),
 };
 
-/** The role was there, or mosquitto's words for that. */
+/** Returns the role, or refuses with mosquitto's error text. */
 function roleToChange(draft: BookDraft, rolename: string): AccountRole {
   return draft.book.roles.get(rolename) ?? refuse('Role does not exist');
 }
@@ -281,7 +281,7 @@ const ROLES: Record<string, Command> = {
   removeRoleACL: (draft, request) => {
     const rolename = name(request, 'rolename');
     const role = draft.role(rolename);
-    // Only what names an entry is read: its acltype and its topic.
+    // Read only the keys that identify an entry: acltype and topic.
     const named = readRight({ acltype: request.acltype, topic: request.topic });
     if (typeof named === 'string') refuse(named === 'Invalid ACL topic' ? 'ACL not found' : named);
     const left = role.rights.filter(({ kind, topic }) => kind !== named.kind || topic !== named.topic);
@@ -301,7 +301,7 @@ const ROLES: Record<string, Command> = {
   },
 };
 
-/** As mosquitto_ctrl of 2.0 sends it, where its broker looks for allow. */
+/** mosquitto_ctrl 2.0 sends `access`, although its broker expects `allow`. */
 const ACCESS: ReadonlyMap<unknown, boolean> = new Map([
   ['allow', true],
   ['deny', false],
@@ -326,7 +326,7 @@ const DEFAULT_ACCESS: Record<string, Command> = {
   }),
 };
 
-/** By name; nothing is found by a name like `constructor`. */
+/** Commands by name. A Map, so that names like `constructor` match nothing. */
 const COMMANDS: ReadonlyMap<string, Command> = new Map(
   [CLIENTS, GROUPS, ROLES, DEFAULT_ACCESS].flatMap((group) => Object.entries(group)),
 );

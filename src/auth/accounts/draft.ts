@@ -1,6 +1,6 @@
-// A book of accounts that is being changed: the commands of one request work on it, and it takes the old one's place
-// only as a whole. Made by accounts.ts. Every method checks everything first: one that throws Refused has changed
-// nothing. The words of a refusal are mosquitto's where it has some: tools show them.
+// A working copy of the book of accounts. The commands of one request modify it, then it replaces the old book
+// atomically. Made by accounts.ts. Every method validates first: if it throws Refused, nothing has changed. Error texts
+// match mosquitto's where it has one, because tools display them.
 import {
   type Account,
   type AccountRole,
@@ -15,7 +15,7 @@ import {
   wrongName,
 } from '../../base/accounts.ts';
 
-/** A command that cannot be done; the message is the answer. */
+/** A refused command. The message becomes the error in the response. */
 export class Refused extends Error {}
 
 type Described<T> = Partial<Pick<Account & Group & AccountRole, 'textName' | 'textDescription'>> & T;
@@ -40,7 +40,7 @@ export class BookDraft {
   private readonly before: Book;
   /** Whether anything has been changed. */
   changed = false;
-  /** Users whose connections end: what let them in does not hold any more. */
+  /** Users to disconnect because their login is no longer valid. */
   readonly ended = new Set<string>();
 
   constructor(before: Book) {
@@ -49,7 +49,7 @@ export class BookDraft {
     this.anonymousGroup = before.anonymousGroup;
   }
 
-  /** As it is with what has been changed so far. */
+  /** The book with all changes so far. */
   get book(): Book {
     const { before, defaults, anonymousGroup } = this;
     return {
@@ -61,10 +61,10 @@ export class BookDraft {
     };
   }
 
-  /** Everything at once: an import. */
+  /** Replaces everything, for an import. */
   replace(book: Book): void {
     for (const [name, account] of this.book.accounts) if (ends(account, book.accounts.get(name))) this.ended.add(name);
-    // Names that another source let in until now are the book's from here on.
+    // The book takes over names that another source may have authenticated until now.
     for (const name of book.accounts.keys()) if (!this.book.accounts.has(name)) this.ended.add(name);
     this.accounts = new Map(book.accounts);
     this.groups = new Map(book.groups);
@@ -86,7 +86,7 @@ export class BookDraft {
     this.setAccount(username, { ...NEW_ACCOUNT, ...account });
   }
 
-  /** Keys that are not given stay. */
+  /** Omitted keys keep their values. */
   changeAccount(username: string, change: Partial<Account>): void {
     this.setAccount(username, { ...this.account(username), ...change });
   }
@@ -103,7 +103,7 @@ export class BookDraft {
     const before = this.book.accounts.get(username);
     const next = { ...account, roles: sorted(account.roles), groups: sorted(account.groups) };
     this.writableAccounts().set(username, next);
-    // A new account takes its name over from whoever let it in before.
+    // A new account takes over its name from any source that authenticated it before.
     if (before === undefined || ends(before, next)) this.ended.add(username);
   }
 
@@ -130,7 +130,7 @@ export class BookDraft {
     if (this.anonymousGroup === name) this.anonymousGroup = null;
   }
 
-  /** Makes these, and no others, the members of a group. */
+  /** Replaces the members of a group. */
   setMembers(name: string, members: readonly Use[]): void {
     this.group(name);
     const wanted = new Map(members.map((member) => [member.name, member.priority]));
@@ -238,14 +238,14 @@ export function refuse(text: string): never {
   throw new Refused(text);
 }
 
-/** One of each name, the first one, by priority. */
+/** Removes duplicate names (the first wins) and sorts by priority. */
 function sorted(uses: readonly Use[]): Use[] {
   const first = new Map<string, Use>();
   for (const use of uses) if (!first.has(use.name)) first.set(use.name, use);
   return byPriority([...first.values()]);
 }
 
-/** Whether what let a client in under `before` would not under `after`. */
+/** Whether the change from `before` to `after` invalidates existing logins. */
 export function ends(before: Account, after: Account | undefined): boolean {
   if (after === undefined || (after.disabled && !before.disabled)) return true;
   const sameId = before.clientId === after.clientId && before.isPattern === after.isPattern;

@@ -1,7 +1,6 @@
-// What the roles of one book allow: the entries of each account in the order in which they are looked at, the first
-// that matches decides. Made by accounts.ts for each book, asked by authorizer.ts. Pure but for what it has worked out.
-// Order as in mosquitto 2.0 and 2.1: roles of the account before those of its groups, higher priority first; in a role,
-// literal filters before patterns.
+// Evaluates the roles of one book: an account's first matching entry decides. Made by accounts.ts for each book; serves
+// authorizer.ts. Pure except for its cache. Order as in mosquitto 2.0 and 2.1: the account's roles before those of its
+// groups, higher priority first; within a role, literal filters before patterns.
 import type { Account, AccountRole, Book, DefaultKind, RightKind, Use } from '../../base/accounts.ts';
 import { levels } from '../../mqtt/topic.ts';
 import type { Explanation } from '../aclfile.ts';
@@ -9,7 +8,7 @@ import { covers, sharedFilter } from '../filter.ts';
 
 export type AccountAction = 'publish' | 'deliver' | 'subscribe' | 'unsubscribe';
 
-/** Who asks: a client by its names. */
+/** The client being checked. */
 export interface ClientNames {
   readonly username: string | null;
   readonly clientId: string;
@@ -20,7 +19,7 @@ interface Line {
   readonly topic: string;
   readonly parts: readonly string[];
   readonly allow: boolean;
-  /** For people. */
+  /** Human-readable description. */
   readonly rule: string;
 }
 
@@ -48,15 +47,15 @@ export class Judge {
     this.book = book;
   }
 
-  /** What is decided here; null: nothing is, others may say. O(entries). */
+  /** The verdict, or null to leave the decision to other sources. O(entries). */
   judge(who: ClientNames, action: AccountAction, topic: string): Explanation | null {
     const { username } = who;
-    // The book says nothing of users that are not in it.
+    // No verdict for users without an account.
     if (username !== null && !this.book.accounts.has(username)) return null;
     const found = this.find(who, action, topic);
     if (found !== null) return found;
     const fallback = FALLBACK[action];
-    // Commands are only for those that an entry names.
+    // $CONTROL topics require an explicit entry.
     if (!this.book.defaults[fallback] || topic.startsWith('$CONTROL')) return null;
     return { allowed: true, rule: `defaultACLAccess ${fallback}` };
   }
@@ -71,7 +70,7 @@ export class Judge {
     for (const line of lines) {
       const matched =
         matchesLine(line, who, topic, parts, isFilter) ||
-        // A denial is not evaded by sharing a subscription.
+        // A shared subscription must not bypass a denial.
         (innerParts !== null && !line.allow && matchesLine(line, who, inner, innerParts, isFilter));
       if (matched) return { allowed: line.allow, rule: line.rule };
     }
@@ -134,13 +133,13 @@ function matchesLine(
   isFilter: boolean,
 ): boolean {
   const outer = filled(line.parts, who);
-  // A name that would change what the entry means: it gives nothing and denies everything.
+  // The name would change the entry's meaning: an allow entry never matches, a deny entry always does.
   if (outer === null) return !line.allow;
   // Clients choose their names: a leading $SYS or $CONTROL must come from the entry itself.
   if (line.allow && outer[0] !== line.parts[0] && outer[0].startsWith('$')) return false;
   if (line.literal) return outer === line.parts ? line.topic === topic : same(outer, parts);
   if (line.topic === '') return false;
-  // Filters are compared level by level; only topics of messages keep a leading $ apart [MQTT-4.7.2-1].
+  // Filters are compared level by level; a leading $ is special only in topic names [MQTT-4.7.2-1].
   return covers(outer, parts, isFilter);
 }
 
@@ -148,7 +147,7 @@ function same(a: readonly string[], b: readonly string[]): boolean {
   return a.length === b.length && a.every((level, i) => level === b[i]);
 }
 
-/** With %u and %c as whole levels replaced; null where the name cannot stand there. */
+/** Substitutes %u and %c (whole levels only). Returns null if the name is not valid as a level. */
 function filled(parts: readonly string[], { username, clientId }: ClientNames): readonly string[] | null {
   let made: string[] | null = null;
   for (let i = 0; i < parts.length; i++) {

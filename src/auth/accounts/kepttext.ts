@@ -1,17 +1,17 @@
-// A small text file that this process replaces as a whole: old or new, whenever the power fails. Made by accounts.ts.
-// Never overwrites what somebody else has written in the meantime.
+// A small text file that is replaced atomically, even across a power failure. Made by accounts.ts. Never overwrites
+// changes made by another process.
 import { constants } from 'node:fs';
 import { mkdir, open, rename, rm, stat } from 'node:fs/promises';
 import path from 'node:path';
 
-/** 50,000 users with their roles. */
+/** Enough for 50,000 users with their roles. */
 const LARGEST_BYTES = 64 * 1024 * 1024;
 
 export interface ReadText {
   /** null: there is no such file. */
   readonly text: string | null;
   readonly mode: number;
-  /** What tells this version of the file from another. */
+  /** Identifies this version of the file. */
   readonly mark: string;
 }
 
@@ -25,7 +25,7 @@ export class KeptText {
     this.path = file;
   }
 
-  /** Throws what the file system says, and for what is no regular file, too large or not UTF-8. */
+  /** Throws on file system errors, and if the file is not a regular file, too large or not UTF-8. */
   async read(): Promise<ReadText> {
     let handle: Awaited<ReturnType<typeof open>>;
     try {
@@ -45,12 +45,12 @@ export class KeptText {
     }
   }
 
-  /** What was read is what holds: the next write takes its place. */
+  /** Accepts the version that was read as current, so the next write may replace it. */
   take({ mark }: ReadText): void {
     this.mark = mark;
   }
 
-  /** Writes and syncs. Throws where that is not possible; the file is then what it was. */
+  /** Writes and syncs. Throws on failure; the file is unchanged unless only the final folder sync failed. */
   async write(text: string): Promise<void> {
     // The next start would refuse it.
     if (Buffer.byteLength(text) > LARGEST_BYTES) throw new Error(`it would be larger than ${LARGEST_BYTES} bytes`);

@@ -1,5 +1,5 @@
-// The keys of one request of dynamic security, read one by one: what is not of its type is refused, in mosquitto's
-// words. Called by commands.ts for each command. Pure.
+// Reads the keys of a dynamic security request. A value of the wrong type is refused with mosquitto's error text.
+// Called by commands.ts for each command. Pure.
 import {
   type Account,
   type JsonRecord,
@@ -11,7 +11,7 @@ import {
 } from '../../base/accounts.ts';
 import { refuse } from './draft.ts';
 
-/** A hash in the place of a request's password, made by accounts.ts. */
+/** The hash that accounts.ts substitutes for a request's password. */
 export type Hashed = NonNullable<Account['hash']>;
 
 export function name(request: JsonRecord, key: 'username' | 'groupname' | 'rolename'): string {
@@ -61,7 +61,7 @@ export function rights(request: JsonRecord): Right[] | undefined {
   });
 }
 
-/** Empty = no longer bound to one. */
+/** An empty value removes the binding to a client id. */
 export function clientId(request: JsonRecord, error: string): Partial<Account> {
   const pattern = optionalText(request, 'clientid_pattern', 'client id pattern');
   if (pattern) return { clientId: pattern, isPattern: true };

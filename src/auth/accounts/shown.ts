@@ -1,4 +1,4 @@
-// Accounts, groups and roles as answers show them: names and rights, never a hash. Called by commands.ts and for the
+// Formats accounts, groups and roles for responses: names and rights, never a hash. Called by commands.ts and for the
 // REST API. Pure.
 import {
   type Account,

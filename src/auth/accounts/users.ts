@@ -1,6 +1,6 @@
-// The users of a listener where some are managed at run time: their accounts first, then what files say. Built by
-// realms.ts, asked at CONNECT. An account decides alone on its name. Times tell nothing: names that nobody has cost
-// what an account's do.
+// The users of a listener with dynamic security: accounts first, then users from files. Built by realms.ts, queried at
+// CONNECT. If a name has an account, that account alone decides. No timing leak: an unknown name costs as much as a
+// known one.
 import { randomBytes } from 'node:crypto';
 import { DIGEST_BYTES, type PasswordHash, SHORT_SALT_BYTES } from '../../base/passwordhash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';
@@ -20,7 +20,7 @@ export class AccountUsers implements UserTable {
   private readonly others: UserTable | null;
   private readonly gate: Gate;
   private readonly argon2: Argon2 | null;
-  /** Checked for names without an account where no account has a password. */
+  /** Decoy hash for unknown names, used when no account has a password. */
   private readonly spare: PasswordHash = {
     kind: 'pbkdf2',
     iterations: DEFAULT_ITERATIONS,
@@ -28,7 +28,7 @@ export class AccountUsers implements UserTable {
     digest: randomBytes(DIGEST_BYTES),
   };
 
-  /** @param others users of files, asked about names that have no account; null = none */
+  /** @param others users from files, consulted for names without an account; null = none */
   constructor(accounts: Accounts, others: UserTable | null, gate: Gate, argon2: Argon2 | null) {
     this.accounts = accounts;
     this.others = others;
@@ -66,7 +66,7 @@ export class AccountUsers implements UserTable {
       (same) => {
         if (same === null) return refused('busy', SERVER_BUSY);
         if (account === undefined) return { kind: 'unknown' };
-        // Changed while the hash was computed: what holds now has not been asked.
+        // The account changed during hashing, so the result is stale.
         if (this.accounts.get(username)?.hash !== account.hash) return refused('changed');
         if (!same || account.hash === null) return refused('bad-password');
         const bar = this.accounts.bar(username, clientId);
@@ -76,14 +76,14 @@ export class AccountUsers implements UserTable {
     );
   }
 
-  /** A hash that costs what those of accounts do. */
+  /** A hash that is as costly to verify as a real account's. */
   private decoy(): PasswordHash {
     for (const { hash } of this.accounts.book.accounts.values()) if (hash !== null) return hash.parsed;
     return this.spare;
   }
 }
 
-/** A method that never lets in a name that has an account: accounts hold no keys for it. */
+/** Wraps a method to refuse every name that has an account: accounts store no keys for it. */
 export function withoutAccounts(method: EnhancedMethod, accounts: Accounts): EnhancedMethod {
   const begin = (credentials: Credentials): EnhancedExchange => {
     const exchange = method.begin(credentials);

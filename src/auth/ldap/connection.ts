@@ -10,7 +10,7 @@ import type { Clock } from '../../base/clock.ts';
 import { Responses } from './responses.ts';
 
 const START_TLS = '1.3.6.1.4.1.1466.20037';
-/** Of all answers for one login: a thousand groups with long names take a third of it. */
+/** Limit on all responses for one login. A thousand groups with long names take a third of it. */
 const MOST_BYTES = 1024 * 1024;
 
 export interface Server {
@@ -19,7 +19,7 @@ export interface Server {
   readonly secureContext: SecureContext;
 }
 
-/** What is done on a connection. It may find it bound as any user, so it binds first. */
+/** An operation on a connection. It must bind first: the connection may still be bound as any user. */
 export type LdapWork<T> = (client: Pick<Client, 'bind' | 'search'>) => Promise<T>;
 
 export class LdapConnection {
@@ -62,7 +62,7 @@ export class LdapConnection {
     let socket = this.own(connect({ host, port: Number(port || (ldaps ? 636 : 389)), noDelay: true }));
     await once(socket, 'connect');
     if (!ldaps && startTls) {
-      // By a client of its own: nothing that came in clear is left in the parser that reads the rest.
+      // Use a separate client, so no plaintext input remains in the parser that reads the encrypted stream.
       await this.clientOn(socket)
         .exop(START_TLS)
         .catch((cause: unknown) => Promise.reject(new Error('the server refuses StartTLS', { cause })));

@@ -1,6 +1,6 @@
-// An LDAP directory as a source of users and of their groups. Loaded by realms.ts when auth.ldap is configured. Users
-// with a session are looked up again from time to time, so that a change in the directory reaches connected and absent
-// clients. A directory that does not answer lets nobody in and changes nothing for those who are in.
+// An LDAP directory as a source of users and their groups. Loaded by realms.ts when auth.ldap is configured. Users with
+// a session are rechecked periodically, so directory changes reach both connected and offline clients. While the
+// directory is down, logins are refused and existing clients are unaffected.
 import { createSecureContext, type SecureContext } from 'node:tls';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
@@ -17,19 +17,19 @@ import { UserLookup } from './lookup.ts';
 import type { LdapOptions } from './options.ts';
 import { LdapPool } from './pool.ts';
 
-/** The claim that is stored with what a client leaves behind. */
+/** The claim that is persisted with a client's identity. */
 const GROUPS = 'groups';
 /** The upper bound of uid and mail in RFC 1274. */
 const LONGEST_NAME = 256;
-/** Above this count, users without a session are forgotten. */
+/** Above this count, users without a session are evicted. */
 const REMEMBERED_USERS = 10_000;
 
 /** The latest groups by user name; null: the user is gone. Outlives reloads. */
 export type Memberships = Map<string, readonly string[] | null>;
 
-/** The broker, as far as changes in the directory concern it. */
+/** The part of the broker that directory changes affect. */
 export interface DirectoryClients {
-  /** Of all sessions, connected or not. */
+  /** The identities of all sessions, connected or not. */
   identities(): Iterable<Identity>;
   /** Groups have changed or users are gone. */
   changed(): void;
@@ -44,7 +44,7 @@ interface DirectoryDeps {
 async function pemOf(value: string | null): Promise<string | undefined> {
   if (value === null || isPemText(value)) return value ?? undefined;
   const text = (await readTextFile(value)).lines.join('\n');
-  // With an empty text, Node.js would trust the authorities of the system.
+  // Given an empty string, Node.js would trust its default CAs.
   if (!text.includes('-----BEGIN ')) throw new GatewayError('AUTH-SOURCE', `${value}: not a PEM file`);
   return text;
 }
@@ -82,7 +82,7 @@ export class Directory implements UserSource, Rights {
     return new Directory(options, await contextOf(options), deps);
   }
 
-  /** Looks up the users of these clients now and then every `recheck`, until close(). */
+  /** Looks up the users of these clients immediately and every `recheck` after that, until close(). */
   follow(clients: DirectoryClients): void {
     if (this.clients !== null) return;
     this.clients = clients;
@@ -118,7 +118,7 @@ export class Directory implements UserSource, Rights {
     return Array.isArray(stored) ? stored : null;
   }
 
-  /** Whether the last lookup showed that this user may not stay. */
+  /** Whether the last lookup showed that this user must be disconnected. */
   bars(username: string | null): boolean {
     const latest = this.deps.memberships.get(username ?? '');
     return latest !== undefined && !this.suffice(latest);
@@ -144,7 +144,7 @@ export class Directory implements UserSource, Rights {
     return groups !== null && (this.required.length === 0 || this.required.some((group) => groups.includes(group)));
   }
 
-  /** True when other groups were known before. */
+  /** Stores the groups. Returns true if they differ from those stored before. */
   private remember(username: string, groups: readonly string[] | null): boolean {
     const before = this.deps.memberships.get(username);
     this.deps.memberships.set(username, groups);
@@ -167,11 +167,11 @@ export class Directory implements UserSource, Rights {
     this.forgetAbove = memberships.size + REMEMBERED_USERS;
   }
 
-  /** One user after the other, on one connection: logins keep the rest of the pool. */
+  /** Rechecks one user at a time, leaving the rest of the pool for logins. */
   private async recheck(): Promise<void> {
     const { memberships, clock } = this.deps;
     const users = this.users();
-    // Restored sessions were judged by stored groups so far.
+    // Until now, restored sessions were checked against their stored groups.
     let changed = [...users].some((username) => !memberships.has(username));
     for (const username of users) {
       const found = await this.pool.run((client) => this.lookup.find(client, username, null), { key: 'recheck' });

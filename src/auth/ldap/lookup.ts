@@ -1,25 +1,24 @@
-// What is asked of an LDAP server about one user: its entry, whether a password is its own, its groups. Used by
-// directory.ts. A name never becomes part of a DN, and is escaped where it becomes part of a filter.
-// Sources: RFC 4513 section 5.1, RFC 4515 section 3.
+// LDAP queries for one user: find the entry, verify the password, list the groups. Used by directory.ts. A user name
+// never becomes part of a DN and is escaped in filters. Sources: RFC 4513 section 5.1, RFC 4515 section 3.
 import { isUtf8 } from 'node:buffer';
 import { AndFilter, type Entry, EqualityFilter, Filter, FilterParser, ResultCodeError } from 'ldapts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { LdapWork } from './connection.ts';
 import type { LdapOptions } from './options.ts';
 
-/** Active Directory allows a user about as many. */
+/** Roughly Active Directory's limit per user. */
 const MOST_GROUPS = 1024;
 const LONGEST_PASSWORD_BYTES = 1024;
 const SIZE_LIMIT_EXCEEDED = 4;
-/** Results of a bind that are about the account: locked, without a password, wrong password, not allowed, disabled. */
+/** Bind results that concern the account: locked, no password, wrong password, not allowed, disabled. */
 const REFUSALS: readonly number[] = [19, 48, 49, 50, 53];
 
-/** The groups of the user, in lower case and sorted, or why there is no such user. */
+/** The user's groups, lowercased and sorted, or the reason for the failure. */
 export type LookupResult = readonly string[] | 'unknown' | 'bad-password' | 'ldap-ambiguous' | 'ldap-groups-incomplete';
 
 type Client = Parameters<LdapWork<LookupResult>>[0];
 
-/** The values of the one attribute that was asked for: a server may answer with another of its names. */
+/** The values of the single requested attribute, which the server may return under an alias. */
 function valuesOf({ dn: _, ...attributes }: Entry): string[] {
   return Object.values(attributes).flatMap((values) => [values].flat().filter((value) => typeof value === 'string'));
 }
@@ -28,7 +27,7 @@ function codeOf(error: unknown): number {
   return error instanceof ResultCodeError ? error.code : -1;
 }
 
-/** Throws the error with the step that failed, in the words of the configuration. */
+/** Rethrows the error with the failed step, named by its configuration key. */
 function failed(step: string, cause: unknown): never {
   const result = cause instanceof ResultCodeError ? `${cause.name.replace(/Error$/, '')}, ` : '';
   throw new Error(`${step}: ${result}${errorText(cause).trim()}`, { cause });
@@ -63,9 +62,9 @@ export class UserLookup {
       .catch((error: unknown) => failed('search below base_dn', error));
     if (entries.length > 1) return 'ldap-ambiguous';
     const [entry] = entries;
-    // LDAP ignores case and blanks; rules, lockouts and quotas do not. Another spelling would evade them all.
+    // LDAP ignores case and spaces; rules, lockouts and quotas do not. A different spelling would bypass them all.
     if (entry === undefined || !valuesOf(entry).includes(username)) {
-      // As many round trips as a wrong password takes.
+      // Take as many round trips as a wrong password does.
       if (password !== null) await this.bindService(client);
       return 'unknown';
     }

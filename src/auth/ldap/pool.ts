@@ -7,19 +7,19 @@ import { type Asker, Gate } from '../gate.ts';
 import { LdapConnection, type LdapWork, type Server } from './connection.ts';
 import type { LdapOptions } from './options.ts';
 
-/** Logins that may wait for each connection. */
+/** Queued logins allowed per connection. */
 const WAITING_PER_CONNECTION = 128;
-/** Firewalls forget idle connections silently; none does it this soon. */
+/** Firewalls drop idle connections silently, but not this soon. */
 const IDLE_MS = 30_000;
 const LOG_PERIOD_MS = 10_000;
-/** A part of the reason is the server's own text. */
+/** Limits the logged reason, which includes text from the server. */
 const REASON_CHARACTERS = 300;
 
 export type Unavailable = 'source-down' | 'source-busy';
 
 interface Replica {
   readonly server: Server;
-  /** With the timers that close them. */
+  /** Idle connections and the timers that close them. */
   readonly idle: Map<LdapConnection, Timer>;
   readonly warn: Log;
   down: boolean;
@@ -44,7 +44,7 @@ export class LdapPool {
     this.log = log;
   }
 
-  /** Does the work on the first server that completes it; it may be started more than once. */
+  /** Tries the servers in turn until one completes the work, so it may run more than once. */
   async run<T>(work: LdapWork<T>, asker: Asker): Promise<T | Unavailable> {
     const endsAt = this.clock.mono() + this.timeoutMs;
     return (await this.gate.run(() => this.onAny(work, endsAt), asker)) ?? 'source-busy';
@@ -64,7 +64,7 @@ export class LdapPool {
       const replica = replicas[index];
       const source = replica.server.url;
       try {
-        // A silent server leaves time for the others.
+        // Split the timeout, so an unresponsive server leaves time for the others.
         const result = await this.on(replica, work, (endsAt - clock.mono()) / (replicas.length - tried));
         if (replica.down) log('info', 'AUTH-SOURCE-UP', { source });
         replica.down = false;
@@ -84,7 +84,7 @@ export class LdapPool {
     try {
       if (used !== null) return await this.use(replica, used, work, limitMs);
     } catch (error) {
-      // The server may have closed it just now: a new one gets the time that is left.
+      // The server may have just closed the connection: retry on a new one in the remaining time.
       if (this.clock.mono() >= endsAt) throw error;
     }
     return this.use(replica, new LdapConnection(replica.server, this.clock), work, endsAt - this.clock.mono());

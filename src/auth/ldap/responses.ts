@@ -1,6 +1,6 @@
-// Cuts what an LDAP server sends into messages, and checks their structure before ldapts parses them: its parser
-// buffers without a bound and never returns from some truncated entries. Used by connection.ts. Before StartTLS,
-// anyone on the network path can write these bytes. Source: RFC 4511 sections 4.1.1, 4.5.2 and 5.1.
+// Splits an LDAP server's output into messages and validates them for ldapts. Its parser buffers without limit and
+// hangs on some truncated entries. Used by connection.ts. Before StartTLS, anyone on the network path can forge these
+// bytes. Source: RFC 4511 sections 4.1.1, 4.5.2 and 5.1.
 import { BerReader, BerWriter } from 'ldapts';
 
 const INTEGER = 0x02;
@@ -17,7 +17,7 @@ const MALFORMED = 'the answer is not valid LDAP';
 interface Element {
   readonly tag: number;
   readonly content: Buffer;
-  /** With tag and length. */
+  /** Size including tag and length. */
   readonly bytes: number;
 }
 
@@ -31,7 +31,7 @@ function firstOf(buffer: Buffer): Element | null {
   return { tag, content: buffer.subarray(reader.offset, bytes), bytes };
 }
 
-/** The elements inside another. Throws unless they fill it exactly and begin with these tags. */
+/** The children of an element. Throws unless they fill it exactly and begin with these tags. */
 function inside({ content }: Element, ...tags: number[]): Element[] {
   const elements: Element[] = [];
   for (let at = 0; at < content.length; ) {
@@ -57,7 +57,7 @@ function partsOf(operation: Element): Element[] {
   return [name, attributes];
 }
 
-/** A message of only what was checked; null for a reference to another server, which is never followed. */
+/** Rebuilds a message from its validated parts; null for a reference to another server, which is never followed. */
 function checked(message: Element): Buffer | null {
   const [id, operation] = inside(message, INTEGER);
   if (operation === undefined) throw new Error(MALFORMED);
@@ -74,7 +74,7 @@ function checked(message: Element): Buffer | null {
 export class Responses {
   private rest: Buffer = Buffer.alloc(0);
 
-  /** The messages that this chunk completes. Throws for anything else than the answers to bind, search and StartTLS. */
+  /** Yields the messages this chunk completes. Throws on anything but responses to bind, search and StartTLS. */
   *read(chunk: Buffer): Generator<Buffer> {
     this.rest = Buffer.concat([this.rest, chunk]);
     while (this.rest.length > 0) {

@@ -1,5 +1,5 @@
-// What a remote broker is answered to its QoS 1 and 2 messages: in the order they came [MQTT-4.6.0-2] [MQTT-4.6.0-3],
-// and only after each was accepted here. Used by remote.ts. While too many wait, nothing more is read.
+// Acknowledges a remote broker's QoS 1 and 2 messages once they are accepted locally. Keeps arrival order
+// [MQTT-4.6.0-2] [MQTT-4.6.0-3]. Used by remote.ts. Pauses reading while too many are pending.
 import { InOrder, type Settled } from '../../base/inorder.ts';
 import type { Writer } from '../../base/writer.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../../codec/ack.ts';
@@ -14,13 +14,13 @@ interface Pending extends Settled {
 
 export interface AcksOptions {
   readonly version: Version;
-  /** Messages that may wait; 0 = no limit. */
+  /** Limit on pending acknowledgements; 0 = none. */
   readonly most: number;
-  /** Reading stops (true) or goes on (false). */
+  /** Pauses (true) or resumes (false) reading. */
   readonly pause: (paused: boolean) => void;
   /**
-   * A message is not stored: it must not be acknowledged, so that the remote keeps it.
-   * `refused`: somebody has not taken it; else it is in memory, and is stored when that is possible.
+   * Called when a message was not stored. It must not be acknowledged, so that the remote keeps it. `refused`: a
+   * receiver rejected it; otherwise it is in memory and will be stored when possible.
    */
   readonly unkept: (packetId: number, reasonCode: number, refused: boolean) => void;
 }
@@ -38,12 +38,12 @@ export class RemoteAcks {
     this.options = options;
   }
 
-  /** Messages that have no answer yet. */
+  /** Messages not yet acknowledged. */
   get length(): number {
     return this.pending.length;
   }
 
-  /** Answers when `hold` is done and all earlier ones are answered. */
+  /** Acknowledges once `hold` is done and all earlier messages are acknowledged. */
   answer(type: AckPacket['type'], packetId: number, reasonCode: number, hold: Hold | null): void {
     if (hold === null && this.pending.length === 0) {
       this.write(type, packetId, reasonCode);
@@ -64,7 +64,7 @@ export class RemoteAcks {
     if (most > 0 && this.pending.length >= (version === 5 ? most + 1 : most)) this.pause(true);
   }
 
-  /** The four-byte form, at once: PUBREL has no turn to wait for. */
+  /** Sends the four-byte form immediately: PUBREL is not subject to this ordering. */
   send(type: AckPacket['type'], packetId: number): void {
     const { writer } = this;
     writer.reserve(ACK_BYTES);
@@ -72,7 +72,7 @@ export class RemoteAcks {
     writer.advance(ACK_BYTES);
   }
 
-  /** The connection has gone: nothing is answered any more. */
+  /** Discards pending acknowledgements when the connection closes. */
   close(): void {
     this.pending.clear();
   }

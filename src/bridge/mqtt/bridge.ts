@@ -1,10 +1,10 @@
-// A bridge to a remote MQTT broker: connects and stays connected, forwards what its rules take, publishes here what it
-// fetches there. Made by the supervisor through bridges.ts, which keeps the outbox of the bridge over its restarts.
-// Loaded only when there is one. Messages leave the outbox when the remote has acknowledged them; the remote gets its
-// acknowledgement when a message is accepted here. Source: docs/mqtt-bridges.md; MQTT 5.0 and 3.1.1 chapter 4.
+// A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule. Made by the supervisor
+// through bridges.ts, which keeps the outbox across bridge restarts. Loaded on demand. A message leaves the outbox when
+// the remote acknowledges it; an incoming one is acknowledged once accepted locally. Source: docs/mqtt-bridges.md; MQTT
+// 5.0 and 3.1.1 chapter 4.
 //
-//   starting -> connected <-> retrying    tried again for ever, after at most backoff_max
-//                         <-> error       refused by CONNACK, not trusted, broke the protocol: tried again as well
+//   starting -> connected <-> retrying    retried forever, at most backoff_max apart
+//                         <-> error       refused by CONNACK, untrusted, or protocol violation: also retried
 import { randomBytes } from 'node:crypto';
 import { sleep } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
@@ -39,14 +39,14 @@ import type { HeldForward } from './trial.ts';
 import { BridgeTrail } from './via.ts';
 
 const WARN_EVERY_MS = 1000;
-/** Looks at the outbox while a stop waits for it. */
+/** Poll interval while stop() drains the outbox. */
 const DRAIN_MS = 20;
-/** For DISCONNECT to leave. */
+/** Time allowed for sending DISCONNECT. */
 const GOODBYE_MS = 500;
-/** What may be published here is asked of this user, with the bridge's client id. */
+/** Local publishes are authorized as this user, with the bridge's client id. */
 const USERNAME = 'mqtt_bridge';
 
-/** What belongs to a bridge and outlives its workers: bridges.ts keeps it. */
+/** Bridge state that outlives its workers; bridges.ts keeps it. */
 export interface BridgeHoldings {
   readonly outbox: MqttOutbox;
   readonly session: RemoteSession;
@@ -73,14 +73,14 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
   private readonly via = new BridgeTrail();
   private readonly guard: LoopGuard;
   private readonly loops: Cell;
-  /** @param kept what outlives this worker */
+  /** @param kept state that outlives this worker */
   constructor(options: MqttBridgeOptions, parts: MqttParts, kept: BridgeHoldings) {
     const { outbox, session } = kept;
     this.options = options;
     this.parts = parts;
     this.outbox = outbox;
     this.session = session;
-    // 3.1 takes at most 23 characters.
+    // 3.1 allows at most 23 characters.
     this.clientId = options.clientId || `tidegate-${randomBytes(4).toString('hex')}`;
     this.log = parts.log;
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
@@ -92,7 +92,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     metrics.read(BRIDGE_METRICS.queuedMessages, () => outbox.length, this.labels);
     metrics.read(BRIDGE_METRICS.queued, () => outbox.bytes + (this.remote?.unsentBytes ?? 0), this.labels);
     this.loops = metrics.cell(BRIDGE_METRICS.loops, this.labels);
-    // Where messages carry marks they cannot go round.
+    // In 5.0, messages carry marks and cannot loop.
     this.guard = new LoopGuard(parts.clock, this, () => this.options.loopGuard && this.options.protoVer !== 5);
     this.servers = new Servers(options, parts, this);
     this.fetcher = new Fetcher(options, parts, this.warn, this);
@@ -141,7 +141,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     if (this.stopped) return;
     this.stopped = true;
     this.servers.stop();
-    // What came is answered, but nothing more is taken: the remote keeps it.
+    // Acknowledge what has arrived, but accept no more: the remote keeps the rest.
     this.quiet();
     await this.drained(deadlineMs, replaced);
     const left = replaced ? 0 : this.outbox.length;
@@ -165,7 +165,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
       type: 'mqtt',
       name: options.name,
       enabled: options.enable,
-      // The connection is well, but a rule waits.
+      // A paused rule shows as an error even though the connection is healthy.
       state: state !== 'connected' ? state : this.guard.pausing ? 'error' : denied === null ? 'connected' : 'denied',
       lastError: lastError ?? deniedText(denied),
       options,
@@ -196,7 +196,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     return properties !== null && this.options.loopGuard && this.via.crossed(properties);
   }
 
-  /** With this bridge's mark, where the remote can carry it. */
+  /** Adds this bridge's mark if the protocol version supports it. */
   marked(properties: Properties | null): Properties | null {
     const { loopGuard, protoVer } = this.options;
     return loopGuard && protoVer === 5 ? this.via.marked(properties) : properties;
@@ -275,7 +275,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     try {
       remote.start(connectPacket(options, this.clientId, Remote.maxPacketBytes(options, parts)));
     } catch (error) {
-      // A CONNECT that cannot be said in this version.
+      // CONNECT cannot be encoded for this protocol version.
       remote.close(0);
       this.ended('refused', errorText(error));
     }
@@ -301,7 +301,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     if (client !== null) for (const rule of this.forwards) rule.takeStored(client);
   }
 
-  /** Publishes the state of the bridge, here and there, where that is asked for. */
+  /** Publishes the bridge state locally and remotely, if configured. */
   private note(up: boolean): void {
     const { options, clientId, remote, parts } = this;
     parts.turn.enter();
@@ -333,12 +333,12 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     if (wasOpen) this.note(false);
     this.fetcher.detach(wasOpen);
     this.outbox.detach(this.options.retryQos0, kind === 'cut');
-    // One that lets in and throws out again is no better than one that does not answer.
+    // A server that accepts and soon disconnects is treated like one that does not answer.
     const served = wasOpen && this.parts.clock.mono() - this.openedMs >= this.options.backoffMaxMs;
     this.failed(kind === 'lost' || kind === 'cut' ? 'retrying' : 'error', reason, served);
   }
 
-  /** @param served the connection was good for a while */
+  /** @param served the connection was stable for a while */
   private failed(state: 'retrying' | 'error', reason: string, served: boolean): void {
     if (this.stopped) return;
     this.condition.lastError = reason;
@@ -347,9 +347,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     this.condition.enter(state, { server, error: reason, again_ms: waitMs });
   }
 
-  /**
-   * Waits until the remote has acknowledged everything, or what it has been sent when another worker sends the rest.
-   */
+  /** Waits until the remote has acknowledged everything; if `replaced`, only the messages in flight. */
   private async drained(deadlineMs: number, replaced: boolean): Promise<void> {
     const { outbox, parts } = this;
     const { clock } = parts;
@@ -381,7 +379,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     outbox.maxLength = options.maxSendQueueLen;
     outbox.maxInflight = options.maxInflight;
     outbox.tally.rules = this.forwards.map((rule) => rule.counters);
-    // Made when there is something to count: a rule was taken away while its messages wait.
+    // Created lazily, for queued messages whose rule was removed.
     outbox.tally.orphans = () => new RuleCounters(parts.metrics, name, 'mqtt', 'removed', []);
     for (const { subscription } of this.forwards) if (subscription.topicFilter !== '') client?.subscribe(subscription);
     this.log('info', 'MQB-RULES', {

@@ -1,6 +1,6 @@
-// Bridges to remote brokers for the supervisor: makes their workers, loading the code when the first one is made, and
-// keeps the outbox of each and its end of the remote's session over its restarts. Built by gateway/bridging.ts. Knows
-// what the journal has kept for bridges, and drops it when its bridge is gone.
+// Creates MQTT bridge workers for the supervisor, loading their code on first use. Keeps each bridge's outbox and
+// session state across its restarts. Built by gateway/bridging.ts. Deletes a bridge's journal data when the bridge is
+// removed.
 
 import { BRIDGE_SESSION } from '../../mqtt/clientid.ts';
 import type { Restored, RestoredSession, SpoolEntry } from '../../store/store.ts';
@@ -10,19 +10,19 @@ import type { BridgeHoldings } from './bridge.ts';
 import type { MqttParts } from './options.ts';
 
 export interface MqttBridgesOptions extends MqttParts {
-  /** What an earlier process has left in the journal. */
+  /** Spools restored from the journal. */
   readonly spools: Restored['spools'];
-  /** The ends of sessions at remote brokers that it has left. */
+  /** Restored client-side state of sessions at remote brokers. */
   readonly sessions: readonly RestoredSession[];
-  /** Bytes that may wait for one remote broker. */
+  /** Queue limit in bytes per remote broker. */
   readonly maxQueueBytes: () => number;
 }
 
-/** What waits for the remote of a bridge, in the journal. */
+/** Journal key of a bridge's outgoing messages. */
 const spoolName = (bridge: string): string => `mqtt:${bridge}`;
-/** Which of it the remote has received. */
+/** Journal key of the marks for messages the remote has received. */
 const marksName = (bridge: string): string => `mqtt-received:${bridge}`;
-/** This end of the remote's session. */
+/** Journal key of the client-side session state. */
 const sessionKey = (bridge: string): string => `${BRIDGE_SESSION}mqtt:${bridge}`;
 
 export class MqttBridges implements MqttWorkers {
@@ -31,7 +31,7 @@ export class MqttBridges implements MqttWorkers {
   private readonly spools: Map<string, readonly SpoolEntry[]>;
   private readonly sessions: Map<string, RestoredSession>;
 
-  /** @param names of all bridges that are configured, enabled or not: what waits for others is dropped. */
+  /** @param names all configured bridges, enabled or not; stored data of any other is deleted */
   constructor(options: MqttBridgesOptions, names: readonly string[]) {
     const { log, journal } = options;
     this.options = options;

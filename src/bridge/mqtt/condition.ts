@@ -1,5 +1,5 @@
-// How a bridge to a remote broker is: its state and last error, and the log lines about them. Made by bridge.ts. A
-// state is logged when it or the error is new, not at every attempt.
+// Tracks and logs the state and last error of an MQTT bridge. Made by bridge.ts. Logs only when the state or error
+// changes, not on every attempt.
 import type { Log } from '../../base/log.ts';
 import type { BridgeState } from '../bridge.ts';
 
@@ -10,7 +10,7 @@ export class Condition {
   private readonly labels: Readonly<Record<string, unknown>>;
   /** State and error as they were last logged. */
   private logged = '';
-  /** Whether the last state in the log was a loss. */
+  /** Whether the last logged state was a failure. */
   private warned = false;
 
   constructor(log: Log, labels: Readonly<Record<string, unknown>>) {
@@ -24,7 +24,7 @@ export class Condition {
     this.state = state;
     this.logged = text;
     if (known) return;
-    // A recovery at the level of the loss: those who read only warnings see both.
+    // Log a recovery at the same level as the failure, so a warnings-only log shows both.
     const level = state === 'connected' && !this.warned ? 'info' : 'warn';
     this.log(level, 'MQB-STATE', { ...this.labels, state, ...fields });
     this.warned = state === 'retrying' || state === 'error';

@@ -1,6 +1,5 @@
-// What a bridge says to a remote broker when it arrives: where to dial, CONNECT, SUBSCRIBE. Pure: options in, packets
-// out. Called by bridge.ts and remote.ts. Sources: MQTT 5.0 sections 3.1, 3.8; 3.1.1 the same; the bridge bit 0x80 of
-// the Protocol Level.
+// Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets. Pure: options in, packets out. Called by
+// bridge.ts and remote.ts. Sources: MQTT 5.0 and 3.1.1 sections 3.1, 3.8; the bridge bit 0x80 of the Protocol Level.
 import { parseBrokerUrl } from '../../base/brokerurl.ts';
 import { SYSTEM_TLS } from '../../base/systemtls.ts';
 import type { ConnackPacket, ConnectPacket, SubscribePacket, SubscriptionRequest, Will } from '../../mqtt/packet.ts';
@@ -10,7 +9,7 @@ import type { DialTarget } from '../../transport/transport.ts';
 import { noticeWill } from './notice.ts';
 import type { MqttBridgeOptions, MqttWillOptions, UserProperties } from './options.ts';
 
-/** Where a server's URL leads; null when it is no URL of a kind that is known here. */
+/** The dial target for a server URL; null if the URL is invalid or unsupported. */
 export function remoteTarget(
   server: string,
   options: Pick<MqttBridgeOptions, 'tls' | 'alpn'> & { readonly tcp: { readonly bindInterface: string | null } },
@@ -30,7 +29,7 @@ function pairs(userProperty: UserProperties): [string, string][] | undefined {
   return userProperty.length === 0 ? undefined : userProperty.map(([name, value]) => [name, value]);
 }
 
-/** The set without members that are undefined; null when nothing is left. */
+/** Removes undefined properties; returns null if none remain. */
 function present(properties: Properties): Properties | null {
   const entries = Object.entries(properties).filter(([, value]) => value !== undefined);
   return entries.length === 0 ? null : Object.fromEntries(entries);
@@ -42,7 +41,7 @@ function orAbsent(value: number): number | undefined {
 
 function connectProperties(options: MqttBridgeOptions, maxPacketBytes: number): Properties | null {
   const { connProperties: conn, maxRecvQueueLen } = options;
-  // What may not be accepted here must not be sent there: both limits are told.
+  // Advertise both limits, so the remote does not send what we cannot accept.
   const receiveMaximum = maxRecvQueueLen > 0 ? Math.min(conn.receiveMaximum, maxRecvQueueLen) : conn.receiveMaximum;
   return present({
     sessionExpiryInterval: orAbsent(conn.sessionExpiryIntervalSeconds),
@@ -80,7 +79,7 @@ export function connectPacket(options: MqttBridgeOptions, clientId: string, maxP
   return {
     type: CONNECT,
     version,
-    // Tells brokers that know the bit not to send back what comes from here.
+    // Asks brokers that support the bit not to echo our own messages.
     bridge: options.noLocalV4 && version < 5,
     clientId,
     cleanStart: options.cleanStart,
@@ -121,14 +120,14 @@ const RETURN_CODES = [
   'not authorised',
 ];
 
-/** Why a remote broker has refused, in words. */
+/** Describes why the remote broker refused the connection. */
 export function connackText(version: number, { reasonCode, properties }: ConnackPacket): string {
   if (version < 5) return RETURN_CODES[reasonCode] ?? `return code ${reasonCode}`;
   const text = properties?.reasonString === undefined ? '' : `: ${properties.reasonString}`;
   return `reason code 0x${reasonCode.toString(16)}${text}`;
 }
 
-/** Whether only rules differ, which a connection need not notice. */
+/** True if only the rules or the queue length differ, so no reconnect is needed. */
 export function sameConnection(a: MqttBridgeOptions, b: MqttBridgeOptions): boolean {
   const plain = (options: MqttBridgeOptions): string =>
     JSON.stringify(options, (key, value: unknown) =>

@@ -1,14 +1,14 @@
-// Publishers whose messages are above the length of a bridge's queue: their acknowledgements wait for room, which slows
-// them down. Made by outbox.ts. Nobody waits for a remote that has been away for longer than a reconnect takes.
+// Back-pressure on publishers: delays acknowledgements while a bridge's queue is full. Made by outbox.ts. Publishers
+// are released if the remote stays offline longer than a reconnect takes.
 import type { Clock, Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/queue.ts';
 import type { Hold } from '../../mqtt/message.ts';
 
-/** A connection that is gone for longer is no reconnect: then a full queue drops what is new. */
+/** A longer outage no longer counts as a reconnect: a full queue then drops new messages. */
 const ABSENCE_MS = 5000;
 
 export class Crowd {
-  /** The remote has been away for too long: publishers no longer wait. */
+  /** The remote has been offline too long: publishers no longer wait. */
   dispersed = false;
   private readonly clock: Clock;
   private readonly holds = new Fifo<Hold>();
@@ -22,18 +22,18 @@ export class Crowd {
     return this.holds.length;
   }
 
-  /** The acknowledgement behind `hold` waits. */
+  /** Delays the acknowledgement behind `hold`. */
   join(hold: Hold): void {
     hold.add();
     this.holds.push(hold);
   }
 
-  /** Lets go of those that came first until `most` are left. */
+  /** Releases the oldest holds until `most` remain. */
   release(most: number): void {
     while (this.holds.length > most) this.holds.shift()?.done();
   }
 
-  /** There is no connection: it may be back in a moment. */
+  /** Starts the grace period for a reconnect. */
   expect(): void {
     // Failed attempts to connect do not restart the time.
     this.absence ??= this.clock.after(ABSENCE_MS, () => {
@@ -42,7 +42,7 @@ export class Crowd {
     });
   }
 
-  /** The connection is there again. */
+  /** Called on reconnect. */
   back(): void {
     this.absence?.cancel();
     this.absence = null;

@@ -1,17 +1,17 @@
-// Messages of QoS 1 that a remote before 5.0 has acknowledged in the middle of QoS 2 exchanges, for a second: one that
-// closes the connection because too many are open may have acknowledged what it dropped. Used by outbox.ts, which sends
-// them again after such an end.
+// Briefly keeps QoS 1 messages that a pre-5.0 remote acknowledged amid QoS 2 exchanges. A remote that disconnects
+// because too many are in flight may have acknowledged messages it dropped. Used by outbox.ts, which resends the last
+// second's messages after such a disconnect.
 import type { Clock, Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/queue.ts';
 
-/** So long before such an end acknowledgements are in doubt. */
+/** Acknowledgements within this time before a disconnect are in doubt. */
 const DOUBT_MS = 1000;
-/** More than a pre-5.0 remote is sent in that time are not kept. */
+/** Limit on messages kept; covers what is sent to a pre-5.0 remote in that time. */
 const MOST = 10_000;
 
 export class Doubts<T> {
   private readonly clock: Clock;
-  /** The doubt is over. */
+  /** Called when an item is no longer in doubt. */
   private readonly trusted: (item: T) => void;
   private readonly items = new Fifo<{ readonly item: T; readonly untilMs: number }>();
   private timer: Timer | null = null;
@@ -21,7 +21,7 @@ export class Doubts<T> {
     this.trusted = trusted;
   }
 
-  /** False when there is no room: it has to be trusted. */
+  /** Returns false if full: the caller must trust the acknowledgement. */
   add(item: T): boolean {
     if (this.items.length >= MOST) return false;
     this.items.push({ item, untilMs: this.clock.mono() + DOUBT_MS });
@@ -29,7 +29,7 @@ export class Doubts<T> {
     return true;
   }
 
-  /** Those that are in doubt now, oldest first; they are not any more. */
+  /** Removes and returns all items in doubt, oldest first. */
   take(): T[] {
     const items = [...this.items].map(({ item }) => item);
     this.clear();

@@ -1,6 +1,5 @@
-// QoS 2 exchanges with one remote broker: how many are under way, and whether some were a moment ago. Made by
-// outbox.ts, which doubts acknowledgements of QoS 1 while there are any (doubt.ts): a remote may count some that are
-// over here.
+// Tracks current and recent QoS 2 exchanges with one remote broker. Made by outbox.ts, which distrusts QoS 1
+// acknowledgements while there are any (doubt.ts): the remote may still count exchanges that are complete locally.
 import type { Clock } from '../../base/clock.ts';
 
 /** Time after a QoS 2 exchange in which acknowledgements of QoS 1 may be in doubt. */
@@ -8,7 +7,7 @@ const MIXED_MS = 10_000;
 
 export class RemoteExchanges {
   private readonly clock: Clock;
-  /** Under way on this connection. */
+  /** In flight on this connection. */
   private count = 0;
   /** When the last one began. */
   private begunMs = Number.NEGATIVE_INFINITY;
@@ -17,7 +16,7 @@ export class RemoteExchanges {
     this.clock = clock;
   }
 
-  /** A new connection: none is under way. */
+  /** Resets the count for a new connection. */
   open(): void {
     this.count = 0;
   }
@@ -31,7 +30,7 @@ export class RemoteExchanges {
     if (this.count > 0) this.count--;
   }
 
-  /** Some are under way, or were a moment ago. */
+  /** True if an exchange is in flight or began recently. */
   get mix(): boolean {
     return this.count > 0 || this.clock.mono() - this.begunMs < MIXED_MS;
   }

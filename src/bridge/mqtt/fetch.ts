@@ -1,6 +1,6 @@
-// Remote to local: subscribes at the remote broker by the rules of a bridge, and publishes here what comes.
-// Made by bridge.ts, one for a bridge; told of each connection. Publishes as a local client, so rights and limits hold.
-// Source: docs/mqtt-bridges.md.
+// Remote to local: subscribes at the remote broker and republishes its messages locally. Made by bridge.ts, one per
+// bridge, and attached to each connection. Publishes as a local client, so permissions and limits apply. Source:
+// docs/mqtt-bridges.md.
 import type { Log } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';
@@ -16,7 +16,7 @@ import type { Remote } from './remote.ts';
 import { FetchRule } from './rules.ts';
 import { type FilterSink, Transparent } from './transparent.ts';
 
-/** Whether a message has crossed the bridge before, and its properties once it has. */
+/** Detects and marks messages that have crossed the bridge. */
 export interface Loops {
   crossed(properties: Properties | null): boolean;
   marked(properties: Properties | null): Properties | null;
@@ -43,7 +43,7 @@ export class Fetcher {
   /** Removed filters that the remote session may still have; each stays here until its UNSUBACK. */
   private readonly removed = new Set<string>();
 
-  /** @param loops tells what has crossed this bridge before, and marks what crosses it now */
+  /** @param loops detects and marks messages that cross this bridge */
   constructor(options: MqttBridgeOptions, parts: MqttParts, warn: Log, loops: Loops) {
     this.loops = loops;
     this.options = options;
@@ -65,7 +65,7 @@ export class Fetcher {
     this.client = null;
   }
 
-  /** Other rules; at an open connection they are asked for at once. */
+  /** Replaces the rules; if connected, updates the subscriptions immediately. */
   change(options: MqttBridgeOptions, remote: Remote | null): void {
     const before = this.rules;
     this.take(options);
@@ -74,7 +74,7 @@ export class Fetcher {
     if (remote !== null) this.subscribe(remote);
   }
 
-  /** A connection is open. `resumed`: what the remote has granted before is still there. */
+  /** Called on connect. `resumed`: the remote still has the earlier subscriptions. */
   attach(remote: Remote, resumed: boolean): void {
     if (!resumed || !this.subscribed) this.subscribe(remote);
     for (const topicFilter of this.removed) this.remove(remote, topicFilter);
@@ -90,7 +90,7 @@ export class Fetcher {
 
   // ---- messages
 
-  /** A message of the remote; gives the reason code of its acknowledgement. */
+  /** Handles a message from the remote; returns the reason code for its acknowledgement. */
   received(publication: Publication, identifiers: readonly number[] | null): number {
     this.lastHold = null;
     const code = this.byRules(publication, identifiers);
@@ -102,12 +102,12 @@ export class Fetcher {
     return SUCCESS;
   }
 
-  /** What the acknowledgement of the message just received waits for. */
+  /** The hold on the acknowledgement of the message just received. */
   hold(): Hold | null {
     return this.lastHold;
   }
 
-  /** -1 when no rule is about it. The remote's word on which rules, where there is one, is not taken for the topic. */
+  /** Returns -1 if no rule matches. Subscription Identifiers select the rules, but the topic is still checked. */
   private byRules(publication: Publication, identifiers: readonly number[] | null): number {
     const { rules } = this;
     let code = -1;
@@ -128,7 +128,7 @@ export class Fetcher {
   private accept(rule: FetchRule, publication: Publication): number {
     const { counters, options } = rule;
     counters.matched.value++;
-    // No Local holds only for what comes straight back; this is for what has gone round.
+    // No Local only stops direct echoes; this catches longer loops.
     if (options.noLocal && this.loops.crossed(publication.properties)) {
       counters.drop('loop');
       return SUCCESS;
@@ -215,7 +215,7 @@ export class Fetcher {
     });
   }
 
-  /** For what local clients subscribe to; filters of rules are the rules'. */
+  /** Subscriptions of local clients; filters that a rule already covers are skipped. */
   private filterSink(remote: Remote): FilterSink {
     const ruled = (topicFilter: string): boolean => this.rules.some((rule) => rule.options.remoteTopic === topicFilter);
     return {

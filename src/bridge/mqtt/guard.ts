@@ -1,38 +1,38 @@
-// Keeps a bridge before 5.0 from sending round in circles: a message that is suspected is held until it is known what
-// it is, and a rule whose messages come back waits for a minute. Made by bridge.ts, asked for every message that is
-// forwarded. What suspects is loop.ts, what finds out trial.ts.
+// Stops message loops on pre-5.0 bridges. A suspect message is held for a trial, and a looping rule is paused for a
+// minute. Made by bridge.ts, which calls it for every forwarded message. loop.ts detects suspects; trial.ts confirms
+// them.
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { LoopProbe } from './loop.ts';
 import { type HeldForward, LoopTrial, type TrialUser } from './trial.ts';
 
-/** A rule whose messages come back is tried again after this. */
+/** How long a looping rule is paused. */
 export const LOOP_PAUSE_MS = 60_000;
 /** After a trial finds no loop, wait this long before the next one. */
 const INNOCENT_MS = 60_000;
 
 export interface GuardUser {
-  /** A message has passed suspiciously often. */
+  /** A message has repeated suspiciously often. */
   suspected(topic: string): void;
-  /** The message goes on its way. */
+  /** Forwards a held message. */
   letGo(held: HeldForward): void;
-  /** The rule waits from now on; `left` are the messages that were held. */
+  /** The rule is now paused; `left` are the messages that were held. */
   paused(rule: number, topic: string, left: readonly HeldForward[]): void;
-  /** No rule waits any more. */
+  /** All rules have resumed. */
   resumed(): void;
 }
 
 export class LoopGuard implements TrialUser {
   private readonly clock: Clock;
   private readonly user: GuardUser;
-  /** Whether a suspicion is looked into: not where messages carry marks and cannot go round. */
+  /** Whether to run trials; not needed if messages carry marks and cannot loop. */
   private readonly asks: () => boolean;
   private readonly probe: LoopProbe;
   private readonly trial: LoopTrial;
   /** When the last trial ended without proof. */
   private innocentMs = Number.NEGATIVE_INFINITY;
-  /** Rules whose messages come back: they wait for somebody to break the loop, and are tried again after a while. */
+  /** Rules paused because of a loop. They are retried after a while, in case it has been fixed. */
   private readonly waiting = new Set<number>();
   private resume: Timer | null = null;
 
@@ -44,17 +44,17 @@ export class LoopGuard implements TrialUser {
     this.trial = new LoopTrial(clock, this);
   }
 
-  /** Whether any rule waits. */
+  /** Whether any rule is paused. */
   get pausing(): boolean {
     return this.waiting.size > 0;
   }
 
-  /** Whether this rule waits. */
+  /** Whether this rule is paused. */
   pauses(rule: number): boolean {
     return this.waiting.size > 0 && this.waiting.has(rule);
   }
 
-  /** True when the message is held to find out whether it goes round. */
+  /** Returns true if the message is held for a loop trial. */
   holds(publication: Publication, topic: string, qos: Qos, retain: boolean, rule: number): boolean {
     const { trial } = this;
     if (trial.running) {
@@ -69,7 +69,7 @@ export class LoopGuard implements TrialUser {
     return true;
   }
 
-  /** Rules are taken away: what is held goes on its way, nothing waits. */
+  /** Called when the rules are removed: forwards held messages and clears all pauses. */
   end(): void {
     this.trial.end();
     this.unpause();

@@ -1,6 +1,6 @@
-// Messages of a remote broker, from the decoded PUBLISH to the answer: topic aliases resolved, QoS 2 taken once
-// [MQTT-4.3.3-10], acknowledged when accepted here. Made by remote.ts for each connection. Knows no packet's bytes and
-// no rules: whether a message is taken is the user's answer.
+// Handles a remote broker's messages from decoded PUBLISH to acknowledgement. Resolves topic aliases, deduplicates QoS
+// 2 [MQTT-4.3.3-10], acknowledges once accepted locally. Made by remote.ts for each connection. Knows neither wire
+// format nor rules: `user` decides whether to accept a message.
 import { ProtocolError } from '../../base/errors.ts';
 import type { Hold, Publication } from '../../mqtt/message.ts';
 import { PUBACK, PUBREC } from '../../mqtt/packet.ts';
@@ -10,19 +10,19 @@ import { isTopicName } from '../../mqtt/topic.ts';
 import type { RemoteAcks } from './acks.ts';
 import type { RemoteSession } from './session.ts';
 
-/** Who takes the messages. */
+/** The consumer of the messages. */
 export interface Receiving {
   /**
-   * A message of the remote; a reason code of 0x80 and above refuses it for good. The publication is valid during the
+   * Handles a message; a reason code of 0x80 or above refuses it permanently. The publication is valid only during the
    * call.
    */
   received(publication: Publication, identifiers: readonly number[] | null): number;
-  /** What the acknowledgement of the message just received waits for. */
+  /** The hold on the acknowledgement of the message just received. */
   hold(): Hold | null;
 }
 
 export class RemoteInbox {
-  /** Takes no more messages of the remote: without an acknowledgement they stay there. */
+  /** Ignore further messages; unacknowledged, they stay at the remote. */
   deaf = false;
   private readonly session: RemoteSession;
   private readonly acks: RemoteAcks;
@@ -30,7 +30,7 @@ export class RemoteInbox {
   private readonly aliasMaximum: number;
   private readonly aliases: string[] = [];
 
-  /** @param aliasMaximum the Topic Alias Maximum that the remote was told */
+  /** @param aliasMaximum the Topic Alias Maximum advertised to the remote */
   constructor(session: RemoteSession, acks: RemoteAcks, user: Receiving, aliasMaximum: number) {
     this.session = session;
     this.acks = acks;
@@ -38,7 +38,7 @@ export class RemoteInbox {
     this.aliasMaximum = aliasMaximum;
   }
 
-  /** Throws ProtocolError for an alias or a topic that may not be. */
+  /** Throws ProtocolError on an invalid alias or topic. */
   message(publication: Publication): void {
     if (this.deaf) return;
     const { qos, packetId } = publication;
@@ -55,7 +55,7 @@ export class RemoteInbox {
     if (!isTopicName(publication.topic)) throw new ProtocolError(PROTOCOL_ERROR, 'PUBLISH without a topic name');
     const { session } = this;
     if (qos === 2 && session.has(packetId)) {
-      // Sent again: acknowledged again, not published again [MQTT-4.3.3-10].
+      // Duplicate: acknowledge it, but do not publish it again [MQTT-4.3.3-10].
       this.acks.answer(PUBREC, packetId, 0, session.again(packetId));
       return;
     }
@@ -70,7 +70,7 @@ export class RemoteInbox {
   private exactlyOnce(publication: Publication, identifiers: readonly number[] | null): void {
     const { session, user } = this;
     const { packetId } = publication;
-    // One message for the journal, whatever rules it matches: it is never stored without its identifier.
+    // One journal unit, however many rules match: the message is never stored without its packet id.
     session.gather(true);
     try {
       const code = user.received(publication, identifiers);
@@ -93,7 +93,7 @@ export class RemoteInbox {
   }
 }
 
-/** Properties that belong to the message and not to its way here; null when there are none. */
+/** The end-to-end properties, without per-hop ones; null if there are none. */
 function ownProperties(properties: Properties): Properties | null {
   const { topicAlias: _alias, subscriptionIdentifiers: _identifiers, ...own } = properties;
   return Object.keys(own).length === 0 ? null : own;

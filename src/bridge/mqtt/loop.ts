@@ -1,13 +1,12 @@
-// Notices when messages go round in circles: one forwarded message is remembered at a time, and counted when it comes
-// by again. Used by guard.ts for what it forwards. Only tells; bridges stop the loops they can know of themselves
-// (rules.ts, via.ts, No Local). A device that repeats one value very fast looks the same, so this is a suspicion and
-// never a reason to drop; trial.ts finds out.
+// Detects possible loops by sampling one forwarded message at a time and counting repeats. Used by guard.ts. It only
+// reports; bridges stop the loops they can identify themselves (rules.ts, via.ts, No Local). A device that rapidly
+// repeats one value looks the same, so this is never a reason to drop; trial.ts decides.
 import type { Clock } from '../../base/clock.ts';
 
-/** The same message so often within the time of one look. */
+/** Repeats within one sampling period that make a message suspect. */
 const SUSPICIOUS = 50;
 const LOOK_MS = 1000;
-/** Larger payloads are not remembered. */
+/** Larger payloads are not sampled. */
 const MOST_BYTES = 4096;
 
 export class LoopProbe {
@@ -16,14 +15,14 @@ export class LoopProbe {
   private payload = Buffer.alloc(0);
   private seen = 0;
   private sinceMs = Number.NEGATIVE_INFINITY;
-  /** Messages until the clock is asked again. */
+  /** Messages until the next clock read. */
   private patience = 0;
 
   constructor(clock: Clock) {
     this.clock = clock;
   }
 
-  /** A message with payload bytes[start, end) passes; true when it has passed suspiciously often. */
+  /** Counts a message with payload bytes[start, end); returns true when it becomes suspect. */
   passes(topic: string, bytes: Uint8Array, start: number, end: number): boolean {
     if (--this.patience < 0) this.look(topic, bytes, start, end);
     else if (topic === this.topic && end - start === this.payload.length && this.equals(bytes, start))
@@ -37,7 +36,7 @@ export class LoopProbe {
     return true;
   }
 
-  /** Remembers this message unless the one before is still watched. The clock is asked for one message in 16. */
+  /** Samples this message unless the previous sample is still active. Skips 16 messages between clock reads. */
   private look(topic: string, bytes: Uint8Array, start: number, end: number): void {
     this.patience = 16;
     const nowMs = this.clock.mono();

@@ -1,6 +1,6 @@
-// The state of a bridge as a retained message, 1 or 0, here and at the remote broker: what mosquitto calls
-// notifications. Called by bridge.ts and connect.ts; whether there are any is configuration. The remote broker says 0
-// by the will when the bridge is lost. Source: mosquitto.conf(5), notifications and notification_topic.
+// Publishes the bridge state (1 or 0) as a retained message, locally and remotely. Optional; mosquitto calls this
+// notifications. Called by bridge.ts and connect.ts. If the connection is lost, the remote broker publishes 0 through
+// the will. Source: mosquitto.conf(5), notifications and notification_topic.
 import type { LocalClient } from '../../broker/broker.ts';
 import type { Will } from '../../mqtt/packet.ts';
 import type { MqttBridgeOptions } from './options.ts';
@@ -25,14 +25,14 @@ function retains({ notifications = null }: NoticeOptions): boolean {
   return notifications?.remoteRetain !== false;
 }
 
-/** What the remote broker publishes when it loses the bridge; null when it is told nothing. */
+/** The will that reports the bridge as down; null without remote notifications. */
 export function noticeWill(options: NoticeOptions, clientId: string): Will | null {
   const topicName = noticeTopic(options, clientId);
   if (topicName === null || isLocalOnly(options)) return null;
   return { topicName, payload: DOWN, qos: 1, retain: retains(options), properties: null, delayInterval: 0 };
 }
 
-/** Publishes the state here. */
+/** Publishes the state locally. */
 export function noteHere(options: NoticeOptions, clientId: string, client: LocalClient | null, up: boolean): void {
   const topic = noticeTopic(options, clientId);
   const payload = up ? UP : DOWN;

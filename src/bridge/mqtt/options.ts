@@ -1,6 +1,5 @@
-// What a bridge to a remote MQTT broker is made from: its options (the configuration's MqttBridgeConfig fits) and its
-// surroundings. Read by bridge.ts and its helpers; handed in by the wiring. Types only. Source: docs/mqtt-bridges.md,
-// which says what users may rely on.
+// Options and dependencies of an MQTT bridge. The configuration's MqttBridgeConfig is compatible. Read by bridge.ts and
+// its helpers; supplied by the wiring. Types only. Source: docs/mqtt-bridges.md, which states the guarantees to users.
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
@@ -14,7 +13,7 @@ import type { SessionJournal } from './session.ts';
 
 export type UserProperties = readonly (readonly [string, string])[];
 
-// The options are the keys of config/schema/remote.ts, which says what each means.
+// The options are the keys of config/schema/remote.ts and are documented there.
 /** One entry of `forwards`: local to remote. */
 export type MqttForward = Given<MqttForwardRule, 'maxQos' | 'stored' | 'fallbackTopic' | 'trace'>;
 /** One entry of `subscription`: remote to local. */
@@ -27,27 +26,27 @@ export interface MqttBridgeOptions
     'notifications' | 'maxPacketSize' | 'alpn'
   > {
   readonly type: 'mqtt';
-  /** null with a TLS server: the system's authorities, and verification. */
+  /** null with a TLS server: verify against the system CAs. */
   readonly tls: TlsClientOptions | null;
   readonly forwards: readonly MqttForward[];
   readonly subscription: readonly MqttSubscription[];
 }
 
-/** Waits between attempts; transport/backoff.ts fits. */
+/** Delay between attempts; see transport/backoff.ts. */
 export interface Retry {
   schedule(again: () => void): number;
   reset(): void;
   cancel(): void;
 }
 
-/** What is the same for all MQTT bridges of a gateway. */
+/** Dependencies shared by all MQTT bridges of a gateway. */
 export interface MqttParts {
   readonly broker: Pick<Broker, 'attach' | 'onEvent' | 'subscriptions'>;
   /** Connects once, TLS and WebSocket handshakes included. Rejects with the reason. */
   readonly dial: (target: DialTarget, timeoutMs: number, signal: AbortSignal) => Promise<Connection>;
   readonly retry: (maxMs: number) => Retry;
   readonly journal: OutboxJournal & SessionJournal;
-  /** Bytes of the largest packet taken from a remote broker; 0 = as MQTT has it. */
+  /** Largest packet accepted from a remote broker, in bytes; 0 = the MQTT maximum. */
   readonly maxPacketSize: () => number;
   readonly clock: Clock;
   readonly turn: Turn;

@@ -1,16 +1,14 @@
-// What waits for one remote broker, in order: a bounded queue, and what is in flight until PUBACK or PUBCOMP says that
-// the remote has it. Used by bridge.ts; outlives connections and restarts of the bridge, through the journal's spool
-// those of the process too. Knows no sockets. Nothing leaves it unseen: sent and acknowledged, or dropped with a reason
-// that is counted.
+// Bounded, ordered queue for one remote broker, plus messages awaiting PUBACK or PUBCOMP. Used by bridge.ts. Survives
+// reconnects, bridge restarts and, through the journal's spool, process restarts. Knows no sockets. Every message is
+// either sent and acknowledged, or dropped and counted by reason.
 //
 //   waiting -> sent (-> doubted) -> done      QoS 1
 //   waiting -> sent -> received -> done       QoS 2
 //
-// The packet id follows from the sequence, so a message that a crash has interrupted is sent again under the id it had,
-// and a remote that kept the session knows it (section 4.3.3, 4.4). At QoS 2 each step waits until the one before is in
-// the journal: PUBLISH for the message with its id, PUBREL for "received". At QoS 1 PUBLISH leaves at once:
-// acknowledged before the commit, the message need not be written at all. Sources: MQTT 5.0 sections 4.3, 4.4, 4.9;
-// 3.1.1 sections 4.3, 4.4.
+// The packet id is derived from the sequence number, so after a crash a message is resent with the same id, and a
+// remote that kept the session recognizes it (section 4.3.3, 4.4). At QoS 2 each step waits for a commit: PUBLISH for
+// the message and its id, PUBREL for "received". At QoS 1 PUBLISH is sent immediately; if it is acknowledged before the
+// commit, it is never written. Sources: MQTT 5.0 sections 4.3, 4.4, 4.9; 3.1.1 sections 4.3, 4.4.
 import { Fifo } from '../../base/queue.ts';
 import type { Message, Publication } from '../../mqtt/message.ts';
 import type { AckPacket, Qos } from '../../mqtt/packet.ts';
@@ -30,21 +28,21 @@ import { RuleTally } from './tally.ts';
 import { Window } from './window.ts';
 
 export interface RemoteOutboxOptions extends Omit<RecordsOptions<OutMessage>, 'stored'> {
-  /** Bytes of all messages together. */
+  /** Limit on the total size of all messages. */
   readonly maxBytes: number;
 }
 
-/** What waits behind so many others may wait for long. */
+/** Beyond this queue length, a message may wait a long time. */
 const SHORT_QUEUE = 64;
 
 export class MqttOutbox {
-  /** Of all messages, in flight or waiting. */
+  /** Total size of queued and in-flight messages. */
   bytes = 0;
   /** Messages; 0 = no limit. Set by the bridge. */
   maxLength = 0;
-  /** Messages that may be in flight; 0 = as many as the remote bears. Set by the bridge. */
+  /** In-flight limit; 0 = as many as the remote can handle. Set by the bridge. */
   maxInflight = 0;
-  /** Where messages are counted; the bridge sets its rules. */
+  /** Per-rule counters; the bridge sets the rules. */
   readonly tally = new RuleTally();
   /** Spooled messages that could not be read. */
   damaged = 0;
@@ -62,7 +60,7 @@ export class MqttOutbox {
   private readonly records: Records<OutMessage>;
   private readonly doubts: Doubts<OutMessage>;
 
-  /** Takes up what an earlier process has left: messages, and marks of those that the remote had received. */
+  /** Restores messages from a previous run, with marks for those the remote had received. */
   constructor(options: RemoteOutboxOptions, restored: readonly SpoolEntry[], marks: readonly SpoolEntry[] = []) {
     this.options = options;
     const stored = (messages: readonly OutMessage[]): void => this.stored(messages);
@@ -77,7 +75,7 @@ export class MqttOutbox {
     this.restore(restored, new Set(marks.map(({ sequence }) => sequence)));
   }
 
-  /** Messages that wait or are in flight. */
+  /** Queued and in-flight messages. */
   get length(): number {
     return this.waiting.length + this.flights.byId.size;
   }
@@ -87,9 +85,8 @@ export class MqttOutbox {
   }
 
   /**
-   * Takes a message; it is sent in its turn. Anything but 'taken' is counted already.
-   * @param from where `maxLength` is reached while the remote takes messages, its acknowledgement waits for room; null
-   *   = it cannot wait
+   * Enqueues a message. Any result other than 'taken' is already counted as a drop.
+   * @param from its acknowledgement is delayed if `maxLength` is reached while the remote is online; null = cannot wait
    */
   take(
     message: Message,
@@ -126,10 +123,7 @@ export class MqttOutbox {
     return 'taken';
   }
 
-  /**
-   * Sends a message of QoS 0 without keeping it. False when it has to be taken: no connection, no room, or others come
-   * first.
-   */
+  /** Sends a QoS 0 message without queueing. Returns false if offline, congested, or other messages come first. */
   pass(publication: Publication, topic: string, retain: boolean, properties: Properties | null, rule: number): boolean {
     const { link, passing } = this;
     if (link === null || this.held || !link.room || this.waiting.length > 0 || this.flights.owed.size > 0) return false;
@@ -140,8 +134,8 @@ export class MqttOutbox {
   }
 
   /**
-   * A connection is open. `resumed`: the remote still has the session, so what is in flight is sent again under its
-   * packet ids [MQTT-4.4.0-1].
+   * Called on connect. `resumed`: the remote still has the session, so in-flight messages are resent with their
+   * original packet ids [MQTT-4.4.0-1].
    */
   attach(link: OutLink, resumed: boolean): void {
     this.link = link;
@@ -153,7 +147,7 @@ export class MqttOutbox {
     this.window.open(link.receiveMaximum, this.maxInflight);
     this.flights.owed.clear();
     if (resumed) {
-      // What the remote has received already is released first: that makes room.
+      // Send PUBREL for received messages first, to free up the window.
       for (const message of this.flights.order) {
         if (message.state !== 'received') continue;
         this.exchanges.begin();
@@ -164,9 +158,9 @@ export class MqttOutbox {
     this.pump();
   }
 
-  /** A new session knows nothing of what is in flight: these are new messages, in front of the others. */
+  /** A new session knows nothing of in-flight messages: requeue them at the front as new ones. */
   private startAgain(): void {
-    // A mark that survived a crash would have the remote asked to release what it has not got.
+    // A mark that survived a crash would cause a PUBREL for a message the remote does not have.
     const unmarked = this.records.unmark();
     for (const message of [...this.flights.order].reverse()) {
       if (isOpen(message)) {
@@ -180,8 +174,8 @@ export class MqttOutbox {
   }
 
   /**
-   * The connection has gone. Messages of QoS 0 are dropped unless `keepQos0`.
-   * @param cut the remote has closed it, or the network
+   * Called on disconnect. QoS 0 messages are dropped unless `keepQos0`.
+   * @param cut closed by the remote or the network
    */
   detach(keepQos0: boolean, cut: boolean): void {
     if (cut && this.link !== null && this.exchanges.mix) this.doubt();
@@ -196,7 +190,7 @@ export class MqttOutbox {
     }
   }
 
-  /** The remote may not have what it has acknowledged last. */
+  /** Reopens recently acknowledged messages, which the remote may have dropped. */
   private doubt(): void {
     this.window.cut(this.options.clock.mono() - this.openedMs);
     for (const message of this.doubts.take()) {
@@ -205,18 +199,18 @@ export class MqttOutbox {
     }
   }
 
-  /** The connection is about to be closed from this side: what was acknowledged is there. */
+  /** Treats all acknowledgements as final. Called when we close the connection ourselves. */
   trust(): void {
     for (const message of this.doubts.take()) this.sent(message);
     this.settle();
   }
 
-  /** Nothing new is sent on this connection; what is on its way may be acknowledged. */
+  /** Stops sending on this connection; in-flight messages can still be acknowledged. */
   hold(): void {
     this.held = true;
   }
 
-  /** Sends what may be sent now. Called when the window or the connection has room again. */
+  /** Sends as much as possible. Called when the window or the connection has room again. */
   pump(): void {
     const { link } = this;
     if (link === null || this.held) return;
@@ -236,15 +230,15 @@ export class MqttOutbox {
     this.settle();
   }
 
-  /** PUBACK, PUBREC or PUBCOMP of the remote. */
+  /** Handles PUBACK, PUBREC or PUBCOMP from the remote. */
   acknowledge(type: AckPacket['type'], packetId: number, reasonCode: number): void {
     const message = this.flights.byId.get(packetId);
     if (message === undefined) {
-      // An exchange that is known to the remote alone is led to its end.
+      // Complete an exchange that only the remote knows about.
       if (type === PUBREC && reasonCode < 0x80) this.link?.release(packetId);
       return;
     }
-    // Without PUBREC before it, PUBCOMP does not say that the remote has the message.
+    // PUBCOMP without a preceding PUBREC does not prove that the remote has the message.
     if (type === PUBCOMP && message.state !== 'received') return;
     this.flights.owed.delete(message);
     if (reasonCode >= 0x80 && type !== PUBCOMP) this.finish(message, 'refused-by-remote');
@@ -263,7 +257,7 @@ export class MqttOutbox {
     if (message.commits === 0) this.link?.release(packetIdOf(message));
   }
 
-  /** The next packet of this message waits until the journal has what was told of it. */
+  /** Delays this message's next packet until its journal changes are committed. */
   private commit(message: OutMessage): void {
     message.commits++;
     this.records.settle(message);
@@ -277,7 +271,7 @@ export class MqttOutbox {
     this.pump();
   }
 
-  /** Drops everything, here and in the journal: the bridge is no more. */
+  /** Drops everything, in memory and in the journal, when the bridge is removed. */
   clear(): void {
     this.trust();
     this.crowd.release(0);
@@ -305,19 +299,19 @@ export class MqttOutbox {
     return this.inflight < this.window.size;
   }
 
-  /** QoS 0 needs no place in flight, but keeps its place in the order. */
+  /** QoS 0 needs no in-flight slot, but stays in order. */
   private mayFly(message: OutMessage): boolean {
     if (message.qos === 0) return true;
     if (message.commits > 0) return false;
     return this.fits && this.flights.hasIdFor(message);
   }
 
-  /** An exchange of an earlier process may be open at the remote: a dropped message would count there for good. */
+  /** An exchange from a previous run may be open at the remote; dropping the message would leak its slot there. */
   private mayBeOpen({ again, qos }: OutMessage): boolean {
     return again && qos === 2 && this.resumed;
   }
 
-  /** False when it has to wait after all. */
+  /** Returns false if its packet id is still in use. */
   private send(message: OutMessage, link: OutLink): boolean {
     const packetId = packetIdOf(message);
     if (message.qos > 0 && this.flights.byId.has(packetId)) return false;
@@ -334,7 +328,7 @@ export class MqttOutbox {
     return true;
   }
 
-  /** @param qos with which it has left, -1 = it is too large */
+  /** @param qos the QoS it was sent with, -1 = too large */
   private flew(message: OutMessage, qos: Qos | -1): void {
     if (qos < 0) {
       this.finish(message, 'too-large');
@@ -342,7 +336,7 @@ export class MqttOutbox {
     }
     message.sentQos = qos as Qos;
     if (qos === 2) this.exchanges.begin();
-    // The remote has come back with Maximum QoS 0: no acknowledgement will come.
+    // The remote now advertises Maximum QoS 0, so there will be no acknowledgement.
     else if (qos === 0) this.finish(message, null);
   }
 
@@ -361,7 +355,7 @@ export class MqttOutbox {
     this.settle();
   }
 
-  /** A remote that cuts the connection now may not have what it has acknowledged. */
+  /** Whether a remote that disconnects now may have dropped messages it acknowledged. */
   private get mayBeLost(): boolean {
     return this.window.untold && this.exchanges.mix;
   }
@@ -378,7 +372,7 @@ export class MqttOutbox {
     this.tally.drop(message.rule, reason);
   }
 
-  /** Forgets what is done, as far as everything before it is done too. */
+  /** Removes the leading run of completed messages. */
   private settle(): void {
     const last = this.flights.shiftDone();
     if (last >= 0) this.records.forget(last);

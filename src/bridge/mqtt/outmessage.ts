@@ -1,5 +1,5 @@
-// One message on its way to a remote broker, and the connection it takes, as the outbox sees them. Used by outbox.ts
-// and remote.ts. A message is what the spool keeps of it (spool.ts) and where it stands.
+// The outbox's view of an outgoing message and of the connection to the remote broker. Used by outbox.ts and remote.ts.
+// A message is its spooled form (spool.ts) plus its delivery state.
 import type { Qos } from '../../mqtt/packet.ts';
 import type { SpoolEntry } from '../../store/store.ts';
 import { decodeSpooled, type SpooledMessage } from './spool.ts';
@@ -7,17 +7,17 @@ import { decodeSpooled, type SpooledMessage } from './spool.ts';
 /** Packet ids 1 to 65,000 belong to PUBLISH; those above to SUBSCRIBE and UNSUBSCRIBE (remote.ts). */
 export const PUBLISH_IDS = 65_000;
 
-/** What a PUBLISH is made of. */
+/** The fields of a PUBLISH. */
 export type PublishContent = Omit<SpooledMessage, 'rule'>;
 
 export interface OutMessage extends PublishContent {
   readonly sequence: number;
-  /** Memory it stands for. */
+  /** Estimated memory use. */
   readonly bytes: number;
   /** Position in `forwards`. */
   readonly rule: number;
   readonly spooled: boolean;
-  /** It may have been sent before this process began. */
+  /** It may have been sent in a previous run. */
   again: boolean;
   /** QoS it was sent with, which the remote may have lowered. */
   sentQos: Qos;
@@ -28,16 +28,16 @@ export interface OutMessage extends PublishContent {
 
 /** An open connection to the remote broker as the outbox sees it. */
 export interface OutLink {
-  /** The remote's Receive Maximum; null = it cannot tell. */
+  /** The remote's Receive Maximum; null = unknown. */
   readonly receiveMaximum: number | null;
-  /** False while as many bytes are unsent as may be. */
+  /** False while the send buffer is full. */
   readonly room: boolean;
-  /** Sends it; gives the QoS it went with, -1 when the remote does not take packets of its size. */
+  /** Sends the message; returns the QoS used, or -1 if it exceeds the remote's packet size limit. */
   publish(message: PublishContent, packetId: number, dup: boolean): Qos | -1;
   release(packetId: number): void;
 }
 
-/** Whether it is not done with, neither for good nor as far as the remote says. */
+/** True unless the message is complete or provisionally acknowledged. */
 export function isOpen({ state }: OutMessage): boolean {
   return state !== 'done' && state !== 'doubted';
 }
@@ -48,7 +48,7 @@ export function packetIdOf(message: OutMessage): number {
 
 export function outMessage(message: SpooledMessage, sequence: number, bytes: number, spooled: boolean): OutMessage {
   const { topic, payload, qos, retain, properties, expiresAt, rule } = message;
-  // Written out: objects that are spread into others do not share a shape, which is 400 bytes for each of a long queue.
+  // No spread: spread objects do not share a shape, which costs 400 bytes per queued message.
   return {
     topic,
     payload,
@@ -67,7 +67,7 @@ export function outMessage(message: SpooledMessage, sequence: number, bytes: num
   };
 }
 
-/** Up to the last one that the remote has received they were in flight; the others may have been. null: damaged. */
+/** Those up to the last one the remote received were in flight; the rest may have been. null = damaged. */
 export function* restoredMessages(
   entries: readonly SpoolEntry[],
   marks: ReadonlySet<number>,
@@ -78,7 +78,7 @@ export function* restoredMessages(
     yield restored(entry, i >= flown ? 'waiting' : marks.has(entry.sequence) ? 'received' : 'sent');
 }
 
-/** A message that an earlier process has left; null when it cannot be read. */
+/** Restores the messages of a previous run. */
 function restored({ sequence, bytes }: SpoolEntry, state: OutMessage['state']): OutMessage | null {
   const spooled = decodeSpooled(bytes);
   if (spooled === null) return null;

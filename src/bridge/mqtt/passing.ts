@@ -1,4 +1,4 @@
-// A message of QoS 0 on its way to a remote broker, which is not kept: one object for all of them. Made by outbox.ts.
+// One reusable object for QoS 0 messages sent to a remote broker without queueing. Made by outbox.ts.
 import type { Publication } from '../../mqtt/message.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import type { PublishContent } from './outmessage.ts';
@@ -11,7 +11,7 @@ export class Passing implements PublishContent {
   properties: Properties | null = null;
   expiresAt = 0;
 
-  /** The payload is a view: it holds until the publication is over. */
+  /** The payload is a view, valid only as long as the publication. */
   load(publication: Publication, topic: string, retain: boolean, properties: Properties | null): void {
     this.topic = topic;
     this.payload = publication.payload();

@@ -1,7 +1,7 @@
-// What a remote broker says to a bridge, asked once over a connection of its own: CONNACK, then SUBACK for each filter
-// and, where it is wanted, PUBACK for one message. Called by gateway/probe.ts. Comes under a client id of its own, so
-// that a running bridge keeps its session; leaves nothing behind. Must not acknowledge messages: none is taken.
-// Sources: MQTT 5.0 sections 3.2, 3.9, 3.4; 3.1.1 section 3.2.2.3.
+// Tests a bridge's settings against the remote broker over a separate connection. Collects CONNACK, SUBACK for each
+// filter and, optionally, PUBACK for one message. Called by gateway/probe.ts. Uses its own client id, so a running
+// bridge keeps its session; leaves no state behind. Must not acknowledge messages, since it discards them. Sources:
+// MQTT 5.0 sections 3.2, 3.9, 3.4; 3.1.1 section 3.2.2.3.
 import { randomBytes } from 'node:crypto';
 import { encodeConnect } from '../../codec/connect.ts';
 import { PacketCutter } from '../../codec/cutter.ts';
@@ -26,24 +26,24 @@ import type { Connection } from '../../transport/transport.ts';
 import { connectPacket } from './connect.ts';
 import type { MqttBridgeOptions } from './options.ts';
 
-/** Bytes read before the broker is given up: retained messages may come with the subscriptions. */
+/** Bytes read before giving up: subscribing may trigger retained messages. */
 const MAX_READ_BYTES = 16 * 1024 * 1024;
 const MAX_PACKET_BYTES = 8 * 1024 * 1024;
-/** Filters that are asked for. */
+/** Limit on filters tested. */
 const MAX_FILTERS = 64;
 
 export interface FilterAnswer {
-  /** Its place in `subscription`. */
+  /** Index in `subscription`. */
   readonly index: number;
   readonly filter: string;
-  /** shared: not asked, because messages meant for others would come here. */
+  /** shared: not tested, because that would take messages from other subscribers. */
   readonly code: number | 'shared';
 }
 
 export interface MqttAnswers {
   readonly clientId: string;
   readonly connack: number;
-  /** What the broker says of its limits, where it says something. */
+  /** The broker's Maximum QoS; 2 if it advertises none. */
   readonly maximumQos: number;
   readonly filters: readonly FilterAnswer[];
   /** Reason code of the acknowledgement; null: nothing was published. */
@@ -114,7 +114,7 @@ function send(connection: Connection, bytes: Buffer): void {
   connection.write(bytes, () => {});
 }
 
-/** A client id that no bridge has: short enough for every version. */
+/** A client id distinct from any bridge's, and short enough for the protocol version. */
 function probeClientId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId' | 'protoVer'>): string {
   const end = `-test-${randomBytes(3).toString('hex')}`;
   const begin = clientId ?? 'tidegate';
@@ -122,8 +122,8 @@ function probeClientId({ clientId, protoVer }: Pick<MqttBridgeOptions, 'clientId
 }
 
 /**
- * Asks over `connection` and closes it. Rejects when the connection fails or `signal` ends the wait.
- * @param publishTo topic of one empty message that is not retained; null: none is sent
+ * Runs the test over `connection`, then closes it. Rejects if the connection fails or `signal` aborts.
+ * @param publishTo topic for one empty, non-retained message; null = send none
  */
 export async function askBroker(
   connection: Connection,
@@ -170,7 +170,7 @@ async function askFilters(
     qos: rule.qos,
     noLocal: rule.noLocal,
     retainAsPublished: rule.retainAsPublished,
-    // Never the stored messages: only the answer is wanted.
+    // No retained messages: only the SUBACK matters.
     retainHandling: 2 as const,
   }));
   send(connection, encodeSubscribe(version, { type: SUBSCRIBE, packetId: 1, subscriptions, properties: null }));

@@ -1,18 +1,18 @@
-// Whether a connection to a remote broker is alive: when PINGREQ is due, and when silence after it means that nobody is
-// there. Used by remote.ts, which looks once a tick; between looks it only sets flags, so that nothing is spent on a
-// message. Sources: MQTT 5.0 sections 3.1.2.10, 3.12; 3.1.1 the same.
+// Keep-alive for a remote broker connection: when to send PINGREQ and when to give up. Used by remote.ts, which polls
+// once per tick and only sets flags in between, to keep the per-message cost low. Sources: MQTT 5.0 and 3.1.1 sections
+// 3.1.2.10, 3.12.
 
 export interface PulseOptions {
   /** 0 = no keep alive. */
   readonly keepAliveMs: number;
-  /** Without an acknowledgement for so long the remote is asked. */
+  /** Ping the remote after this long without an acknowledgement. */
   readonly progressMs: number;
-  /** Time to say anything after that. */
+  /** Timeout for any data after a ping. */
   readonly answerMs: number;
   readonly patience: Patience;
 }
 
-/** Of the keep alive: the packet has to get there before it has passed. */
+/** Fraction of the keep alive after which to ping, so that the packet arrives in time. */
 const PART = 0.75;
 const MAX_FACTOR = 32;
 
@@ -26,7 +26,7 @@ export interface Patience {
 
 export class Pulse {
   keepAliveMs: number;
-  /** Set since the last look: something was sent, something came, an acknowledgement came. */
+  /** Since the last poll: data sent, data received, acknowledgement received. */
   spoke = false;
   heard = false;
   progress = false;
@@ -34,7 +34,7 @@ export class Pulse {
   private spokeMs: number;
   private heardMs: number;
   private progressMs: number;
-  /** When the question was asked that is not answered yet; -1 = none. */
+  /** When the outstanding ping was sent; -1 = none. */
   private askedMs = -1;
 
   constructor(options: PulseOptions, nowMs: number) {
@@ -45,7 +45,7 @@ export class Pulse {
     this.progressMs = nowMs;
   }
 
-  /** @param waits whether something that was sent is not acknowledged */
+  /** @param waits whether any sent message is unacknowledged */
   look(nowMs: number, waits: boolean): 'alive' | 'ask' | 'dead' {
     const { answerMs, patience } = this.options;
     if (!waits) patience.factor = 1;

@@ -1,7 +1,6 @@
-// What the journal knows of one outbox: its messages, and of its QoS 2 exchanges which ones the remote has received.
-// Used by outbox.ts. Says when a step is durable, for the packets that depend on it: a PUBLISH at QoS 2, and PUBREL.
-// Steps of one turn share a commit. Marks lie in a spool of their own under the sequences of their messages, so that a
-// message is not written a second time.
+// Journal records of one outbox: its messages and which QoS 2 ones the remote has received. Used by outbox.ts. Reports
+// when a step is durable, which a QoS 2 PUBLISH and PUBREL wait for. Steps of one turn share a commit. Marks go in a
+// separate spool under their messages' sequence numbers, so no message is written twice.
 import type { Clock } from '../../base/clock.ts';
 import { Hold } from '../../mqtt/message.ts';
 import type { Journal, SpoolEntry } from '../../store/store.ts';
@@ -9,17 +8,17 @@ import { Keeping } from '../keeping.ts';
 
 export type OutboxJournal = Pick<Journal, 'durable' | 'accepting' | 'spoolPut' | 'spoolDelete' | 'barrierAll'>;
 
-/** A step that could not be stored is tried again after this. */
+/** Retry delay after a failed commit. */
 const RETRY_MS = 250;
 const MARK = Buffer.from([1]);
 
 export interface RecordsOptions<T> {
-  /** Of the outbox and of its marks, as the journal knows them. */
+  /** Journal keys of the outbox and of its marks. */
   readonly name: string;
   readonly marks: string;
   readonly journal: OutboxJournal;
   readonly clock: Clock;
-  /** These have waited for the journal, and need not any more. */
+  /** Called with the items whose commit has completed. */
   readonly stored: (items: readonly T[]) => void;
 }
 
@@ -46,7 +45,7 @@ export class Records<T> {
     return this.messages.accepting;
   }
 
-  /** The number of something that only memory holds. */
+  /** Allocates a sequence number for a memory-only entry. */
   number(): number {
     return this.messages.number();
   }
@@ -55,14 +54,14 @@ export class Records<T> {
     return this.messages.put(bytes);
   }
 
-  /** The remote has received the message of this number. */
+  /** Records that the remote has received this message. */
   mark(sequence: number): void {
     if (!this.durable) return;
     this.options.journal.spoolPut(this.options.marks, sequence, MARK);
     this.marked++;
   }
 
-  /** The remote has forgotten what it has received. True when there was anything. */
+  /** Deletes all marks after the remote has lost its session. Returns true if there were any. */
   unmark(): boolean {
     if (this.marked === 0) return false;
     this.options.journal.spoolDelete(this.options.marks, Number.POSITIVE_INFINITY);
@@ -70,16 +69,16 @@ export class Records<T> {
     return true;
   }
 
-  /** stored() is called with `item` when everything told so far is durable: never within this call. */
+  /** Calls stored() with `item` once all changes so far are durable; never synchronously. */
   settle(item: T): void {
     this.waiting.push(item);
     if (this.waiting.length === 1) queueMicrotask(this.commit);
   }
 
-  /** Everything up to this number is done. */
+  /** Deletes all entries up to this sequence number. */
   forget(upToSequence: number): void {
     this.messages.forget(upToSequence);
-    // Behind the messages: without its mark a message would be sent again.
+    // Delete the marks last: a message without its mark would be resent.
     if (this.marked > 0) this.options.journal.spoolDelete(this.options.marks, upToSequence);
   }
 

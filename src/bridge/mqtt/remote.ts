@@ -1,7 +1,7 @@
-// One connection to a remote broker, from CONNECT to its end: the client's side of MQTT over a Connection that is open
-// already. Made by bridge.ts for each attempt. Knows packets, limits the remote has told, keep alive; knows no rules,
-// no queue, no retries. A message of the remote is acknowledged when it is accepted here, in the order received
-// [MQTT-4.6.0-2] [MQTT-4.6.0-3]. Sources: MQTT 5.0 and 3.1.1 chapters 3 and 4; 3.1 for version 3.
+// One connection to a remote broker: the client side of MQTT over an open Connection. Made by bridge.ts for each
+// attempt. Handles packets, the remote's limits and keep alive, but not rules, queueing or retries. Incoming messages
+// are acknowledged once accepted locally, in the order received [MQTT-4.6.0-2] [MQTT-4.6.0-3]. Sources: MQTT 5.0 and
+// 3.1.1 chapters 3 and 4; 3.1 for version 3.
 import type { Timer } from '../../base/clock.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import { Writer } from '../../base/writer.ts';
@@ -49,33 +49,31 @@ import { Pulse } from './pulse.ts';
 import { Requests } from './requests.ts';
 import type { RemoteSession } from './session.ts';
 
-/** Bytes that may be unsent: QoS 0 is dropped beyond, the others wait. */
+/** Limit on unsent bytes. Beyond it QoS 0 is dropped; QoS 1 and 2 wait. */
 const WRITE_BUFFER = 4 * 1024 * 1024;
-/** How often time is looked at. */
+/** Interval between timeout checks. */
 const TICK_MS = 250;
 const ORIGIN = { kind: 'bridge', clientId: '', username: null, bridge: null } as const;
-/** The longest packet MQTT has, where there is no other limit. */
+/** MQTT's maximum packet size, used if no other limit is set. */
 const MAX_PACKET = 268_435_460;
 
-/**
- * refused: CONNACK said no. protocol: it broke the protocol. cut: closed by it or by the network. lost: anything else.
- */
+/** refused: by CONNACK. protocol: the remote violated it. cut: closed by remote or network. lost: anything else. */
 export type EndKind = 'refused' | 'protocol' | 'cut' | 'lost';
 
 export interface RemoteUser extends Receiving {
-  /** The remote has let the bridge in. `present`: it has kept the session. */
+  /** The remote has accepted the connection. `present`: it has kept the session. */
   opened(connack: ConnackPacket, present: boolean): void;
   acknowledged(type: AckPacket['type'], packetId: number, reasonCode: number): void;
-  /** Everything that came in one piece has been handled, or bytes have left: more may be sent. */
+  /** Called after each chunk and after each drain: more may be sent. */
   ready(): void;
-  /** Whether something that was sent is not acknowledged yet. */
+  /** Whether any sent message is unacknowledged. */
   waits(): boolean;
   /** Called once, unless close() was called before. */
   ended(kind: EndKind, reason: string): void;
 }
 
 export class Remote implements OutLink {
-  /** What the remote takes; known after CONNACK. */
+  /** The remote's limits; known after CONNACK. */
   receiveMaximum: number | null = null;
   maximumPacketSize = Number.POSITIVE_INFINITY;
   maximumQos: Qos = 2;
@@ -87,7 +85,7 @@ export class Remote implements OutLink {
   private readonly user: RemoteUser;
   private readonly connection: Connection;
   private readonly writer: Writer;
-  /** What outlives the connection. */
+  /** State that outlives the connection. */
   private readonly session: RemoteSession;
   private state: 'connecting' | 'open' | 'closed' = 'connecting';
   private timer: Timer | null = null;
@@ -121,7 +119,7 @@ export class Remote implements OutLink {
       most: options.maxRecvQueueLen,
       pause: (paused) => (paused ? connection.pause() : connection.resume()),
       unkept: (packetId, reasonCode, refused) => {
-        // The remote sends it again: a message that is in memory is not to be taken a second time.
+        // The remote will resend it. If it is already in memory, keep its id so it is not accepted twice.
         if (refused) session.refused(packetId);
         this.fail('lost', `a message from the remote broker could not be kept, ${reasonText(reasonCode)}`, null);
       },
@@ -134,7 +132,7 @@ export class Remote implements OutLink {
     this.out = newParts(options.protoVer);
   }
 
-  /** Largest packet that is taken from the remote, as it is told in CONNECT. */
+  /** Largest packet accepted from the remote, as advertised in CONNECT. */
   static maxPacketBytes(options: MqttBridgeOptions, parts: MqttParts): number {
     const own = options.connProperties.maximumPacketSize;
     const most = parts.maxPacketSize() || MAX_PACKET;
@@ -153,12 +151,12 @@ export class Remote implements OutLink {
     return this.writer.queuedBytes < WRITE_BUFFER;
   }
 
-  /** Messages of the remote that are not acknowledged yet. */
+  /** Incoming messages not yet acknowledged. */
   get unanswered(): number {
     return this.acks.length;
   }
 
-  /** Takes no more messages of the remote: without an acknowledgement they stay there. */
+  /** Ignores further messages; unacknowledged, they stay at the remote. */
   quiet(): void {
     this.inbox.deaf = true;
   }
@@ -170,7 +168,7 @@ export class Remote implements OutLink {
     this.timer = this.parts.clock.every(TICK_MS, () => this.check());
   }
 
-  /** Says goodbye and closes; the user is told nothing more. */
+  /** Sends DISCONNECT and closes; no further callbacks follow. */
   close(graceMs: number): void {
     if (this.state === 'closed') return;
     if (this.state === 'open') {
@@ -238,7 +236,7 @@ export class Remote implements OutLink {
     turn.leave();
   }
 
-  /** False when the connection has ended with it. */
+  /** Returns false if the packet ended the connection. */
   private packet(buffer: Buffer): boolean {
     const { frame } = this.cutter;
     const version = this.options.protoVer;
@@ -300,7 +298,7 @@ export class Remote implements OutLink {
     }
     const told = packet.properties ?? {};
     if (options.protoVer === 5) {
-      // Identifiers of SUBSCRIBE have a range of their own, which leaves these.
+      // Packet ids above PUBLISH_IDS are reserved for SUBSCRIBE and UNSUBSCRIBE.
       this.receiveMaximum = Math.min(told.receiveMaximum ?? 65_535, PUBLISH_IDS);
       this.identifiersAvailable = told.subscriptionIdentifiersAvailable !== false;
     }
@@ -310,7 +308,7 @@ export class Remote implements OutLink {
     if (told.maximumQos !== undefined) this.maximumQos = told.maximumQos === 1 ? 1 : 0;
     if (told.retainAvailable === false) this.retainAvailable = false;
     if (told.serverKeepAlive !== undefined) this.pulse.keepAliveMs = told.serverKeepAlive * 1000; // [MQTT-3.2.2-21]
-    // 3.1 does not say; what is asked for is what there is.
+    // 3.1 has no Session Present flag; assume we got what we requested.
     const present = options.protoVer === 3 ? !options.cleanStart : packet.sessionPresent;
     this.state = 'open';
     this.user.opened(packet, present);
@@ -338,7 +336,7 @@ export class Remote implements OutLink {
       if (nowMs - this.startedMs >= this.options.cancelTimeoutMs) this.fail('lost', 'no CONNACK in time', null);
       return;
     }
-    // What is not read cannot be heard.
+    // While reading is paused, silence proves nothing.
     if (this.acks.paused) this.pulse.heard = true;
     const verdict = this.pulse.look(nowMs, this.user.waits());
     if (verdict === 'dead') this.fail('lost', 'the remote broker does not answer', null);
@@ -354,7 +352,7 @@ export class Remote implements OutLink {
     else this.fail('cut', 'the remote broker closed the connection', null);
   }
 
-  /** @param reasonCode told to a 5.0 remote, null = nothing */
+  /** @param reasonCode sent to a 5.0 remote in DISCONNECT; null = send none */
   private fail(kind: EndKind, reason: string, reasonCode: number | null): void {
     if (this.state === 'closed') return;
     if (reasonCode !== null && this.options.protoVer === 5 && this.state === 'open') {

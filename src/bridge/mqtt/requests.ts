@@ -1,11 +1,11 @@
-// SUBSCRIBE and UNSUBSCRIBE under way at a remote broker: their packet ids, who waits for which answer, and a turn for
-// those that are too many. Used by remote.ts. Packet ids are those above PUBLISH_IDS, so that they never meet those of
-// messages [MQTT-2.2.1-3].
+// Pending SUBSCRIBE and UNSUBSCRIBE requests to a remote broker. Allocates packet ids, routes responses and queues
+// excess requests. Used by remote.ts. Ids are above PUBLISH_IDS, so they never collide with those of messages
+// [MQTT-2.2.1-3].
 import { Fifo } from '../../base/queue.ts';
 import { PUBLISH_IDS } from './outmessage.ts';
 
 const LAST_ID = 65_535;
-/** Without an answer; there are 535 packet ids. */
+/** Limit on outstanding requests; 535 packet ids are available. */
 const MOST = 256;
 
 /** Sends the packet with this packet id. */
@@ -17,7 +17,7 @@ export class Requests {
   private readonly waiting = new Fifo<{ readonly send: Send; readonly done: Done }>();
   private last = PUBLISH_IDS;
 
-  /** @param done called with the reason code of the answer, 0 for one without */
+  /** @param done called with the response's reason code, or 0 if it has none */
   ask(send: Send, done: Done): void {
     if (this.underway.size >= MOST) {
       this.waiting.push({ send, done });

@@ -1,6 +1,5 @@
-// The rules of a bridge to a remote broker at work: one receiver of the local broker for each forward, one mapper for
-// each subscription. Made by bridge.ts. A rule renames, counts, and keeps messages from going back where they came
-// from; it sends and publishes nothing itself.
+// MQTT bridge rules at run time: a receiver per forward, a mapper per subscription. Made by bridge.ts. A rule maps
+// topics, counts, and keeps messages from returning to their source; it sends and publishes nothing itself.
 import type { Metrics } from '../../base/metrics.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import { Publication } from '../../mqtt/message.ts';
@@ -12,12 +11,12 @@ import { jsonOf, Traced } from '../trace.ts';
 import type { MqttForward, MqttSubscription } from './options.ts';
 import { TopicMapper } from './topic.ts';
 
-/** Who sends what the rules take. */
+/** Sends the messages that the rules match. */
 export interface Forwarder {
   forward(publication: Publication, topic: string, qos: Qos, retain: boolean, rule: number): void;
   /** Whether the message has crossed this bridge before. */
   crossed(properties: Properties | null): boolean;
-  /** What it takes at QoS 1 and 2 goes to the store. */
+  /** Whether QoS 1 and 2 messages are persisted. */
   readonly stores: boolean;
 }
 
@@ -47,10 +46,7 @@ export class RemoteForwardRule implements LocalReceiver {
     return this.forwarder.stores;
   }
 
-  /**
-   * Takes the retained messages that match once more, where that is asked for. Nothing published meanwhile is missed
-   * within a turn.
-   */
+  /** Resubscribes to fetch the matching retained messages, if configured. Within a turn, no message is missed. */
   takeStored(client: LocalClient): void {
     if (this.options.stored !== true || this.subscription.topicFilter === '') return;
     client.unsubscribe(this.subscription);
@@ -78,7 +74,7 @@ export class RemoteForwardRule implements LocalReceiver {
     else this.forwarder.forward(publication, topic, level, retain, this.index);
   }
 
-  /** Whether `trace` changes the message: then `traced` has the result. */
+  /** Returns true if `trace` changes the message; the result is in `traced`. */
   private retrace({ buffer, payloadStart, payloadEnd, properties }: Publication): boolean {
     const { trace = 'keep' } = this.options;
     if (trace === 'keep') return false;
@@ -87,7 +83,7 @@ export class RemoteForwardRule implements LocalReceiver {
     return traced.bytes !== buffer || traced.start !== payloadStart;
   }
 
-  /** Forwards what is in `traced`; the publisher waits for it as for the message it came from. */
+  /** Forwards the contents of `traced`; the publisher waits for it as for the original message. */
   private forwardTraced(from: Publication, topic: string, qos: Qos, retain: boolean): void {
     const { traced } = this;
     const sent = new Publication(from.origin);
@@ -110,7 +106,7 @@ export class RemoteForwardRule implements LocalReceiver {
   }
 }
 
-/** The new name; undefined where a field is missing and there is no `fallback`, null where it is no Topic Name. */
+/** The mapped topic; undefined if a field is missing without a `fallback`, null if not a valid Topic Name. */
 function topicOf(mapper: TopicMapper, publication: Publication, fallback = ''): string | null | undefined {
   const { topic, buffer, payloadStart, payloadEnd } = publication;
   if (!mapper.json) return mapper.map(topic);
@@ -139,12 +135,12 @@ export class FetchRule {
     return this.mapper.matches(topic);
   }
 
-  /** The local topic; null when it can be none, undefined when a field for it is missing. */
+  /** The local topic; null if invalid, undefined if a required field is missing. */
   topic(publication: Publication): string | null | undefined {
     return topicOf(this.mapper, publication, this.options.fallbackTopic);
   }
 
-  /** The message as `trace` leaves it; valid until the next call. */
+  /** The message after applying `trace`; valid until the next call. */
   trace({ buffer, payloadStart, payloadEnd, properties }: Publication): Traced {
     this.traced.take(this.options.trace ?? 'keep', buffer, payloadStart, payloadEnd, properties);
     return this.traced;

@@ -1,5 +1,5 @@
-// The servers of a bridge to a remote broker: which one is tried, dialling it, and when the next attempt is. Made by
-// bridge.ts, which is called back for each outcome. Knows nothing of MQTT.
+// Server selection, dialling and retry scheduling for an MQTT bridge. Made by bridge.ts, which gets a callback for each
+// outcome. Knows nothing of MQTT.
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { BridgeState, MqttBridgeOptions } from '../bridge.ts';
@@ -7,10 +7,10 @@ import { remoteTarget } from './connect.ts';
 import type { MqttParts, Retry } from './options.ts';
 
 export interface ServersUser {
-  /** With the options that hold now. */
+  /** The current options. */
   readonly options: MqttBridgeOptions;
   dialled(connection: Connection): void;
-  /** `error`: trying again will hardly help, for this server is not trusted or cannot be dialled. */
+  /** `error`: a retry is unlikely to help, because the server is untrusted or its address is invalid. */
   undialled(state: 'retrying' | 'error', reason: string): void;
 }
 
@@ -19,7 +19,7 @@ export class Servers {
   private readonly dialOne: MqttParts['dial'];
   private readonly user: ServersUser;
   private readonly retry: Retry;
-  /** Which of them is connected or tried. */
+  /** Index of the current server. */
   private place = 0;
   private attempt: AbortController | null = null;
   private stopped = false;
@@ -61,7 +61,7 @@ export class Servers {
     );
   }
 
-  /** Tries again later, the next server or after a connection that `served` the first one. Gives the time in ms. */
+  /** Schedules a retry with the next server, or with the first if `served`. Returns the delay in ms. */
   again(served: boolean): number {
     this.place = served ? 0 : (this.place + 1) % this.urls.length;
     if (served) this.retry.reset();
@@ -74,7 +74,7 @@ export class Servers {
     this.attempt?.abort();
   }
 
-  /** As status() shows them; `state` and `lastError` are those of the current one, `bound` its name when connected. */
+  /** Endpoints for status(). The arguments describe the current server; `bound` is its name when connected. */
   view(state: BridgeState, lastError: string | null, bound: string | null) {
     return this.urls.map((url, i) => {
       const isCurrent = i === this.place;

@@ -1,8 +1,8 @@
-// This end of the session that a remote broker keeps for a bridge: which of the remote's QoS 2 messages have come and
-// are not released. Made by bridges.ts, one for a bridge; outlives connections and workers, through the journal the
-// process too. Used by remote.ts and bridge.ts. An identifier is stored with its message before PUBREC leaves, and
-// forgotten before PUBCOMP does: after a crash the remote's repetition is known as one, and an identifier it uses again
-// is not. Messages to the remote are outbox.ts's. Sources: MQTT 5.0 and 3.1.1 sections 4.1 and 4.3.3.
+// Client-side state of a bridge's remote session: QoS 2 ids received but not yet released. Made by bridges.ts, one per
+// bridge; survives connections, workers and, through the journal, process restarts. Used by remote.ts and bridge.ts. An
+// id is stored with its message before PUBREC and deleted before PUBCOMP, so after a crash a retransmission is
+// recognized and a reused id is not mistaken for one. Outgoing messages are in outbox.ts. Sources: MQTT 5.0 and 3.1.1
+// sections 4.1 and 4.3.3.
 import { Hold } from '../../mqtt/message.ts';
 import type { Journal, RestoredSession } from '../../store/store.ts';
 import type { Patience } from './pulse.ts';
@@ -12,7 +12,7 @@ export type SessionJournal = Pick<
   'durable' | 'sessionPut' | 'sessionDelete' | 'inboundPut' | 'inboundDelete' | 'gather' | 'barrier' | 'barrierAll'
 >;
 
-/** It ends with its bridge alone. */
+/** Never expires; ends only with its bridge. */
 const ENDLESS = {
   expiresAt: Number.POSITIVE_INFINITY,
   expiryInterval: 0xffff_ffff,
@@ -26,12 +26,12 @@ export class RemoteSession {
   private readonly key: string;
   private readonly journal: SessionJournal;
   private readonly inbound: Set<number>;
-  /** Which broker knows it under which client id; null = not known yet. */
+  /** Client id and server of the session; null = not known yet. */
   private identity: string | null;
 
   /**
-   * @param key of the session in the journal
-   * @param restored what an earlier process has left
+   * @param key the session's key in the journal
+   * @param restored state from a previous run
    */
   constructor(key: string, journal: SessionJournal, restored: RestoredSession | null) {
     this.key = key;
@@ -41,8 +41,8 @@ export class RemoteSession {
   }
 
   /**
-   * A connection is open. True when both sides go on with what they know of each other: the remote has kept its session
-   * (`present`), and it is the one that this is the other end of.
+   * Called on connect. Returns true if the session resumes: the remote has kept one (`present`) and it has the same
+   * identity.
    */
   opened(identity: string, present: boolean): boolean {
     const { journal, key } = this;
@@ -58,31 +58,26 @@ export class RemoteSession {
     return this.inbound.has(packetId);
   }
 
-  /**
-   * What is published from here on belongs to one message of the remote, until received() or the end (`on` = false).
-   */
+  /** Groups everything published from now on as one remote message, until received() or `on` = false. */
   gather(on: boolean): void {
     if (this.journal.durable) this.journal.gather(on);
   }
 
-  /**
-   * A message has been accepted under this identifier. Gives what PUBREC waits for; `hold` is what the message itself
-   * waits for.
-   */
+  /** Records an accepted message's packet id. `hold` is the message's own hold; returns the hold for PUBREC. */
   received(packetId: number, hold: Hold | null): Hold | null {
-    // A message that somebody has not taken comes again: it is a new one then.
+    // A refused message will be resent and must then count as new.
     if (hold?.refused === true) return hold;
     this.inbound.add(packetId);
     return this.store(packetId, hold);
   }
 
-  /** The same message again: what its PUBREC waits for. */
+  /** Returns the hold for a duplicate's PUBREC. */
   again(packetId: number): Hold | null {
-    // The first one may still be on its way to the disk, on a connection that has gone.
+    // The original, from a previous connection, may not be committed yet.
     return this.store(packetId, null);
   }
 
-  /** PUBREL: the remote may use the identifier for another message once it has PUBCOMP. Gives what that waits for. */
+  /** Handles PUBREL. Returns the hold for PUBCOMP, after which the remote may reuse the id. */
   released(packetId: number): Hold | null {
     const { journal } = this;
     const known = this.inbound.delete(packetId);
@@ -95,12 +90,12 @@ export class RemoteSession {
     return hold;
   }
 
-  /** The message of this identifier was not kept after all. */
+  /** Forgets the id of a message that was refused later. */
   refused(packetId: number): void {
     if (this.inbound.delete(packetId) && this.journal.durable) this.journal.inboundDelete(this.key, packetId);
   }
 
-  /** The bridge is no more. */
+  /** Called when the bridge is removed. */
   forget(): void {
     this.inbound.clear();
     this.identity = null;
@@ -111,7 +106,7 @@ export class RemoteSession {
     const { journal } = this;
     if (!journal.durable) return hold;
     const both = hold ?? new Hold();
-    // Behind the message, in the same group of the journal: neither is ever stored without the other.
+    // After the message, in the same journal group: both are stored atomically.
     journal.inboundPut(this.key, packetId);
     journal.barrier(both);
     return both;

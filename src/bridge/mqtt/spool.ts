@@ -1,10 +1,10 @@
-// Messages for a remote broker as bytes of the journal's spool, and back. Called by outbox.ts. Pure.
-// Bytes come back from a file that may be damaged: what cannot be read gives null and is counted by the caller.
+// Encodes and decodes spooled messages for a remote broker. Called by outbox.ts. Pure. The file may be damaged:
+// unreadable entries decode to null and are counted by the caller.
 //
 //   byte 0       format, 1
 //   bytes 1-8    wall-clock milliseconds when the message expires, float64 big-endian, 0 = never
 //   bytes 9-10   rule (position in `forwards`), for counting
-//   rest         PUBLISH packet of MQTT 5.0 under its remote topic
+//   rest         MQTT 5.0 PUBLISH packet with the remote topic
 import { newFrame } from '../../codec/codec.ts';
 import { readFrame } from '../../codec/frame.ts';
 import { decodePublish, encodePublish, newScan } from '../../codec/publish.ts';
@@ -30,7 +30,7 @@ export interface SpooledMessage {
 }
 
 export function encodeSpooled(message: SpooledMessage): Uint8Array {
-  // The packet id is not part of it: it follows from the sequence (outbox.ts).
+  // The real packet id is derived from the sequence number (outbox.ts).
   const packet = encodePublish(5, { ...message, dup: false, packetId: 1 });
   const bytes = Buffer.allocUnsafe(HEAD_BYTES + packet.length);
   bytes[0] = FORMAT;

@@ -1,10 +1,9 @@
-// The counters of a bridge's rules by their place in the configuration. Made by outbox.ts, whose messages outlive
-// rules; bridge.ts sets the rules.
+// A bridge's rule counters by rule index. Made by outbox.ts, whose messages outlive rules; bridge.ts sets the rules.
 import type { DropReason, RuleCounters } from '../counters.ts';
 
 export class RuleTally {
   rules: readonly RuleCounters[] = [];
-  /** For messages of rules that no longer exist; made when there is something to count. */
+  /** Counters for messages of removed rules; created lazily. */
   orphans: (() => RuleCounters) | null = null;
 
   forwarded(rule: number, payloadBytes: number): void {

@@ -1,6 +1,6 @@
-// How a bridge to a remote broker renames topics: filter and target from a rule, prefix and suffix around. Pure. Called
-// by rules.ts for each topic that is new; results are remembered. What comes out is a Topic Name or null: a wildcard
-// never leaves. Source: docs/mqtt-bridges.md; NanoMQ's remote_topic, local_topic, prefix and suffix.
+// Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix. Pure. Called by rules.ts; results
+// are cached. The result is a valid Topic Name or null, never a wildcard. Source: docs/mqtt-bridges.md; NanoMQ's
+// remote_topic, local_topic, prefix and suffix.
 import { fillFromJson, parseTemplate, type Template } from '../../mqtt/template.ts';
 import { captures, isTopicName, levels, matches } from '../../mqtt/topic.ts';
 
@@ -12,17 +12,17 @@ export interface TopicMapping {
   readonly suffix: string;
 }
 
-/** Topics remembered with their new names; a rule mostly sees few. */
+/** Cache size; most rules see few topics. */
 const REMEMBERED = 1000;
-/** Longer topics are not remembered: a thousand of 64 KB each would fill memory. */
+/** Longer topics are not cached: a thousand of 64 KB each would use too much memory. */
 const LONG_CHARACTERS = 256;
 
 export class TopicMapper {
-  /** Whether the target has {json:} fields: then mapFrom() names topics, and map() is not to be used. */
+  /** Whether the target has {json:} fields; if so, use mapFrom() instead of map(). */
   readonly json: boolean;
   private readonly mapping: TopicMapping;
   private readonly template: Template;
-  /** True when every topic becomes the same one. */
+  /** The result if all topics map to the same one (null = invalid); otherwise undefined. */
   private readonly constant: string | null | undefined;
   private readonly keeps: boolean;
   private readonly known = new Map<string, string | null>();
@@ -39,8 +39,8 @@ export class TopicMapper {
   }
 
   /**
-   * The new name of `topic`, which matches the filter, with the fields of the payload's JSON; null when it cannot be a
-   * Topic Name, undefined when a field is missing. A field brings no wildcard, so those of the target are the rule's.
+   * Maps a matching `topic` using the payload's JSON fields. Returns null for an invalid Topic Name, undefined if a
+   * field is missing. Fields cannot add wildcards, so any in the target come from the rule.
    */
   mapFrom(topic: string, value: unknown): string | null | undefined {
     const target = fillFromJson(this.template, '', '', [], value);
@@ -58,7 +58,7 @@ export class TopicMapper {
     return matched;
   }
 
-  /** The new name of `topic`, which matches the filter; null when it cannot be a Topic Name. */
+  /** Maps a matching `topic`; returns null if the result is not a valid Topic Name. */
   map(topic: string): string | null {
     if (this.keeps) return topic;
     if (this.constant !== undefined) return this.constant;
@@ -77,9 +77,9 @@ function named(topic: string): string | null {
 }
 
 /**
- * The new name: each '+' of the target takes the next '+' of the filter, '#' takes the tail. A '#' without one takes
- * the '+' that are left; a wildcard for which nothing is left goes with its level. Null when the result is no Topic
- * Name.
+ * Maps a topic: each '+' in the target takes the filter's next '+', and '#' takes the tail. If the filter has no '#',
+ * it takes the remaining '+' captures. A wildcard without a capture is removed with its level. Returns null for an
+ * invalid Topic Name.
  */
 export function mapTopic(mapping: TopicMapping, topic: string): string | null {
   const { filter, target, prefix, suffix } = mapping;

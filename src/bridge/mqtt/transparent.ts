@@ -1,11 +1,11 @@
-// transparent = true: what local clients subscribe to is subscribed to at the remote broker as well.
-// Made by fetch.ts. Compares what is wanted with what is there, at most once in a while, whatever happened in between.
+// transparent = true: mirrors local clients' subscriptions at the remote broker. Made by fetch.ts. Reconciles the
+// wanted and the current set at a limited rate, rather than tracking each change.
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Broker } from '../../broker/broker.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { isShared, matches } from '../../mqtt/topic.ts';
 
-/** Subscribing and unsubscribing clients cause one look in so many milliseconds. */
+/** Minimum interval between reconciliations. */
 const EVERY_MS = 500;
 
 export interface FilterSink {
@@ -29,7 +29,7 @@ export class Transparent {
     });
   }
 
-  /** A connection is open: it is told everything. */
+  /** Called on connect: subscribes to all filters. */
   attach(sink: FilterSink): void {
     this.sink = sink;
     this.look(true);
@@ -39,7 +39,7 @@ export class Transparent {
     this.sink = null;
   }
 
-  /** Whether a local client has asked for a topic. */
+  /** Whether a mirrored subscription matches the topic. */
   wants(topic: string): boolean {
     for (const topicFilter of this.known.keys()) if (matches(topicFilter, topic)) return true;
     return false;
@@ -66,7 +66,7 @@ export class Transparent {
     if (sink === null) return;
     const wanted = new Map<string, Qos>();
     for (const { topicFilter, qos } of this.broker.subscriptions()) {
-      // Which member of a shared group gets a message is decided here; local names of the gateway mean nothing there.
+      // Shared groups are dispatched locally, and $SYS topics are specific to this gateway.
       if (isShared(topicFilter) || topicFilter.startsWith('$SYS')) continue;
       const before = wanted.get(topicFilter);
       if (before === undefined || before < qos) wanted.set(topicFilter, qos);

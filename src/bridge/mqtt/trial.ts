@@ -1,17 +1,16 @@
-// Finds out whether a message that is forwarded again and again goes round in circles, by holding its topic for some
-// seconds: a loop falls silent, and each copy that is let go comes back; a device that repeats itself goes on, or does
-// not answer. Nothing is lost by asking. Used by guard.ts where messages carry no marks (before 5.0). Times are the
-// clock's; keeps a bounded number of messages.
+// Tests whether a repeating message is looping, by holding its topic for a few seconds. A loop goes silent and echoes
+// each released copy; a repeating device keeps sending, or does not echo. The test loses no messages. Used by guard.ts
+// before 5.0, where messages carry no marks. Uses the injected clock; holds a bounded number of messages.
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Hold, Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 
-/** Silence before a copy is let go, drawn anew each time: no device has that rhythm. */
+/** Silence before a copy is released; randomized each time so that no device matches it. */
 const SILENCE_MS = 600;
 const SILENCE_MORE_MS = 1200;
-/** A copy that is let go is back by then. */
+/** Timeout for the echo of a released copy. */
 const ANSWER_MS = 500;
-/** So many answers in a row prove it. */
+/** Consecutive echoes that prove a loop. */
 const ANSWERS = 3;
 const LONGEST_MS = 10_000;
 const MOST_HELD = 1000;
@@ -24,13 +23,13 @@ export interface HeldForward {
   readonly qos: Qos;
   readonly retain: boolean;
   readonly rule: number;
-  /** The publisher's acknowledgement waits. */
+  /** Delays the publisher's acknowledgement. */
   readonly hold: Hold | null;
 }
 
 export interface TrialUser {
   letGo(held: HeldForward): void;
-  /** It is a loop: `left` are the messages that were held. */
+  /** A loop is confirmed; `left` are the messages that were held. */
   proven(rule: number, topic: string, left: readonly HeldForward[]): void;
 }
 
@@ -38,7 +37,7 @@ export class LoopTrial {
   private readonly clock: Clock;
   private readonly user: TrialUser;
   private readonly random: () => number;
-  /** The local topic and payload that are looked at; null = no trial. */
+  /** The local topic and payload under test; null = no trial. */
   private subject: { readonly topic: string; readonly payload: Uint8Array; readonly rule: number } | null = null;
   private held: HeldForward[] = [];
   private heldBytes = 0;
@@ -58,7 +57,7 @@ export class LoopTrial {
     return this.subject !== null;
   }
 
-  /** Begins with this message, which is held. */
+  /** Starts a trial and holds this message. */
   start(first: HeldForward): void {
     const { topic, payload } = first.message;
     this.subject = { topic, payload, rule: first.rule };
@@ -68,12 +67,12 @@ export class LoopTrial {
     this.take(first);
   }
 
-  /** Whether messages of this topic by this rule are held now. */
+  /** Whether messages for this topic and rule are being held. */
   concerns(topic: string, rule: number): boolean {
     return this.subject !== null && this.subject.topic === topic && this.subject.rule === rule;
   }
 
-  /** Holds a message that the trial concerns. */
+  /** Holds a message covered by the trial. */
   take(one: HeldForward): void {
     this.held.push(one);
     this.heldBytes += one.message.bytes;
@@ -93,14 +92,14 @@ export class LoopTrial {
     this.wait(SILENCE_MS + this.random() * SILENCE_MORE_MS, () => this.ask());
   }
 
-  /** No loop, or no time to find out: everything goes on its way. */
+  /** Ends the trial without proof and forwards all held messages. */
   end(): void {
     for (const one of this.clear()) this.user.letGo(one);
   }
 
   // ---- inside
 
-  /** Lets the oldest copy go. */
+  /** Releases the oldest copy. */
   private ask(): void {
     const { subject } = this;
     const at = this.held.findIndex(

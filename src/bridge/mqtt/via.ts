@@ -1,21 +1,20 @@
-// Which bridges a message has crossed, in a User Property that goes with it: a bridge that finds itself there breaks
-// the loop. Made by bridge.ts; asked by rules.ts before a message is forwarded and by fetch.ts for what comes back. 5.0
-// only: other versions have no properties. Form: tidegate-via = the marks of the bridges in the order they were
-// crossed, with commas between.
+// Loop prevention: a User Property lists the bridges a message has crossed. A bridge that finds its own mark breaks the
+// loop. Made by bridge.ts; serves rules.ts for outgoing messages and fetch.ts for incoming ones. 5.0 only, since other
+// versions have no properties. Format: tidegate-via = comma-separated marks in the order crossed.
 import { randomBytes } from 'node:crypto';
 import type { Properties } from '../../mqtt/property.ts';
 
 const VIA = 'tidegate-via';
-/** More bridges one after the other are a loop through bridges that were restarted on the way. */
+/** Hop limit; catches loops through bridges whose marks changed in a restart. */
 const MOST_HOPS = 16;
 const MARK_BYTES = 6;
-/** Of a mark in base64url. */
+/** Length of a mark in base64url. */
 const MARK_CHARACTERS = 8;
 
 export class BridgeTrail {
-  /** One bridge in one process; nobody else can guess it. */
+  /** Unguessable, and unique per bridge and process. */
   readonly mark = randomBytes(MARK_BYTES).toString('base64url');
-  /** What a message without properties leaves with. */
+  /** Used for messages that have no properties. */
   private readonly alone: Properties = { userProperties: [[VIA, this.mark]] };
 
   /** Whether a message has crossed this bridge before, or too many. */

@@ -1,15 +1,14 @@
-// How many messages may be open at a remote broker, QoS 1 and 2 together: what it tells (5.0: Receive Maximum), what
-// the user has set, and where it cannot tell, what it bears. Used by outbox.ts. mosquitto allows 20 by default; beyond
-// it drops messages, acknowledges some of them and closes the connection. So a remote before 5.0 gets fewer, and half
-// of that when it closes a new connection in the middle of exchanges. Sources: MQTT 5.0 sections 3.3.4 and 4.9;
-// mosquitto.conf(5), max_inflight_messages.
+// The in-flight window for a remote broker, QoS 1 and 2 combined. Bounded by Receive Maximum (5.0) and the
+// configuration; adaptive before 5.0. Used by outbox.ts. mosquitto allows 20 by default; beyond that it drops messages,
+// acknowledges some of them and disconnects. A pre-5.0 remote therefore gets fewer, halved whenever it closes a new
+// connection mid-exchange. Sources: MQTT 5.0 sections 3.3.4 and 4.9; mosquitto.conf(5), max_inflight_messages.
 
-/** For a remote that cannot tell: fewer than mosquitto's limit. */
+/** Default without a Receive Maximum: just below mosquitto's limit. */
 const UNTOLD = 19;
-/** Acknowledgements without such an end until one more may be open; doubled by every such end. */
+/** Acknowledgements needed to grow the window by one; doubles with each such disconnect. */
 const CALM = 500;
 const MOST_CALM = 64_000;
-/** A connection that lived longer has ended for another reason. */
+/** After this connection age, a disconnect is not attributed to the window. */
 const SOON_MS = 10_000;
 
 export class Window {
@@ -20,9 +19,9 @@ export class Window {
   private acknowledged = 0;
 
   /**
-   * A connection is open.
-   * @param receiveMaximum of the remote, null = it cannot tell
-   * @param maxInflight of the user, 0 = none
+   * Called on connect.
+   * @param receiveMaximum the remote's limit, null = unknown
+   * @param maxInflight the configured limit, 0 = none
    */
   open(receiveMaximum: number | null, maxInflight: number): void {
     const before = this.most;
@@ -32,15 +31,12 @@ export class Window {
     if (this.told || this.most !== before) this.size = this.most;
   }
 
-  /** Whether the remote may not bear as many as it is sent. */
+  /** True if the remote's limit is unknown, so the window may exceed it. */
   get untold(): boolean {
     return !this.told;
   }
 
-  /**
-   * The connection has ended in the middle of exchanges, this long after it began: soon after, their number may be the
-   * reason.
-   */
+  /** Called on a disconnect mid-exchange. Halves the window if the connection was short-lived. */
   cut(livedMs: number): void {
     if (this.told || livedMs >= SOON_MS) return;
     this.size = Math.max(1, this.size >> 1);

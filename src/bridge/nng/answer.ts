@@ -1,8 +1,8 @@
-// Local processes ask (type rep): a request over SP (req0) gets retained values, or publishes and hears what became of
-// it. Used by bridge.ts. What may be asked for and published is bounded by the bridge's `topics`; publishes pass the
-// ACL as the bridge's client as well. Source: docs/local-analytics.md.
+// Serves SP requests (req0) from local processes (type rep): read retained values or publish. Used by bridge.ts. Both
+// are restricted to the bridge's `topics`; publishes are also checked against the ACL as the bridge's client. Source:
+// docs/local-analytics.md.
 //
-//   a/b                                            the payload of the retained message, as it is
+//   a/b                                            the raw payload of the retained message
 //   {"topic":"a/+"}                                {"messages":[{"topic","payload"|"payload_base64","qos"}]}
 //   {"topic":"a/b","payload":...,"qos","retain"}   {"ok":true}            an error: {"error":"..."}
 import { isUtf8 } from 'node:buffer';
@@ -16,7 +16,7 @@ import type { RepBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, RuleCounters } from '../counters.ts';
 import type { BridgeParts } from './link.ts';
 
-/** Bounds of one answer. */
+/** Limits per reply. */
 const MOST_MESSAGES = 1000;
 const MOST_BYTES = 1 << 20;
 
@@ -147,7 +147,7 @@ export class NngAnswer {
     else hold.whenDone(settled);
   }
 
-  /** Retained messages that match, have not expired and may be asked for. */
+  /** Matching, unexpired retained messages that `topics` allows. */
   private *kept(filter: string): Generator<Message> {
     const now = this.parts.clock.steady();
     for (const message of this.parts.retained?.(filter) ?? [])

@@ -1,7 +1,6 @@
-// MQTT requests that a local process answers (type req): a message with a Response Topic becomes a request to an SP
-// peer (req0), the reply goes to the Response Topic with the Correlation Data. Used by bridge.ts. A request has a time
-// limit; without a reply the requester gets an error. Source: MQTT 5.0 section 4.10 (request / response),
-// docs/local-analytics.md.
+// Relays MQTT requests to a local process (type req). A message with a Response Topic becomes a request to an SP peer
+// (req0); the reply goes to the Response Topic with the Correlation Data. Used by bridge.ts. On timeout the requester
+// gets an error. Source: MQTT 5.0 section 4.10 (request / response), docs/local-analytics.md.
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -59,7 +58,7 @@ export class NngAsk {
     if (client !== null) this.start(client);
   }
 
-  /** Takes no more requests; replies of those under way still go out. */
+  /** Stops accepting requests; pending ones are still answered. */
   leave(): void {
     for (const { subscription } of this.rules) this.client?.unsubscribe(subscription);
     this.rules = [];
@@ -126,7 +125,7 @@ export class NngAsk {
     counters.bytes.value += end - start;
   }
 
-  /** Tells the requester that there is no reply. */
+  /** Sends an error response to the requester. */
   private fail(
     counters: RuleCounters,
     topic: string,
@@ -149,7 +148,7 @@ export class NngAsk {
   }
 }
 
-/** Where the reply goes: what the request says, else what the rule says; "" = nowhere. */
+/** The request's Response Topic, or else the rule's; "" = none. */
 function responseTopic(rule: RequestOptions, publication: Publication): string {
   const asked = publication.properties?.responseTopic;
   if (asked !== undefined && asked !== '') return asked;

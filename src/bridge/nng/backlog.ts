@@ -1,12 +1,11 @@
-// Frames of one bridge that wait for its peers, in order: because nobody is there, because the ones there are behind,
-// or because others wait already. Used by out.ts only when a frame cannot go out at once. Knows the socket and the
-// spool, not the broker.
+// Ordered queue of one bridge's frames while its peers are offline or slow. Used by out.ts only when a frame cannot be
+// sent immediately, or others are already queued. Knows the socket and the spool, not the broker.
 //
-//   waiting -> socket -> done                    frames in memory; their publishers' acknowledgements wait with them
-//   waiting -> socket -> left -> done            frames of the spool: kept until a peer's transport has them
-//                  \-> lost -> waiting           every peer that was given it has gone before
+//   waiting -> socket -> done                    in-memory frames; the publishers' acknowledgements wait too
+//   waiting -> socket -> left -> done            spooled frames: kept until a peer's transport has them
+//                  \-> lost -> waiting           every peer it was queued for disconnected first
 //
-// A frame that is dropped is counted by its rule, with the reason.
+// Dropped frames are counted by rule and reason.
 import type { Clock, Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/queue.ts';
 import type { Hold } from '../../mqtt/message.ts';
@@ -14,7 +13,7 @@ import type { Receipt, SpSocket } from '../../sp/sp.ts';
 import type { RuleCounters } from '../counters.ts';
 import type { Spool, SpooledFrame } from './spool.ts';
 
-/** How often is looked whether spooled frames have left: a crash within that time sends them again. */
+/** Poll interval for receipts of spooled frames; a crash within it causes a resend. */
 const LOOK_MS = 20;
 /**
  * The spool frees frames only from the front, so one that a stalled peer holds keeps all later ones. It waits again
@@ -41,18 +40,18 @@ interface Handed {
 export interface BacklogOptions {
   readonly clock: Clock;
   readonly spool: Spool;
-  /** Nobody is there. */
+  /** True if no peer is connected. */
   readonly away: () => boolean;
-  /** Counters of a rule by its place: of frames that an earlier worker or process has left. */
+  /** Counters by rule index, for frames left by a previous worker or process. */
   readonly countersOf: (rule: number) => RuleCounters;
 }
 
 export class FrameBacklog {
-  /** Bytes of the frames in memory alone. */
+  /** Total size of the frames that are only in memory. */
   bytes = 0;
-  /** Whether frames stay while nobody is there; else they are dropped, as a publisher does. */
+  /** Keep frames while no peer is connected; otherwise drop them, as a pub socket does. */
   keeps = false;
-  /** Whether the socket drops by itself what a peer has no room for: then frames wait here until there is room. */
+  /** Set if the socket drops frames for a full peer queue; frames then wait here until there is room. */
   paced = false;
   /** Whether the publisher of a frame in memory waits until a peer's transport has it, not only the peer's queue. */
   confirms = false;
@@ -62,7 +61,7 @@ export class FrameBacklog {
   private handed: Handed[] = [];
   /** Spooled frames among `waiting`. */
   private spooledCount = 0;
-  /** Of the first frame that was spooled here; -1 = none yet. */
+  /** Sequence number of the first frame this backlog spooled; -1 = none yet. */
   private firstSequence = -1;
   private timer: Timer | null = null;
   private soon = false;
@@ -73,7 +72,7 @@ export class FrameBacklog {
     this.options = options;
   }
 
-  /** Frames that an earlier worker or process has left in the spool wait in front of what this one was given. */
+  /** Queues frames spooled by a previous worker or process ahead of the new ones. */
   adopt(): void {
     const { spool, countersOf } = this.options;
     const left: SpooledFrame[] = [];
@@ -89,38 +88,37 @@ export class FrameBacklog {
     return this.waiting.length;
   }
 
-  /** Whether spooled frames wait: later ones have to join them. */
+  /** True if spooled frames are queued; later frames must then be spooled too. */
   get spooling(): boolean {
     return this.spooledCount > 0;
   }
 
-  /** Frames that the spool keeps, those included that are on their way. */
+  /** Spooled frames, including those in flight. */
   get spooledFrames(): number {
     return this.spooledCount + this.handed.filter(({ waiting }) => waiting.spooled !== null).length;
   }
 
-  /** Takes a frame into memory; `hold` is done when it has been handed to a peer. */
+  /** Queues a frame in memory; `hold` is released once it is handed to a peer. */
   keep(frame: Buffer, payloadBytes: number, counters: RuleCounters, hold: Hold | null): void {
     this.waiting.push({ frame, payloadBytes, counters, hold, spooled: null });
     this.bytes += frame.length;
   }
 
-  /** Takes a frame that the spool has. */
+  /** Queues a spooled frame. */
   spooled(spooled: SpooledFrame, counters: RuleCounters): void {
     if (this.firstSequence < 0) this.firstSequence = spooled.sequence;
     this.waiting.push(waitingOf(spooled, counters));
     this.spooledCount++;
   }
 
-  /** Drops the oldest spooled frames until `bytes` more fit below `bound`. False when that cannot be. */
+  /** Evicts the oldest spooled frames until `bytes` more fit within `bound`. Returns false if impossible. */
   makeRoom(bytes: number, bound: number): boolean {
     const { spool } = this.options;
     if (bytes > bound) return false;
     for (let left = this.waiting.length; left > 0 && spool.bytes + bytes > bound; left--) {
       const oldest = this.waiting.shift();
       if (oldest === undefined) break;
-      // Frames in memory keep their places behind the spooled ones: the order of what stays is that of what was
-      // accepted.
+      // Stop at an in-memory frame: the remaining frames must stay in the order accepted.
       if (oldest.spooled === null) {
         this.waiting.unshift(oldest);
         return false;
@@ -132,9 +130,9 @@ export class FrameBacklog {
     return spool.bytes + bytes <= bound;
   }
 
-  /** Sends what can be sent now. Called when a peer has come or has room. */
+  /** Sends as much as possible. Called when a peer connects or has room. */
   drain(): void {
-    // Whoever is told that a frame is done may bring more: those wait for this one's end.
+    // A done() callback may enqueue more frames; they wait for the current pass.
     if (this.draining) return;
     this.draining = true;
     for (let next = this.waiting.peek(); next !== undefined; next = this.waiting.peek()) {
@@ -148,7 +146,7 @@ export class FrameBacklog {
     if (this.waiting.length === 0) this.emptied?.();
   }
 
-  /** Resolves when nothing waits, or after `deadlineMs`. */
+  /** Resolves when the queue is empty, or after `deadlineMs`. */
   async emptiedWithin(deadlineMs: number): Promise<void> {
     if (this.waiting.length === 0 || this.options.away() || deadlineMs <= 0) return;
     await new Promise<void>((resolve) => {
@@ -161,10 +159,7 @@ export class FrameBacklog {
     this.emptied = null;
   }
 
-  /**
-   * Gives up: frames in memory are dropped and their publishers told with `reasonCode`; the spool keeps what has not
-   * left.
-   */
+  /** Drops in-memory frames and fails their holds with `reasonCode`; unsent spooled frames stay in the spool. */
   stop(reasonCode: number): void {
     this.look();
     this.timer?.cancel();
@@ -207,7 +202,7 @@ export class FrameBacklog {
     const { doneBytes, bytes } = this.options.spool;
     this.handed.push({ waiting, receipt: socket.receipt(), stalledAt: doneBytes + bytes + OVERTAKEN_BYTES });
     if (this.soon) return;
-    // A connection that takes it at once, with the end of this turn, spares the journal the frame.
+    // If the connection takes the frame at the end of this turn, the journal never has to write it.
     this.soon = true;
     setImmediate(() => {
       this.soon = false;
@@ -222,10 +217,7 @@ export class FrameBacklog {
     });
   }
 
-  /**
-   * Which of the spooled frames have left by now. Those that went down with their peers wait again, in front of all
-   * others.
-   */
+  /** Checks the receipts of spooled frames. Frames lost with their peers are requeued at the front. */
   private look(): void {
     const still: Handed[] = [];
     const lost: Waiting[] = [];

@@ -1,12 +1,11 @@
-// One NNG bridge: a socket (link.ts), a client of the broker, and the halves that its type has: out.ts sends, in.ts
-// receives, ask.ts asks, answer.ts answers. Made by the supervisor. Knows no rules and no frames; what its halves do is
-// their matter.
+// One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs. out.ts sends, in.ts receives,
+// ask.ts requests, answer.ts replies. Made by the supervisor. Rules and frames are left to the halves.
 //
-//   pub, push    MQTT -> nngout -> socket
-//   sub, pull    socket -> nngin -> MQTT
+//   pub, push    MQTT -> out.ts -> socket
+//   sub, pull    socket -> in.ts -> MQTT
 //   pair         both, over one socket with one peer
 //   req          MQTT requests -> ask.ts -> socket, replies back
-//   rep          requests of peers -> answer.ts -> retained messages, publishes
+//   rep          peer requests -> answer.ts -> retained messages, publishes
 import { randomBytes } from 'node:crypto';
 import type { LocalClient } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
@@ -57,8 +56,8 @@ export class NngBridge implements BridgeWorker {
       username: 'nngproxy_bridge',
       kind: 'bridge',
       bridge: `nng:${this.options.name}`,
-      // What may be published has been asked of the publisher: a bridge out needs no right to read. What comes in is
-      // asked.
+      // A send-only bridge needs no read permission: the publisher was already authorized. Incoming messages are
+      // checked.
       trusted: this.out !== null && this.in === null,
     });
     this.out?.start(this.client);
@@ -104,7 +103,7 @@ export class NngBridge implements BridgeWorker {
   async stop(deadlineMs: number): Promise<void> {
     const { clock } = this.parts;
     const endMs = clock.mono() + deadlineMs;
-    // Half of the time for frames that wait here, the rest for what the peers' connections hold.
+    // Half the time for the backlog, the rest for the peers' send queues.
     await this.out?.finish(deadlineMs / 2);
     await this.link.stop(Math.max(0, endMs - clock.mono()));
     this.out?.stop();
@@ -123,7 +122,7 @@ export class NngBridge implements BridgeWorker {
       type: options.type,
       name: options.name,
       enabled: options.enable,
-      // The peers are well, but the gateway does not let in what they send.
+      // denied: the peers are healthy, but their messages are not authorized.
       state: denied !== null && link.state() !== 'error' ? 'denied' : link.state(),
       lastError: link.lastError() ?? deniedText(denied),
       options,
@@ -139,7 +138,7 @@ export class NngBridge implements BridgeWorker {
     };
   }
 
-  /** Sends a message that a rule of the gateway has chosen this bridge for; false where the bridge does not send. */
+  /** Sends a message routed here by a gateway rule; returns false if this bridge does not send. */
   inject(publication: Publication, qos: Qos): boolean {
     if (this.out === null || this.client === null) return false;
     this.out.inject(publication, qos);

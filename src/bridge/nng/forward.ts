@@ -1,5 +1,5 @@
-// One rule of `forwards` as a receiver of the broker: which messages it takes (loops, rate, retained, from where), and
-// how a message becomes a frame. Made by out.ts, which sends what comes of it or lets it wait.
+// One `forwards` rule as a broker receiver: filters messages and turns them into frames. Filters by loop, rate, retain
+// flag and origin. Made by out.ts, which sends or queues the frames.
 import type { LocalReceiver } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -12,14 +12,14 @@ import { Outgoing } from './outgoing.ts';
 /** A frame before it is joined: head + bytes[start, end). */
 export type FrameBytes = Readonly<Pick<Outgoing, 'head' | 'bytes' | 'start' | 'end'>>;
 
-/** Where frames go. */
+/** The destination of frames. */
 export interface Forwarding {
   readonly options: SendingBridgeOptions;
-  /** A message of QoS 1 or 2 that came now would go to the store, or be refused with it. */
+  /** Whether a QoS 1 or 2 message arriving now would be persisted (or refused if the store is full). */
   readonly stores: boolean;
-  /** Sends head + bytes[start, end) or lets it wait. */
+  /** Sends or queues head + bytes[start, end). */
   forward(rule: ForwardRule, frame: FrameBytes, from: Publication, qos: Qos): void;
-  /** The same for the packets of one topic in publication.buffer[start, end); returns how many there are. */
+  /** Likewise for a run of same-topic packets in publication.buffer[start, end); returns their count. */
   forwardRun(rule: ForwardRule, head: Uint8Array, publication: Publication, start: number, end: number): number;
 }
 
@@ -95,7 +95,7 @@ export class ForwardRule implements LocalReceiver {
   }
 }
 
-/** The rule in a line, for the log. */
+/** One-line description of the rule, for the log. */
 export function describe(rule: ForwardOptions): string {
   const from = rule.from === 'mqtt' ? ', from mqtt' : '';
   const retain = rule.retain === 'any' ? '' : `, retain ${rule.retain}`;

@@ -1,7 +1,6 @@
-// The receiving half of an NNG bridge, NNG to MQTT: frames are taken apart by the rules of `subscription` and
-// published. Used by bridge.ts for sub, pull and pair. A frame gives one publish or none; what is not published is
-// counted with its reason. Peers are not read from while too much waits for its acknowledgement (a store that commits)
-// or the gateway is over its memory budget.
+// The receiving half of an NNG bridge: parses frames and publishes them to MQTT. Applies the `subscription` rules. Used
+// by bridge.ts for sub, pull and pair. A frame yields at most one publish; drops are counted by reason. Reading pauses
+// while too many publishes await acknowledgement (a store commit) or the gateway is over its memory budget.
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';
@@ -16,12 +15,10 @@ import { Incoming, needsWork } from './incoming.ts';
 import type { BridgeParts } from './link.ts';
 import { Extractor } from './rules.ts';
 
-/**
- * Publishes, and bytes of them, that may wait for an acknowledgement before reading stops; it goes on at half of that.
- */
+/** Unacknowledged publishes (count and bytes) at which reading pauses; it resumes at half. */
 const MOST_HELD = 4096;
 const MOST_HELD_BYTES = 16 << 20;
-/** The memory budget is looked at once for so many frames or bytes. */
+/** Frames or bytes between checks of the memory budget. */
 const LOOK_FRAMES = 64;
 const LOOK_BYTES = 65_536;
 const SHOWN_BYTES = 32;
@@ -45,9 +42,9 @@ export class NngIn {
   private extractor: Extractor;
   private readonly incoming = new Incoming();
   private rules: SubRule[] = [];
-  /** Whether all rules are plain: then frames of one kind go on together. */
+  /** Whether all rules are plain; if so, similar frames are published as a batch. */
   private plain = true;
-  /** 0.25.5: what goes to the topic `nng`. */
+  /** 0.25.5: counts frames sent to the fallback topic `nng`. */
   private readonly fallback: RuleCounters | null;
   private readonly takers: readonly Taker[];
   private held = 0;
@@ -56,7 +53,7 @@ export class NngIn {
   private ended = false;
   private framesUntilLook = LOOK_FRAMES;
   private bytesUntilLook = LOOK_BYTES;
-  /** What the gateway's budget holds for a moment: the socket, unless it is held for another reason. */
+  /** Lets the memory budget pause the socket. It does not resume while paused for another reason. */
   private readonly source = {
     pause: (): void => this.socket?.pause(),
     resume: (): void => {
@@ -83,13 +80,13 @@ export class NngIn {
   /** The socket is open. */
   attach(socket: SpSocket): void {
     this.socket = socket;
-    // Everything, so that frames which no rule takes are seen and counted.
+    // Subscribe to everything, so that unmatched frames are counted.
     if (socket.protocol === 'sub0') socket.subscribe(EVERYTHING);
     socket.onMessage((bytes, start, end, pipe) => this.received(bytes, start, end, pipe));
     socket.onRun?.((...run) => this.receivedRun(...run));
   }
 
-  /** Reads no more. */
+  /** Stops reading. */
   quiet(): void {
     this.ended = true;
     this.socket?.pause();
@@ -151,7 +148,7 @@ export class NngIn {
     }
   }
 
-  /** Frames of one length in a row: those that one rule takes in the same way go on together. */
+  /** Handles a run of equal-length frames; consecutive ones that match identically are batched. */
   private receivedRun(
     bytes: Uint8Array,
     start: number,
@@ -247,7 +244,7 @@ export class NngIn {
     for (let i = 0; i < this.takers.length; i++) this.takers[i](topic, bytes, start, end, qos, retain);
   }
 
-  /** Sources are slowed down while the gateway is over its memory budget, these like any client. */
+  /** Throttles this source, like any client, while the gateway is over its memory budget. */
   private look(): void {
     this.framesUntilLook = LOOK_FRAMES;
     this.bytesUntilLook = LOOK_BYTES;
@@ -285,12 +282,12 @@ export class NngIn {
   }
 }
 
-/** Whether a rule passes payloads on as they are, as fast as they come, and needs no acknowledgement. */
+/** Whether a rule forwards payloads unchanged, with no rate limit, retain flag or acknowledgement. */
 function isPlain(rule: SubscriptionOptions): boolean {
   return rule.qos === 0 && !rule.retain && !needsWork(rule) && (rule.rateLimit ?? 0) === 0;
 }
 
-/** Bytes as printable text: what is no plain ASCII becomes \xNN. */
+/** Escapes everything but printable ASCII as \xNN. */
 export function escapeBytes(bytes: Uint8Array, start: number, end: number): string {
   let text = '';
   for (let i = start; i < end; i++) {

@@ -1,6 +1,6 @@
-// What a frame that a rule of `subscription` took becomes: topic and payload, byte for byte. Used by in.ts for each
-// frame that is not plain, and by gateway/ for the tester: what it shows is what the bridge publishes. What the
-// extractor found comes in; trace header, payload form and topics from JSON fields are decided here.
+// Computes the topic and payload for a frame that matched a `subscription` rule. Used by in.ts for non-plain frames,
+// and by gateway/ so the tester shows exactly what the bridge publishes. Takes the extractor's result and applies trace
+// header, payload form and JSON topic fields.
 import type { Properties } from '../../mqtt/property.ts';
 import { fillFromJson } from '../../mqtt/template.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
@@ -9,27 +9,27 @@ import { jsonOf, Traced } from '../trace.ts';
 import { Extractor } from './rules.ts';
 import { decodePayload } from './transform.ts';
 
-/** Why a frame that a rule took is not published. */
+/** Why a matched frame is not published. */
 export type IncomingFault = 'payload-form' | 'missing-field' | 'invalid-topic';
 
 const NO_BYTES = new Uint8Array(0);
 
-/** Whether frames of this rule pass through here at all. */
+/** Whether this rule's frames need any processing here. */
 export function needsWork({ payload = 'raw', trace = 'keep', localTopic }: SubscriptionOptions): boolean {
   return payload !== 'raw' || trace !== 'keep' || localTopic.includes('{json:');
 }
 
 export class Incoming {
-  /** Of the last take() without a fault: payload = bytes[start, end). */
+  /** Result of the last successful take(): payload = bytes[start, end). */
   topic = '';
   bytes: Uint8Array = NO_BYTES;
   start = 0;
   end = 0;
-  /** Only what the trace header says; null = none. */
+  /** From the trace header only; null = none. */
   properties: Properties | null = null;
   private readonly traced = new Traced();
 
-  /** Works on what `extractor` has just matched in bytes[..., end). */
+  /** Processes the frame that `extractor` has just matched in bytes[..., end). */
   take(extractor: Extractor, rule: SubscriptionOptions, bytes: Uint8Array, end: number): IncomingFault | null {
     this.topic = extractor.topic;
     this.bytes = bytes;
@@ -57,7 +57,7 @@ export class Incoming {
     this.properties = traced.properties;
   }
 
-  /** Fields come from the JSON of the payload; a trace header that stays in front of it is not part of that. */
+  /** Fills topic fields from the payload's JSON, skipping any trace header. */
   private fillTopic(extractor: Extractor, rule: SubscriptionOptions): IncomingFault | null {
     const { template, extracted, suffix } = extractor;
     if (template === null) return null;
@@ -76,13 +76,13 @@ export class Incoming {
   }
 }
 
-/** What becomes of a frame under one rule alone; a text: why nothing is published. */
+/** Applies a single rule to a frame. A string result is the reason nothing is published. */
 export function publishOf(rule: SubscriptionOptions, compat: Compat, frame: Uint8Array): Incoming | string {
   const extractor = new Extractor([rule], compat);
   const found = extractor.extract(frame, 0, frame.length);
   if (found !== 'match' && found !== 'fallback') return found;
   const incoming = new Incoming();
-  // What 0.25.5 sends to its one topic goes there as it came.
+  // Frames for the 0.25.5 fallback topic are passed unchanged.
   const plain = { ...rule, payload: 'raw', trace: 'keep' } as const;
   return incoming.take(extractor, found === 'match' ? rule : plain, frame, frame.length) ?? incoming;
 }

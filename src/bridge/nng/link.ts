@@ -1,5 +1,5 @@
-// The SP side of a bridge: its socket, the endpoints it should have, and what they say, turned into one state, log
-// lines and metrics. Made by bridge.ts, one for each bridge. Knows nothing of rules and of the broker.
+// The SP side of a bridge: its socket and endpoints, with their state, logs and metrics. Made by bridge.ts, one per
+// bridge. Knows nothing of rules or the broker.
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
@@ -19,43 +19,43 @@ import { BRIDGE_METRICS } from '../counters.ts';
 import type { Spools } from './spool.ts';
 import type { Taps } from './taps.ts';
 
-/** What workers are made of; the same for all bridges of a gateway. */
+/** Worker dependencies, shared by all bridges of a gateway. */
 export interface BridgeParts {
   readonly broker: Pick<Broker, 'attach'>;
   /** Stored retained messages, for bridges that answer requests. */
   readonly retained?: Broker['retained'];
-  /** Throws or rejects with SP-DRIVER when the driver cannot be had. */
+  /** Throws or rejects with SP-DRIVER if the driver is unavailable. */
   readonly driver: (name: BridgeOptions['driver']) => SpDriver | Promise<SpDriver>;
   readonly clock: Clock;
   readonly turn: Turn;
   readonly log: Log;
   readonly metrics: Metrics;
-  /** What earlier processes and workers have left for NNG bridges; absent where nothing is kept. */
+  /** NNG spools, which outlive workers and processes; absent if nothing is kept. */
   readonly spools?: Spools;
-  /** Bridges to remote brokers; absent where there can be none. */
+  /** Factory for MQTT bridges; absent if they are not supported. */
   readonly mqtt?: MqttWorkers;
-  /** Who else gets what NNG bridges bring in; absent where there are no rules. */
+  /** Other consumers of incoming NNG messages; absent if there are no rules. */
   readonly taps?: Taps;
 }
 
-/** Makes workers for bridges to remote brokers; what waits for a remote belongs to it and outlives the worker. */
+/** Creates MQTT bridge workers and owns their queues, which outlive the workers. */
 export interface MqttWorkers {
   make(options: MqttBridgeOptions): Promise<BridgeWorker>;
-  /** The bridge has been removed: what waits for it is dropped. */
+  /** Drops the queue of a removed bridge. */
   forget(name: string): void;
 }
 
 const WARN_EVERY_MS = 1000;
-/** Why SP closes a peer: these counters are there from the start, so that an alert sees the first one. */
+/** Reasons for closing an SP peer. Their counters start at 0, so that an alert catches the first one. */
 const REFUSALS = [
   ...['bad-greeting', 'wrong-protocol', 'greeting-timeout', 'frame-timeout'],
   ...['too-large', 'bad-frame', 'unexpected-message', 'second-peer'],
 ];
 
 export class SpLink {
-  /** null until the driver is there and after stop(). */
+  /** null until the driver is loaded, and after stop(). */
   socket: SpSocket | null = null;
-  /** Peers that are up: what a publisher asks before it bothers. */
+  /** Connected peers. */
   peers = 0;
   private readonly parts: BridgeParts;
   private readonly labels: { readonly bridge: string; readonly type: NngType };
@@ -66,7 +66,7 @@ export class SpLink {
   private failure: string | null = null;
   private stopped = false;
   private triedAll: (() => void) | null = null;
-  /** Called for each peer that is up. */
+  /** Called when a peer connects. */
   private readonly onPeer: () => void;
 
   constructor(options: BridgeOptions, parts: BridgeParts, outboxBytes: () => number, onPeer: () => void) {
@@ -80,10 +80,7 @@ export class SpLink {
     parts.metrics.read(BRIDGE_METRICS.queued, () => outboxBytes() + this.queuedBytes(), this.labels);
   }
 
-  /**
-   * Opens the socket and its endpoints; resolves when every listener has had a try, or at once when it dials. Never
-   * rejects.
-   */
+  /** Opens the socket and its endpoints. Waits for each listener's first attempt, not for dialers. Never rejects. */
   async open(options: BridgeOptions, prepare: (socket: SpSocket) => void): Promise<void> {
     try {
       const driver = this.parts.driver(options.driver);
@@ -96,7 +93,7 @@ export class SpLink {
     if (options.mode === 'listen') await this.allTried();
   }
 
-  /** Gives the socket the endpoints of other options; what stays keeps its peers. */
+  /** Applies new endpoints; unchanged ones keep their peers. */
   change(before: BridgeOptions, after: BridgeOptions): void {
     const { socket } = this;
     if (socket === null) return;
@@ -109,7 +106,7 @@ export class SpLink {
     this.stateChanged();
   }
 
-  /** Whether a message would find nobody. Where the driver does not tell of peers they are taken to be there. */
+  /** True if no peer is connected. If the driver does not report peers, they are assumed to be present. */
   get away(): boolean {
     return this.socket === null || (this.peers === 0 && this.socket.knowsPeers);
   }
@@ -215,7 +212,7 @@ export class SpLink {
     const text = `${state} ${error} ${bound.join(' ')}`;
     if (text === this.lastState || this.stopped) return;
     this.lastState = text;
-    // A recovery at the level of the loss: who reads warnings only learns of both.
+    // Log a recovery at the same level as the failure, so a warnings-only log shows both.
     this.parts.log(state === 'error' || this.warned ? 'warn' : 'info', 'NNG-STATE', {
       ...this.labels,
       state,
@@ -254,7 +251,7 @@ function spOptions(options: BridgeOptions): SpOptions {
   };
 }
 
-/** Answers that may wait for one peer that asks and does not read. */
+/** Reply bytes buffered for a peer that sends requests but does not read. */
 const ANSWERS_BYTES = 4 << 20;
 
 /** The SP protocol of a bridge's socket. */
@@ -264,7 +261,7 @@ export function protocolOf(options: BridgeOptions): Protocol {
 
 const PROTOCOL = { pub: 'pub0', sub: 'sub0', push: 'push0', pull: 'pull0', req: 'req0', rep: 'rep0' } as const;
 
-/** Whether a running socket can take the new options as it is; else the bridge needs a new one. */
+/** Whether the running socket can be reused with the new options. */
 export function sameSocket(a: BridgeOptions, b: BridgeOptions): boolean {
   if (a.driver !== b.driver || a.clientId !== b.clientId || protocolOf(a) !== protocolOf(b)) return false;
   return JSON.stringify(spOptions(a)) === JSON.stringify(spOptions(b));

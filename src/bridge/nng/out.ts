@@ -1,7 +1,7 @@
-// The sending half of an NNG bridge, MQTT to NNG: a subscription of the broker for each rule of `forwards`, frames to
-// the bridge's socket. Used by bridge.ts for pub, push and pair. Frames go from the publication's bytes straight into
-// each pipe's output; what cannot leave at once waits in the backlog, or is dropped and counted, as `overflow` and
-// `spool` say.
+// The sending half of an NNG bridge: sends MQTT messages to its socket as frames. Subscribes at the broker for each
+// `forwards` rule. Used by bridge.ts for pub, push and pair. Frames are copied straight from the publication into each
+// pipe's output. Those that cannot be sent immediately go to the backlog or are dropped and counted, according to
+// `overflow` and `spool`.
 import { type Log, limitLog } from '../../base/log.ts';
 import type { LocalClient, LocalSubscription } from '../../broker/broker.ts';
 import type { Hold, Publication } from '../../mqtt/message.ts';
@@ -17,8 +17,8 @@ import { joinFrame } from './rules.ts';
 import { Spool, spoolCost } from './spool.ts';
 
 /**
- * What frames of QoS 1 and 2 may fill while they wait, whatever `send_buffer` is. Clients stop long before: those whose
- * acknowledgements wait are not read any further (session/held.ts). Past it publishers are told "quota exceeded".
+ * Minimum backlog limit for QoS 1 and 2 frames; beyond it publishers get "quota exceeded". Clients are paused long
+ * before that, by their pending acknowledgements (session/held.ts).
  */
 const HELD_BYTES = 256 << 20;
 const HELD_FACTOR = 4;
@@ -37,9 +37,9 @@ export class NngOut implements Forwarding {
   private rules: { readonly rule: ForwardRule; readonly subscription: LocalSubscription }[] = [];
   private socket: SpSocket | null = null;
   private greeted = false;
-  /** What inject() goes by; made when it is needed. */
+  /** The rule that inject() uses; created lazily. */
   private injected: ForwardRule | null = null;
-  /** Where the payloads of a run lie. */
+  /** Start and end offsets of the payloads in a run. */
   private readonly spans = new Int32Array(2 * MOST_SPANS);
 
   constructor(options: SendingBridgeOptions, parts: BridgeParts, link: SpLink) {
@@ -57,18 +57,18 @@ export class NngOut implements Forwarding {
     this.policy();
   }
 
-  /** Bytes that wait here, in memory or in the spool. */
+  /** Bytes queued in memory or in the spool. */
   get waitingBytes(): number {
     return this.backlog.bytes + this.spool.bytes;
   }
 
-  /** A message of QoS 1 or 2 that came now would go to the store, or be refused with it. */
+  /** Whether a QoS 1 or 2 message arriving now would be persisted (or refused if the store is full). */
   get stores(): boolean {
     const { spool, overflow } = this.options;
     return spool > 0 && overflow !== 'block' && this.spool.durable;
   }
 
-  /** Takes the rules' messages from now on. */
+  /** Subscribes to the rules' topics. */
   start(client: LocalClient): void {
     this.client = client;
     this.subscribe(false);
@@ -79,11 +79,11 @@ export class NngOut implements Forwarding {
     socket.onRoom(() => this.backlog.drain());
     this.socket = socket;
     this.backlog.socket = socket;
-    // Where nobody tells of peers, stored messages go out at once.
+    // If the driver does not report peers, send retained messages immediately.
     if (!socket.knowsPeers) this.peerUp();
   }
 
-  /** A peer is there. */
+  /** Called when a peer connects. */
   peerUp(): void {
     this.backlog.drain();
     if (this.greeted) return;
@@ -99,23 +99,23 @@ export class NngOut implements Forwarding {
     this.subscribe(false);
   }
 
-  /** Takes up what an earlier worker or process has left in the spool. */
+  /** Takes over frames spooled by a previous worker or process. */
   adopt(): void {
     this.backlog.adopt();
   }
 
-  /** Takes no more messages. */
+  /** Stops accepting messages. */
   leave(): void {
     this.unsubscribe();
     this.client = null;
   }
 
-  /** Gives frames that wait up to `deadlineMs` to leave. */
+  /** Drains the backlog for up to `deadlineMs`. */
   async finish(deadlineMs: number): Promise<void> {
     await this.backlog.emptiedWithin(deadlineMs);
   }
 
-  /** Lets go of what is left. The socket has been stopped. Publishers are told that their messages were not taken. */
+  /** Called after the socket has stopped. Drops in-memory frames and reports failure to their publishers. */
   stop(): void {
     this.socket = null;
     this.backlog.stop(UNSPECIFIED_ERROR);
@@ -135,8 +135,8 @@ export class NngOut implements Forwarding {
   }
 
   /**
-   * Sends a message that no rule of `forwards` took, as the first one of them that is enabled would: rules of the
-   * gateway have chosen this bridge. With none of them the frame is the payload.
+   * Sends a message routed here by a gateway rule, framed as by the first enabled `forwards` rule. Without one, the
+   * frame is the bare payload.
    */
   inject(publication: Publication, qos: Qos): void {
     const first = this.options.forwards.findIndex((rule) => rule.enable);
@@ -148,10 +148,10 @@ export class NngOut implements Forwarding {
     this.injected.send(publication, qos);
   }
 
-  /** Sends head + bytes[start, end) or lets it wait; called by the rules for each message. */
+  /** Sends or queues head + bytes[start, end); called by the rules for each message. */
   forward(rule: ForwardRule, { head, bytes, start, end }: FrameBytes, from: Publication, qos: Qos): void {
     const { socket, backlog, spool } = this;
-    // Acknowledged is kept: what a peer's connection has not taken yet would go down with this process.
+    // Spool before acknowledging: a frame still in a peer's send queue would be lost in a crash.
     const kept = qos > 0 && this.options.spool > 0 && rule.options.qos > 0 && spool.durable;
     if (!kept && socket !== null && backlog.length === 0 && !this.link.away && socket.send(head, bytes, start, end)) {
       rule.counters.forwarded.value++;
@@ -167,10 +167,7 @@ export class NngOut implements Forwarding {
     else this.keepInMemory(rule, { head, bytes, start, end }, from, qos);
   }
 
-  /**
-   * Sends the packets of one topic in publication.buffer[start, end), as forward() would each of them. Returns how many
-   * there are.
-   */
+  /** Like forward() for a run of same-topic packets in publication.buffer[start, end). Returns their count. */
   forwardRun(rule: ForwardRule, head: Uint8Array, publication: Publication, start: number, end: number): number {
     const { socket, backlog, link, spans } = this;
     let at = start;
@@ -189,7 +186,7 @@ export class NngOut implements Forwarding {
       all += sent;
       rule.counters.forwarded.value += sent;
       if (sent < count) {
-        // The rest one by one: it waits or is dropped.
+        // Queue or drop the rest one by one.
         at = first;
         bytes = 0;
         for (let i = 0; i < sent; i++) {
@@ -209,7 +206,7 @@ export class NngOut implements Forwarding {
 
   // ---- what waits
 
-  /** False when the frame has to wait in memory instead, its publisher with it (overflow = block). */
+  /** Returns false if the frame must wait in memory instead, blocking its publisher (overflow = block). */
   private keepInSpool(
     rule: ForwardRule,
     { head, bytes, start, end }: FrameBytes,
@@ -232,7 +229,7 @@ export class NngOut implements Forwarding {
       return true;
     }
     backlog.spooled(spool.put(rule.index, head, bytes, start, end), rule.counters);
-    // The broker then lets the acknowledgement wait for the commit.
+    // The broker then delays the acknowledgement until the commit.
     if (qos > 0 && spool.durable) from.stored = true;
     return true;
   }
@@ -265,7 +262,7 @@ export class NngOut implements Forwarding {
     const { type, overflow, spool } = this.options;
     this.backlog.confirms = spool > 0 && this.spool.durable;
     this.backlog.paced = overflow !== 'block';
-    // What is published to nobody is gone, as with any publisher; a pipeline waits for its worker.
+    // Without peers, pub drops frames as usual; a pipeline waits for its worker.
     this.backlog.keeps = spool > 0 || (type !== 'pub' && overflow === 'block');
   }
 
@@ -277,14 +274,14 @@ export class NngOut implements Forwarding {
     return new RuleCounters(this.parts.metrics, name, type, label, DROPS.out);
   }
 
-  /** `retain = retained`: stored messages would be lost on a socket without peers, so the first one gets them. */
+  /** `retain = retained`: sends retained messages when the first peer connects; any earlier they would be lost. */
   private sendStored(): void {
     if (!this.options.forwards.some((rule) => rule.enable && rule.retain === 'retained')) return;
     this.unsubscribe();
     this.subscribe(true);
   }
 
-  /** @param stored whether rules that want them get the stored messages now */
+  /** @param stored whether to deliver retained messages now to the rules that want them */
   private subscribe(stored: boolean): void {
     const { client, options } = this;
     if (client === null) return;
@@ -308,7 +305,7 @@ export class NngOut implements Forwarding {
   }
 }
 
-/** Tells a publisher of QoS 1 or 2 that its message was not taken. */
+/** Refuses a QoS 1 or 2 message to its publisher. */
 function refuse(from: Publication, qos: Qos): void {
   if (qos === 0) return;
   const hold = from.hold();

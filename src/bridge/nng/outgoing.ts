@@ -1,6 +1,6 @@
-// What a message becomes under one rule of `forwards`: head and payload of the frame, byte for byte.
-// Used by forward.ts for each message, and by gateway/ for the tester: what it shows is what the bridge sends.
-// Allocates nothing where the payload goes as it is. Source: docs/nng-bridges.md, docs/local-analytics.md.
+// Builds a frame's head and payload from a message under one `forwards` rule. Used by forward.ts for each message, and
+// by gateway/ so the tester shows exactly what the bridge sends. Does not allocate for unchanged payloads. Source:
+// docs/nng-bridges.md, docs/local-analytics.md.
 //
 //   frame = [topic part + delimiter +] [trace header] + payload
 import { Publication } from '../../mqtt/message.ts';
@@ -13,14 +13,14 @@ import { encodePayload } from './transform.ts';
 
 const NO_BYTES = new Uint8Array(0);
 
-/** What of a rule decides how its frames look. */
+/** The rule options that determine the frame format. */
 export type FrameRule = Pick<
   ForwardOptions,
   'localTopic' | 'remoteTopic' | 'nngDelimiter' | 'payload' | 'frame' | 'trace'
 >;
 
 export class Outgoing {
-  /** Whether every payload goes as it is: then head() is all there is to do. */
+  /** True if payloads are never changed, so only headOf() is needed. */
   readonly plain: boolean;
   /** The frame of the last make(): head + bytes[start, end). The head is shared: do not change it. */
   head: Uint8Array = NO_BYTES;
@@ -37,7 +37,7 @@ export class Outgoing {
     this.plain = trace === 'keep' && payload === 'raw';
   }
 
-  /** What stands in front of the payload of a message on `topic`, without a trace header. */
+  /** The bytes that precede the payload for `topic`, excluding any trace header. */
   headOf(topic: string): Uint8Array {
     return this.topicHead === null ? NO_BYTES : this.topicHead.of(topic);
   }
@@ -53,7 +53,7 @@ export class Outgoing {
     if (payload !== 'raw') {
       const skip = traced ? TRACE_BYTES : 0;
       this.bytes = encodePayload(payload, publication, skip);
-      // A header that was there stays in front of what is packed.
+      // An existing header stays in front of the encoded payload.
       if (traced && trace === 'add') this.header(publication.buffer, publication.payloadStart);
       this.start = 0;
       this.end = this.bytes.length;
@@ -66,7 +66,7 @@ export class Outgoing {
   }
 }
 
-/** A message to try a rule on. */
+/** A sample message for testing a rule. */
 export interface FrameSample {
   readonly topic: string;
   readonly payload: Uint8Array;
@@ -75,7 +75,7 @@ export interface FrameSample {
   readonly properties?: Properties | null;
 }
 
-/** The whole frame that `rule` makes of a message; whether it takes the message is the caller's matter. */
+/** Builds the complete frame for a message; does not check that `rule` matches it. */
 export function buildFrame(rule: FrameRule, compat: Compat, sample: FrameSample): Buffer {
   const publication = new Publication({ kind: 'api', clientId: '', username: null, bridge: null });
   publication.topic = sample.topic;

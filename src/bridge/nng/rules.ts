@@ -1,7 +1,6 @@
-// What NNG bridge rules mean, pure: which bytes a message becomes (MQTT to NNG), which topic and payload a frame
-// becomes (NNG to MQTT). Called by outgoing.ts, out.ts and in.ts for every message, and by gateway/ for the tester.
-// Knows no sockets and no broker. Sources: docs/nng-bridges.md; the truth tables in test/vectors/sp-forward.json and
-// sp-extract.json hold every line of it.
+// NNG bridge rule semantics: from message to frame, and from frame to topic and payload. Pure; knows no sockets or
+// broker. Called by outgoing.ts, out.ts and in.ts for every message, and by gateway/ for the tester. Sources:
+// docs/nng-bridges.md; fully covered by the truth tables in test/vectors/sp-forward.json and sp-extract.json.
 //
 //   frame = topic part + delimiter + payload, or the payload alone
 import { isUtf8 } from 'node:buffer';
@@ -11,13 +10,13 @@ import { isTopicName } from '../../mqtt/topic.ts';
 import type { Compat, ForwardOptions, SubscriptionOptions } from '../bridge.ts';
 import { FrameHead, FrameHeads } from './heads.ts';
 
-/** Topics remembered for each rule; past it the memory starts again. */
+/** Topics cached per rule; the cache is cleared when full. */
 const CACHED_HEADS = 1024;
-/** Longer topics are not kept: many of 64 KB each would fill memory. */
+/** Longer topics are not cached: at up to 64 KB each they would fill memory. */
 const LONG_CHARACTERS = 256;
 const NO_BYTES = new Uint8Array(0);
 
-/** The part in front of the payload for one forward rule: made once for each topic. */
+/** The frame head for one forward rule, cached per topic. */
 export class ForwardHead {
   private readonly filter: string;
   private readonly delimiter: string;
@@ -59,13 +58,13 @@ export class ForwardHead {
 }
 
 /**
- * What extract() found. match: `rule`, `topic`, `payloadStart` hold. fallback: the whole body goes to the topic `nng`
- * (0.25.5). unmatched: no rule. invalid-topic: a rule, but its topic is no Topic Name. empty-payload: a rule, but
+ * Result of extract(). match: `rule`, `topic` and `payloadStart` are set. fallback: the whole body goes to the topic
+ * `nng` (0.25.5). unmatched: no rule. invalid-topic: matched, but not a valid Topic Name. empty-payload: matched, but
  * nothing to send (0.25.5).
  */
 export type Extraction = 'match' | 'fallback' | 'unmatched' | 'invalid-topic' | 'empty-payload';
 
-/** Where 0.25.5 sends what begins like a rule and fits none. */
+/** Where 0.25.5 publishes frames that have a rule's prefix but match no rule. */
 export const FALLBACK_TOPIC = 'nng';
 
 interface CompiledRule {
@@ -74,11 +73,11 @@ interface CompiledRule {
   /** remote_topic without one trailing delimiter. */
   readonly prefix: Uint8Array;
   readonly delimiter: Uint8Array;
-  /** The delimiter has to follow the prefix at once. */
+  /** The delimiter must follow the prefix directly. */
   readonly direct: boolean;
-  /** What every body begins with that the rule can match. */
+  /** The bytes every matching body starts with. */
   readonly needs: Uint8Array;
-  /** An empty remote_topic with the delimiter "/": every body, whole. */
+  /** An empty remote_topic with the delimiter "/": matches any body, all of it as payload. */
   readonly whole: boolean;
   readonly match: SubscriptionOptions['match'];
   readonly template: Template;
@@ -92,20 +91,17 @@ export class Extractor {
   /** Index of the rule in the configuration, -1 for the fallback. */
   index = -1;
   rule: SubscriptionOptions | null = null;
-  /** Where the message is to be published; "" where the template reads the payload (incoming.ts). */
+  /** The topic to publish on; "" if the template reads the payload (incoming.ts). */
   topic = '';
   payloadStart = 0;
-  /**
-   * Of a rule whose topic is filled from the payload: the template, and what the frame gives for {topic} and {suffix};
-   * else null.
-   */
+  /** For a topic filled from the payload: its template (else null) and the frame's {topic} and {suffix} values. */
   template: Template | null = null;
   extracted = '';
   suffix = '';
   private readonly compat: Compat;
   /** In the order of precedence. */
   private readonly rules: CompiledRule[];
-  /** The same, by the first byte of the body that they can match. */
+  /** The same rules, indexed by the first body byte they can match. */
   private readonly byFirst: CompiledRule[][] = [];
   private readonly heads = new FrameHeads<CompiledRule>();
   /** Of the last match; null where its topic comes from the payload. */
@@ -121,9 +117,7 @@ export class Extractor {
       this.byFirst.push(this.rules.filter((rule) => rule.prefix.length === 0 || rule.prefix[0] === first));
   }
 
-  /**
-   * Takes body = bytes[start, end) apart. O(rules with the same first byte) for a new topic, O(topic) for a known one.
-   */
+  /** Parses body = bytes[start, end). O(rules with the same first byte) for a new topic, O(topic) if cached. */
   extract(bytes: Uint8Array, start: number, end: number): Extraction {
     if (end <= start) return 'unmatched';
     const head = this.heads.predict(bytes, start, end);
@@ -148,8 +142,8 @@ export class Extractor {
   }
 
   /**
-   * How many of the `count` bodies of one length, `stride` bytes apart, beginning with the one at `start` that
-   * extract() has just matched, are matched in the same way. At least 1.
+   * Counts the consecutive bodies that match like the one at `start`, which extract() has just matched; at least 1.
+   * There are `count` equal-length bodies, `stride` bytes apart.
    */
   alike(bytes: Uint8Array, start: number, stride: number, count: number): number {
     const { head, heads } = this;
@@ -183,7 +177,7 @@ export class Extractor {
     return head.topic === null ? 'invalid-topic' : 'match';
   }
 
-  /** The topic needs fields of the payload: what the frame says of it is told. */
+  /** The topic needs payload fields: exposes the template and the values from the frame. */
   private leaveOpen(rule: CompiledRule, bytes: Uint8Array, start: number, end: number): Extraction {
     const topic = Buffer.from(bytes.subarray(start, end));
     if (!isUtf8(topic)) return 'invalid-topic';
@@ -202,10 +196,7 @@ export class Extractor {
     this.payloadStart = payloadStart;
   }
 
-  /**
-   * 0.25.5: a body that begins with some remote_topic and fits no rule goes out whole, unless it is that topic and
-   * nothing else.
-   */
+  /** 0.25.5: an unmatched body that starts with, but is not equal to, a remote_topic is published whole. */
   private leftOver(bytes: Uint8Array, start: number, end: number): Extraction {
     let begins = false;
     for (const rule of this.rules) {
@@ -222,10 +213,7 @@ export class Extractor {
     return 'fallback';
   }
 
-  /**
-   * Whether every longer body that begins with this head is matched by this rule: no rule before it could want more
-   * bytes.
-   */
+  /** Whether this rule wins for every longer body with this head: no earlier rule could match on more bytes. */
   private decides(rule: CompiledRule, head: Uint8Array): boolean {
     for (const other of this.rules) {
       if (other === rule) return true;
@@ -236,14 +224,14 @@ export class Extractor {
 }
 
 function compile(options: SubscriptionOptions, index: number, compat: Compat): CompiledRule {
-  // The payload alone is what an empty remote_topic with the delimiter "/" is: every body, whole.
+  // frame = payload is equivalent to an empty remote_topic with the delimiter "/".
   const alone = options.frame === 'payload';
   const remoteTopic = alone ? '' : options.remoteTopic;
   const nngDelimiter = alone ? '/' : options.nngDelimiter;
   const trimmed = remoteTopic.endsWith(nngDelimiter) ? remoteTopic.slice(0, -nngDelimiter.length) : remoteTopic;
   const documented = compat === 'documented';
   const match = documented && nngDelimiter !== '/' ? options.match : 'prefix';
-  // 0.25.6 gives remote_topic where local_topic is empty, which is what a direct match extracts.
+  // 0.25.6 uses remote_topic if local_topic is empty, which is what a direct match extracts.
   const direct = !alone && (compat === '0.25.6' || match === 'exact' || (nngDelimiter === '/' && trimmed !== ''));
   return {
     index,
@@ -258,16 +246,13 @@ function compile(options: SubscriptionOptions, index: number, compat: Compat): C
   };
 }
 
-/**
- * The longest remote_topic first, on equal ones the delimiter that stands first in every body both match ("/"), then
- * file order.
- */
+/** Longest remote_topic first; then the delimiter "/", which comes first in any body both match; then file order. */
 function precedence(a: CompiledRule, b: CompiledRule): number {
   const slash = (rule: CompiledRule): number => (rule.direct && rule.options.nngDelimiter === '/' ? 0 : 1);
   return b.prefix.length - a.prefix.length || slash(a) - slash(b) || a.index - b.index;
 }
 
-/** Offset of the delimiter by which `rule` takes the body apart, -1 when it does not match. */
+/** Offset of the delimiter at which `rule` splits the body; -1 if it does not match. */
 function delimiterOf(rule: CompiledRule, bytes: Uint8Array, start: number, end: number): number {
   const { needs } = rule;
   if (end - start < needs.length || !startsWith(bytes, start, needs)) return -1;
@@ -287,7 +272,7 @@ function find(bytes: Uint8Array, from: number, end: number, wanted: Uint8Array):
   return -1;
 }
 
-/** The caller has checked that there are enough bytes, or compares against nothing beyond the end. */
+/** No bounds check: the caller checks the length, or the array ends where the data ends. */
 function startsWith(bytes: Uint8Array, at: number, prefix: Uint8Array): boolean {
   for (let i = 0; i < prefix.length; i++) if (bytes[at + i] !== prefix[i]) return false;
   return true;
@@ -303,7 +288,7 @@ function makeTopic(rule: CompiledRule, extracted: Uint8Array): string | null {
   return isTopicName(result) ? result : null;
 }
 
-/** Head and payload[start, end) in one buffer: for whoever needs the frame as a value. */
+/** Copies head and payload[start, end) into one buffer. */
 export function joinFrame(head: Uint8Array, payload: Uint8Array, start: number, end: number): Buffer {
   const frame = Buffer.allocUnsafe(head.length + end - start);
   copyBytes(head, 0, frame, 0, head.length);

@@ -1,11 +1,11 @@
-// What NNG bridges keep for peers that are not there: frames in memory, and in the journal where one survives the
-// process. Spools (one for a gateway) knows what was left from before and outlives workers; a Spool is one bridge's.
-// Used by backlog.ts. A frame is forgotten when the transport of a peer has it; a crash before that sends it again, and
-// loses nothing. Bytes come back from a file that may be damaged: what cannot be read is counted and dropped.
+// Frames that NNG bridges keep for offline peers, in memory and in the journal if durable. Spools (one per gateway)
+// holds restored frames and outlives workers; each bridge has one Spool. Used by backlog.ts. A frame is deleted once a
+// peer's transport has it; a crash before that causes a resend, not a loss. The file may be damaged: unreadable entries
+// are counted and dropped.
 //
 //   byte 0      format, 1
 //   bytes 1-2   rule (position in `forwards`), for counting
-//   bytes 3-6   bytes of the payload, for counting
+//   bytes 3-6   payload length, for counting
 //   rest        the frame's body
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
@@ -17,14 +17,14 @@ import { Keeping, type SpoolJournal } from '../keeping.ts';
 
 const FORMAT = 1;
 const HEAD_BYTES = 7;
-/** What an object and its places in queues cost, so that a bound in bytes bounds small frames too. */
+/** Object and queue overhead per frame, so that the byte limit also bounds small frames. */
 const FRAME_COST = 150;
 /** How rule -1 is stored: a frame from a gateway rule, for a bridge without `forwards`. */
 const NO_RULE = 0xffff;
 
 const NO_FRAME = Buffer.alloc(0);
 
-/** One frame that is kept. */
+/** One spooled frame. */
 export interface SpooledFrame {
   readonly sequence: number;
   readonly frame: Buffer;
@@ -34,7 +34,7 @@ export interface SpooledFrame {
   done: boolean;
 }
 
-/** Memory that a frame of so many bytes stands for. */
+/** Estimated memory use of a frame of this size. */
 export function spoolCost(frameBytes: number): number {
   return frameBytes + FRAME_COST;
 }
@@ -50,7 +50,7 @@ function decode({ sequence, bytes: stored }: SpoolEntry): SpooledFrame | null {
 
 /** The frames of one bridge, oldest first. */
 export class Spool {
-  /** Memory of all frames that are not done. */
+  /** Memory used by pending frames. */
   bytes = 0;
   /** Total memory of the frames that were sent or dropped; only rises. */
   doneBytes = 0;
@@ -73,22 +73,22 @@ export class Spool {
     this.trim();
   }
 
-  /** Whether a frame that was put survives the process, so that an acknowledgement has to wait for the commit. */
+  /** Whether frames survive a restart; if so, acknowledgements must wait for the commit. */
   get durable(): boolean {
     return this.keeping.durable;
   }
 
-  /** False while the store takes nothing: disk full, max_size reached. */
+  /** False while the store rejects writes: disk full or max_size reached. */
   get accepting(): boolean {
     return this.keeping.accepting;
   }
 
-  /** All frames that are not done, oldest first. */
+  /** Pending frames, oldest first. */
   *pending(): Iterable<SpooledFrame> {
     for (const frame of this.frames) if (!frame.done) yield frame;
   }
 
-  /** Keeps head + body[start, end), copied. The caller has looked at `bytes` and `accepting`. */
+  /** Stores a copy of head + body[start, end). Check `bytes` and `accepting` first. */
   put(rule: number, head: Uint8Array, body: Uint8Array, start: number, end: number): SpooledFrame {
     const payloadBytes = end - start;
     const bytes = Buffer.allocUnsafeSlow(HEAD_BYTES + head.length + payloadBytes);
@@ -103,7 +103,7 @@ export class Spool {
     return frame;
   }
 
-  /** A peer has it, or it was dropped. The journal forgets what is done as far as everything before it is done too. */
+  /** Marks a frame as delivered or dropped. It leaves the journal once all earlier frames are done too. */
   done(frame: SpooledFrame): void {
     if (frame.done) return;
     frame.done = true;
@@ -122,7 +122,7 @@ export class Spool {
     if (last >= 0) this.keeping.forget(last);
   }
 
-  /** The bridge is no more. */
+  /** Called when the bridge is removed. */
   clear(): void {
     this.frames.clear();
     this.bytes = 0;
@@ -135,7 +135,7 @@ export class Spool {
   }
 }
 
-/** Of a bridge, in the journal. */
+/** A bridge's key in the journal. */
 function spoolName({ type, name }: Pick<NngBridgeOptions, 'type' | 'name'>): string {
   return `nng:${type}:${name}`;
 }
@@ -147,7 +147,7 @@ export class Spools {
   private readonly restored: Map<string, readonly SpoolEntry[]>;
   private readonly open = new Map<string, Spool>();
 
-  /** @param bridges all that are configured, enabled or not: what is left for others is dropped */
+  /** @param bridges all configured bridges, enabled or not; spools of any other are deleted */
   constructor(
     journal: SpoolJournal | null,
     clock: Clock,
@@ -169,7 +169,7 @@ export class Spools {
     }
   }
 
-  /** The spool of a bridge; the same one for every worker that the bridge has. */
+  /** A bridge's spool, shared by its successive workers. */
   of(bridge: Pick<NngBridgeOptions, 'type' | 'name'>): Spool {
     const name = spoolName(bridge);
     let spool = this.open.get(name);
@@ -182,7 +182,7 @@ export class Spools {
     return spool;
   }
 
-  /** The bridge has been removed: what waits for it is dropped. */
+  /** Drops the spool of a removed bridge. */
   forget(bridge: Pick<NngBridgeOptions, 'type' | 'name'>): void {
     this.of(bridge).clear();
     this.open.delete(spoolName(bridge));

@@ -1,16 +1,16 @@
-// Who wants the messages that come in through NNG bridges, by the name of the bridge, whether it runs or not. Made by
-// gateway/; in.ts looks at its list for each frame it publishes, rules put their takers in. A taker must not throw.
+// Listeners for incoming NNG messages by bridge name, whether or not the bridge is running. Made by gateway/; rules
+// register takers, and in.ts calls them for each frame it publishes. A taker must not throw.
 import type { Taker } from '../../mqtt/message.ts';
 
 export class Taps {
   private readonly byName = new Map<string, Taker[]>();
 
-  /** The takers of a bridge: the same list for as long as the gateway runs. */
+  /** A bridge's takers: a live array that lasts as long as the gateway. */
   of(name: string): readonly Taker[] {
     return this.list(name);
   }
 
-  /** Gives the function that ends it. */
+  /** Returns a function that removes the taker. */
   add(name: string, taker: Taker): () => void {
     const list = this.list(name);
     list.push(taker);

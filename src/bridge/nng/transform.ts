@@ -1,14 +1,13 @@
-// Payloads in another form: base64 text for peers that cannot take bytes, a JSON envelope for those that want topic and
-// QoS as well. Called by outgoing.ts (encode) and incoming.ts (decode), only for rules that ask for it. Source:
-// docs/nng-bridges.md.
+// Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS. Called by outgoing.ts (encode)
+// and incoming.ts (decode), only for rules that use them. Source: docs/nng-bridges.md.
 //
-//   json | {"topic":"a/b","qos":1,"retain":false,"payload":"text"}; "encoding":"base64" where the payload is no text
+//   json | {"topic":"a/b","qos":1,"retain":false,"payload":"text"}; "encoding":"base64" for binary payloads
 import { isUtf8 } from 'node:buffer';
 import { hasMoreValues } from '../../base/json.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { PayloadForm } from '../bridge.ts';
 
-/** The payload of a publication, without its first `skip` bytes, as it stands in the frame. */
+/** Encodes a publication's payload, minus its first `skip` bytes, for a frame. */
 export function encodePayload(form: Exclude<PayloadForm, 'raw'>, publication: Publication, skip = 0): Buffer {
   const payload = Buffer.from(publication.payload().subarray(skip));
   if (form === 'base64') return Buffer.from(payload.toString('base64'), 'latin1');
@@ -22,11 +21,11 @@ export function encodePayload(form: Exclude<PayloadForm, 'raw'>, publication: Pu
 const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/;
 
 function fromBase64(text: string): Buffer | null {
-  // The character class is linear, and Buffer alone would skip what it does not know.
+  // Buffer would silently skip invalid characters. The regex runs in linear time.
   return text.length % 4 === 0 && BASE64.test(text) ? Buffer.from(text, 'base64') : null;
 }
 
-/** The payload that stands in bytes[start, end), null when it is not of that form. */
+/** Decodes the payload in bytes[start, end); returns null if malformed. */
 export function decodePayload(
   form: Exclude<PayloadForm, 'raw'>,
   bytes: Uint8Array,

@@ -1,9 +1,8 @@
-// Sessions of a shared broker that are at other gateways, or at none: shown beside those of this one. Made by
-// sharing.ts; asked for every list of clients. Knows their client ids from Redis, and who is connected from what the
-// gateways tell each other while this one runs.
+// Lists a shared broker's sessions that are on other gateways or offline. Made by sharing.ts; included in every client
+// list. Client ids come from Redis, connection state from the notifications that gateways exchange while this one runs.
 import type { ClientView } from '../broker.ts';
 
-/** What aedes tells of its clients: $SYS/<broker>/new/clients and $SYS/<broker>/disconnect/clients. */
+/** aedes's client notifications: $SYS/<broker>/new/clients and $SYS/<broker>/disconnect/clients. */
 const CAME = '/new/clients';
 const WENT = '/disconnect/clients';
 /** A gateway is gone after three missed heartbeats, as aedes assumes for wills. */
@@ -11,12 +10,12 @@ const GONE_MS = 180_000;
 
 export class Elsewhere {
   private known: readonly string[] = [];
-  /** Connected clients by id, with the gateway they are at. */
+  /** Maps connected client ids to their gateway. */
   private readonly connected = new Map<string, string>();
   /** By gateway: time since its last notice or heartbeat. It does not advance while Redis is unreachable. */
   private readonly silentMs = new Map<string, number>();
 
-  /** Client ids with a kept session, as Redis has them now. */
+  /** Sets the client ids of the persistent sessions currently in Redis. */
   refresh(clientIds: readonly string[], elapsedMs: number): void {
     this.known = clientIds;
     for (const [gateway, ms] of this.silentMs) {
@@ -25,7 +24,7 @@ export class Elsewhere {
     }
   }
 
-  /** Something that gateways tell each other. */
+  /** Handles a notification between gateways. */
   heard(topic: string, clientId: string): void {
     const gateway = topic.split('/')[1];
     this.silentMs.set(gateway, 0);
@@ -33,7 +32,7 @@ export class Elsewhere {
     else if (topic.endsWith(WENT) && this.connected.get(clientId) === gateway) this.connected.delete(clientId);
   }
 
-  /** Those that are not `here`. */
+  /** Sessions for which `here` is false. */
   *views(here: (clientId: string) => boolean): Iterable<ClientView> {
     for (const clientId of this.known) if (!here(clientId)) yield this.view(clientId, true);
     const kept = new Set(this.known);

@@ -1,7 +1,6 @@
-// The second engine behind the seam broker/broker.ts: aedes 1.x serves the clients (MQTT 3.1 and 3.1.1), with Redis for
-// several gateways at once. Built by gateway/gateway.ts when broker.engine = aedes. aedes speaks the protocol; who
-// comes in, what they may do, where messages go and how much of anything is kept is decided here and in the files
-// beside it.
+// The aedes 1.x engine behind broker/broker.ts (MQTT 3.1 and 3.1.1). With Redis, several gateways share one broker.
+// Built by gateway/gateway.ts when broker.engine = aedes. aedes handles the protocol; this folder handles
+// authentication, permissions, routing and limits.
 //
 //   connection -> front.ts (CONNECT, sizes) -> aedes -> rights.ts -> publishing.ts -> router.ts -> local receivers
 //                                                                             \-> relay.ts -> queues, other gateways
@@ -35,7 +34,7 @@ import { Sharing } from './sharing.ts';
 const EXPIRY_MS = 60_000;
 
 export interface AedesBrokerOptions extends EngineOptions {
-  /** null = this gateway alone, in memory. */
+  /** null = standalone, in memory. */
   readonly redis: string | null;
 }
 
@@ -57,7 +56,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
   private sharing: Sharing | null = null;
   private stopped = false;
 
-  /** The journal is one that keeps nothing: config/engine.ts refuses another. */
+  /** The journal persists nothing: config/engine.ts rejects any other kind. */
   constructor(options: AedesBrokerOptions) {
     const packets = new Packets();
     const limits = withLimits(options.limits);
@@ -146,7 +145,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     this.sharing?.close();
   }
 
-  /** What is not acknowledged by now is not: its clients send it again. */
+  /** Pending acknowledgements are abandoned; clients will resend those messages. */
   async stopClients(): Promise<void> {
     if (!this.stopAccepting()) return;
     this.sharing?.rest();
@@ -157,10 +156,10 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     super.setLimits(withLimits(limits));
   }
 
-  /** There are none: config/engine.ts refuses them. */
+  /** Preset sessions are unsupported: config/engine.ts rejects them. */
   preset(): void {}
 
-  /** aedes cannot take back one subscription of a client: its session ends. */
+  /** aedes cannot revoke a single subscription, so the whole session ends. */
   async endSubscriptions(denied: (identity: Identity, topicFilter: string) => boolean): Promise<number> {
     let count = 0;
     for (const session of [...this.sessions.all()]) {
@@ -181,7 +180,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     const { aedes } = this.packets;
     if (aedes === null || !dropSession || ![...this.clients()].some((view) => view.clientId === clientId)) return false;
     this.sessions.endStored({ clientId, token: '' });
-    // To the others it has come here and left: they close its connection.
+    // Announce a connect and a disconnect here, so that other gateways close the client's connection.
     for (const event of ['new', 'disconnect'])
       tell(aedes, `$SYS/${aedes.id}/${event}/clients`, Buffer.from(clientId)).catch((error: unknown) =>
         this.refusals('error', 'BRK-SHARE', { error: errorText(error) }),
@@ -238,7 +237,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
       id: randomUUID(),
       ...(store === undefined ? {} : { mq: store.emitter, persistence: store.persistence }),
       concurrency: 0,
-      // The front has its own.
+      // Front enforces its own timeout.
       connectTimeout: 0x7fffffff,
       drainTimeout: limits.sendTimeoutMs,
       maxClientsIdLength: 65_535,
@@ -265,7 +264,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
         session?.front?.refuse('the client id connected to another gateway');
         if (session !== undefined) sessions.forget(session);
       },
-      // What was published meanwhile is queued for kept sessions; their clients get it when they come again.
+      // Messages published meanwhile are queued for persistent sessions and delivered on reconnect.
       caughtUp: () => {
         for (const session of [...sessions.all()])
           if (!session.clean) session.front?.refuse('the shared broker was unreachable');
@@ -278,7 +277,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
     await new Promise<void>((resolve) => {
       timer = this.options.clock.after(deadlineMs, resolve);
       aedes.close(() => resolve());
-      // A Redis that is away would not let go of it.
+      // close() would hang while Redis is unreachable.
       if (this.sharing?.store.ready() === false) setImmediate(resolve);
     });
     (timer as Timer | null)?.cancel();

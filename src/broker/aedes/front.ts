@@ -1,7 +1,6 @@
-// What stands between a connection and aedes: reads CONNECT itself, bounded in bytes and time, refuses versions aedes
-// does not speak, and from then on lets through whole packets of bounded size only. To aedes it is a Duplex. Built by
-// engine.ts for each connection. Sources: MQTT 3.1.1 section 3.1 and 3.2, MQTT 5.0 section 3.1.2.2 (the refusal of
-// version 5).
+// The Duplex between a connection and aedes. Reads CONNECT itself, with size and time limits, refuses versions that
+// aedes does not support, and then enforces the packet size limit. Built by engine.ts for each connection. Sources:
+// MQTT 3.1.1 section 3.1 and 3.2, MQTT 5.0 section 3.1.2.2 (refusing version 5).
 import { Duplex } from 'node:stream';
 import type { Identity } from '../../auth/auth.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
@@ -19,7 +18,7 @@ import type { SharedOutbox } from './outbox.ts';
 import type { AedesSession } from './session.ts';
 
 const NOTHING = Buffer.alloc(0);
-/** What a peer that is sent away gets to take its last bytes. */
+/** Time for a disconnected peer to read its remaining output. */
 const GRACE_MS = 1000;
 
 export interface FrontOptions {
@@ -27,14 +26,14 @@ export interface FrontOptions {
   readonly listener: ListenerContext;
   readonly clock: Clock;
   readonly limits: () => SessionLimits;
-  /** A CONNECT has come and is well-formed: a refusal, or null and the front is handed to aedes by then. */
+  /** Called for a well-formed CONNECT. Returns a refusal, or null after handing the front to aedes. */
   readonly onConnect: (front: Front, packet: ConnectPacket) => Refusal | null;
   readonly onBytes: (count: number) => void;
-  /** Called once. `why` is empty when the peer has just gone. */
+  /** Called once. `why` is empty if the peer simply disconnected. */
   readonly onGone: (front: Front, why: string) => void;
 }
 
-/** An acknowledgement that waits for what it acknowledges, in the order of the packets [MQTT-4.6.0-2]. */
+/** A pending acknowledgement; these are sent in packet order [MQTT-4.6.0-2]. */
 interface Ack {
   error: Error | null;
   ready: boolean;
@@ -48,10 +47,10 @@ export class Front extends Duplex {
   identity: Identity | null = null;
   connect: ConnectPacket | null = null;
   session: AedesSession | null = null;
-  /** Of a shared broker; the outbox only for a kept session. */
+  /** Shared broker only; the outbox also requires a persistent session. */
   inbox: Inbox | null = null;
   outbox: SharedOutbox | null = null;
-  /** Resolves when what came before has been judged; null = nothing waits. */
+  /** Resolves when earlier packets have been authorized; null if none is pending. */
   judging: Promise<void> | null = null;
   why = '';
   private readonly options: FrontOptions;
@@ -59,10 +58,10 @@ export class Front extends Duplex {
   private head: Buffer = NOTHING;
   private timer: Timer | null = null;
   private paused = false;
-  /** aedes takes no more for now. */
+  /** aedes is applying back-pressure. */
   private full = false;
   private heardMs = 0;
-  /** Silence after which the connection is closed; 0 = never. */
+  /** Idle timeout; 0 = none. */
   private silenceMs = 0;
   private readonly acks: Ack[] = [];
   private over = false;
@@ -87,7 +86,7 @@ export class Front extends Duplex {
     connection.onData((chunk) => this.receive(chunk));
   }
 
-  /** Bytes that wait for the peer. */
+  /** Bytes not yet sent to the peer. */
   get unsent(): number {
     return this.writableLength + this.connection.queuedBytes;
   }
@@ -99,8 +98,8 @@ export class Front extends Duplex {
   }
 
   /**
-   * Gives back the function that settles this acknowledgement; `settle` is called when those before it have been
-   * settled.
+   * Queues an acknowledgement and returns the function that marks it ready. `settle` is called after all earlier ones
+   * have settled.
    */
   acknowledge(settle: (error: Error | null) => void): (error: Error | null) => void {
     const ack: Ack = { error: null, ready: false, settle };
@@ -173,13 +172,13 @@ export class Front extends Duplex {
 
   // ---- inside
 
-  /** Called about once a second: closes what was silent for too long. What is not read at the moment is not silent. */
+  /** Enforces the keep alive, about once a second. A paused connection never times out. */
   check(nowMs: number): void {
     if (this.over || this.paused || this.full || this.silenceMs === 0) return;
     if (nowMs - this.heardMs > this.silenceMs) this.refuse('keep alive timeout'); // [MQTT-3.1.2-24]
   }
 
-  /** The gateway itself was away: silence before now proves nothing. */
+  /** Restarts the idle timer after the gateway itself has stalled. */
   excuse(nowMs: number): void {
     this.heardMs = nowMs;
   }
@@ -198,7 +197,7 @@ export class Front extends Duplex {
       return;
     }
     const { kind } = this.connection;
-    // Chunks of these are buffers of their own (transport/transport.ts); others are valid only now.
+    // These transports allocate a buffer per chunk (transport/transport.ts); others reuse theirs.
     const kept = kind === 'tcp' || kind === 'tls' || kind === 'unix' ? chunk : Buffer.from(chunk);
     if (this.push(kept)) return;
     this.full = true;
@@ -208,7 +207,7 @@ export class Front extends Duplex {
   private readConnect(chunk: Buffer): void {
     this.head = this.head.length === 0 ? Buffer.from(chunk) : Buffer.concat([this.head, chunk]);
     const { head } = this;
-    // The first byte decides, and no more than a CONNECT may have is ever kept.
+    // Checked from the first byte on; buffering is limited by the maximum CONNECT size.
     const first = readFirstPacket(head, this.options.limits().maxConnectSize);
     if (first.kind === 'more') return;
     if (first.kind === 'refused') {
@@ -235,7 +234,7 @@ export class Front extends Duplex {
     this.push(head);
   }
 
-  /** CONNACK with the code, then the end. */
+  /** Sends CONNACK with the refusal code, then closes. */
   sendAway(packet: ConnectPacket, refusal: Refusal): void {
     const answer = encodeRefused(packet.version, refusal);
     if (answer.length > 0) this.connection.write(answer, () => {});
@@ -243,14 +242,11 @@ export class Front extends Duplex {
   }
 }
 
-/**
- * Takes the keep alive out of a CONNECT: aedes would judge silence by timers of its own, before it has read what is
- * waiting.
- */
+/** Zeroes the keep alive in a CONNECT. Otherwise aedes's own timers could fire before pending input is read. */
 function withoutKeepAlive(head: Buffer): void {
   let at = 1;
   while (head[at] > 127) at++;
-  // Behind the length: name (2 bytes of length), protocol level, flags, keep alive (3.1.1 section 3.1.2).
+  // After the length: name (2-byte length prefix), protocol level, flags, keep alive (3.1.1 section 3.1.2).
   at += 1 + 2 + head.readUInt16BE(at + 1) + 2;
   head.writeUInt16BE(0, at);
 }

@@ -1,6 +1,5 @@
-// Finds where packets begin and end in a stream of bytes: refuses one that is too large by its header, before any of it
-// is kept. Used by front.ts in front of a parser that has no bound of its own. Keeps no byte of what passes. Source:
-// fixed header, MQTT 3.1.1 section 2.2.
+// Tracks packet boundaries in a stream and rejects oversized packets by their header. Used by front.ts ahead of a
+// parser that has no size limit. Buffers no packet data. Source: fixed header, MQTT 3.1.1 section 2.2.
 import { ProtocolError } from '../../base/errors.ts';
 import { newFrame } from '../../codec/codec.ts';
 import { readFrame } from '../../codec/frame.ts';
@@ -13,13 +12,16 @@ const HEADER_BYTES = 5;
 
 export class PacketGuard {
   private readonly frame = newFrame();
-  /** The fixed header that has begun. */
+  /** The partially read fixed header. */
   private readonly header = new Uint8Array(HEADER_BYTES);
   private headerBytes = 0;
-  /** Of the packet that has begun, still to come. */
+  /** Remaining bytes of the current packet. */
   private left = 0;
 
-  /** What is wrong with the next bytes, null = nothing. @param maxBytes of a whole packet, 0 = no limit */
+  /**
+   * Checks the next chunk. Returns an error message, or null.
+   * @param maxBytes maximum packet size, 0 = no limit
+   */
   check(chunk: Uint8Array, maxBytes: number): string | null {
     try {
       this.pass(chunk, maxBytes > 0 ? maxBytes : VARINT_MAX + HEADER_BYTES);

@@ -1,5 +1,5 @@
-// QoS 1 and 2 from one connection of a shared broker. A stored session's packet id reaches Redis in one step with its
-// message, so a repetition is known at whichever gateway it arrives [MQTT-4.3.3-2]. Made by sessions.ts.
+// Incoming QoS 1 and 2 messages of one connection to a shared broker. For a stored session, packet id and message are
+// written to Redis atomically, so any gateway detects a duplicate [MQTT-4.3.3-2]. Made by sessions.ts.
 import type { Owner, Queues, Ticket } from './queues.ts';
 
 export class Inbox {
@@ -9,7 +9,7 @@ export class Inbox {
   private readonly received: Map<number, Promise<void>>;
   private published = 0;
 
-  /** @param owner null for a session that ends with its connection: nothing of it is stored */
+  /** @param owner null for a clean session, which is not stored */
   constructor(queues: Queues, owner: Owner | null, received: readonly number[]) {
     this.queues = queues;
     this.owner = owner;
@@ -22,13 +22,13 @@ export class Inbox {
     return owner === null ? null : { owner, number: ++this.published, packetId, stored: false };
   }
 
-  /** Calls `take` unless the packet id is in use. Resolves when PUBREC may leave. */
+  /** Calls `take` unless the packet id is in use. Resolves when PUBREC may be sent. */
   once(packetId: number, take: (ticket: Ticket | null) => Promise<void>): Promise<void> {
     const known = this.received.get(packetId);
     if (known !== undefined) return known;
     const ticket = this.ticket(packetId);
     const taken = take(ticket).catch(async (error: unknown) => {
-      // Redis has it and a bridge has refused it since: its repetition must not be ignored.
+      // Stored in Redis but then refused by a bridge: the retransmission must not be ignored.
       if (ticket?.stored === true) await this.queues.release(ticket.owner, packetId);
       throw error;
     });
@@ -36,9 +36,9 @@ export class Inbox {
     return taken;
   }
 
-  /** PUBREL. Resolves when PUBCOMP may leave. */
+  /** Handles PUBREL. Resolves when PUBCOMP may be sent. */
   async release(packetId: number): Promise<void> {
-    // A client that does not wait for PUBREC must not leave its packet id behind.
+    // Do not leak the packet id of a client that does not wait for PUBREC.
     await this.received.get(packetId);
     this.received.delete(packetId);
     if (this.owner !== null) await this.queues.release(this.owner, packetId);

@@ -1,10 +1,10 @@
-// QoS 2 to aedes without Redis: an identifier is remembered only when its message is where it has to be.
-// aedes stores the identifier first and takes the message for known when its publish failed, and answers PUBREL
-// whatever its store says; both can lose messages. Wraps the persistence of engine.ts. Sources: 3.1.1
-// section 4.3.3, aedes lib/handlers/publish.js and pubrel.js.
+// Incoming QoS 2 without Redis: stores a packet id only after its message is accepted. aedes stores the id first, so it
+// treats the retry of a failed publish as a duplicate, and it answers PUBREL even if its store fails; both can lose
+// messages. Wraps the persistence of engine.ts. Sources: 3.1.1 section 4.3.3, aedes lib/handlers/publish.js and
+// pubrel.js.
 import type { EngineClient, EnginePacket, Persistence } from './parts.ts';
 
-/** What the persistences say when they have been asked and there is nothing: any other failure is no answer. */
+/** The persistence's "not found" error; any other error means that the lookup failed. */
 const NOTHING_STORED = 'no such packet';
 
 function isNothing(error: unknown): boolean {
@@ -16,19 +16,19 @@ function keyOf(client: EngineClient, packet: EnginePacket): string {
 }
 
 export class IncomingQos2 {
-  /** Messages on their way to where they have to be. */
+  /** Publishes in progress. */
   private readonly coming = new Map<string, Promise<void>>();
   private readonly remember: Persistence['incomingStorePacket'];
   private readonly refuse: (client: EngineClient) => void;
 
-  /** @param refuse closes a connection that can get no answer */
+  /** @param refuse closes a connection that cannot be answered */
   constructor(persistence: Persistence, refuse: (client: EngineClient) => void) {
     this.refuse = refuse;
     this.remember = persistence.incomingStorePacket.bind(persistence);
     const get = persistence.incomingGetPacket.bind(persistence);
     const forget = persistence.incomingDelPacket.bind(persistence);
     persistence.incomingGetPacket = (client, packet) => this.find(get, client, packet);
-    // The identifier is stored by published(); a client that got no answer to the question before is closed by now.
+    // published() stores the id. If the preceding lookup failed, the connection is already closed.
     persistence.incomingStorePacket = async (client) => {
       if (client.conn.destroyed) throw new Error('the shared broker is unreachable');
     };
@@ -42,10 +42,7 @@ export class IncomingQos2 {
     };
   }
 
-  /**
-   * Remembers the identifier of a message when `taken` has resolved. Rejects when either fails: there is no PUBREC
-   * then.
-   */
+  /** Stores the packet id once `taken` resolves. Rejects if either step fails, so no PUBREC is sent. */
   published(client: EngineClient, packet: EnginePacket, taken: Promise<void>): Promise<void> {
     const key = keyOf(client, packet);
     const done = taken.then(async () => {
@@ -64,14 +61,14 @@ export class IncomingQos2 {
     client: EngineClient,
     packet: EnginePacket,
   ): Promise<unknown> {
-    // The same message again while the first one is on its way: its end is the answer to both.
+    // A duplicate of a publish still in progress shares its outcome.
     const first = this.coming.get(keyOf(client, packet));
     if (first !== undefined && packet.cmd === 'publish') {
       try {
         await first;
         return packet;
       } catch {
-        // It was not taken: this one is judged by what is stored.
+        // The first attempt failed: fall back to the store.
       }
     }
     try {

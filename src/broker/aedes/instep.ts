@@ -1,18 +1,18 @@
-// Whether this gateway is in step with the others that share its broker: it knows all subscriptions of kept sessions,
-// and hears what is published. While Redis was away it has missed changes; until it has caught up, nothing of QoS 1 and
-// 2 is acknowledged: a message would not be queued for a session that another gateway has taken up meanwhile. Made by
-// sharing.ts for a shared broker.
+// Tracks whether this gateway is in sync with the others that share its broker. In sync, it knows all persistent
+// subscriptions and receives all publications. After a Redis outage it acknowledges no QoS 1 or 2 message until it has
+// caught up, or the message could miss a session created on another gateway meanwhile. Made by sharing.ts for a shared
+// broker.
 import { randomUUID } from 'node:crypto';
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
 import type { EngineSubscription } from './parts.ts';
 
-/** What every gateway's persistence hears of new subscriptions (aedes-persistence, broadcastPersistence.js). */
+/** Announces new subscriptions to every gateway's persistence (aedes-persistence, broadcastPersistence.js). */
 const ADDED = '$SYS/sub/add';
-/** Ours: comes back to its sender behind everything that was sent before. */
+/** Our own marker: echoed to its sender after everything sent before it. */
 export const IN_STEP = '$SYS/tidegate/in-step';
-/** Without an echo for so long it is tried again. */
+/** Retry interval while no echo arrives. */
 const RETRY_MS = 1000;
 
 export interface InStepParts {
@@ -20,17 +20,17 @@ export interface InStepParts {
   readonly log: Log;
   /** Whether all connections to Redis are up. */
   readonly ready: () => boolean;
-  /** Client ids with kept subscriptions, of all gateways. */
+  /** Client ids with persistent subscriptions, across all gateways. */
   readonly clients: () => Promise<readonly string[]>;
   readonly subscriptions: (clientId: string) => Promise<readonly EngineSubscription[]>;
-  /** Tells all gateways, this one included. */
+  /** Broadcasts to all gateways, including this one. */
   readonly tell: (topic: string, payload: string) => Promise<void>;
-  /** It has caught up. */
+  /** Called once back in sync. */
   readonly onReturn: () => void;
 }
 
 export class InStep {
-  /** False from the loss of a connection until everything missed is known. */
+  /** False from a connection loss until the gateway has caught up. */
   now = true;
   private readonly parts: InStepParts;
   private readonly own = randomUUID();
@@ -43,7 +43,7 @@ export class InStep {
     this.parts = parts;
   }
 
-  /** A connection has gone. */
+  /** Handles the loss of a Redis connection. */
   lost(): void {
     this.now = false;
     // What an attempt has read so far may be out of date.
@@ -51,7 +51,7 @@ export class InStep {
     this.timer ??= this.parts.clock.every(RETRY_MS, () => void this.catchUp());
   }
 
-  /** An echo has come. */
+  /** Handles an echo. */
   heard(payload: string): void {
     if (this.now || payload !== `${this.own} ${this.attempts}` || !this.parts.ready()) return;
     this.now = true;
@@ -65,8 +65,8 @@ export class InStep {
   }
 
   /**
-   * Tells everybody what Redis has, and waits for the echo. Called when the connections are back, and again while there
-   * is none.
+   * Broadcasts the subscriptions stored in Redis, then the marker. Called on reconnect and repeated until the echo
+   * arrives.
    */
   async catchUp(): Promise<void> {
     const { ready, clients, subscriptions, tell, log } = this.parts;

@@ -1,4 +1,4 @@
-// The metrics that only a broker on aedes with Redis has, each once. Used by redis.ts and engine.ts.
+// Metrics specific to the aedes engine with Redis. Used by redis.ts and engine.ts.
 import type { MetricSpec } from '../../base/metrics.ts';
 
 export const REDIS_METRICS = {

@@ -1,6 +1,6 @@
-// QoS 1 and 2 to one connection of a stored session of a shared broker. Its queue in Redis is the only source, so order
-// holds wherever messages were published; a packet id is stored before its PUBLISH leaves, and PUBREC before PUBREL
-// [MQTT-4.3.3-1]. Made by sessions.ts. Any failure closes the connection: the next one starts from what Redis has.
+// Outgoing QoS 1 and 2 messages for a stored session's connection to a shared broker. The Redis queue is the only
+// source, so order is preserved across gateways. A packet id is stored before PUBLISH is sent, and PUBREC before PUBREL
+// [MQTT-4.3.3-1]. Made by sessions.ts. Any failure closes the connection; the next one resumes from Redis.
 import { errorText } from '../../base/errors.ts';
 import { encodePacket } from '../../codec/packet.ts';
 import { encodePublish } from '../../codec/publish.ts';
@@ -11,9 +11,9 @@ import { asBuffer } from './packets.ts';
 import type { Owner, Queues, SentMessage } from './queues.ts';
 import type { AedesSession } from './session.ts';
 
-/** Messages in flight at most, also where no limit is configured: Redis reads them all in one step at CONNECT. */
+/** Hard limit on in-flight messages, because Redis reads them all in one step at CONNECT. */
 const MOST_INFLIGHT = 1000;
-/** Retained messages that wait before their search is paused. */
+/** Number of pending retained messages at which the search pauses. */
 const RETAINED_AHEAD = 64;
 
 export interface OutboxParts {
@@ -27,10 +27,10 @@ export interface OutboxParts {
 export class SharedOutbox {
   private readonly parts: OutboxParts;
   private state: 'connecting' | 'idle' | 'filling' = 'connecting';
-  /** The queue may hold something. */
+  /** The queue may be non-empty. */
   private due = true;
   private readonly inflight: Set<number>;
-  /** What an earlier connection has left open, until it is sent again. */
+  /** Unfinished exchanges from the previous connection, to be resent. */
   private readonly resend: Map<number, SentMessage>;
   private readonly retained: { readonly topic: string; readonly resume: (() => void) | null }[] = [];
 
@@ -40,14 +40,14 @@ export class SharedOutbox {
     this.inflight = new Set(this.resend.keys());
   }
 
-  /** CONNACK has left: what is open goes again [MQTT-4.4.0-1], then the queue. */
+  /** Call after CONNACK: resends unfinished exchanges [MQTT-4.4.0-1], then sends the queue. */
   start(): void {
     this.state = 'filling';
     this.guard(this.send([...this.resend.values()], true).then(() => this.fill()));
     this.resend.clear();
   }
 
-  /** Something has been queued. */
+  /** Call when a message has been queued. */
   wake(): void {
     this.due = true;
     this.proceed();
@@ -61,7 +61,7 @@ export class SharedOutbox {
     this.wake();
   }
 
-  /** PUBREC. Resolves when PUBREL may leave. */
+  /** Handles PUBREC. Resolves when PUBREL may be sent. */
   async received(packetId: number): Promise<void> {
     this.resend.delete(packetId);
     if (this.inflight.has(packetId)) await this.parts.queues.acknowledge(this.parts.owner, packetId, true);
@@ -84,7 +84,7 @@ export class SharedOutbox {
   private proceed(): void {
     if (this.state !== 'idle' || !this.due) return;
     this.state = 'filling';
-    // After the rest of the chunk that is being read: one call to Redis for all its acknowledgements.
+    // Deferred to the end of the current chunk, so that one Redis call covers all its acknowledgements.
     queueMicrotask(() => this.guard(this.fill()));
   }
 
@@ -104,7 +104,7 @@ export class SharedOutbox {
     this.state = 'idle';
   }
 
-  /** Each with its value as it is now, so that none follows a newer one. */
+  /** Queues each topic's current value, so that a stale value never follows a newer one. */
   private queueRetained(count: number): void {
     const { core, queues, owner, session } = this.parts;
     for (const { topic, resume } of this.retained.splice(0, count).reverse()) {
@@ -125,7 +125,7 @@ export class SharedOutbox {
     if (packets.length > 0) await new Promise((resolve) => front.write(Buffer.concat(packets), resolve));
   }
 
-  /** null for a message that has expired or may not be read any more; it is counted. */
+  /** Returns null and counts a drop if the message has expired or is no longer permitted. */
   private packetOf({ packetId, qos, retain, released, body }: SentMessage, dup: boolean): Buffer | null {
     const { core, session, front } = this.parts;
     if (body !== null && session.mayReceive(body.topic) && (dup || session.qosOf(body.topic) >= 0)) {

@@ -1,5 +1,5 @@
-// What of aedes and its persistence is replaced, and what is heard of it: subscriptions and retained messages are the
-// router's, publishing is publishing.ts's. Applied by engine.ts once, before the first client.
+// Overrides and event listeners for aedes and its persistence. The router takes over subscriptions and retained
+// messages, publishing.ts takes over publishing. Applied by engine.ts once, before the first client.
 import { Readable } from 'node:stream';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
@@ -25,8 +25,8 @@ export interface Overriding {
 }
 
 /**
- * Subscriptions of clients are in the router; those of the persistence stay in aedes: they are made before the function
- * that is given back has been called.
+ * Client subscriptions live in the router. Only the persistence's own, made before the returned function is called,
+ * stay in aedes.
  */
 export function overrideBroker(aedes: AedesInstance, parts: Overriding): () => void {
   let open = false;
@@ -46,7 +46,7 @@ export function overrideBroker(aedes: AedesInstance, parts: Overriding): () => v
   };
 }
 
-/** Counts and tells what happens to clients. */
+/** Counts and reports client events. */
 export function listenTo(aedes: AedesInstance, { core, sessions, refusals, stopping, emit }: Overriding): void {
   aedes.on('client', (client) => {
     const { session } = client.conn as Front;
@@ -77,7 +77,7 @@ export function listenTo(aedes: AedesInstance, { core, sessions, refusals, stopp
   });
 }
 
-/** Retained messages come from the router, with its limits; what was refused is not kept as a subscription. */
+/** Serves retained messages from the router, within its limits, and stores only granted subscriptions. */
 export function overridePersistence(persistence: Persistence, { core, sessions, refusals }: Overriding): void {
   const add = persistence.addSubscriptions.bind(persistence);
   persistence.addSubscriptions = (client, subscriptions) => {
@@ -87,13 +87,13 @@ export function overridePersistence(persistence: Persistence, { core, sessions, 
   };
   const { delWill } = persistence;
   const putWill = persistence.putWill.bind(persistence);
-  // Another gateway may have to publish it when this one has gone, and to judge whose it was.
+  // If this gateway dies, another one needs the will's owner to authorize and publish it.
   persistence.putWill = (client, packet) => {
     const origin = sessions.get(client.id)?.origin;
     if (origin === undefined) return putWill(client, packet);
     return putWill(client, Object.assign(packet, willFields(origin)));
   };
-  // aedes looks at neither outcome: one that failed would end the process.
+  // aedes ignores the result, so a rejection would crash the process.
   persistence.delWill = (client) =>
     delWill.call(persistence, client).catch((error: unknown) => {
       refusals('error', 'BRK-SHARE', { error: errorText(error) });
@@ -106,7 +106,7 @@ export function overridePersistence(persistence: Persistence, { core, sessions, 
 /** For a shared broker: exchanges and queues belong to each connection's inbox and outbox. */
 export function overrideExchanges(aedes: AedesInstance): void {
   const { persistence } = aedes;
-  // Repetitions are found by the inbox, when aedes publishes them.
+  // The inbox detects duplicates when aedes publishes them.
   const unknown = new Error('no such packet');
   persistence.incomingGetPacket = (_, packet) =>
     packet.cmd === 'publish' ? Promise.reject(unknown) : Promise.resolve(packet);
@@ -149,7 +149,7 @@ async function* retainedPackets(core: Overriding['core'], filters: readonly stri
   }
 }
 
-/** What has had a packet id goes out as a duplicate [MQTT-3.3.1-1]. */
+/** Sets DUP on messages that already have a packet id [MQTT-3.3.1-1]. */
 async function* sentBefore(packets: AsyncIterable<EnginePacket>): AsyncIterable<EnginePacket> {
   for await (const packet of packets) {
     if (packet.cmd === 'publish' && packet.messageId !== undefined) packet.dup = true;

@@ -1,5 +1,5 @@
-// Messages of the gateway as packets of aedes, with what other gateways need to know of their publishers. Used by
-// engine.ts, router.ts, publishing.ts and sharing.ts. Sends nothing itself but what gateways tell each other.
+// Converts messages to aedes packets, with publisher details for other gateways. Used by engine.ts, router.ts,
+// publishing.ts and sharing.ts. Sends only broadcasts between gateways.
 import { packArrival } from '../../mqtt/arrival.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { AedesInstance, EnginePacket } from './parts.ts';
@@ -32,13 +32,13 @@ export class Packets {
     if (kind !== 'server') packet.kind = kind;
     if (username !== null) packet.username = username;
     if (bridge !== null) packet.bridge = bridge;
-    // Others need it only where the message outlives its publisher.
+    // Other gateways need this only for messages that outlive their publisher.
     if (arrival && publication.retain && this.shared) packet.arrival = packArrival(arrival);
     return packet;
   }
 }
 
-/** Tells all gateways of the broker something, this one included. Rejects when Redis does not take it. */
+/** Notifies all gateways, including this one. Rejects if Redis fails. */
 export function tell(aedes: AedesInstance, topic: string, payload: Buffer): Promise<void> {
   const brokerId = aedes.id;
   const brokerCounter = ++aedes.counter;
@@ -54,7 +54,7 @@ export function tell(aedes: AedesInstance, topic: string, payload: Buffer): Prom
   });
 }
 
-/** Sends a packet to all gateways. Rejects when Redis does not take it. */
+/** Sends a packet to all gateways. Rejects if Redis fails. */
 export function broadcast(aedes: AedesInstance, packet: EnginePacket): Promise<void> {
   return new Promise((resolve, reject) => {
     aedes.mq.emit(packet, (error) => (error ? reject(error) : resolve()));

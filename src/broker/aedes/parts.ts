@@ -1,6 +1,6 @@
-// What is used of the packages behind engine = aedes, and how they are loaded: only when the configuration asks for
-// them. Called by engine.ts and redis.ts. The packages are optional: one that is missing is a BROKER-ENGINE error,
-// never a crash later. Sources: the public interfaces of aedes 1.x, aedes-persistence 10/11, mqemitter 7 and ioredis 5.
+// Types and lazy loading of the packages behind engine = aedes. Called by engine.ts and redis.ts. The packages are
+// optional: a missing one causes a BROKER-ENGINE error, never a later crash. Sources: the public interfaces of aedes
+// 1.x, aedes-persistence 10/11, mqemitter 7 and ioredis 5.
 import { createRequire } from 'node:module';
 import type { Duplex, Readable } from 'node:stream';
 import { errorText, GatewayError } from '../../base/errors.ts';
@@ -23,13 +23,13 @@ export interface EnginePacket {
   brokerCounter: number;
   clientId?: string;
   messageId?: number;
-  /** Ours, for the other gateways of a shared broker: who published it. */
+  /** Our extension: identifies the publisher to the other gateways of a shared broker. */
   kind?: 'client' | 'bridge' | 'api';
   username?: string | null;
   bridge?: string | null;
-  /** How its client came (mqtt/arrival.ts). */
+  /** How the publisher connected (mqtt/arrival.ts). */
   arrival?: string;
-  /** Ours: the counters under which the message is queued at QoS 1 and 2. */
+  /** Our extension: the counters under which the message is queued at QoS 1 and 2. */
   counters?: readonly number[];
 }
 
@@ -44,7 +44,7 @@ export interface EngineClient {
   readonly clean: boolean;
   readonly closed: boolean;
   readonly conn: Duplex;
-  /** Counters of other brokers' messages: what has a lower one is taken for a duplicate. */
+  /** Last message counter per broker; a message with a lower one is treated as a duplicate. */
   duplicates: object;
   deliver0(packet: EnginePacket, done: () => void): void;
   deliverQoS(packet: EnginePacket, done: () => void): void;
@@ -72,7 +72,7 @@ export interface Persistence {
 }
 
 export interface Emitter {
-  /** Of the one over Redis. */
+  /** Redis emitter only. */
   readonly state?: { on(event: 'error', handler: (error: Error) => void): unknown };
   on(topic: string, handler: (packet: EnginePacket, done: () => void) => void, done?: () => void): unknown;
   emit(packet: EnginePacket, done?: Callback): unknown;
@@ -157,7 +157,10 @@ function missing(packages: string, error: unknown): GatewayError {
   );
 }
 
-/** @param name for tests: a package that is not there. Throws BROKER-ENGINE. */
+/**
+ * Throws BROKER-ENGINE.
+ * @param name lets tests request a missing package
+ */
 export async function loadAedes(name = 'aedes'): Promise<new (options: AedesSettings) => AedesInstance> {
   try {
     const loaded = (await import(name)) as { Aedes?: new (options: AedesSettings) => AedesInstance };
@@ -173,7 +176,7 @@ export function loadRedis(): RedisPackages {
   try {
     const from = createRequire(import.meta.url);
     const persistence = from.resolve('aedes-persistence-redis');
-    // The client is the one the persistence brings: a connection of ours can be given to both packages.
+    // Use the persistence's own ioredis, so that our connections work with both packages.
     const found: unknown = createRequire(persistence)('ioredis');
     return {
       persistence: from(persistence) as RedisPackages['persistence'],

@@ -1,6 +1,6 @@
-// What becomes of a message that a client of aedes publishes, or that another gateway tells of: it is routed at once,
-// and handed on to relay.ts where it goes beyond this turn. Its publisher is answered when it is where it has to be.
-// Built by engine.ts, which passes it to those that bring messages.
+// Handles messages from aedes clients and from other gateways. Each is routed immediately and passed to relay.ts for
+// any work beyond this turn. The publisher is acknowledged once every destination has accepted it. Built by engine.ts,
+// which passes it to the message sources.
 import { errorText } from '../../base/errors.ts';
 import { type Origin, Publication } from '../../mqtt/message.ts';
 import type { Core } from '../../session/session.ts';
@@ -13,7 +13,7 @@ import type { MessageRelay } from './relay.ts';
 import type { AedesRouter, Later } from './router.ts';
 import { foreignOrigin } from './whose.ts';
 
-/** What is there once the broker has started. */
+/** Parts available once the broker has started. */
 export interface Started {
   readonly aedes: AedesInstance;
   readonly relay: MessageRelay;
@@ -24,7 +24,7 @@ export interface Started {
 export class Publishing {
   private readonly core: Core & { readonly router: AedesRouter };
   private readonly packets: Packets;
-  /** Whether a packet was taken or dropped when it was judged. */
+  /** Whether a packet was already routed or dropped during authorization. */
   private readonly settled: (packet: EnginePacket) => boolean;
   private readonly tickets = new WeakMap<Publication, Ticket>();
   private started: Started | null = null;
@@ -44,7 +44,7 @@ export class Publishing {
     this.started = started;
   }
 
-  /** In the place of aedes' own publish. */
+  /** Replaces aedes's own publish(). */
   published(packet: EnginePacket, client: EngineClient | Callback | null | undefined, callback?: Callback): void {
     const done = (typeof client === 'function' ? client : callback) ?? (() => {});
     const from = typeof client === 'function' || client === undefined ? null : client;
@@ -56,7 +56,7 @@ export class Publishing {
     const settled = this.settled(packet);
     // An orphaned will has no client either; below $SYS it was denied, and so is settled.
     if (from === null && !settled && packet.topic.startsWith('$SYS/')) {
-      // What brokers tell each other.
+      // A notification between brokers.
       tell(aedes, packet.topic, packet.payload).then(() => done(null), done);
       return;
     }
@@ -68,7 +68,7 @@ export class Publishing {
     else this.take(packet, front, done);
   }
 
-  /** A message of a client: routed at once; `done` when its receivers in this process and the queues have it. */
+  /** Routes a client's message immediately. Calls `done` once local receivers and the queues have it. */
   take(packet: EnginePacket, front: Front | null, done: Callback): void {
     const ticket = packet.qos === 1 && packet.messageId !== undefined ? front?.inbox?.ticket(0) : null;
     this.route(packet, front, ticket ?? null, front === null ? done : front.acknowledge(done));
@@ -98,17 +98,14 @@ export class Publishing {
       this.core.budget.hold({ pause: () => from.hold(), resume: () => from.go() });
   }
 
-  /** A message of another gateway, which has queued it. */
+  /** Routes a message from another gateway, which has already queued it. */
   takeForeign(packet: EnginePacket): void {
     const { topic, payload, qos } = packet;
     const publication = publicationOf({ ...packet, topic, payload: asBuffer(payload), qos }, foreignOrigin(packet));
     this.core.router.publishForeign(publication, packet);
   }
 
-  /**
-   * PUBREC leaves when the message and then its identifier are where they have to be, in the order of the packets
-   * [MQTT-4.6.0-3].
-   */
+  /** PUBREC is sent after the message is accepted and its packet id stored, in packet order [MQTT-4.6.0-3]. */
   private exactlyOnce(packet: EnginePacket, client: EngineClient, settled: boolean, done: Callback): void {
     const front = client.conn as Front;
     const answer = front.acknowledge((error) => done(error));
@@ -127,14 +124,14 @@ export class Publishing {
     );
   }
 
-  /** What goes on to queues, to clients at QoS 1 and 2, and to other gateways. */
+  /** Passes a publication on to queues, QoS 1 and 2 clients, and other gateways. */
   private onward(publication: Publication, later: readonly Later[], foreign: EnginePacket | null): void {
     if (this.started === null || publication.origin.kind === 'server') return;
     const { aedes, relay } = this.started;
     const away = this.packets.shared && foreign === null;
     if (publication.qos === 0 && later.length === 0 && !away) return;
     const ticket = this.tickets.get(publication) ?? null;
-    // It will come again: were it queued now, it would arrive twice.
+    // The client will resend it, so queuing it now would duplicate it.
     if (ticket !== null && publication.held?.refused === true) return;
     const message = publication.message();
     const packet = foreign ?? this.packets.of(publication);
@@ -156,7 +153,7 @@ export class Publishing {
     });
   }
 
-  /** What is to be kept for a topic after a retained publish: limits may have refused it. */
+  /** The topic's actual retained value after a publish, which limits may have refused. */
   private retainedNow(topic: string, packet: EnginePacket): EnginePacket {
     const kept = this.core.router.retained(topic).next();
     const payload = kept.done === true ? Buffer.alloc(0) : asBuffer(kept.value.payload);

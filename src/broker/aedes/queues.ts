@@ -1,6 +1,6 @@
-// Queues and open exchanges of sessions in Redis: scripts.ts as typed calls. Made by redis.ts. They replace those of
-// aedes-persistence-redis, which takes several commands for one step and keeps one packet id for all receivers.
-// Calls reach Redis in their order. One that rejects may have been carried out all the same.
+// Session queues and open exchanges in Redis: typed wrappers for scripts.ts. Made by redis.ts. Replaces those of
+// aedes-persistence-redis, which are not atomic and keep one packet id for all receivers. Calls reach Redis in order. A
+// rejected call may still have been executed.
 import { randomUUID } from 'node:crypto';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { EnginePacket, Redis } from './parts.ts';
@@ -20,7 +20,7 @@ export interface Owner {
 /** A QoS 1 or 2 message of a stored session on its way to Redis. */
 export interface Ticket {
   readonly owner: Owner;
-  /** Counts the connection's messages from 1: none is stored after one that was not [MQTT-4.6.0-5]. */
+  /** Per-connection sequence number, from 1. Nothing is stored after a gap [MQTT-4.6.0-5]. */
   readonly number: number;
   /** Stored with the message; 0 at QoS 1. */
   readonly packetId: number;
@@ -32,13 +32,13 @@ export interface SentMessage {
   readonly packetId: number;
   readonly qos: Qos;
   readonly retain: boolean;
-  /** PUBREC has come. */
+  /** PUBREC has been received. */
   readonly released: boolean;
   /** null once released or expired. */
   readonly body: { readonly topic: string; readonly payload: Buffer } | null;
 }
 
-/** What is open in a session: packet ids that wait for the client's PUBREL, and messages in the order of sending. */
+/** A session's open exchanges: packet ids awaiting the client's PUBREL, and sent messages in order. */
 export interface Open {
   readonly received: readonly number[];
   readonly sent: readonly SentMessage[];
@@ -47,7 +47,7 @@ export interface Open {
 export interface Published {
   readonly packet: EnginePacket;
   readonly ticket: Ticket | null;
-  /** What is retained for the topic from now on, nothing if its payload is empty; null: no change. */
+  /** The topic's new retained message; an empty payload deletes it. null = no change. */
   readonly retained: EnginePacket | null;
 }
 
@@ -67,8 +67,8 @@ export class Queues {
   private readonly keepSeconds: number;
 
   /**
-   * @param encode MessagePack as the emitter and the persistence read it
-   * @param keepSeconds of queued messages, 0 = for ever
+   * @param encode MessagePack encoder compatible with the emitter and the persistence
+   * @param keepSeconds lifetime of queued messages, 0 = unlimited
    */
   constructor(redis: Redis, encode: (value: object) => Buffer, keepSeconds: number) {
     this.redis = redis;
@@ -85,14 +85,14 @@ export class Queues {
     return { received: reply[0].map(Number), sent: reply[1].sort((a, b) => a[1] - b[1]).map(sentOf) };
   }
 
-  /** Discards a session; false when another connection has taken it over. The token '' stands for any. */
+  /** Discards a session; false if another connection has taken it over. An empty token matches any owner. */
   async end(owner: Owner): Promise<boolean> {
     return (await this.run('end', owner, [])) === 1;
   }
 
   /**
-   * In one step: queues a message for `receivers` (QoS by client id), retains it, stores its packet id and sends it to
-   * all gateways. Returns the receivers that hold `limit` messages already (0 = no limit) and did not get it.
+   * Atomically queues a message for `receivers` (QoS by client id), retains it, stores its packet id and broadcasts it.
+   * Returns the receivers skipped because they already hold `limit` messages (0 = no limit).
    */
   async publish(published: Published, receivers: ReadonlyMap<string, Qos>, limit: number): Promise<string[]> {
     const { packet, ticket, retained } = published;
@@ -109,23 +109,23 @@ export class Queues {
     return full.map(String);
   }
 
-  /** Queues a retained message ahead of everything that waits. */
+  /** Puts a retained message at the head of the queue. */
   prepend(owner: Owner, topic: string, payload: Buffer, qos: number): Promise<unknown> {
     return this.run('prepend', owner, [qos + RETAIN, randomUUID(), topic, payload, this.keepSeconds]);
   }
 
-  /** Moves at most `count` messages into flight; `left` still wait. */
+  /** Marks up to `count` messages as in flight; `left` remain queued. */
   async take(owner: Owner, count: number): Promise<{ left: number; taken: SentMessage[] }> {
     const [left, taken] = await this.run<[number, SentReply[]]>('take', owner, [count, TAKE_BYTES]);
     return { left, taken: taken.map(sentOf) };
   }
 
-  /** Lets go of a message in flight; `keepId` after PUBREC. */
+  /** Removes an in-flight message; set `keepId` after PUBREC. */
   acknowledge(owner: Owner, packetId: number, keepId: boolean): Promise<unknown> {
     return this.run('acknowledge', owner, [packetId, +keepId]);
   }
 
-  /** Forgets a packet id of the client. */
+  /** Releases an incoming packet id. */
   release(owner: Owner, packetId: number): Promise<unknown> {
     return this.run('release', owner, [packetId]);
   }

@@ -1,6 +1,6 @@
-// The three connections to Redis through which gateways form one broker: subscriptions, queues and publishing,
-// listening. Opened by sharing.ts before the broker starts. Commands fail at once while Redis is away: nothing piles up
-// in memory here.
+// The three Redis connections through which gateways form one broker. One is for subscriptions, one for queues and
+// publishing, one for listening. Opened by sharing.ts before the broker starts. While Redis is down, commands fail
+// immediately instead of piling up in memory.
 
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
@@ -15,9 +15,7 @@ const RECONNECT_MOST_MS = 5000;
 /** Subscriptions, queues and publishing, listening. */
 const CONNECTIONS = 3;
 
-/**
- * Commands that the packages send without looking at what becomes of them: a failure there must not end the process.
- */
+/** Commands whose results the packages ignore; their rejections must not crash the process. */
 const UNWATCHED = ['lrem', 'rpush', 'subscribe', 'psubscribe', 'unsubscribe', 'punsubscribe'] as const;
 
 type Command = (...args: unknown[]) => Promise<unknown>;
@@ -35,7 +33,7 @@ function guard(redis: Redis): void {
   commands.quit = async () => redis.disconnect();
 }
 
-/** A PING behind what the listening connection has yet to read; one for all callers of a turn of the loop. */
+/** A PING as a barrier on the listening connection, shared by all callers in one event loop iteration. */
 function barrier(listening: Redis): () => Promise<unknown> {
   let next: Promise<unknown> | null = null;
   return () =>
@@ -51,7 +49,7 @@ export interface SharedStore {
   readonly queues: Queues;
   /** Resolves when everything that gateways have sent each other before this call has arrived here. */
   heardAll(): Promise<unknown>;
-  /** Client ids with kept subscriptions, of all gateways. */
+  /** Client ids with persistent subscriptions, across all gateways. */
   clients(): Promise<string[]>;
   /** Whether all connections are up. */
   ready(): boolean;
@@ -62,7 +60,7 @@ export interface SharedOptions {
   readonly url: string;
   /** Seconds that queued messages are kept in Redis, 0 = for ever. */
   readonly keepSeconds: number;
-  /** A connection has gone. */
+  /** Called when a connection is lost. */
   readonly onLost: () => void;
   /** All connections are up again. */
   readonly onReady: () => void;
@@ -116,7 +114,7 @@ export async function openShared(options: SharedOptions): Promise<SharedStore> {
   }
   options.metrics.read(REDIS_METRICS.connections, () => up);
   const emitter = packages.emitter({ pubConn, subConn, matchEmptyLevels: true, concurrency: 0 });
-  // Each connection's errors are told above.
+  // Connection errors are already logged above.
   emitter.state?.on('error', () => {});
   return {
     persistence: packages.persistence({ conn }),
@@ -124,7 +122,7 @@ export async function openShared(options: SharedOptions): Promise<SharedStore> {
     // On the emitter's connection: messages with and without a queue keep their order.
     queues: new Queues(pubConn, packages.encode, options.keepSeconds),
     heardAll: barrier(subConn),
-    // The key of aedes-persistence-redis for its clients.
+    // The key under which aedes-persistence-redis lists its clients.
     clients: () => conn.smembers('clients'),
     ready: () => up === CONNECTIONS,
     close,

@@ -1,6 +1,6 @@
-// What becomes of a message at QoS 1 and 2, and of one for other gateways: it is queued for the sessions that are kept,
-// told to the other gateways, then delivered, in the order of publishing [MQTT-4.6.0-5]; only then its publisher is
-// answered. Built by engine.ts. Queues are bounded here: the persistence of aedes has no bound of its own.
+// Relays QoS 1 and 2 messages, and messages for other gateways. Each is queued for persistent sessions, broadcast, then
+// delivered in publish order [MQTT-4.6.0-5]; only then is the publisher acknowledged. Built by engine.ts. Enforces
+// queue limits, since aedes's persistence has none.
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { DeliveryStats, OutboxLimits } from '../../delivery/delivery.ts';
@@ -21,7 +21,7 @@ export interface RelayParts {
   readonly session: (clientId: string) => AedesSession | undefined;
   /** null unless other gateways share the broker. */
   readonly store: SharedStore | null;
-  /** Whether this one knows all there is to know of them. */
+  /** Whether this gateway is in sync with the others. */
   readonly inStep: () => boolean;
   readonly log: Log;
   readonly mono: () => number;
@@ -42,7 +42,7 @@ const NO_COUNTERS = [0, 0, 0] as const;
 const NO_RECEIVERS: ReadonlyMap<string, Qos> = new Map();
 
 export class MessageRelay {
-  /** Messages not told to other gateways because Redis was away. */
+  /** Messages not broadcast because Redis was unreachable. */
   unshared = 0;
   private entries: RelayEntry[] = [];
   private first = 0;
@@ -93,7 +93,7 @@ export class MessageRelay {
     else if (entry.packet.qos > 0) await this.enqueue(entry);
   }
 
-  /** Hands a message to Redis, behind those before it. */
+  /** Hands a message to Redis, preserving order. */
   private async share(entry: RelayEntry, store: SharedStore): Promise<void> {
     const { aedes, inStep } = this.parts;
     const { packet } = entry;
@@ -108,7 +108,7 @@ export class MessageRelay {
     else for (const clientId of await store.queues.publish(entry, receivers.value, this.limit)) this.overflow(clientId);
   }
 
-  /** The kept sessions that get a message, by client id, each at the QoS it asked for. */
+  /** The persistent sessions that receive a message: QoS by client id. */
   private async receivers(packet: EnginePacket): Promise<ReadonlyMap<string, Qos>> {
     const best = new Map<string, Qos>();
     for (const { clientId, topic, qos } of await this.parts.aedes.persistence.subscriptionsByTopic(packet.topic)) {
@@ -122,7 +122,7 @@ export class MessageRelay {
     return best;
   }
 
-  /** Into the queues in memory of a gateway that is alone. */
+  /** Adds the message to a standalone gateway's in-memory queues. */
   private async enqueue(entry: RelayEntry): Promise<void> {
     const { packet } = entry;
     const { limit } = this;
@@ -158,7 +158,7 @@ export class MessageRelay {
     const copies: (EnginePacket | null)[] = [null, null, null];
     for (const { session, qos } of entry.later) {
       if (this.parts.store !== null && session.kept) {
-        // Also after a failure: only the answer of Redis may have been lost.
+        // Even after a failure: Redis may have queued it and only the reply was lost.
         session.queued(this.limit);
         continue;
       }
@@ -168,7 +168,7 @@ export class MessageRelay {
     }
   }
 
-  /** Each QoS is a packet of its own: what is queued under one number has one QoS. */
+  /** One packet per QoS, because a counter identifies a queued packet with a single QoS. */
   private copy(packet: EnginePacket, qos: Qos): EnginePacket {
     const brokerCounter = (packet.counters ?? NO_COUNTERS)[qos];
     const { topic, payload, brokerId } = packet;

@@ -1,6 +1,6 @@
-// What clients of the engine aedes may do: asked by aedes for each PUBLISH, will, SUBSCRIBE and for each packet that
-// leaves. Built by engine.ts. Nothing fails open: what is not judged yet waits, in order; what is refused is counted.
-// aedes checks neither topics nor limits of its own.
+// Authorization for the aedes engine. aedes calls it for every PUBLISH, will, SUBSCRIBE and outgoing message. Built by
+// engine.ts. Fails closed: packets wait, in order, for their verdict, and refusals are counted. Also checks topics and
+// limits, which aedes does not.
 import { exceedsLevels, hasWildcard, isShared, isTopicFilter, isTopicName } from '../../mqtt/topic.ts';
 import type { Core } from '../../session/session.ts';
 import type { Front } from './front.ts';
@@ -10,17 +10,17 @@ import { willOwner } from './whose.ts';
 
 export interface RightsParts {
   readonly core: Core;
-  /** Of this gateway. */
+  /** This gateway's broker id. */
   readonly brokerId: () => string;
-  /** Takes a message that may be published; `done` when it is where it has to be. */
+  /** Routes an authorized message; calls `done` once it has been accepted. */
   readonly take: (packet: EnginePacket, front: Front, done: Callback) => void;
   /** Whether a session may read a topic now. */
   readonly mayReceive: (session: AedesSession, topic: string) => boolean;
 }
 
-/** What brokers tell each other, and the gateway's own values: nobody else writes there. */
+/** Topics reserved for broker notifications and the gateway's own values. */
 export function reserved(topic: string): boolean {
-  // Commands are not served here.
+  // This engine does not support control commands.
   if (topic.startsWith('$CONTROL/')) return true;
   return topic.startsWith('$SYS/') && !topic.startsWith('$SYS/broker/connection/');
 }
@@ -28,7 +28,7 @@ export function reserved(topic: string): boolean {
 export class AedesRights {
   private readonly core: Core;
   private readonly parts: RightsParts;
-  /** Packets that need nothing more when aedes publishes them: taken already, or dropped. */
+  /** Packets already routed or dropped, to be ignored when aedes publishes them. */
   private readonly handled = new WeakSet<EnginePacket>();
 
   constructor(parts: RightsParts) {
@@ -36,7 +36,7 @@ export class AedesRights {
     this.core = parts.core;
   }
 
-  /** Whether a packet was taken or dropped when it was judged. */
+  /** Whether a packet was already routed or dropped during authorization. */
   settled(packet: EnginePacket): boolean {
     return this.handled.has(packet);
   }
@@ -53,7 +53,7 @@ export class AedesRights {
       done(new Error('retained messages are not available'));
       return;
     }
-    // A will that another gateway kept: whoever has its client id here now is somebody else.
+    // A will stored by another gateway: a local client with the same id is not its owner.
     const away = packet.brokerId !== undefined && packet.brokerId !== this.parts.brokerId();
     if (front === null || front.identity === null || away) {
       this.judgeKept(packet, done);
@@ -62,7 +62,7 @@ export class AedesRights {
     const { identity } = front;
     const decided = (allowed: boolean): void => this.judged(front, packet, allowed, done);
     const access = front.listener.access();
-    // What comes after the connection is its will: whoever was removed meanwhile has none.
+    // A publish after the connection closed is its will; deny it if the user has since been removed.
     const there = !front.destroyed || access.vouches(identity);
     const verdict = there && !reserved(topic) && access.authorizer.publish(identity, topic, packet.qos, packet.retain);
     if (typeof verdict === 'boolean' && front.judging === null) {
@@ -76,7 +76,7 @@ export class AedesRights {
     };
     // It may reject before its turn comes.
     if (typeof verdict !== 'boolean') verdict.catch(() => {});
-    // One after the other: what is judged later may not overtake.
+    // Chain the verdicts so that later packets cannot overtake.
     const mine = (front.judging ?? Promise.resolve())
       .then(() => verdict)
       .then(decided, failed)
@@ -86,7 +86,7 @@ export class AedesRights {
     front.judging = mine;
   }
 
-  /** The will of a client whose gateway has gone. */
+  /** Authorizes the will of a client whose gateway has died. */
   private judgeKept(packet: EnginePacket, done: Callback): void {
     const { absentees } = this.core;
     const identity = willOwner(packet, absentees);
@@ -99,7 +99,7 @@ export class AedesRights {
     const decided = (allowed: boolean): void => {
       if (!allowed) {
         this.core.stats.deniedWill++;
-        // Dropped, and forgotten by its store as one that was published.
+        // Drop it, but let the store delete it as if it had been published.
         this.handled.add(packet);
       }
       done(null);
@@ -110,7 +110,7 @@ export class AedesRights {
 
   private judged(front: Front, packet: EnginePacket, allowed: boolean, done: Callback): void {
     if (allowed) {
-      // PUBACK leaves when aedes is told to go on: that is after the message is where it has to be, not before.
+      // aedes sends PUBACK as soon as `done` is called, so the message must be accepted first.
       if (packet.qos !== 1) done(null);
       else {
         this.handled.add(packet);
@@ -123,7 +123,7 @@ export class AedesRights {
       done(new Error('publish not allowed'));
       return;
     }
-    // 3.1.1 has no answer for it: acknowledged and dropped [MQTT-3.3.5-2].
+    // 3.1.1 has no negative acknowledgement: acknowledge and drop [MQTT-3.3.5-2].
     this.handled.add(packet);
     done(null);
   }
@@ -164,7 +164,7 @@ export class AedesRights {
       this.subscribe(session, subscription);
       done(null, subscription);
     };
-    // Refused with 0x80 [MQTT-3.9.3-2]: aedes has no shared subscriptions, and limits hold.
+    // Refuse with 0x80 [MQTT-3.9.3-2]: shared subscriptions (aedes has none) and anything beyond the limits.
     if (isShared(topic) || (!limits.wildcardAvailable && hasWildcard(topic)) || !this.roomFor(session, topic)) {
       done(null, null);
       return;
@@ -202,7 +202,7 @@ export class AedesRights {
     });
   }
 
-  /** The last word before a packet leaves: rights as they are now, and the QoS that was asked for [MQTT-3.8.4-6]. */
+  /** Final check before sending: applies current permissions and the requested QoS [MQTT-3.8.4-6]. */
   authorizeForward(client: EngineClient, packet: EnginePacket): EnginePacket | null {
     const { session } = client.conn as Front;
     if (session === null) return null;

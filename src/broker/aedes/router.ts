@@ -1,6 +1,5 @@
-// The router of the engine aedes: finds receivers like any other, and hands what was published on to where it has to go
-// beyond this turn: stored queues, clients at QoS 1 and 2, other gateways. Built by engine.ts. Used by clients inside
-// the process through the same seam.
+// The aedes engine's router. Finds receivers as usual, then passes each publication on for work beyond this turn:
+// stored queues, QoS 1 and 2 clients, other gateways. Built by engine.ts. Used by local clients through the same seam.
 import type { Clock } from '../../base/clock.ts';
 import type { Ledger } from '../../base/ledger.ts';
 import type { Publication } from '../../mqtt/message.ts';
@@ -22,11 +21,11 @@ const NONE: readonly Later[] = [];
 
 export class AedesRouter extends Routes {
   /**
-   * Called for each publication after its receivers in this process have it; `later` are those at QoS 1 and 2,
-   * `foreign` is the packet of another gateway that brought it.
+   * Called for each publication after local delivery. `later` lists the QoS 1 and 2 receivers; `foreign` is the
+   * original packet if it came from another gateway.
    */
   onward: (publication: Publication, later: readonly Later[], foreign: EnginePacket | null) => void = () => {};
-  /** Whether messages of QoS 0 go on to other gateways. */
+  /** Whether QoS 0 messages are forwarded to other gateways. */
   sharing = false;
   private pending: Later[] = [];
   private shared: EnginePacket | null = null;
@@ -37,7 +36,7 @@ export class AedesRouter extends Routes {
     this.packets = packets;
   }
 
-  /** For sessions: they take the publication that is being routed at QoS 1 or 2. */
+  /** Registers a session as a QoS 1 or 2 receiver of the current publication. */
   readonly later = (session: AedesSession, qos: Qos): void => {
     this.pending.push({ session, qos });
   };
@@ -49,7 +48,7 @@ export class AedesRouter extends Routes {
     return this.spread(publication, route, null);
   }
 
-  /** A message of another gateway. */
+  /** Publishes a message from another gateway. */
   publishForeign(publication: Publication, packet: EnginePacket): void {
     this.spread(publication, this.route(publication.topic), packet);
   }

@@ -1,15 +1,15 @@
-// What Redis runs for sessions, as Lua. Each script is atomic, and one transaction of the append-only file. Data for
+// Lua scripts that manage sessions in Redis. Each is atomic and forms one transaction in the append-only file. Data for
 // queues.ts. Source: https://redis.io/docs/latest/develop/programmability/eval-intro/
 //
-//   tidegate:session:<client id>   hash   owner (the one connection that may change the session), user,
-//                                         published (messages of the owner), serial (of the last packet id)
-//   tidegate:received:<client id>  set    packet ids of the client's QoS 2 messages that wait for PUBREL
-//   tidegate:queue:<client id>     list   entries that have not been sent
+//   tidegate:session:<client id>   hash   owner (the only connection that may change the session), user,
+//                                         published (the owner's message count), serial (of the last packet id)
+//   tidegate:received:<client id>  set    packet ids of the client's QoS 2 messages awaiting PUBREL
+//   tidegate:queue:<client id>     list   unsent entries
 //   tidegate:flight:<client id>    hash   packet id -> "<serial> <entry>"; without the entry after PUBREC
-//   tidegate:message:<name>        hash   topic, payload, holders (entries that name it)
+//   tidegate:message:<name>        hash   topic, payload, holders (reference count)
 //
-// An entry is one digit (QoS, plus 4 for RETAIN) and the name of a message. A Redis at its maxmemory refuses a script
-// whose first write needs memory: those that drain a queue begin with a deletion, so they still run.
+// An entry is one digit (QoS, plus 4 for RETAIN) and a message name. At maxmemory, Redis rejects a script whose first
+// write needs memory, so scripts that drain a queue begin with a deletion.
 
 /** ARGV[1] is the client id, ARGV[2] the connection. */
 const SESSION = `
@@ -35,7 +35,7 @@ local function store(name, topic, payload, holders, seconds)
   if seconds ~= '0' then call('EXPIRE', 'tidegate:message:' .. name, seconds) end
 end`;
 
-/** A connection that has been replaced changes nothing; '' stands for a sender without a stored session. */
+/** Rejects changes from a replaced connection; '' means a sender without a stored session. */
 const OWNED = `${SESSION}
 if ARGV[2] ~= '' and call('HGET', session, 'owner') ~= ARGV[2] then
   return redis.error_reply('TAKEN the session was taken over or has ended')
@@ -60,7 +60,7 @@ local open, all = {}, call('HGETALL', flight)
 for i = 1, #all, 2 do open[#open + 1] = sent(all[i], all[i + 1]:match('(%d+) (.*)')) end
 return { call('SMEMBERS', received), open }`,
 
-  /** Returns 0 and leaves the session when it has gone on with another connection. */
+  /** Returns 0 and keeps the session if another connection has taken it over. */
   end: `${SESSION}
 if ARGV[2] ~= '' and (call('HGET', session, 'owner') or ARGV[2]) ~= ARGV[2] then return 0 end
 discard()
@@ -98,7 +98,7 @@ local flags, name, topic, payload, seconds = unpack(ARGV, 3, 7)
 store(name, topic, payload, 1, seconds)
 call('LPUSH', queue, flags .. name)`,
 
-  /** Gives packet ids to at most ARGV[3] entries, about ARGV[4] bytes. Returns { entries left, those taken }. */
+  /** Assigns packet ids to up to ARGV[3] entries, about ARGV[4] bytes. Returns { entries left, entries taken }. */
   take: `${OWNED}
 local serial, taken, bytes = tonumber(call('HGET', session, 'serial') or 0), {}, 0
 while #taken < tonumber(ARGV[3]) and bytes < tonumber(ARGV[4]) and call('HLEN', flight) < 65535 do
@@ -111,7 +111,7 @@ end
 if #taken > 0 then call('HSET', session, 'serial', serial) end
 return { call('LLEN', queue), taken }`,
 
-  /** The client has the message of packet id ARGV[3]; with ARGV[4] = 1 the id stays in use until PUBCOMP. */
+  /** Acknowledges packet id ARGV[3]; with ARGV[4] = 1 the id stays in use until PUBCOMP. */
   acknowledge: `${OWNED}
 local serial, entry = (call('HGET', flight, ARGV[3]) or ''):match('(%d+) (.*)')
 if not serial then return end

@@ -1,6 +1,5 @@
-// One session of the engine aedes as the router sees it: its subscriptions, its rights, and how a message goes to the
-// client that aedes serves. aedes bounds none of this, so what a slow reader leaves is counted here and dropped here.
-// Built by engine.ts.
+// An aedes session as the router sees it: subscriptions, permissions and delivery. aedes enforces no limits, so a slow
+// reader's backlog is counted and dropped here. Built by engine.ts.
 import type { Identity } from '../../auth/auth.ts';
 import type { DeliveryStats, OutboxLimits, Receiver, Target } from '../../delivery/delivery.ts';
 import type { Origin, Publication } from '../../mqtt/message.ts';
@@ -15,11 +14,11 @@ export interface AedesSessionParts {
   readonly stats: DeliveryStats;
   readonly limits: () => OutboxLimits;
   readonly mayReceive: (session: AedesSession, topic: string) => boolean;
-  /** The packet of a publication that is delivered at QoS 0: made once for all. */
+  /** A publication's QoS 0 packet, built once for all receivers. */
   readonly packet: (publication: Publication) => EnginePacket;
-  /** The same for one of a run. */
+  /** Builds an uncached packet for one message of a run. */
   readonly fresh: (publication: Publication) => EnginePacket;
-  /** The session takes this message at QoS 1 or 2: it is delivered once it is stored where it has to be. */
+  /** Registers the session as a QoS 1 or 2 receiver; delivery follows once the message is stored. */
   readonly later: (session: AedesSession, qos: Qos) => void;
   readonly onTrouble: (session: AedesSession, reason: 'queue-full' | 'slow') => void;
 }
@@ -27,7 +26,7 @@ export interface AedesSessionParts {
 export class AedesSession implements Receiver {
   readonly clientId: string;
   identity: Identity;
-  /** Of its messages. */
+  /** The origin attached to its messages. */
   origin: Origin;
   client: EngineClient | null = null;
   front: Front | null = null;
@@ -41,13 +40,13 @@ export class AedesSession implements Receiver {
   /** Monotonic milliseconds of the last disconnect. */
   leftMs = 0;
   willTopic: string | null = null;
-  /** It is a bridge by the bit in its CONNECT: its own messages do not come back. */
+  /** CONNECT had the bridge bit set, so its own messages are not echoed back. */
   bridge = false;
   announced = false;
-  /** Names its last connection here as the owner of the session in Redis. */
+  /** Identifies its latest local connection as the session's owner in Redis. */
   token = '';
   readonly subscriptions = new Map<string, SubscriptionRequest>();
-  /** Messages in its stored queue, delivered and not acknowledged ones included, as far as this gateway knows. */
+  /** Length of its stored queue, including unacknowledged messages, as far as this gateway knows. */
   stored = 0;
   inflight = 0;
   unsentBytes = 0;
@@ -65,7 +64,7 @@ export class AedesSession implements Receiver {
     this.parts = parts;
   }
 
-  /** Another connection of its user. */
+  /** Takes on the identity of the user's new connection. */
   adopt(identity: Identity): void {
     if (!sameArrival(this.identity, identity)) this.origin = originOf(identity);
     this.identity = identity;
@@ -75,7 +74,7 @@ export class AedesSession implements Receiver {
     return !this.clean;
   }
 
-  /** Whether a client may continue this session: it is that of the same user, of the same realm. */
+  /** Whether a client may resume this session: same user and same realm. */
   isFor({ username, realm = '' }: Identity): boolean {
     return this.identity.username === username && (this.identity.realm ?? '') === realm;
   }
@@ -118,12 +117,12 @@ export class AedesSession implements Receiver {
     }
   }
 
-  /** Sends at QoS 1 or 2 what is stored if it has to be. */
+  /** Sends a QoS 1 or 2 message, which has already been stored if necessary. */
   send(packet: EnginePacket): void {
     const { client } = this;
     if (client === null) return;
     const { inflight, queueLength } = this.parts.limits();
-    // Of a session that ends with its connection nothing is kept anywhere else.
+    // A clean session has no stored queue, so its limit is enforced here.
     if (client.clean && queueLength > 0 && this.inflight >= inflight + queueLength) {
       this.parts.stats.droppedQueueFull++;
       this.drop('queue-full');
@@ -133,7 +132,7 @@ export class AedesSession implements Receiver {
     this.pass(client, packet);
   }
 
-  /** Its queue in Redis, which holds `limit` messages (0 = any number), has been offered one more. */
+  /** Call when a message was offered to its Redis queue, which holds up to `limit` (0 = no limit). */
   queued(limit: number): void {
     if (limit === 0 || this.stored < limit) this.stored++;
     this.front?.outbox?.wake();

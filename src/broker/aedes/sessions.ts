@@ -1,5 +1,5 @@
-// All sessions of the engine aedes: who is let in, takes over, leaves, comes back or stays away too long. Built by
-// engine.ts. aedes keeps subscriptions and queues by client id alone; whose they are, and until when, is kept here.
+// The aedes engine's sessions: admission, takeover, disconnect, resumption and expiry. Built by engine.ts. aedes keys
+// subscriptions and queues by client id only; ownership and expiry are tracked here.
 import { randomUUID } from 'node:crypto';
 import type { Access, Credentials, Identity } from '../../auth/auth.ts';
 import { errorText } from '../../base/errors.ts';
@@ -22,7 +22,7 @@ const SERVER_UNAVAILABLE = 3;
 const REFUSED = 5;
 const FOREIGN = 'the session of this client id belongs to another user';
 
-/** Remembers no duplicates: the order of delivery is kept by relay.ts, and QoS 0 may overtake what is being stored. */
+/** Disables aedes's duplicate filter: relay.ts keeps the order, and QoS 0 may overtake messages being stored. */
 const NO_DUPLICATES = new Proxy(Object.freeze(Object.create(null) as object), {
   get: () => undefined,
   set: () => true,
@@ -75,7 +75,7 @@ export class AedesSessions {
       done(refusal(REFUSED, 'no CONNECT'), false);
       return;
     }
-    // A client without an id has been given one by aedes.
+    // aedes has assigned an id if the client sent none.
     const packet = { ...connect, clientId: client.id };
     const credentials = credentialsOf(packet, connection, listener.name, () => front.destroyed);
     const isRevoked = listener.access().watchLogin?.(packet.username);
@@ -120,7 +120,7 @@ export class AedesSessions {
     this.core.emit({ kind: 'refused', clientId, username, remote, reason, reasonCode });
   }
 
-  /** Ends the older connection, finds or makes the session. Why it cannot be, or null. */
+  /** Closes any older connection and finds or creates the session. Returns the refusal reason, or null. */
   private async admit(
     client: EngineClient,
     front: Front,
@@ -155,7 +155,7 @@ export class AedesSessions {
     if (open === null) return FOREIGN;
     const older = sessions.get(clientId);
     if (older !== undefined) older.token = token;
-    // One that was let in while this one waited.
+    // Another connection may have been admitted during the await.
     older?.front?.refuse('the client id connected again');
     if (front.destroyed || this.parts.stopping()) return 'gone';
     session = sessions.get(clientId) ?? new AedesSession(clientId, identity, this.parts.session);
@@ -181,14 +181,14 @@ export class AedesSessions {
     return null;
   }
 
-  /** Goes on with the exchanges that Redis has of a session. */
+  /** Resumes the session's exchanges stored in Redis. */
   private resume(session: AedesSession, front: Front, queues: Queues, open: Open): void {
     const owner = session.kept ? { clientId: session.clientId, token: session.token } : null;
     front.inbox = new Inbox(queues, owner, open.received);
     if (owner !== null) front.outbox = new SharedOutbox({ core: this.core, queues, owner, session, front }, open.sent);
   }
 
-  /** aedes has let the client in. */
+  /** Call when aedes has accepted the client. */
   entered(session: AedesSession): void {
     const { core } = this;
     const { clientId, remote, listener, version, keepAlive } = session;
@@ -245,14 +245,14 @@ export class AedesSessions {
     this.endStored(session);
   }
 
-  /** Ends what is stored of a session. */
+  /** Deletes a session's stored state. */
   endStored(owner: Owner): void {
     this.discard(owner).catch((error: unknown) => {
       this.core.log('error', 'GW-INTERNAL', { error: errorText(error) });
     });
   }
 
-  /** Drops subscriptions and queue of a session, unless it has gone on at another gateway. */
+  /** Drops a session's subscriptions and queue, unless another gateway has taken it over. */
   private async discard(session: Owner): Promise<void> {
     const persistence = this.parts.persistence();
     if (persistence === null) return;
@@ -263,7 +263,7 @@ export class AedesSessions {
       await persistence.outgoingClearMessageId(client, packet as EnginePacket);
   }
 
-  /** Sessions that have been away for too long end. */
+  /** Ends sessions that have been offline too long. */
   expire(): void {
     const { maxSessionExpiryMs } = this.core.limits;
     if (maxSessionExpiryMs === 0) return;

@@ -1,6 +1,5 @@
-// What a gateway does because others share its broker through Redis: it takes what is retained, hears what the others
-// publish and who comes to them, and catches up when Redis has been away. Opened by engine.ts when the configuration
-// names a Redis.
+// Shares the broker with other gateways through Redis. Loads retained messages, receives the others' publications and
+// connect events, and catches up after a Redis outage. Opened by engine.ts when Redis is configured.
 import type { Clock, Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
@@ -24,11 +23,11 @@ export interface SharingParts {
   readonly metrics: Metrics;
   /** For failures of Redis: at most one line a second. */
   readonly refusals: Log;
-  /** Another gateway has published this. */
+  /** Called for a message from another gateway. */
   readonly takeForeign: (packet: EnginePacket) => void;
-  /** The client is at another gateway now. */
+  /** Called when a client connects to another gateway. */
   readonly moved: (clientId: string) => void;
-  /** Changes may have been missed, and are known now. */
+  /** Called after catching up on changes that may have been missed. */
   readonly caughtUp: () => void;
 }
 
@@ -44,7 +43,10 @@ export class Sharing {
     this.parts = parts;
   }
 
-  /** Throws BROKER-ENGINE when Redis cannot be reached. @param keepSeconds of queued messages, 0 = for ever */
+  /**
+   * Throws BROKER-ENGINE if Redis is unreachable.
+   * @param keepSeconds lifetime of queued messages, 0 = unlimited
+   */
   static async open(url: string, keepSeconds: number, parts: SharingParts): Promise<Sharing> {
     const { log, metrics, clock } = parts;
     let sharing: Sharing | null = null;
@@ -61,7 +63,7 @@ export class Sharing {
     return sharing;
   }
 
-  /** Everything that the others have told is known here. */
+  /** Whether this gateway is in sync with the others. */
   get isInStep(): boolean {
     return this.inStep?.now !== false;
   }
@@ -71,7 +73,7 @@ export class Sharing {
     return this.elsewhere.views(here);
   }
 
-  /** Takes what is retained, and from now on what the others publish. */
+  /** Subscribes to the other gateways' publications and loads retained messages. */
   async join(aedes: AedesInstance): Promise<void> {
     const { clock, log, metrics, caughtUp } = this.parts;
     this.inStep = new InStep({
@@ -107,7 +109,7 @@ export class Sharing {
     await this.store.heardAll();
   }
 
-  /** Looks at the others no more. */
+  /** Stops polling for other gateways' sessions. */
   rest(): void {
     this.timer?.cancel();
   }
@@ -122,7 +124,7 @@ export class Sharing {
     try {
       this.elsewhere.refresh(await this.store.clients(), LOOK_MS);
     } catch {
-      // Redis is away: what was known before is shown.
+      // Redis is unreachable: keep the previous list.
     }
   }
 

@@ -1,6 +1,6 @@
-// Whose a packet is that carries its origin with it: of another gateway, or the will of a client whose gateway has
-// gone. Used by publishing.ts, overrides.ts and rights.ts. What a packet does not say is not known, and what is not
-// known is denied.
+// Identifies the publisher of a packet that carries its origin. These are messages from other gateways and wills left
+// by a dead gateway. Used by publishing.ts, overrides.ts and rights.ts. Missing fields count as unknown, and unknown
+// means denied.
 import type { Absentees, Identity } from '../../auth/auth.ts';
 import { packArrival, unpackArrival } from '../../mqtt/arrival.ts';
 import type { Origin } from '../../mqtt/message.ts';

@@ -1,6 +1,5 @@
-// The broker of our own: wires session/, router/, delivery/ and store/ behind the seam broker/broker.ts. Built by
-// gateway/engine.ts. Holds no rule of MQTT itself: those are in session/ and delivery/. Starts by restoring what the
-// journal has kept.
+// The native engine: wires session/, router/, delivery/ and store/ behind broker/broker.ts. Built by gateway/engine.ts.
+// The MQTT protocol logic is in session/ and delivery/. Restores the journal's state on start.
 import type { Identity } from '../../auth/auth.ts';
 import { within } from '../../base/clock.ts';
 import { BRIDGE_SESSION, DELAYED_SESSION } from '../../mqtt/clientid.ts';
@@ -22,10 +21,10 @@ import type { Connection } from '../../transport/transport.ts';
 import { EngineBase, type EngineOptions } from '../base.ts';
 import type { ClientView, DelayedView, Engine, ListenerContext, Preset } from '../broker.ts';
 
-/** Who sends what the gateway answers. */
+/** The origin of the gateway's own responses. */
 const SERVER: Origin = { kind: 'server', clientId: '', username: null, bridge: null };
 
-/** Counts a refusal. */
+/** Checks the retained quota and counts any refusal. */
 function mayRetain(scopes: readonly Usage[]): boolean {
   const full = scopes.find((scope) => scope.full('retained'));
   full?.count('retained', 'refused');
@@ -33,14 +32,14 @@ function mayRetain(scopes: readonly Usage[]): boolean {
 }
 
 export class NativeBroker extends EngineBase<Session, Client, Routes> implements Engine {
-  /** What the journal has kept for bridges; known after start(). */
+  /** Restored bridge spools; valid after start(). */
   spools: Restored['spools'] = new Map();
   readonly bridgeSessions: RestoredSession[] = [];
   protected readonly sessions: Registry;
   /** What releaseDue() has left to do. */
   private onRelease: (() => void)[] | null = null;
   private stopped = false;
-  /** Clients whose filters are being taken back because too many of them match one topic. */
+  /** Clients whose filters are being removed because too many match one topic. */
   private readonly crowding = new Set<string>();
   private readonly clientEvents: ClientEvents = {
     opened: (session) => this.emit({ kind: 'connected', client: this.view(session) }),
@@ -96,13 +95,13 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   }
 
   /**
-   * Tells 5.0 clients that the server goes (0x8B) and closes; sessions stay, wills are sent as for any lost connection
+   * Disconnects all clients (5.0: with 0x8B). Sessions are kept, and wills are sent as for any lost connection
    * [MQTT-3.1.2-8].
    */
   async stopClients(deadlineMs: number): Promise<void> {
     if (!this.stopAccepting()) return;
     this.sessions.beginStop();
-    // No packet may follow a DISCONNECT [MQTT-3.14.4-1]: first the acknowledgements leave.
+    // No packet may follow a DISCONNECT [MQTT-3.14.4-1], so send the acknowledgements first.
     const answered = Promise.all([...this.connections].map((client) => client.lastAnswers()));
     if (deadlineMs > 0) await within(this.core.clock, deadlineMs, answered);
     this.core.turn.enter();
@@ -120,9 +119,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     for (const session of this.sessions.all()) session.outbox.limits = limits.outbox;
   }
 
-  /**
-   * What the configuration says about topics and payloads from now on. Clients whose mount point differs are closed.
-   */
+  /** Replaces the topic and payload policies. Disconnects clients whose mount point has changed. */
   setPolicies(policies: Policies | null): void {
     const { core } = this;
     core.policies = policies;
@@ -136,7 +133,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     core.turn.leave();
   }
 
-  /** What clients may use from now on; what they have stays. */
+  /** Replaces the quotas; clients keep what they already have. */
   setQuotas(quotas: Quotas | null): void {
     this.core.quotas = quotas;
     for (const session of this.sessions.all()) enterScopes(this.core, session);
@@ -148,7 +145,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     return this.core.quotas?.view() ?? [];
   }
 
-  /** Retained messages count for those who have published them. */
+  /** Charges retained messages to their publishers' quotas. */
   private countRetained(): void {
     const { quotas, clock, router } = this.core;
     const scopesOf = ({ clientId, username, arrival }: Origin): Usage[] => {
@@ -174,7 +171,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     return this.core.delayed.remove(id);
   }
 
-  /** Makes sessions for clients that have not been here yet. */
+  /** Creates sessions for clients that have not connected yet. */
   preset(sessions: readonly Preset[]): void {
     // A restored session may yet turn out to have expired.
     this.onRelease?.push(() => this.preset(sessions));
@@ -220,7 +217,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     return true;
   }
 
-  /** Nobody's while its first user has not come. */
+  /** An unclaimed session has no identity. */
   override identity(clientId: string): Identity | undefined {
     const session = this.sessions.get(clientId);
     return session === undefined || session.unclaimed ? undefined : session.identity;
@@ -241,8 +238,8 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   }
 
   /**
-   * A client has too many filters for one topic: the newest end, and it is told so. Not here and now: routes are being
-   * found.
+   * Too many of a client's filters match one topic: removes the newest and disconnects it. Deferred, because this is
+   * called during route lookup.
    */
   private crowded(clientId: string, topic: string, excess: readonly Subscription[]): void {
     if (this.crowding.has(clientId)) return;

@@ -96,10 +96,7 @@ function spUrl(text: string): SpTarget {
   throw new InvalidArgumentError('It must be tcp://host:port or ipc:///path.');
 }
 
-/**
- * What brokers hold for a subscriber before they drop: at QoS 0 some megabytes, at QoS 1 and 2 about a thousand
- * messages.
- */
+/** Stays within what brokers queue per subscriber: a few megabytes at QoS 0, about 1,000 messages at QoS 1 and 2. */
 function defaultWindow({ qos: level, size }: BenchOptions): number {
   return Math.min(level === 0 ? 10_000 : 1000, Math.max(1, Math.floor(WINDOW_BYTES / size)));
 }
@@ -110,7 +107,7 @@ function userProperty(text: string, before: [string, string][] = []): [string, s
   return [...before, [text.slice(0, cut), text.slice(cut + 1)]];
 }
 
-/** The broker at `url`; without one, that of --unix or of host and port. */
+/** The dial target from `url`, or else from --unix or host and port. */
 function brokerAt(url: string | undefined, { host, port, unix, cafile }: BenchOptions): DialTarget {
   if (url === undefined) return unix === undefined ? { kind: 'tcp', host, port } : { kind: 'unix', path: unix };
   const target = remoteTarget(url, { tls: { ...SYSTEM_TLS, ca: cafile ?? null }, tcp: { bindInterface: null } });
@@ -153,7 +150,7 @@ function loadOptions(options: BenchOptions): WorkloadOptions {
     durable: options.durable ?? false,
     count: options.count,
     seconds: options.seconds,
-    // A run of a fixed count is measured whole, one of a fixed time after everything is warm.
+    // Fixed-count runs are measured in full; timed runs after a warm-up.
     warmupSeconds: options.warmup ?? (options.count > 0 ? 0 : Math.min(1, options.seconds / 4)),
     rate: options.rate,
     window: options.window ?? defaultWindow(options),
@@ -207,7 +204,7 @@ function progressLine(io: Io): { show: (progress: Progress) => void; clear: () =
   };
 }
 
-/** Runs one load and prints what it measured; gives the exit code. */
+/** Runs one benchmark and prints the results; returns the exit code. */
 export async function bench(options: WorkloadOptions, json: boolean, io: Io): Promise<number> {
   const line = json ? null : progressLine(io);
   const result = await new LoadRun(options, line === null ? null : line.show).run();

@@ -1,5 +1,5 @@
-// A run of equal-sized messages in one buffer, built once and sent again and again with new times and sequence numbers.
-// Used by publishers. Every message has its payload at the same offset, so that stamping is eight stores a message.
+// A prebuilt buffer of equal-sized messages, resent with new times and sequence numbers. Used by publishers. Every
+// payload is at the same offset, so stamping takes eight stores per message.
 import { stamp } from './payload.ts';
 
 /** Where each message has the number of its topic, in decimal digits of one width. */
@@ -25,7 +25,7 @@ export class Block {
   readonly stride: number;
   private readonly payloadAt: number;
   private readonly digits: TopicDigits;
-  /** Messages that are out and not yet done with (written, acknowledged). */
+  /** Messages sent but not yet written or acknowledged. */
   pending = 0;
 
   /** @param payloadAt offset of the payload in each message */

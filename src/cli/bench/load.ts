@@ -1,11 +1,11 @@
-// The two sides of a load and the settings they share; the seam between run.ts and the MQTT and SP clients.
-// Source: style of the closed loop: a publisher sends whole prebuilt blocks while the run's window has room for them.
+// Load generator options and the interfaces between run.ts and the MQTT and SP clients. Closed loop: a publisher sends
+// whole prebuilt blocks while the run's window has room.
 import type { Qos, Version } from '../../mqtt/packet.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 
 export interface WorkloadOptions {
   readonly broker: DialTarget;
-  /** Where the subscribers connect: the same, or the far end of a bridge. */
+  /** Where subscribers connect: the same broker, or the far end of a bridge. */
   readonly subscribersBroker: DialTarget;
   readonly version: Version;
   readonly username: string | null;
@@ -13,49 +13,47 @@ export interface WorkloadOptions {
   readonly publishers: number;
   readonly subscribers: number;
   readonly topics: number;
-  /** Topics are this and a number of fixed width. */
+  /** Each topic is this prefix plus a fixed-width number. */
   readonly topicPrefix: string;
   readonly topicFilter: string;
-  /** Each publisher has topics of its own, and only the subscriber of the same number receives them. */
+  /** Each publisher has its own topics, received only by the subscriber with the same index. */
   readonly apart: boolean;
-  /** Of every message, MQTT 5.0 only. */
+  /** Added to every message; MQTT 5.0 only. */
   readonly userProperties: [string, string][];
   /** Payload bytes. */
   readonly size: number;
   readonly qos: Qos;
   readonly subscriptionQos: Qos;
-  /**
-   * Subscribers have sessions that outlive their connections: what is sent to them is stored where the broker stores.
-   */
+  /** Subscribers use persistent sessions, so a broker with a store persists their messages. */
   readonly durable: boolean;
-  /** Messages in all; 0 = as long as `seconds` says. */
+  /** Total messages; 0 = run for `seconds`. */
   readonly count: number;
   readonly seconds: number;
   /** Seconds at the start that are not measured. */
   readonly warmupSeconds: number;
-  /** Messages a second in all; 0 = as fast as the window allows. */
+  /** Total messages per second; 0 = as fast as the window allows. */
   readonly rate: number;
   /** Messages sent and not yet received by the slowest subscriber. */
   readonly window: number;
-  /** QoS 1 and 2 messages of one publisher that wait for their acknowledgement. */
+  /** Limit on unacknowledged QoS 1 and 2 messages per publisher. */
   readonly inflight: number;
-  /** Publish as one SP socket that dials there, instead of MQTT. */
+  /** Publish over one SP socket to this target instead of MQTT. */
   readonly publishTo: SpTarget | null;
-  /** Receive with SP sockets that dial there, instead of MQTT. */
+  /** Receive over SP sockets from this target instead of MQTT. */
   readonly receiveFrom: SpTarget | null;
   /** SP sockets are pair0 instead of pub0 and sub0. */
   readonly pair: boolean;
-  /** What stands before the payload in frames that are published. */
+  /** Precedes the payload in published frames. */
   readonly framePrefix: string;
-  /** No message for so long means that those missing will not come. */
+  /** After this long without a message, the missing ones count as lost. */
   readonly stallMs: number;
-  /** Look at every message instead of samples. */
+  /** Verify every message instead of samples. */
   readonly checkAll: boolean;
 }
 
 export interface SpTarget {
   readonly address: DialTarget;
-  /** The ipc mapping has one byte more before each frame. */
+  /** The ipc mapping has one extra byte before each frame. */
   readonly ipc: boolean;
 }
 
@@ -68,7 +66,7 @@ export interface LoadEvents {
 export interface LoadPublisher {
   /** Resolves when it may send. */
   readonly ready: Promise<void>;
-  /** Messages of one block. */
+  /** Messages per block. */
   readonly blockCount: number;
   sent: number;
   /** Acknowledged by the broker; QoS 0 and SP: written. */
@@ -84,22 +82,22 @@ export interface Subscriber {
   readonly ready: Promise<void>;
   readonly meter: { readonly received: number; readonly disorder: number; readonly gaps: number };
   close(): void;
-  /** After close(): resolves when the broker has been told to forget the session, or cannot be. */
+  /** Call after close(). Resolves once the session is deleted at the broker, or the attempt fails. */
   forget(): Promise<void>;
 }
 
-/** What the topics of publisher `index` begin with. */
+/** The topic prefix of publisher `index`. */
 export function prefixOf({ apart, topicPrefix }: WorkloadOptions, index: number): string {
   return apart ? `${topicPrefix}${index}/` : topicPrefix;
 }
 
-/** Largest block: what the kernel takes in one write without waiting, on loopback. */
+/** Maximum block size: what the kernel accepts in one non-blocking write on loopback. */
 export const BLOCK_BYTES = 65_536;
 
-/** How many messages of `bytes` make one block, so that about four blocks fill `window`. */
+/** Messages of size `bytes` per block, so that about four blocks fill `window`. */
 export function blockCount(bytes: number, window: number, rate: number): number {
   const share = Math.max(1, Math.floor(window / 4));
-  // With a given rate a block leaves about each millisecond, with what is due.
+  // At a fixed rate, the messages due are sent about every millisecond.
   const due = rate > 0 ? Math.ceil(rate / 500) : share;
   return Math.max(1, Math.min(share, due, Math.floor(BLOCK_BYTES / bytes)));
 }

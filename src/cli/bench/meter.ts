@@ -1,5 +1,5 @@
-// What one run measured: latencies in a histogram, and for each receiver the order in which it saw every publisher.
-// Fed by subscribers, read at the end by run.ts. Constant memory, nothing allocated per message.
+// Measurements of one run: a latency histogram, and per-publisher order at each receiver. Fed by subscribers, read at
+// the end by run.ts. Constant memory, no allocation per message.
 
 import { readWord } from '../../sp/protocols/backtrace.ts';
 import { isOurs, publisherOf } from './payload.ts';
@@ -34,7 +34,7 @@ export class LatencyHistogram {
     return this.largestUs;
   }
 
-  /** Microseconds that the share `q` (0 to 1) of all messages did not exceed; 0 when there are none. */
+  /** The `q` quantile (0 to 1) in microseconds; 0 without samples. */
   quantileUs(q: number): number {
     const wanted = Math.max(1, Math.ceil(q * this.total));
     let seen = 0;
@@ -46,14 +46,12 @@ export class LatencyHistogram {
   }
 }
 
-/**
- * One receiver's view. Looks at the payloads it is shown: all of them, or samples of which only the order can be told.
- */
+/** One receiver's counts. Checks every payload, or only samples, which reveal reordering but not gaps. */
 export class Meter {
   received = 0;
-  /** Seen after a later one of the same publisher (repeated ones included). */
+  /** Out-of-order or duplicate messages, judged per publisher. */
   disorder = 0;
-  /** Missing between two that were seen; only known when all are looked at. */
+  /** Skipped sequence numbers; known only when every message is checked. */
   gaps = 0;
   private readonly last: Float64Array;
   private readonly latency: LatencyHistogram;
@@ -65,7 +63,7 @@ export class Meter {
     this.all = all;
   }
 
-  /** Takes note of the payload at `at`. False when it is not one of ours. */
+  /** Records the payload at `at`. Returns false if it is not ours. */
   look(buffer: Uint8Array, at: number, timeUs: number): boolean {
     if (!isOurs(buffer, at)) return false;
     this.latency.observe(((timeUs >>> 0) - readWord(buffer, at)) >>> 0);

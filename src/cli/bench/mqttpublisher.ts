@@ -1,6 +1,5 @@
-// An MQTT publisher of the load generator: CONNECT, then prebuilt blocks of PUBLISH packets, and the books on their
-// acknowledgements. Used by run.ts. Packet ids are fixed in each block; a block is used again when all its messages are
-// acknowledged [MQTT-2.2.1-3].
+// The load generator's MQTT publisher: sends prebuilt PUBLISH blocks, tracks their acks. Used by run.ts. Each block has
+// fixed packet ids and is reused once all its messages are acknowledged [MQTT-2.2.1-3].
 import { ProtocolError } from '../../base/errors.ts';
 import { writeAck } from '../../codec/ack.ts';
 import { newFrame } from '../../codec/codec.ts';
@@ -20,13 +19,13 @@ import {
 import { makePayload } from './payload.ts';
 import { Wire } from './wire.ts';
 
-/** Acknowledgements and CONNACK are short; a broker that sends more to a publisher is not understood. */
+/** A publisher expects only CONNACK and acknowledgements, which are short. */
 const MAX_PACKET = 65_536;
 
-/** Seconds that a durable session of MQTT 5.0 may be left behind by a run that was killed. */
+/** Seconds until an MQTT 5.0 session left behind by a killed run expires. */
 const SESSION_EXPIRY = 3600;
 
-/** The CONNECT of a load client; `cleanStart` false goes on with its session and keeps it. */
+/** A load client's CONNECT; `cleanStart` = false resumes and keeps its session. */
 export function connectPacket(options: WorkloadOptions, clientId: string, cleanStart = true): Buffer {
   return encodeConnect({
     type: CONNECT,
@@ -42,7 +41,7 @@ export function connectPacket(options: WorkloadOptions, clientId: string, cleanS
   });
 }
 
-/** Topic of message `n`: numbers have one width, so that all packets have one size. */
+/** Topic of message `n`. Numbers are padded so that all packets are the same size. */
 export function topicOf(options: WorkloadOptions, n: number, publisher = 0): string {
   const width = String(Math.max(0, options.topics - 1)).length;
   return prefixOf(options, publisher) + String(n % options.topics).padStart(width, '0');
@@ -149,7 +148,7 @@ export class MqttPublisher implements LoadPublisher {
     } else throw new ProtocolError(0x82, `unexpected packet of type ${type}`);
   }
 
-  /** Builds the blocks; with QoS 1 and 2 all of them together hold no more than the broker takes [MQTT-3.3.4-7]. */
+  /** Builds the blocks. At QoS 1 and 2 their total stays within the broker's Receive Maximum [MQTT-3.3.4-7]. */
   private build(receiveMaximum: number): void {
     const { qos, version, size, window, rate, publishers, userProperties } = this.options;
     const payload = makePayload(size, this.index);

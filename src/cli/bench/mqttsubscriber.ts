@@ -1,6 +1,6 @@
-// An MQTT subscriber of the load generator. All messages have one size, so whole runs of them are counted by their
-// length; the first and the last of a run are looked at (order, latency, and that they are messages at all), or all of
-// them when asked. Used by run.ts. QoS 1 and 2 are acknowledged with one write for each chunk read.
+// The load generator's MQTT subscriber. All messages are the same size, so runs are counted by their length. Only the
+// first and last of a run are checked (order, latency, validity), or all on request. Used by run.ts. QoS 1 and 2 are
+// acknowledged with one write per chunk read.
 import { ProtocolError } from '../../base/errors.ts';
 import { writeAck } from '../../codec/ack.ts';
 import { newFrame } from '../../codec/codec.ts';
@@ -15,7 +15,7 @@ import { nowUs } from './payload.ts';
 import { Wire } from './wire.ts';
 
 const READ_BYTES = 262_144;
-/** Enough for the CONNACK that a session ends with. */
+/** Enough for the CONNACK that forget() waits for. */
 const FORGET_BYTES = 1024;
 
 export class MqttSubscriber implements Subscriber {
@@ -110,10 +110,7 @@ export class MqttSubscriber implements Subscriber {
     return at;
   }
 
-  /**
-   * Takes as many equal packets in a row as there are; returns the offset behind them, `at` when the next is something
-   * else.
-   */
+  /** Consumes a run of equal-sized packets; returns the offset after it, or `at` if there is none. */
   private run(buffer: Buffer, at: number, end: number, timeUs: number): number {
     const { stride, meter } = this;
     if (stride === 0) return at;
@@ -143,7 +140,7 @@ export class MqttSubscriber implements Subscriber {
       const sample = options.checkAll || i === 0 || i === count - 1;
       if (sample && !meter.look(buffer, at + payloadAt, timeUs)) break;
       const qos = (buffer[at] >> 1) & 3;
-      // The broker lowers the QoS to the publisher's: then the packet is shorter and no run.
+      // Packets downgraded to the publisher's QoS do not form runs; see packet().
       this.acknowledge(qos === 1 ? PUBACK : PUBREC, (buffer[at + idAt] << 8) | buffer[at + idAt + 1]);
       meter.received++;
       at += stride;
@@ -176,7 +173,7 @@ export class MqttSubscriber implements Subscriber {
           (buffer[bodyStart + 2 + topicBytes] << 8) | buffer[bodyStart + 3 + topicBytes],
         );
       }
-      // Only packets of the QoS asked for make runs.
+      // Only packets at the subscribed QoS form runs.
       if (qos === this.options.subscriptionQos) this.stride = end - packetStart;
     } else if (type === PUBREL) this.acknowledge(PUBCOMP, (buffer[bodyStart] << 8) | buffer[bodyStart + 1]);
     else this.control(buffer, type);

@@ -1,11 +1,11 @@
-// What stands in each payload of the load generator, so that loss, order and latency can be told from the bytes
-// received. Written by publishers into prebuilt blocks, read by subscribers at fixed offsets. Allocates nothing.
+// The load generator's payload format, from which loss, order and latency are measured. Publishers write it into
+// prebuilt blocks; subscribers read it at fixed offsets. Does not allocate.
 //
-//   0  u32  time of sending, microseconds of a monotonic clock, modulo 2^32
+//   0  u32  send time, microseconds of a monotonic clock, modulo 2^32
 //   4  u32  sequence number of this publisher, from 0, modulo 2^32
 //   8  u16  publisher
-//  10  u16  mark: these are our bytes
-//  12  ...  filler up to the size asked for
+//  10  u16  magic number
+//  12  ...  padding up to the requested size
 
 export const MIN_PAYLOAD = 12;
 const MARK_HIGH = 0x74;
@@ -16,7 +16,7 @@ export function nowUs(): number {
   return performance.now() * 1000;
 }
 
-/** A payload of `size` bytes of one publisher; stamp() fills in the rest. */
+/** A payload of `size` bytes for one publisher; stamp() fills in the rest. */
 export function makePayload(size: number, publisher: number): Buffer {
   const payload = Buffer.alloc(size, 'x');
   payload.writeUInt16BE(publisher, 8);

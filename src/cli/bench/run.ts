@@ -1,6 +1,6 @@
-// One run of the load generator: connects both sides, keeps the window full (or the rate), watches for a stall, gives
-// the figures. Called by bench.ts with plain options. Closed loop: nothing is sent beyond the window, so a slow broker
-// is measured, not flooded. Throughput counts from the end of the warm-up to the last message received.
+// One load generator run: connects, sustains the window or rate, detects stalls, reports. Called by bench.ts with plain
+// options. Closed loop: nothing is sent beyond the window, so a slow broker is measured, not flooded. Throughput is
+// measured from the end of the warm-up to the last message received.
 import { randomBytes } from 'node:crypto';
 import { GatewayError } from '../../base/errors.ts';
 import type { LoadEvents, LoadPublisher, Subscriber, WorkloadOptions } from './load.ts';
@@ -12,7 +12,7 @@ import { SpPublisher, SpSubscriber } from './spload.ts';
 
 const CONNECT_MS = 10_000;
 const WATCH_MS = 100;
-/** Clients that connect at the same time: what a listen backlog takes without loss. */
+/** Concurrent connection attempts; few enough for a listen backlog. */
 const CONNECT_AT_ONCE = 100;
 
 export interface LoadResult {
@@ -154,7 +154,7 @@ export class LoadRun implements LoadEvents {
     return received;
   }
 
-  /** Messages that have reached everybody they are for. */
+  /** Messages that have reached all their subscribers. */
   private slowest(): number {
     if (this.options.apart) return this.received();
     let slowest = Number.POSITIVE_INFINITY;
@@ -162,7 +162,7 @@ export class LoadRun implements LoadEvents {
     return slowest;
   }
 
-  /** Messages that may be out now, counted from the start. */
+  /** Total messages that may have been sent by now. */
   private allowed(timeUs: number): number {
     const { count, seconds, rate, window, subscribers } = this.options;
     const elapsed = (timeUs - this.startUs) / 1e6;
@@ -184,7 +184,7 @@ export class LoadRun implements LoadEvents {
       const publisher = publishers[this.turn];
       this.turn = (this.turn + 1) % publishers.length;
       const count = Math.min(publisher.blockCount, allowed - this.sent);
-      // A part of a block waits for more room, unless it is what a rate has due or the very end.
+      // A partial block waits for more room, except at a fixed rate or at the very end.
       const small = wholeBlocks && count < publisher.blockCount && this.sent + count < left;
       if (small || !publisher.free()) {
         busy++;
@@ -208,7 +208,7 @@ export class LoadRun implements LoadEvents {
     return true;
   }
 
-  /** Ten times a second: the warm-up's end, the progress line, a stall. */
+  /** Runs ten times a second: ends the warm-up, reports progress, detects stalls. */
   private look(): void {
     const timeUs = nowUs();
     const received = this.received();

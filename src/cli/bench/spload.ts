@@ -1,6 +1,6 @@
-// Both sides of a load over SP: a pub0 (or pair0) socket that sends prebuilt blocks of frames,
-// and a sub0 (or pair0) socket that counts them by their length.
-// Used by run.ts. Both dial; frames are `prefix + payload` one way and anything that ends in the payload the other way.
+// The load generator's SP publisher (pub0 or pair0) and subscriber (sub0 or pair0). The publisher sends prebuilt blocks
+// of `prefix + payload` frames; the subscriber counts frames by length and accepts any that end in the payload. Both
+// dial. Used by run.ts.
 import { ProtocolError } from '../../base/errors.ts';
 import {
   encodeGreeting,
@@ -31,7 +31,7 @@ const SUB0 = 0x21;
 const PAIR0 = 0x10;
 const READ_BYTES = 262_144;
 
-/** Greets, then hands frames to its subclass. */
+/** Exchanges greetings, then passes frames to the subclass. */
 abstract class SpWire implements WireUser {
   readonly ready: Promise<void>;
   protected readonly wire: Wire;
@@ -67,7 +67,7 @@ abstract class SpWire implements WireUser {
   }
 }
 
-/** What stands before the payload of frame `n`: {topic} in it is the number of a topic, in one width. */
+/** The prefix of frame `n`, with {topic} replaced by a fixed-width topic number. */
 function prefixOf({ framePrefix, topics }: WorkloadOptions, n: number): string {
   const width = String(Math.max(0, topics - 1)).length;
   return framePrefix.replaceAll('{topic}', String(n % topics).padStart(width, '0'));
@@ -124,7 +124,7 @@ export class SpPublisher extends SpWire implements LoadPublisher {
   }
 
   protected frames(_buffer: Buffer, _start: number, end: number): number {
-    // What the other side sends does not matter: the load goes one way.
+    // The load is one-way: discard any input.
     return end;
   }
 }
@@ -145,7 +145,7 @@ export class SpSubscriber extends SpWire implements Subscriber {
     this.meter = new Meter(options.publishers, latency, options.checkAll);
   }
 
-  /** SP knows no sessions. */
+  /** SP has no sessions. */
   forget(): Promise<void> {
     return Promise.resolve();
   }

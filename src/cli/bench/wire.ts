@@ -1,15 +1,13 @@
-// One connection of the load generator: reads into one buffer of its own, hands on whole packets, writes blocks.
-// Used by publishers and subscribers. Nothing is allocated per packet; one view is made per read.
+// One load generator connection: reads into its own buffer and writes blocks. Used by publishers and subscribers.
+// Allocates one view per read and nothing per packet.
 import { systemErrorText } from '../../base/systemerror.ts';
 import { dial } from '../../transport/dial.ts';
 import type { Connection, DialTarget, Intake } from '../../transport/transport.ts';
 
 export interface WireUser {
-  /**
-   * Reads buffer[start, end) and returns the offset behind what it has used; the rest comes again with more behind it.
-   */
+  /** Parses buffer[start, end) and returns the offset reached; the rest is passed again with the next data. */
   consume(buffer: Buffer, start: number, end: number): number;
-  /** The connection is gone, for whatever reason; called once, and not after close(). */
+  /** Called once when the connection is lost for any reason; never after close(). */
   lost(why: string): void;
 }
 
@@ -17,12 +15,12 @@ export class Wire implements Intake {
   private readonly user: WireUser;
   private connection: Connection | null = null;
   private storage: Buffer;
-  /** The free part of `storage`, as place() gave it. */
+  /** The free part of `storage`, as returned by place(). */
   private free: Buffer | null = null;
   private filled = 0;
   private closed = false;
 
-  /** @param greeting sent as soon as the connection is there; the user writes no more until it is answered */
+  /** @param greeting sent on connect; the caller must not write until it is answered */
   constructor(target: DialTarget, bufferBytes: number, user: WireUser, greeting: Uint8Array) {
     this.user = user;
     this.storage = Buffer.allocUnsafeSlow(bufferBytes);
@@ -32,7 +30,7 @@ export class Wire implements Intake {
     );
   }
 
-  /** `done` is called when the bytes may change again. */
+  /** `done` is called when the bytes may be reused. */
   write(bytes: Uint8Array, done?: () => void): void {
     if (this.closed) return;
     if (done === undefined) this.connection?.offer?.(bytes);
@@ -57,7 +55,7 @@ export class Wire implements Intake {
         at += copied;
         this.consume(copied);
       }
-      // The next read may still go to the old place, and is then copied like this one.
+      // The next read may still land in the old buffer, and is then copied like this one.
       if (this.free !== null) this.storage = Buffer.from(this.storage);
       this.free = null;
     }
@@ -92,7 +90,7 @@ export class Wire implements Intake {
       this.filled -= used;
     }
     if (this.filled === this.storage.length) {
-      // A packet larger than the buffer: its reader said how large packets may be before this grows.
+      // A packet larger than the buffer; consume() has already checked its size limit.
       const larger = Buffer.allocUnsafeSlow(this.storage.length * 2);
       this.storage.copy(larger);
       this.storage = larger;

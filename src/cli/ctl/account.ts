@@ -1,6 +1,6 @@
-// `tidegate ctl mqtt`: MQTT users, groups and roles at run time, in the words of mosquitto's dynamic security. Called
-// by ctl.ts. Passwords are asked for or come from standard input, never from the command line. What is right is the
-// gateway's to decide.
+// `tidegate ctl mqtt`: manages MQTT users, groups and roles at run time. Uses the terms of mosquitto's dynamic
+// security. Called by ctl.ts. Passwords come from a prompt or standard input, never from the command line. The gateway
+// does the validation.
 import { type Command, Option } from 'commander';
 import { RIGHTS } from '../../base/accounts.ts';
 import { GatewayError } from '../../base/errors.ts';
@@ -8,7 +8,7 @@ import { askPassword } from '../secret.ts';
 import { type Column, column, facts, type TableRow } from './table.ts';
 import { type Adder, documentOf, pages, rowOf, rowsOf, say, show, type Work } from './work.ts';
 
-/** Names of a list of uses, with their priorities: "admin (5), reader". */
+/** Formats assignments with their priorities: "admin (5), reader". */
 function names(list: unknown, key: string): string {
   return rowsOf(list)
     .map((use) => `${String(use[key])}${use.priority === undefined ? '' : ` (${String(use.priority)})`}`)
@@ -64,7 +64,7 @@ function collect(value: string, list: readonly string[] = []): string[] {
   return [...list, value];
 }
 
-/** "name" or "name:priority" as commands have it; a name may hold colons before the last. */
+/** Parses "name" or "name:priority"; the name itself may contain colons. */
 function uses(list: readonly string[] | undefined, key: string): TableRow[] | undefined {
   return list?.map((word) => {
     const parts = /^(.+):(-?\d{1,9})$/.exec(word);
@@ -72,7 +72,7 @@ function uses(list: readonly string[] | undefined, key: string): TableRow[] | un
   });
 }
 
-/** One command of dynamic security. Throws CLI-FAILED with what it is refused for. */
+/** Runs one dynamic security command. Throws CLI-FAILED with the reason if it is refused. */
 async function command(work: Work, request: TableRow): Promise<void> {
   const { data } = await work.client.call('POST', '/mqtt/dynamic_security/commands', { commands: [request] });
   const { error } = rowsOf(data)[0] ?? {};

@@ -1,5 +1,5 @@
-// `tidegate ctl bridge`: adds, changes, shows, switches and removes bridges at run time. Called by ctl.ts.
-// What a bridge's document may hold is checked by the gateway, which answers with what is wrong and where.
+// `tidegate ctl bridge`: adds, changes, shows, toggles and removes bridges at run time. Called by ctl.ts. The gateway
+// validates bridge documents and reports each error with its location.
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
 import type { Context } from '../cli.ts';
@@ -23,10 +23,10 @@ interface BridgeOptions extends KeepOptions {
   readonly type?: string;
 }
 
-/** What `--type` says of a bridge to a remote broker; every other type is one of NNG. */
+/** The `--type` of an MQTT bridge; all other types are NNG. */
 const REMOTE = 'mqtt';
 
-/** Path of a bridge; `remote`: to a remote broker. */
+/** REST path of a bridge; `remote` = an MQTT bridge. */
 function bridgePath(remote: boolean, name: string, options: BridgeOptions, verb: string): string {
   const asked = query({ type: remote ? undefined : options.type, keep: keepWord(options) });
   return `/${remote ? 'mqtt' : 'nng'}/bridges/${encodeURIComponent(name)}${verb}${asked}`;
@@ -38,7 +38,7 @@ interface BridgeCall {
   readonly body?: unknown;
 }
 
-/** A call about an NNG bridge, or, where there is none of that name, about one to a remote broker. */
+/** Calls the API for the NNG bridge of this name, falling back to the MQTT bridge. */
 async function callBridge(work: Work, name: string, options: BridgeOptions, call: BridgeCall): Promise<Reply> {
   const { method, verb = '', body } = call;
   if (options.type !== REMOTE) {
@@ -59,7 +59,7 @@ async function turn(work: Work, name: string, on: boolean, options: BridgeOption
   say(work, { name, enable: on, ...rowOf(data) }, outcome(on ? 'enabled' : 'disabled', data));
 }
 
-/** Creates what a document describes: its `type`, or --type, says what kind of bridge. */
+/** Creates a bridge from a document; its `type`, or --type, selects the kind. */
 async function addBridge(work: Work, options: BridgeOptions, file: string): Promise<void> {
   const document = rowOf(await documentOf(file, work.io));
   const { type = options.type, ...block } = document;

@@ -1,7 +1,7 @@
-// The REST client of `tidegate ctl`: where the gateway is, who asks, one call at a time. Called by ctl.ts and top.ts.
-// The address comes from --url, TIDEGATE_URL, http_server of a configuration, or is the control socket of the gateway
-// that runs on this machine; credentials likewise, passwords best from a file. Certificates are always checked:
-// --cafile names an authority, there is no switch to look away.
+// The REST client of `tidegate ctl`: resolves address and credentials, makes the calls. Called by ctl.ts and top.ts.
+// The address comes from --url, TIDEGATE_URL, a configuration's http_server, or the local gateway's control socket;
+// credentials likewise, with passwords preferably from a file. Certificates are always verified: --cafile sets the CA,
+// and verification cannot be disabled.
 import { readFile } from 'node:fs/promises';
 import { type ClientRequest, request as httpRequest, type IncomingMessage } from 'node:http';
 import { request as httpsRequest } from 'node:https';
@@ -12,12 +12,12 @@ import type { HttpServerConfig, WebUserConfig } from '../../config/config.ts';
 import { loadConfig } from '../../config/load.ts';
 import { localGateways } from './local.ts';
 
-/** Longest wait for an answer, and the largest one read. */
+/** Response timeout and size limit. */
 const ANSWER_MS = 15_000;
 const MAX_ANSWER_BYTES = 256 * 1024 * 1024;
 const DEFAULT_URL = 'http://127.0.0.1:8081';
 
-/** The options of `ctl` itself, as commander gives them. */
+/** The options of `ctl` itself, as parsed by commander. */
 export interface CtlOptions {
   readonly config?: string;
   readonly set?: readonly string[];
@@ -32,7 +32,7 @@ export interface CtlOptions {
 
 export type Env = Readonly<Record<string, string | undefined>>;
 
-/** An answer: `data` where there is one, the rest beside it. */
+/** A parsed response. `data` is its data field, or the whole document if it has none. */
 export interface Reply {
   readonly status: number;
   readonly code: number;
@@ -54,7 +54,7 @@ function isRecord(value: unknown): value is Record<string, unknown> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
-/** The last line end of a file with a secret is not part of the secret. */
+/** Reads a secret from a file, without the trailing newline. */
 async function secretFile(path: string): Promise<string> {
   try {
     return (await readFile(path, 'utf8')).replace(/\r?\n$/, '');
@@ -72,12 +72,12 @@ async function authorities(path: string): Promise<Buffer> {
 }
 
 function addressOf(server: HttpServerConfig): string {
-  // Bound to every address: this machine's own is one of them.
+  // A wildcard bind is reachable through loopback.
   const host = server.ipAddr === '0.0.0.0' ? '127.0.0.1' : server.ipAddr === '::' ? '::1' : server.ipAddr;
   return `${server.tls === null ? 'http' : 'https'}://${host.includes(':') ? `[${host}]` : host}:${server.port}`;
 }
 
-/** http_server of the configuration; null when none is named and none can be read. */
+/** The configuration's http_server; null if no file was specified and none is found. */
 function configured(options: CtlOptions, env: Env): HttpServerConfig | null {
   const asked = options.config !== undefined || (options.set?.length ?? 0) > 0;
   try {
@@ -91,14 +91,14 @@ function configured(options: CtlOptions, env: Env): HttpServerConfig | null {
   }
 }
 
-/** A user of the configuration whose password can be read there: the one that is named, else an admin, else any. */
+/** A configured user with a plaintext password: the named one, else an admin, else any. */
 function configuredUser(server: HttpServerConfig | null, name: string | null): WebUserConfig | undefined {
   const readable = (server?.users ?? []).filter(({ password }) => !looksHashed(password));
   if (name !== null) return readable.find(({ username }) => username === name);
   return readable.find(({ role }) => role === 'admin') ?? readable[0];
 }
 
-/** The control socket of the one gateway that runs here, where nothing else is asked for; null: there is none. */
+/** The control socket of the only local gateway; null if there is none, or a target or credentials were given. */
 async function localSocket(options: CtlOptions, env: Env): Promise<string | null> {
   const { url, config, set = [], user, password, passwordFile, token } = options;
   const asked = [url, config, user, password, passwordFile, token, env.TIDEGATE_URL, env.TIDEGATE_USER];
@@ -113,7 +113,7 @@ async function localSocket(options: CtlOptions, env: Env): Promise<string | null
       `${open.length} gateways run here (processes ${pids}): choose one with --url or -c`,
     );
   }
-  // One of another user answers over TCP, to whom may ask it there.
+  // Another user's gateway must be reached over TCP, with credentials.
   return null;
 }
 
@@ -149,7 +149,7 @@ export class CtlClient {
     this.target = target;
   }
 
-  /** Finds out where and as whom; connects to nothing yet. Throws GatewayError CLI-USAGE, CFG-INVALID, CLI-FAILED. */
+  /** Resolves address and credentials; sends no request. Throws GatewayError CLI-USAGE, CFG-INVALID, CLI-FAILED. */
   static async open(options: CtlOptions, env: Env): Promise<CtlClient> {
     return new CtlClient(await resolve(options, env));
   }
@@ -160,8 +160,8 @@ export class CtlClient {
   }
 
   /**
-   * One call below /api/v4. Throws GatewayError CLI-FAILED when nobody answers or the answer is a failure.
-   * @param known codes besides 0 that are no failure to the caller
+   * Calls a path under /api/v4. Throws GatewayError CLI-FAILED on no response or an error response.
+   * @param known non-zero codes to treat as success
    */
   async call(method: string, path: string, body?: unknown, known: readonly number[] = []): Promise<Reply> {
     const reply = await this.ask(method, path, body);
@@ -169,14 +169,14 @@ export class CtlClient {
     return reply;
   }
 
-  /** Like call(), but a failure is an answer like any other. */
+  /** Like call(), but returns error responses instead of throwing. */
   async ask(method: string, path: string, body?: unknown): Promise<Reply> {
     const text = body === undefined ? null : JSON.stringify(body);
     const response = await this.send(method, path, text);
     return replyOf(response, await readAll(response));
   }
 
-  /** Opens a call and gives the response as it begins. */
+  /** Sends a request; resolves when the response headers arrive. */
   send(method: string, path: string, body: string | null, live = false): Promise<IncomingMessage> {
     const { base, socket, authorization, ca } = this.target;
     const headers: Record<string, string> = { accept: live ? 'text/event-stream' : 'application/json' };
@@ -218,7 +218,7 @@ function replyOf(response: IncomingMessage, text: string): Reply {
   try {
     document = JSON.parse(text);
   } catch {
-    // Something that is no gateway answers here; the status says enough.
+    // Not a gateway's response; the HTTP status is enough.
   }
   const fields = isRecord(document) ? document : {};
   const { code, message, data, meta } = fields;

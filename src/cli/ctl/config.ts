@@ -1,5 +1,5 @@
-// `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions`, `access`: what else the console shows and changes.
-// Called by ctl.ts. Each asks the REST API, which decides what may be seen and changed.
+// `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions` and `access`. Called by ctl.ts. Each uses the REST API,
+// which enforces permissions.
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
 import { column, facts, type TableRow } from './table.ts';
@@ -18,7 +18,7 @@ import {
   type Work,
 } from './work.ts';
 
-/** Keys with a value each, blocks taken apart; lists and empty blocks are values. */
+/** Flattens blocks into key-value pairs; lists and empty blocks count as values. */
 function flat(value: unknown, prefix: string, found: [string, unknown][]): void {
   const entries = typeof value === 'object' && value !== null && !Array.isArray(value) ? Object.entries(value) : [];
   if (entries.length === 0) {
@@ -28,7 +28,7 @@ function flat(value: unknown, prefix: string, found: [string, unknown][]): void 
   for (const [key, inner] of entries) flat(inner, prefix === '' ? key : `${prefix}.${key}`, found);
 }
 
-/** Whether a key is the one that is asked for, or in the block of it. */
+/** Whether `key` is `wanted` or nested under it. */
 function isWithin(key: string, wanted: string): boolean {
   return wanted === '' || key === wanted || key.startsWith(`${wanted}.`);
 }

@@ -1,5 +1,5 @@
-// `tidegate ctl`: looks at a running gateway and changes it, over its REST API. Called by cli/cli.ts. Tables for
-// people, --json for scripts. Exit codes: 0 done, 1 refused or nobody answers, 64 wrong words, 78 wrong configuration.
+// `tidegate ctl`: inspects and controls a running gateway through its REST API. Called by cli/cli.ts. Prints tables, or
+// JSON with --json. Exit codes: 0 success, 1 refused or unreachable, 64 usage error, 78 invalid configuration.
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
 import type { Context } from '../cli.ts';
@@ -140,7 +140,7 @@ const QUOTA_COLUMNS: readonly Column[] = [
   { title: 'EXCEEDED', value: (row) => namedValues(row.counts) },
 ];
 
-/** "publishes 100, bytes 2000" of what is not 0. */
+/** Formats the non-zero entries: "publishes 100, bytes 2000". */
 function namedValues(value: unknown): string {
   const all = Object.entries(rowOf(value)).filter(([, count]) => count !== 0);
   return all.map(([name, count]) => `${name} ${String(count)}`).join(', ');
@@ -168,7 +168,7 @@ interface UpstreamOptions {
   readonly undrain?: string;
 }
 
-/** Pools of the proxy, a row for each server; or takes a server out of `pool` and puts it back. */
+/** Lists the proxy's pools, one row per server; or drains or undrains a server of `pool`. */
 async function upstreams(work: Work, { drain, undrain }: UpstreamOptions, pool: string): Promise<void> {
   const server = drain ?? undrain;
   if (server !== undefined) {
@@ -198,7 +198,7 @@ interface ExplainOptions {
   readonly listener?: string;
 }
 
-/** What a reload answers when something could not be applied or needs a restart. */
+/** Response code of a reload that partly failed or needs a restart. */
 const NOT_ALL = 209;
 
 function identityText({ username, listener, address }: TableRow): string {
@@ -207,7 +207,7 @@ function identityText({ username, listener, address }: TableRow): string {
   return `${user}, ${through}, ${address === '' ? 'any address' : `address ${address}`}`;
 }
 
-/** Exit code 1 when it is not allowed, so that scripts can ask. */
+/** Exits with 1 if denied, for use in scripts. */
 async function explain(
   work: Work,
   options: ExplainOptions,
@@ -227,7 +227,7 @@ async function explain(
   const { data } = await work.client.call('GET', `/access/explain${query({ ...options, clientid, action, topic })}`);
   const { allowed, rule, connected } = rowOf(data);
   const verdict: [string, unknown] = [allowed === true ? 'allowed' : 'denied', rule];
-  // Judged as nobody in particular: that has to be said.
+  // For a client that is not connected, show which identity was assumed.
   const judged: [string, unknown] = ['not connected', `judged as ${identityText(rowOf(rowOf(data).as))}`];
   say(work, data, facts(connected === false ? [verdict, judged] : [verdict]));
   if (allowed !== true) context.exit(1);
@@ -248,7 +248,7 @@ function reloadText(report: TableRow): string {
   ]);
 }
 
-/** A whole number above 0, for --limit and --count. */
+/** Parses a non-negative integer, for --limit and --count. */
 function wholeNumber(text: string): number {
   if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
   return Number(text);
@@ -319,7 +319,7 @@ export function registerCtl(
     .option('--token <token>', 'bearer token instead of user and password (TIDEGATE_TOKEN)')
     .option('--cafile <file>', 'certificate authority of the gateway, for https')
     .option('--json', 'print JSON')
-    // The options of ctl may stand behind the subcommand too.
+    // The options of ctl may also follow the subcommand.
     .enablePositionalOptions(false);
   const add = adder(ctl, context, env);
   addLists(ctl, add);

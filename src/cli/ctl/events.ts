@@ -1,10 +1,10 @@
-// `tidegate ctl events`: what happened on a gateway, over its restarts. Called by ctl.ts. The list, its kinds and the
-// files are those of GET /api/v4/happenings.
+// `tidegate ctl events`: a gateway's event history across restarts. Called by ctl.ts. Rows and kinds are those of GET
+// /api/v4/happenings.
 import type { Command } from 'commander';
 import { type Column, column, type TableRow } from './table.ts';
 import { type Adder, query, rowOf, rowsOf, show, type Work } from './work.ts';
 
-/** Rows asked for at once, the most that the gateway gives. */
+/** Rows per request; the gateway's maximum. */
 const PAGE_ROWS = 1000;
 
 interface EventOptions {
@@ -28,7 +28,7 @@ const COLUMNS: readonly Column[] = [
   { title: 'DETAILS', value: ({ fields }) => fieldsText(fields) },
 ];
 
-/** Newest first, as the gateway gives them; pages go on from the last row. */
+/** Newest first; each page continues from the previous page's last row. */
 async function events(work: Work, { from, to, kind, search, limit }: EventOptions): Promise<void> {
   const rows: TableRow[] = [];
   let before: string | undefined;

@@ -1,6 +1,6 @@
-// Finds the gateway that runs on this machine by its control socket, for `tidegate ctl` without an address. Called by
-// client.ts and `tidegate doctor`. A socket counts only where nobody else could have put it: its folder and itself
-// belong to root or to one user, and others cannot write there.
+// Finds local gateways by their control sockets, for `tidegate ctl` without an address. Called by client.ts and
+// `tidegate doctor`. To prevent spoofing, a socket and its folder must have the same owner, and the folder must not be
+// writable by others.
 import { lstatSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
@@ -19,7 +19,7 @@ type Env = Readonly<Record<string, string | undefined>>;
 
 const PROBE_MS = 2000;
 
-/** Gateways that answer, in the order of their process numbers. */
+/** Running gateways, sorted by process id. */
 export async function localGateways(env: Env, uid: number = process.getuid?.() ?? -1): Promise<LocalGateway[]> {
   const found: LocalGateway[] = [];
   for (const folder of runFolders(env, uid)) {
@@ -38,7 +38,7 @@ export async function localGateways(env: Env, uid: number = process.getuid?.() ?
 function socketsIn(folder: string, uid: number): { name: string; owner: number }[] {
   try {
     const stats = lstatSync(folder);
-    // The folder of the service belongs to the service's user, and only root can make it.
+    // The service's folder belongs to the service user, and only root can create it.
     const eligible = stats.uid === uid || stats.uid === 0 || uid === 0 || folder.startsWith('/run/');
     if (!stats.isDirectory() || !eligible || (stats.mode & 0o022) !== 0) return [];
     const names = readdirSync(folder).filter((name) => {

@@ -1,5 +1,5 @@
-// `tidegate ctl bridge connect`: tests whether a bridge reaches its other side, one that is there or a document. Called
-// by bridge.ts. Exit code 1 when a step failed. Changes nothing.
+// `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document. Called by bridge.ts. Exit code 1
+// if a step fails. Changes nothing.
 import { GatewayError } from '../../base/errors.ts';
 import type { Context } from '../cli.ts';
 import { column, type TableRow } from './table.ts';
@@ -11,7 +11,7 @@ export interface ConnectOptions {
   readonly publish?: string;
 }
 
-/** The type of a bridge there is: NNG ones tell it, the others are bridges to remote brokers. */
+/** The type of an existing bridge; "mqtt" unless it is an NNG bridge. */
 async function typeOf(work: Work, name: string): Promise<string> {
   const nng = rowsOf((await work.client.call('GET', '/nng/bridges')).data).find((row) => row.name === name);
   return nng === undefined ? 'mqtt' : String(nng.type);

@@ -1,12 +1,12 @@
-// `tidegate ctl recording`: what is recorded, recorded messages as a table or a file, and publishing them again. Called
-// by ctl.ts. Filters, times and speeds are checked by the gateway, which answers with what is wrong.
+// `tidegate ctl recording`: shows status; lists, exports and replays recorded messages. Called by ctl.ts. The gateway
+// validates filters, times and speeds.
 import { pipeline } from 'node:stream/promises';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { type Column, column, durationText, facts, sizeColumn, sizeText, type TableRow } from './table.ts';
 import { type Adder, query, rowOf, rowsOf, say, show, type Work } from './work.ts';
 
-/** Rows asked for at once. */
+/** Rows per request. */
 const PAGE_ROWS = 1000;
 
 interface RangeOptions {
@@ -66,14 +66,14 @@ async function messages(
   show(work, rows, MESSAGES);
 }
 
-/** As the gateway writes it, however long it is. */
+/** Streams the gateway's export unchanged, with no size limit. */
 async function exported(
   { client, io }: Work,
   { from, to, format }: RangeOptions & { format: string },
   topic: string,
 ): Promise<void> {
   const path = `/recording/export${query({ topic, from, to, format })}`;
-  // What is wrong is found out before: an export has begun once its status is sent.
+  // Validate the query first: an export cannot report errors once its status is sent.
   await client.call('GET', `/recording/messages${query({ topic, from, to, limit: '1' })}`);
   const response = await client.send('GET', path, null);
   if (response.statusCode !== 200) {

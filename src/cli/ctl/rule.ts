@@ -1,5 +1,5 @@
-// `tidegate ctl rule`: lists, shows, puts, removes and tries rules at run time. Called by ctl.ts.
-// What a rule's document may hold is checked by the gateway, which answers with what is wrong and where.
+// `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time. Called by ctl.ts. The gateway validates
+// rule documents and reports each error with its location.
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
 import { column, facts, table } from './table.ts';
@@ -50,7 +50,7 @@ async function list(work: Work): Promise<void> {
   say(work, rows, table(COLUMNS, shown));
 }
 
-/** Tries a rule: a name, or a file with a document. */
+/** Tests a rule given by name or as a document file. */
 async function test(work: Work, options: TestOptions, which: string): Promise<void> {
   const isFile = which === '-' || /[./\\]/.test(which);
   const rule = isFile ? await documentOf(which, work.io) : which;

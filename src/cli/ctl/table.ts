@@ -1,5 +1,5 @@
-// Tables and values for people, on a terminal or not. Called by ctl.ts and top.ts.
-// Client ids, topics and errors come from outside: control characters are shown, never sent to the terminal.
+// Formats tables and values for human readers. Called by ctl.ts and top.ts. Client ids, topics and errors are
+// untrusted: control characters are escaped, never sent to the terminal.
 
 export type TableRow = Readonly<Record<string, unknown>>;
 
@@ -9,12 +9,12 @@ export interface Column {
   value(row: TableRow): unknown;
 }
 
-/** A column that shows one member of a row. */
+/** A column that shows one field of a row. */
 export function column(title: string, key: string, right = false): Column {
   return { title, right, value: (row) => row[key] };
 }
 
-/** Text with control characters (C0, DEL, C1, line separators, bidirectional overrides) as escapes. */
+/** Escapes control characters (C0, DEL, C1, line separators, bidirectional overrides). */
 export function printable(text: string): string {
   // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
   return text.replaceAll(/[\x00-\x1f\x7f-\x9f\u2028\u2029\u202a-\u202e\u2066-\u2069]/g, (c) => {
@@ -31,7 +31,7 @@ export function shown(value: unknown): string {
   return printable(typeof value === 'object' ? JSON.stringify(value) : String(value));
 }
 
-/** Lines of a table with a title line; the last column is not padded. */
+/** Renders a table with a header line and no trailing spaces. */
 export function table(columns: readonly Column[], rows: readonly TableRow[]): string {
   const cells = rows.map((row) => columns.map(({ value }) => shown(value(row))));
   const widths = columns.map(({ title }, i) =>
@@ -51,7 +51,7 @@ export function facts(pairs: readonly (readonly [string, unknown])[]): string {
   return pairs.map(([name, value]) => `${name.padEnd(width)}  ${shown(value)}\n`).join('');
 }
 
-/** 1536 -> "1.5 KB" (1024 each). */
+/** 1536 -> "1.5 KB" (base 1024). */
 export function sizeText(bytes: unknown): string {
   if (typeof bytes !== 'number') return '-';
   let value = bytes;
@@ -62,7 +62,7 @@ export function sizeText(bytes: unknown): string {
   return String(bytes);
 }
 
-/** A column of bytes, in units. */
+/** A column of human-readable sizes. */
 export function sizeColumn(title: string, key: string): Column {
   return { title, right: true, value: (row) => sizeText(row[key]) };
 }
@@ -89,14 +89,14 @@ export function durationText(seconds: number): string {
   return words.join(' ');
 }
 
-/** REST gives NanoMQ's words, "3 Hours, 2 minutes, 1 seconds"; anything else is shown as it is. */
+/** Shortens REST's NanoMQ-style "3 Hours, 2 minutes, 1 seconds"; other values are unchanged. */
 export function uptimeText(text: unknown): unknown {
   const found = typeof text === 'string' ? /^(\d+) Hours, (\d+) minutes, (\d+) seconds$/.exec(text) : null;
   if (found === null) return text;
   return durationText(Number(found[1]) * 3600 + Number(found[2]) * 60 + Number(found[3]));
 }
 
-/** The version of MQTT that a protocol level stands for. */
+/** The MQTT version of a protocol level. */
 export function mqttVersion(level: unknown): unknown {
   if (level === 3) return '3.1';
   if (level === 4) return '3.1.1';

@@ -1,12 +1,12 @@
-// `tidegate ctl top`: the gateway's counters, live, from its event stream. Called by ctl.ts.
-// On a terminal the screen is drawn anew every two seconds; elsewhere one line (or one JSON document) for each sample.
+// `tidegate ctl top`: live counters from the gateway's event stream. Called by ctl.ts. On a terminal it redraws every
+// two seconds; otherwise it prints one line (or JSON document) per sample.
 import { GatewayError } from '../../base/errors.ts';
 import type { Io } from '../cli.ts';
 import type { CtlClient } from './client.ts';
 import { durationText, facts, sizeText } from './table.ts';
 import { busiest } from './topics.ts';
 
-/** Characters of one event that are kept while its end has not come. */
+/** Characters buffered for an incomplete event. */
 const MAX_EVENT = 64 * 1024;
 
 export interface TopOptions {
@@ -59,11 +59,11 @@ function lineOf(before: Sample | null, now: Sample): string {
   );
 }
 
-/** Takes the text of complete events out of a stream of server-sent events. */
+/** Incremental parser for server-sent events. */
 class EventReader {
   private rest = '';
 
-  /** The data of each event that this piece completes. */
+  /** Returns the data of each event that this chunk completes. */
   take(piece: string): string[] {
     const parts = (this.rest + piece).split('\n\n');
     this.rest = (parts.pop() ?? '').slice(-MAX_EVENT);
@@ -76,10 +76,7 @@ class EventReader {
   }
 }
 
-/**
- * Shows samples until `count` or until the gateway ends the stream. Throws GatewayError CLI-FAILED when it cannot be
- * had.
- */
+/** Shows samples until `count` or the end of the stream. Throws GatewayError CLI-FAILED if it cannot be opened. */
 export async function top(client: CtlClient, options: TopOptions, io: Io): Promise<void> {
   const response = await client.send('GET', '/events?kinds=stats', null, true);
   if (response.statusCode !== 200) {
@@ -94,7 +91,7 @@ export async function top(client: CtlClient, options: TopOptions, io: Io): Promi
     for (const text of reader.take(String(piece))) {
       const now: Sample = JSON.parse(text);
       if (options.json) io.stdout.write(`${text}\n`);
-      // Home, draw, clear what the last screen had below: no flicker.
+      // Cursor home, draw, then clear the rest: avoids flicker.
       else if (options.tty) {
         const drawn = screen(client.address, before, now) + (await busiest(client, options.topics));
         io.stdout.write(`\x1b[H${drawn.replaceAll('\n', '\x1b[K\n')}\x1b[J`);

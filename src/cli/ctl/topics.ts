@@ -1,12 +1,12 @@
-// `tidegate ctl topics`, and the busiest topics below `ctl top`: what is published topic by topic, a second and in all.
-// Called by ctl.ts and top.ts. Rates are the gateway's, over its last seconds.
+// `tidegate ctl topics` and the busiest topics in `ctl top`: per-topic rates and totals. Called by ctl.ts and top.ts.
+// The gateway computes the rates over the last few seconds.
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
 import type { CtlClient } from './client.ts';
 import { column, sizeColumn, sizeText, type TableRow, table } from './table.ts';
 import { type Adder, query, rowOf, rowsOf, say } from './work.ts';
 
-/** Rows asked for at once, the most that the gateway gives. */
+/** Rows per request; the gateway's maximum. */
 const PAGE_ROWS = 10_000;
 
 function perSecond(value: unknown): string {
@@ -30,7 +30,7 @@ interface TopicOptions {
   readonly limit: number;
 }
 
-/** Rows may change their places from one page to the next: each topic is taken once. */
+/** Deduplicates by topic, since rows may move between pages. */
 async function list(client: CtlClient, options: TopicOptions): Promise<{ rows: TableRow[]; meta: TableRow }> {
   const { filter, prefix, search, sort, limit } = options;
   const path = options.values === true ? '/values' : '/topics';
@@ -72,9 +72,7 @@ export function addTopicCommand(ctl: Command, add: Adder, wholeNumber: (text: st
     .option('--limit <rows>', 'maximum number of rows', wholeNumber, 50);
 }
 
-/**
- * A table of the topics with most messages a second right now; empty where there are none or the gateway does not tell.
- */
+/** A table of the topics with the highest message rates; empty if there are none or the request fails. */
 export async function busiest(client: CtlClient, limit: number): Promise<string> {
   if (limit === 0) return '';
   try {

@@ -1,5 +1,5 @@
-// `tidegate ctl users` and `ctl user`: who may use console and REST API, with which role. Called by ctl.ts.
-// Passwords are asked for or come from standard input, never from the command line, where others could see them.
+// `tidegate ctl users` and `ctl user`: console and REST API users and their roles. Called by ctl.ts. Passwords come
+// from a prompt or standard input, never from the command line, where others could see them.
 import { type Command, Option } from 'commander';
 import { askPassword } from '../secret.ts';
 import { column } from './table.ts';

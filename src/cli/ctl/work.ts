@@ -1,5 +1,5 @@
-// What the subcommands of `tidegate ctl` share: the call to the gateway, its answer as rows, what is printed.
-// Used by ctl.ts and ctl*.ts; the request itself is client.ts.
+// Helpers shared by the `tidegate ctl` subcommands: queries, paging, rows and output. Used by ctl.ts and its
+// subcommands; client.ts sends the requests.
 import { readFile } from 'node:fs/promises';
 import { text as readText } from 'node:stream/consumers';
 import type { Command, OptionValues } from 'commander';
@@ -9,10 +9,10 @@ import type { Io } from '../cli.ts';
 import type { CtlClient } from './client.ts';
 import { type Column, type TableRow, table } from './table.ts';
 
-/** Rows asked for at once; lists longer than that are fetched page by page. */
+/** Rows per request; longer lists are paged. */
 const PAGE_ROWS = 1000;
 
-/** What every subcommand works with. */
+/** The context of a subcommand. */
 export interface Work {
   readonly client: CtlClient;
   readonly io: Io;
@@ -59,7 +59,7 @@ export async function pages(
   return rows.slice(0, limit);
 }
 
-/** The document of a file, or of standard input for "-". */
+/** Reads a JSON document from a file, or from standard input for "-". */
 export async function documentOf(file: string, io: Io): Promise<unknown> {
   let text: string;
   try {
@@ -78,19 +78,19 @@ export interface KeepOptions {
   readonly keep?: boolean;
 }
 
-/** `keep` of a query; undefined leaves it out. */
+/** The `keep` query parameter; undefined omits it. */
 export function keepWord({ keep }: KeepOptions): string | undefined {
   return keep === true ? 'true' : undefined;
 }
 
-/** "created", and where it is kept, if it is. */
+/** A result such as "created", plus where the change was saved, if it was. */
 export function outcome(word: string, data: unknown): string {
   const { kept, note } = rowOf(data);
   const where = kept === undefined ? '' : `, kept in ${String(kept)}`;
   return `${word}${where}${note === undefined ? '' : `\n${String(note)}`}\n`;
 }
 
-/** Adds a subcommand whose action gets a client that is ready. */
+/** Adds a subcommand whose action receives a configured client. */
 export type Adder = <Options extends OptionValues>(
   parent: Command,
   words: string,

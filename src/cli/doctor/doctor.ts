@@ -1,6 +1,6 @@
-// `tidegate doctor [-c FILE]`: checks whether this machine fits a configuration, and says what to do where it does not.
-// Called by cli.ts. Starts no gateway; one that runs is left alone. Exit codes: 0 nothing is wrong (warnings included),
-// 1 something is, 78 the configuration is not valid.
+// `tidegate doctor [-c FILE]`: checks that this machine can run a configuration. Suggests fixes. Called by cli.ts.
+// Starts no gateway and does not disturb a running one. Exit codes: 0 no failures (warnings allowed), 1 failures, 78
+// invalid configuration.
 import type { Command } from 'commander';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
@@ -19,9 +19,9 @@ export interface DoctorOptions {
   readonly set?: readonly string[];
   readonly nanomqDefaults?: boolean;
   readonly json?: boolean;
-  /** Only what is doubtful or wrong. */
+  /** Show only warnings and failures. */
   readonly quiet?: boolean;
-  /** false: nobody is connected to. */
+  /** false: do not connect to bridge peers. */
   readonly peers?: boolean;
 }
 
@@ -30,7 +30,7 @@ export interface DoctorPlace {
   readonly cwd: string;
 }
 
-/** Gives the exit code. Throws ConfigError and CFG-READ like loadConfig. */
+/** Returns the exit code. Throws ConfigError and CFG-READ like loadConfig. */
 export async function doctor(options: DoctorOptions, io: Pick<Io, 'stdout'>, place: DoctorPlace): Promise<number> {
   const { config: file, set, nanomqDefaults } = options;
   const { env, cwd } = place;

@@ -1,5 +1,5 @@
-// `tidegate doctor`, files: folders that are written, how fast the disk of the store is, files that are read and who
-// else may read them. Called by doctor.ts. Writes one small file beside the store and takes it away again.
+// `tidegate doctor`, files: writable folders, readable files, permissions, disk speed. Called by doctor.ts. Writes one
+// small temporary file next to the store.
 import {
   accessSync,
   closeSync,
@@ -17,11 +17,11 @@ import { systemErrorText } from '../../base/systemerror.ts';
 import type { Config } from '../../config/config.ts';
 import { type Finding, Findings, sizeWords } from './finding.ts';
 
-/** Writes of the speed test, and the time they may take. */
+/** Write count, write size and time limit of the speed test. */
 const WRITES = 30;
 const WRITE_BYTES = 4096;
 const SPEED_MS = 3000;
-/** From here on publishers of QoS 1 feel each commit. */
+/** Commit latency at which QoS 1 publishers slow down noticeably. */
 const SLOW_MS = 25;
 /** f_type of statfs(2): tmpfs, ramfs. */
 const IN_MEMORY = new Set([0x01021994, 0x858458f6]);
@@ -71,7 +71,7 @@ export function checkFiles(config: Config, cwd: string): Finding[] {
 interface ReadFile {
   readonly key: string;
   readonly path: string;
-  /** Others have no business in it. */
+  /** Should not be world-readable. */
   readonly secret: boolean;
 }
 

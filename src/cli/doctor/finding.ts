@@ -1,5 +1,5 @@
-// One thing that `tidegate doctor` found: good, doubtful or wrong, and what to do. Made by the checks beside this file,
-// printed by doctor.ts. Types and small helpers only.
+// A `tidegate doctor` finding: its severity, text and advice. Made by the checks in this folder, printed by doctor.ts.
+// Types and small helpers only.
 
 export type FindingState = 'ok' | 'warn' | 'fail' | 'skip';
 
@@ -8,11 +8,11 @@ export interface Finding {
   readonly check: string;
   readonly state: FindingState;
   readonly text: string;
-  /** What to do; absent where nothing has to be done. */
+  /** The suggested fix, if one is needed. */
   readonly advice?: string;
 }
 
-/** What checks of one kind say. */
+/** Collects the findings of one check. */
 export class Findings {
   readonly list: Finding[] = [];
   private readonly check: string;

@@ -1,6 +1,6 @@
-// `tidegate doctor`, the machine: descriptors, memory, clock, and the limits of the service. Called by doctor.ts.
-// Asks the system's own programs where they are there, for a short time. Sources: getrlimit(2), systemctl(1),
-// timedatectl(1), systemd.resource-control(5).
+// `tidegate doctor`, machine: file descriptors, memory, clock and service limits. Called by doctor.ts. Runs system
+// tools, if installed, with a short timeout. Sources: getrlimit(2), systemctl(1), timedatectl(1),
+// systemd.resource-control(5).
 import { execFile } from 'node:child_process';
 import { totalmem } from 'node:os';
 import type { Config } from '../../config/config.ts';
@@ -8,19 +8,19 @@ import { sessionLimits } from '../../gateway/options.ts';
 import { Descriptors } from '../../transport/descriptors.ts';
 import { type Finding, Findings, sizeWords } from './finding.ts';
 
-/** For one program. */
+/** Timeout per program. */
 const ASK_MS = 3000;
-/** Of Node.js itself, the store and the pages. */
+/** Baseline memory for Node.js, the store and the pages. */
 const OWN_BYTES = 150 * 1024 * 1024;
-/** For files, peers, the console. */
+/** Reserved for files, peers and the console. */
 const OWN_DESCRIPTORS = 256;
 const FEW_DESCRIPTORS = 4096;
-/** No clock of a machine that has been set is older. */
+/** An earlier time means the clock was never set. */
 const EARLIEST_MS = Date.UTC(2025, 0, 1);
 
 export type Ask = (program: string, args: readonly string[]) => Promise<string | null>;
 
-/** Standard output of a program; null where it is not there, fails or takes too long. */
+/** Standard output of a program; null if it is missing, fails or times out. */
 const askSystem: Ask = (program, args) =>
   new Promise((resolve) => {
     execFile(program, [...args], { timeout: ASK_MS, maxBuffer: 65_536 }, (error, stdout) => {
@@ -28,7 +28,7 @@ const askSystem: Ask = (program, args) =>
     });
   });
 
-/** Connections that the configuration allows; null: no listener has a limit. */
+/** Total connection limit; null if any listener is unlimited or there are none. */
 function mostConnections({ listeners }: Config): number | null {
   const limits = listeners.map(({ maxConnections }) => maxConnections);
   return limits.length === 0 || limits.includes(0) ? null : limits.reduce((sum, one) => sum + one, 0);

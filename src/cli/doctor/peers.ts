@@ -1,5 +1,5 @@
-// `tidegate doctor`, peers and certificates: whether bridges reach their other side, as "test connection" of the
-// console does it, and until when certificates hold. Called by doctor.ts. Sends no message.
+// `tidegate doctor`, peers and certificates: bridge connectivity and certificate expiry. Runs the same test as the
+// console's "test connection". Called by doctor.ts. Sends no message.
 import type { Config, Loaded } from '../../config/config.ts';
 import type { ProbeStep } from '../../console/console.ts';
 import { certificatesOf, daysLeft, SOON_MS } from '../../gateway/certificates.ts';
@@ -8,7 +8,7 @@ import { bridgeOptions } from '../../gateway/options.ts';
 import { probeMqttBridge } from '../../gateway/probe.ts';
 import { type Finding, Findings } from './finding.ts';
 
-/** Tests at once. */
+/** Concurrent tests. */
 const AT_ONCE = 8;
 
 export function checkCertificates({ tree }: Loaded, cwd: string, nowMs: number = Date.now()): Finding[] {
@@ -44,7 +44,7 @@ export async function checkPeers(config: Config, running: boolean): Promise<Find
       const key =
         options.type === 'mqtt' ? `bridges.mqtt.${options.name}` : `bridges.nng.${options.type}.${options.name}`;
       const isOurs = options.type !== 'mqtt' && options.mode === 'listen';
-      // Who listens is looked at under ports.
+      // Listening bridges are covered by the ports check.
       if (isOurs || (running && options.type === 'pair')) return [];
       const steps =
         options.type === 'mqtt' ? await probeMqttBridge(options, null) : await probeNngBridge(options, null);

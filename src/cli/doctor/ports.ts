@@ -1,5 +1,5 @@
-// `tidegate doctor`, ports: whether every address of the configuration can be listened on, and who has it if not.
-// Called by doctor.ts. Binds each for a moment where nobody listens. Source: proc(5), /proc/net/tcp.
+// `tidegate doctor`, ports: checks that each configured address can be bound. Binds each briefly, and identifies the
+// owner of a port in use. Called by doctor.ts. Source: proc(5), /proc/net/tcp.
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { createServer, isIP } from 'node:net';
 import { parseSpUrl } from '../../base/spurl.ts';
@@ -14,7 +14,7 @@ export interface WantedPort {
   readonly port: number;
 }
 
-/** TCP addresses that a gateway with this configuration listens on; port 0 is any. */
+/** TCP addresses that this configuration listens on, except those with port 0. */
 function wantedPorts(config: Config): WantedPort[] {
   const { listeners, httpServer, metrics, bridges } = config;
   const wanted: WantedPort[] = listeners
@@ -32,7 +32,7 @@ function wantedPorts(config: Config): WantedPort[] {
   return wanted.filter(({ port }) => port !== 0);
 }
 
-/** @param pids of gateways that run here: what they have is not in the way */
+/** @param pids running gateways, whose ports do not count as conflicts */
 export async function checkPorts(config: Config, pids: readonly number[]): Promise<Finding[]> {
   const found = new Findings('ports');
   for (const { key, host, port } of wantedPorts(config)) {
@@ -74,7 +74,7 @@ function bindError(host: string, port: number): Promise<NodeJS.ErrnoException | 
   });
 }
 
-/** The process that listens on a port, as far as this user may see it. */
+/** The process listening on a port, if visible to this user. */
 function listenerOf(port: number): { pid: number; name: string } | null {
   const inodes = new Set(['/proc/net/tcp', '/proc/net/tcp6'].flatMap((file) => listeningInodes(file, port)));
   if (inodes.size === 0) return null;

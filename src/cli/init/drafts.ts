@@ -1,5 +1,5 @@
-// The configurations that `tidegate init` writes, with their comments and what to do next. Read by init.ts. A test
-// checks each with `tidegate check` and starts it. FILE stands for the name of the written file.
+// The commented configuration templates of `tidegate init`, with next steps. Read by init.ts. A test checks each with
+// `tidegate check` and starts it. FILE is a placeholder for the output file name.
 
 export type DraftKind = 'local' | 'ekuiper' | 'central' | 'mosquitto';
 

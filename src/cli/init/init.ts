@@ -1,6 +1,5 @@
-// `tidegate init KIND [-o FILE]`: writes a commented configuration to start from. Called by cli.ts. A file that is
-// there is left alone unless --force says otherwise; what is written has passed the checks of `tidegate check`. Starts
-// nothing. Exit codes: 0 written, 1 not.
+// `tidegate init KIND [-o FILE]`: writes a commented starter configuration. Called by cli.ts. Overwrites an existing
+// file only with --force. The templates pass `tidegate check`. Starts nothing. Exit codes: 0 written, 1 failed.
 import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { type Command, Option } from 'commander';
@@ -18,10 +17,10 @@ export interface InitOptions {
   readonly server?: string;
 }
 
-/** Owner only: a configuration may get passwords. */
+/** Owner only: passwords may be added later. */
 const FILE_MODE = 0o600;
 
-/** Gives the exit code. Throws CLI-USAGE and CLI-FAILED. */
+/** Returns the exit code. Throws CLI-USAGE and CLI-FAILED. */
 export function init(options: InitOptions, io: Pick<Io, 'stdout' | 'stderr'>, cwd: string): number {
   const kind = KINDS.find((one) => one === options.kind);
   if (kind === undefined) throw usage(`${options.kind}: one of ${KINDS.join(', ')} expected`);

@@ -1,6 +1,5 @@
-// A connection of `tidegate pub` and `tidegate sub`, on the mqtt package (loaded here, when one of them runs). Called
-// by pub.ts and sub.ts. Opens the byte stream itself, so that every failure has one clear text, and never tries again
-// unasked.
+// The connection of `tidegate pub` and `tidegate sub`, using the lazily loaded mqtt package. Called by pub.ts and
+// sub.ts. Opens the socket itself, so that every failure has one clear message. Reconnects only on request.
 
 import net from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -12,7 +11,7 @@ import type { Io } from '../cli.ts';
 import type { ClientSettings } from './options.ts';
 
 const CONNECT_MS = 30_000;
-/** Between attempts of a subscriber, or a publisher of lines, whose connection was lost. */
+/** Reconnect delay for `sub` and `pub -l`. */
 const RECONNECT_MS = 1000;
 
 function place(settings: ClientSettings): string {
@@ -33,7 +32,7 @@ function openStream(settings: ClientSettings): net.Socket {
     minVersion: secure.version,
     ALPNProtocols: secure.alpn === undefined ? undefined : [secure.alpn],
     servername,
-    // --insecure gives up the name only, as mosquitto's does; the certificate itself has to be good.
+    // As in mosquitto, --insecure skips only the host name check; the certificate must still be valid.
     checkServerIdentity: secure.verify ? tls.checkServerIdentity : () => undefined,
   });
 }
@@ -56,7 +55,7 @@ function clientOptions(settings: ClientSettings, reconnect: boolean): IClientOpt
   };
 }
 
-/** Each packet on standard error, without payloads. */
+/** Logs each packet to standard error, without payloads. */
 function showPackets(client: MqttClient, settings: ClientSettings, io: Io): void {
   const line = (what: string, packet: { cmd?: string; messageId?: number; topic?: unknown }): void => {
     const more = [
@@ -71,15 +70,15 @@ function showPackets(client: MqttClient, settings: ClientSettings, io: Io): void
 
 export interface OpenClient {
   readonly client: MqttClient;
-  /** Rejects with CLI-FAILED when the connection is lost and not tried again. Never resolves. */
+  /** Rejects with CLI-FAILED when the connection is lost for good. Never resolves. */
   readonly lost: Promise<never>;
-  /** Sends what is still to be sent and DISCONNECT, then closes. */
+  /** Sends pending messages and DISCONNECT, then closes. */
   close(): Promise<void>;
 }
 
 /**
- * Connects; resolves after a CONNACK that accepts. Throws CLI-FAILED. `prepare` is called before anything can come in:
- * a broker that has a session sends its messages at once behind CONNACK.
+ * Connects; resolves after a successful CONNACK. Throws CLI-FAILED. `prepare` runs before any input, because a resumed
+ * session's messages follow CONNACK immediately.
  */
 export async function openClient(
   settings: ClientSettings,
@@ -103,7 +102,7 @@ export async function openClient(
   const failure = (): GatewayError => new GatewayError('CLI-FAILED', `${place(settings)}: ${why}`);
   const lost = new Promise<never>((_resolve, reject) => {
     client.on('error', (error) => {
-      // Refusals and failures of the network have a code; what the decoder finds wrong has none.
+      // Refusals and network errors have a code; decoder errors do not.
       why = 'code' in error ? systemErrorText(error) : `the response is not MQTT (${error.message})`;
       // Refused by CONNACK or a protocol error: trying again would not help.
       if (state === 'connecting') reject(failure());
@@ -118,7 +117,7 @@ export async function openClient(
       }
     });
   });
-  // Whoever waits for it sees it; when nobody does any more it is of no interest.
+  // Avoid an unhandled rejection once nothing awaits it.
   lost.catch(() => {});
   const up = new Promise<void>((resolve) => client.once('connect', () => resolve()));
   try {

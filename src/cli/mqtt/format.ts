@@ -1,7 +1,6 @@
-// How `tidegate sub` shows a message: the payload, topic and payload (-v), or a format of %-codes (-F) as in
-// mosquitto_sub(1). Called by sub.ts. A format is compiled once; unknown codes are CLI-USAGE. Payloads are bytes and
-// stay bytes, except on a terminal, where control characters of a message are shown as text: what others publish must
-// not steer the terminal.
+// Output of `tidegate sub`: payload, topic and payload (-v), or a %-code format (-F). Follows mosquitto_sub(1). Called
+// by sub.ts. A format is compiled once; unknown codes throw CLI-USAGE. Payloads are written as raw bytes, except on a
+// terminal, where control characters are escaped so that publishers cannot control it.
 import type { IPublishPacket } from 'mqtt';
 import { GatewayError } from '../../base/errors.ts';
 
@@ -38,7 +37,7 @@ function text(value: unknown): string {
   return value === undefined || value === null ? '' : String(value);
 }
 
-/** The whole message as one JSON object; `parsed` puts a payload that is JSON in as such. */
+/** The whole message as a JSON object; `parsed` embeds the payload as JSON rather than as a string. */
 function json(packet: IPublishPacket, timeMs: number, parsed: boolean, pretty: boolean): string {
   const payload = payloadOf(packet).toString('utf8');
   const { properties } = packet;
@@ -108,7 +107,7 @@ const CODES: ReadonlyMap<string, Piece> = new Map<string, Piece>([
   ['X', (packet) => payloadOf(packet).toString('hex').toUpperCase()],
 ]);
 
-/** strftime codes behind @, in local time. */
+/** strftime codes after @, in local time. */
 const TIME_CODES: ReadonlyMap<string, (date: Date) => string> = new Map<string, (date: Date) => string>([
   ['@', () => '@'],
   ['Y', (date) => String(date.getFullYear())],
@@ -171,13 +170,13 @@ export interface FormatOptions {
   readonly format: string | null;
   readonly verbose: boolean;
   readonly pretty: boolean;
-  /** No line end behind each message. */
+  /** No newline after each message. */
   readonly noEnd: boolean;
   /** Standard output is a terminal. */
   readonly tty: boolean;
 }
 
-/** All control characters but tab and line feed. */
+/** Escapes all control characters except tab and line feed. */
 function printable(bytes: Buffer): string {
   let shown = '';
   for (const c of bytes.toString('utf8')) {
@@ -192,7 +191,7 @@ function printable(bytes: Buffer): string {
   return shown;
 }
 
-/** Makes the function that turns a message into what is printed. Throws CLI-USAGE for a wrong format. */
+/** Returns the function that formats a message. Throws CLI-USAGE for an invalid format. */
 export function formatter(options: FormatOptions): (packet: IPublishPacket, timeMs: number) => Buffer {
   const pieces = compile(options.format ?? (options.verbose ? '%t %p' : '%p'), options.pretty);
   return (packet, timeMs) => {

@@ -1,6 +1,6 @@
-// The options that `tidegate pub` and `tidegate sub` share, named as in mosquitto_pub and mosquitto_sub, and what they
-// come to. Called by pub.ts and sub.ts. Pure but for reading TLS files; whatever does not fit together is CLI-USAGE.
-// Source: mosquitto_pub(1), mosquitto_sub(1).
+// Options shared by `tidegate pub` and `tidegate sub`, and the resulting client settings. Called by pub.ts and sub.ts.
+// Pure except for reading TLS files; conflicting options throw CLI-USAGE. Option names follow mosquitto_pub(1) and
+// mosquitto_sub(1).
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { rootCertificates, type SecureVersion } from 'node:tls';
@@ -12,7 +12,7 @@ import { isTopicName } from '../../mqtt/topic.ts';
 import { usage } from '../usage.ts';
 import { type PropertyCommand, type PropertySet, parseProperties } from './property.ts';
 
-/** What commander hands over. */
+/** The options as parsed by commander. */
 export interface MqttFlags {
   readonly host?: string;
   readonly port?: number;
@@ -91,7 +91,7 @@ export function whole(min: number, max: number): (text: string) => number {
   };
 }
 
-/** Seconds, with a fraction where it makes sense. */
+/** Parses seconds; fractions are allowed. */
 export function seconds(text: string): number {
   const value = Number(text);
   if (!/^\d{1,9}(\.\d{1,9})?$/.test(text)) throw new InvalidArgumentError('It must be a number of seconds.');
@@ -279,7 +279,7 @@ function will(flags: MqttFlags, properties: PropertySet | undefined): ClientSett
   return { topic, payload, qos: flags.willQos ?? 0, retain: flags.willRetain === true, properties };
 }
 
-/** Session Expiry Interval of 5.0: -x, else for ever with -c, else that of -D. */
+/** Session Expiry Interval (5.0): from -D, else from -x, else unlimited with -c. */
 function connectProperties(flags: MqttFlags, given: PropertySet | undefined): PropertySet | undefined {
   const expiry = flags.sessionExpiry ?? (flags.persistent === true ? NEVER : undefined);
   if (expiry === undefined || given?.sessionExpiryInterval !== undefined) return given;
@@ -295,8 +295,8 @@ function clientId(flags: MqttFlags, name: string): string {
 }
 
 /**
- * Puts options together. `name` begins the random client id. Throws CLI-USAGE, or CLI-FAILED when a TLS file cannot be
- * read.
+ * Builds the settings. `name` prefixes the random client id. Throws CLI-USAGE, or CLI-FAILED for an unreadable TLS
+ * file.
  */
 export function clientSettings(flags: MqttFlags, name: string): ClientSettings {
   const url = flags.url === undefined ? null : parseUrl(flags.url);

@@ -1,12 +1,12 @@
-// `-D command identifier value`: MQTT 5.0 properties as people type them for mosquitto_pub and mosquitto_sub.
-// Called by options.ts. Which property may stand in which packet is MQTT 5.0 table 2-4; a wrong word is CLI-USAGE.
+// `-D command identifier value`: MQTT 5.0 properties in mosquitto_pub/mosquitto_sub syntax. Called by options.ts. MQTT
+// 5.0 table 2-4 defines the properties allowed in each packet; invalid input throws CLI-USAGE.
 import { usage } from '../usage.ts';
 
 export const COMMANDS = ['connect', 'publish', 'subscribe', 'unsubscribe', 'disconnect', 'will'] as const;
 export type PropertyCommand = (typeof COMMANDS)[number];
 
 export type PropertyValue = string | number | boolean | Buffer | Record<string, string[]>;
-/** Properties of one packet under the names of the mqtt package. */
+/** One packet's properties, named as in the mqtt package. */
 export type PropertySet = Record<string, PropertyValue>;
 
 type Kind = 'byte' | 'flag' | 'u16' | 'u32' | 'text' | 'binary' | 'pair';
@@ -58,7 +58,7 @@ function parseValue(name: string, kind: Exclude<Kind, 'pair'>, text: string): Pr
   return kind === 'flag' ? value === 1 : value;
 }
 
-/** Reads the words of all -D options in a row. Throws CLI-USAGE. */
+/** Parses the concatenated arguments of all -D options. Throws CLI-USAGE. */
 export function parseProperties(words: readonly string[]): Map<PropertyCommand, PropertySet> {
   const sets = new Map<PropertyCommand, PropertySet>();
   let at = 0;

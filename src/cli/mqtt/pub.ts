@@ -1,6 +1,5 @@
-// `tidegate pub`: publishes messages, with the options of mosquitto_pub(1). Called by cli/cli.ts. Ends with 0 when
-// every message was sent and, at QoS 1 and 2, acknowledged; with 1 when the broker refused one or the connection
-// failed.
+// `tidegate pub`: publishes messages, with the options of mosquitto_pub(1). Called by cli/cli.ts. Exits with 0 once
+// every message is sent and, at QoS 1 and 2, acknowledged; with 1 if the broker refuses one or the connection fails.
 import { open, readFile } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { buffer as readAll } from 'node:stream/consumers';
@@ -28,10 +27,10 @@ export interface PubFlags extends MqttFlags {
   readonly maxInflight: number;
 }
 
-/** A line of standard input may be this long; an MQTT packet cannot be longer. */
+/** Input line limit: the maximum length of an MQTT packet. */
 const MAX_LINE = 268_435_455;
 
-/** The lines of a stream without their ends, as bytes; the last one needs none. */
+/** Yields a stream's lines as bytes, without newlines; the last may be unterminated. */
 export async function* lines(input: Readable): AsyncGenerator<Buffer> {
   let pieces: Buffer[] = [];
   let held = 0;
@@ -53,7 +52,7 @@ export async function* lines(input: Readable): AsyncGenerator<Buffer> {
   if (pieces.length > 0) yield Buffer.concat(pieces);
 }
 
-/** The one payload of all modes but -l. */
+/** The single payload, in every mode except -l. */
 async function payloadOf(flags: PubFlags, io: Io): Promise<Buffer> {
   if (flags.message !== undefined) return Buffer.from(flags.message);
   if (flags.stdinFile === true) return readAll(io.stdin);
@@ -138,7 +137,7 @@ class Sender {
   }
 }
 
-/** Publishes what the flags say. Throws CLI-USAGE and CLI-FAILED. */
+/** Runs the command. Throws CLI-USAGE and CLI-FAILED. */
 export async function pub(flags: PubFlags, io: Io): Promise<number> {
   const settings = clientSettings(flags, 'tidegate-pub');
   const topic = checked(flags, settings);
@@ -147,7 +146,7 @@ export async function pub(flags: PubFlags, io: Io): Promise<number> {
     retain: flags.retain === true,
     properties: settings.properties.get('publish'),
   };
-  // Lines may come for days: what is not acknowledged when the connection is lost is sent again over the next one.
+  // -l may run for days, so it reconnects and resends unacknowledged messages.
   const { client, lost, close } = await openClient(settings, flags.stdinLine === true, io);
   const sender = new Sender(client, flags.maxInflight);
   const all = async (): Promise<void> => {
@@ -181,7 +180,7 @@ export function registerPub(program: Command, context: Context): void {
     });
 }
 
-/** --quiet: the exit code alone tells of a failure; wrong usage is always told. */
+/** --quiet: reports failures by exit code only; usage errors are always printed. */
 export async function quietly(flags: MqttFlags, work: Promise<number>): Promise<number> {
   try {
     return await work;

@@ -1,6 +1,6 @@
-// `tidegate sub`: subscribes and prints what comes, with the options of mosquitto_sub(1). Called by cli/cli.ts. Ends
-// with 0 after -C messages, at SIGTERM and SIGINT; with 1 when refused, and when -W seconds pass before -C messages
-// have come. A connection that is lost later is tried again until it is back.
+// `tidegate sub`: subscribes and prints messages, with the options of mosquitto_sub(1). Called by cli/cli.ts. Exits
+// with 0 after -C messages or on SIGTERM or SIGINT; with 1 if refused, or if -W seconds pass first. Once connected, it
+// reconnects indefinitely.
 import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { IPublishPacket, MqttClient } from 'mqtt';
@@ -39,7 +39,7 @@ export interface SubParts {
   readonly now: () => number;
 }
 
-/** The exit code when -W has passed. */
+/** Exit code when -W expires. */
 const TIMED_OUT = 1;
 
 function percent(text: string): number {
@@ -59,7 +59,7 @@ function filtersOf(flags: SubFlags, settings: ClientSettings): string[] {
   return filters;
 }
 
-/** Prints messages until it has seen enough; `done` resolves then. */
+/** Prints messages until an exit condition is met, then resolves `done`. */
 class Printer {
   readonly done: Promise<void>;
   private finish: () => void = () => {};
@@ -111,7 +111,7 @@ class Printer {
 
   private end(): void {
     this.over = true;
-    // The message is acknowledged after this returns; the connection may end only then.
+    // The message is acknowledged after this returns, so defer the close.
     setImmediate(this.finish);
   }
 }
@@ -158,7 +158,7 @@ function untilSignal(signals: EventEmitter): { fired: Promise<number>; off: () =
 export async function sub(flags: SubFlags, io: Io, parts: SubParts): Promise<number> {
   const settings = clientSettings(flags, 'tidegate-sub');
   const filters = filtersOf(flags, settings);
-  // A wrong format is told before anything is connected.
+  // Report an invalid format before connecting.
   formatter({ format: flags.format ?? null, verbose: false, pretty: false, noEnd: false, tty: false });
   const signal = untilSignal(parts.signals);
   let timer: NodeJS.Timeout | undefined;
@@ -196,7 +196,7 @@ export async function sub(flags: SubFlags, io: Io, parts: SubParts): Promise<num
   }
 }
 
-/** A signal came while connecting. */
+/** A signal arrived while connecting. */
 class Stopped extends Error {}
 
 export function registerSub(program: Command, context: Context): void {

@@ -1,12 +1,12 @@
-// What is typed and printed as a message body: text, hexadecimal digits, or bytes as they are. Pure but for the output.
-// Used by nng.ts and request.ts.
+// Parses and prints message bodies as text, hex or raw bytes. Pure except for the output. Used by nng.ts and
+// request.ts.
 import { escapeBytes } from '../../bridge/nng/in.ts';
 import { hasTrace, TRACE_BYTES, traceHeader } from '../../bridge/trace.ts';
 import type { Io } from '../cli.ts';
 import { usage } from '../usage.ts';
 import type { NngSubOptions, Trace } from './options.ts';
 
-/** The bytes that `text` stands for. Throws CLI-USAGE for what are no hexadecimal digits. */
+/** Converts `text` to bytes. Throws CLI-USAGE on invalid hex. */
 export function bodyOf(text: string, hex: boolean): Buffer {
   if (!hex) return Buffer.from(text);
   const digits = text.replaceAll(' ', '');
@@ -15,7 +15,7 @@ export function bodyOf(text: string, hex: boolean): Buffer {
   return Buffer.from(digits, 'hex');
 }
 
-/** The bodies as `trace` says. Each header that is added has ids of its own. */
+/** Applies `trace` to each body. Each added header gets fresh ids. */
 export async function* traced(bodies: AsyncGenerator<Buffer>, trace: Trace): AsyncGenerator<Buffer> {
   for await (const body of bodies) {
     if (trace === 'keep' || (trace === 'add') === hasTrace(body, 0, body.length)) yield body;
@@ -23,9 +23,7 @@ export async function* traced(bodies: AsyncGenerator<Buffer>, trace: Trace): Asy
   }
 }
 
-/**
- * A message without its trace header, which stands behind the first `delimiter`, or at the begin where there is none.
- */
+/** Strips a trace header from the start of a message, or else from after the first `delimiter`. */
 export function withoutTrace(message: Uint8Array, delimiter: Buffer | null): Uint8Array {
   const bytes = Buffer.from(message.buffer, message.byteOffset, message.length);
   const found = delimiter === null || delimiter.length === 0 ? -1 : bytes.indexOf(delimiter);
@@ -36,7 +34,7 @@ export function withoutTrace(message: Uint8Array, delimiter: Buffer | null): Uin
   return bytes;
 }
 
-/** Prints bytes[start, end) as the options say: as it is, in hexadecimal digits, or as a line of text. */
+/** Prints bytes[start, end) raw, as hex, or as a line of text. */
 export function printBody(
   bytes: Uint8Array,
   start: number,
@@ -53,7 +51,7 @@ export function printBody(
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
 const CONTROLS = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f]/g;
 
-/** Text as it is, but no control characters that a terminal would obey; what is no UTF-8 is escaped byte by byte. */
+/** Escapes terminal control characters; invalid UTF-8 is escaped byte by byte. */
 function printable(body: Buffer): string {
   const text = body.toString();
   if (!Buffer.from(text).equals(body)) return escapeBytes(body, 0, body.length);

@@ -1,7 +1,7 @@
-// `tidegate nng pub`, `sub`, `push`, `pull`, `pair` and `bus`: SP peers for scripts and for looking at a bridge.
-// `req`, `rep`, `survey` and `respond` are in request.ts.
-// Called through cli/cli.ts. No configuration, no broker: station.ts is the socket, options.ts what may be typed.
-// Source: docs/nng-bridges.md (command line), nngcat(1) for what people expect of such a tool.
+// `tidegate nng pub`, `sub`, `push`, `pull`, `pair` and `bus`: command-line SP peers. For scripts and for inspecting a
+// bridge; `req`, `rep`, `survey` and `respond` are in request.ts. Called through cli/cli.ts. Needs no configuration or
+// broker: station.ts wraps the socket, options.ts parses the options. Source: docs/nng-bridges.md (command line),
+// nngcat(1) for conventions.
 import type { Readable } from 'node:stream';
 import type { Command } from 'commander';
 import type { Protocol } from '../../sp/sp.ts';
@@ -31,8 +31,8 @@ function headOf({ topic, delimiter, raw, frame }: NngPairOptions | NngPubOptions
 }
 
 /**
- * Publishes topic + delimiter + data `count` times, or once for every line of standard input, from when there is a
- * peer. Returns the exit code: 1 when `timeoutMs` ran out first.
+ * Once a peer connects, publishes topic + delimiter + data `count` times, or once per line of standard input. Returns
+ * the exit code: 1 if `timeoutMs` expires first.
  */
 async function nngPub(options: NngPubOptions, io: Io): Promise<number> {
   const head = headOf(options);
@@ -43,7 +43,7 @@ async function nngPub(options: NngPubOptions, io: Io): Promise<number> {
   );
 }
 
-/** Sends each body once there is a first peer; a sender does not wait for every later one: peers come and go. */
+/** Waits for the first peer, then sends each body; later peers may come and go. */
 async function sendBodies(
   station: Station,
   head: Uint8Array,
@@ -83,7 +83,7 @@ async function* bodies(
 
 type Printing = Pick<NngSubOptions, 'raw' | 'hex' | 'count' | 'frame' | 'trace' | 'delimiter'>;
 
-/** Prints what the socket receives; gives a function that tells whether `count` messages have come. */
+/** Prints received messages; returns a function that is true once `count` have arrived. */
 function printMessages(station: Station, options: Printing, io: Io): () => boolean {
   const delimiter = options.frame === 'payload' || options.delimiter === null ? null : Buffer.from(options.delimiter);
   let left = options.count > 0 ? options.count : Number.POSITIVE_INFINITY;
@@ -98,7 +98,7 @@ function printMessages(station: Station, options: Printing, io: Io): () => boole
   return () => left <= 0;
 }
 
-/** Prints messages until there were `count`. Returns the exit code: 1 when `timeoutMs` ran out first. */
+/** Prints `count` messages. Returns the exit code: 1 if `timeoutMs` expires first. */
 async function nngSub(options: NngSubOptions, io: Io): Promise<number> {
   const station = new Station(options, io);
   const { socket } = station;
@@ -110,16 +110,14 @@ async function nngSub(options: NngSubOptions, io: Io): Promise<number> {
   });
 }
 
-/**
- * Sends `data` or each line of standard input, and prints what comes until there were `count`. Returns the exit code.
- */
+/** Sends `data` or each line of standard input, and prints `count` received messages. Returns the exit code. */
 async function nngPair(options: NngPairOptions, io: Io): Promise<number> {
   const head = headOf(options);
   const single = options.data === null ? null : bodyOf(options.data, options.hex);
   const station = new Station(options, io);
   const done = printMessages(station, options, io);
   return within(options, io, station, async (over) => {
-    // Standard input may never end: what ends the command is what has come.
+    // Standard input may never end, so the receive count ends the command.
     const ended = (): boolean => over() || done();
     const messages = traced(bodies({ count: 1, hex: options.hex }, single, io.stdin), options.trace);
     const sending = sendBodies(station, head, messages, 0, ended);
@@ -177,7 +175,7 @@ function addReceiver(nng: Command, context: Context, name: 'sub' | 'pull', text:
     });
 }
 
-/** Adds the commands below `nng` to the program. */
+/** Adds `nng` and its subcommands to the program. */
 export function registerNng(program: Command, context: Context): void {
   const nng = program.command('nng').description('talk to SP (NNG, nanomsg) peers');
   addSender(nng, context, 'pub', 'publish: each message is topic + delimiter + data');

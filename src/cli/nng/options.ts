@@ -1,5 +1,5 @@
-// The options of `tidegate nng ...`: what each command takes. Whatever does not fit together is CLI-USAGE.
-// Called by nng.ts. Pure. Source: docs/nng-bridges.md (command line).
+// The options of the `tidegate nng` commands. Invalid combinations throw CLI-USAGE. Called by nng.ts. Pure. Source:
+// docs/nng-bridges.md (command line).
 import type { Command } from 'commander';
 import { errorText } from '../../base/errors.ts';
 import { parseSpUrl } from '../../base/spurl.ts';
@@ -9,9 +9,9 @@ import type { Protocol } from '../../sp/sp.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../../transport/transport.ts';
 import { usage } from '../usage.ts';
 
-/** What a message is: topic + delimiter + payload, or the payload alone. */
+/** Message format: topic + delimiter + payload, or the payload alone. */
 export type FrameFormat = 'topic' | 'payload';
-/** The 26 bytes of a trace in front of a payload: taken off, left as they are, put on. */
+/** Handling of the 26-byte trace header before a payload. */
 export type Trace = 'strip' | 'keep' | 'add';
 
 export interface NngCommon {
@@ -22,7 +22,7 @@ export interface NngCommon {
   readonly hex: boolean;
   readonly frame: FrameFormat;
   readonly trace: Trace;
-  /** Milliseconds until it gives up, 0 = never. */
+  /** Timeout in milliseconds, 0 = none. */
   readonly timeoutMs: number;
   readonly tlsClient: TlsClientOptions | null;
   readonly tlsServer: TlsServerOptions | null;
@@ -38,9 +38,9 @@ export interface NngPubOptions extends NngCommon {
 export interface NngSubOptions extends NngCommon {
   /** Prefixes; none = everything. */
   readonly topics: readonly string[];
-  /** null: a topic is a plain prefix; else it has to be followed by this. */
+  /** Must follow the topic; null = a topic is a plain prefix. */
   readonly delimiter: string | null;
-  /** 0 = no end. */
+  /** 0 = unlimited. */
   readonly count: number;
 }
 export interface NngPairOptions extends NngCommon {
@@ -48,7 +48,7 @@ export interface NngPairOptions extends NngCommon {
   readonly delimiter: string;
   /** null: every line of standard input is a message. */
   readonly data: string | null;
-  /** Messages to print before it ends, 0 = no end. */
+  /** Messages to print before exiting, 0 = unlimited. */
   readonly count: number;
 }
 
@@ -72,14 +72,14 @@ export interface NngFlags {
   readonly insecure?: true;
 }
 
-/** `otherwise` where the option is not given. Throws CLI-USAGE. */
+/** Defaults to `otherwise`. Throws CLI-USAGE. */
 export function wholeNumber(text: string | undefined, option: string, otherwise: number): number {
   if (text === undefined) return otherwise;
   if (!/^[0-9]{1,15}$/.test(text)) throw usage(`${option} takes a whole number`);
   return Number(text);
 }
 
-/** Milliseconds, 0 where the option is not given. Throws CLI-USAGE. */
+/** Returns milliseconds, 0 by default. Throws CLI-USAGE. */
 export function duration(text: string | undefined, option: string): number {
   if (text === undefined) return 0;
   const ms = parseDuration(text, 's');
@@ -87,7 +87,7 @@ export function duration(text: string | undefined, option: string): number {
   return ms;
 }
 
-/** One of a few words, the first where the option is not given. Throws CLI-USAGE. */
+/** One of `words`, the first by default. Throws CLI-USAGE. */
 function word<T extends string>(text: string | undefined, option: string, words: readonly [T, ...T[]]): T {
   if (text === undefined) return words[0];
   const found = words.find((one) => one === text);
@@ -95,7 +95,7 @@ function word<T extends string>(text: string | undefined, option: string, words:
   return found;
 }
 
-/** What all commands take; `allowed` are the protocols of this one. Throws CLI-USAGE. */
+/** Parses the common options; `allowed` lists this command's protocols. Throws CLI-USAGE. */
 export function commonOf(flags: NngFlags, allowed: readonly Protocol[]): NngCommon {
   const { dial = [], listen = [], raw, hex, cafile, cert, key, insecure } = flags;
   if (dial.length + listen.length === 0) throw usage('--dial URL or --listen URL is missing');
@@ -157,7 +157,7 @@ export function collect(value: string, before: string[] | undefined): string[] {
   return [...(before ?? []), value];
 }
 
-/** Options that both commands have. */
+/** Adds the options common to all commands. */
 export function withCommon(command: Command, protocol: string): Command {
   return command
     .option('--dial <url>', 'connect to this address and reconnect automatically (may be repeated)', collect)
@@ -170,7 +170,7 @@ export function withCommon(command: Command, protocol: string): Command {
     .option('--insecure', 'TLS: accept any certificate');
 }
 
-/** Options of what is sent. */
+/** Adds the options of sending commands. */
 export function withSending(command: Command): Command {
   return command
     .option('--topic <text>', 'topic prefix of the message', collect)
@@ -179,7 +179,7 @@ export function withSending(command: Command): Command {
     .option('--data <text>', 'the message; without it each line of standard input is one');
 }
 
-/** The topic of what is sent, null = none. Throws CLI-USAGE. */
+/** The topic to send on, null = none. Throws CLI-USAGE. */
 export function singleTopic(flags: NngFlags): string | null {
   if ((flags.topic ?? []).length > 1) throw usage('--topic may be given once');
   return flags.topic?.[0] ?? null;

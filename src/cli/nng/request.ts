@@ -1,5 +1,5 @@
-// `tidegate nng req`, `rep`, `survey` and `respond`: ask SP peers and answer them, for scripts and for looking at a
-// bridge from outside. Registered by nng.ts. Source: nngcat(1) for what people expect of such a tool.
+// `tidegate nng req`, `rep`, `survey` and `respond`: sends and answers SP requests. For scripts and for inspecting a
+// bridge from outside. Registered by nng.ts. Source: nngcat(1) for conventions.
 import type { Command } from 'commander';
 import type { Protocol } from '../../sp/sp.ts';
 import type { Context, Io } from '../cli.ts';
@@ -10,23 +10,23 @@ import { Station, within } from './station.ts';
 
 export interface NngAskOptions extends NngCommon {
   readonly data: string;
-  /** Requests, one after the other. */
+  /** Number of requests, sent sequentially. */
   readonly count: number;
-  /** Milliseconds an answer may take; a survey lasts as long. */
+  /** Reply timeout in milliseconds; also the duration of a survey. */
   readonly waitMs: number;
 }
 
 export interface NngAnswerOptions extends NngCommon {
-  /** null: every request is answered with itself. */
+  /** null: echo each request. */
   readonly data: string | null;
-  /** Requests to answer before it ends, 0 = no end. */
+  /** Requests to answer before exiting, 0 = unlimited. */
   readonly count: number;
 }
 
 const WAIT_MS = 5000;
 const SURVEY_MS = 1000;
 
-/** Asks `count` times and prints what is answered. Returns the exit code: 1 when a request has no answer in time. */
+/** Sends `count` requests and prints the replies. Returns the exit code: 1 if any request times out. */
 async function nngAsk(options: NngAskOptions, io: Io): Promise<number> {
   const body = bodyOf(options.data, options.hex);
   const station = new Station(options, io);
@@ -40,11 +40,11 @@ async function nngAsk(options: NngAskOptions, io: Io): Promise<number> {
   return 1;
 }
 
-/** Resolves with whether there was an answer. */
+/** Resolves to true if there was a reply. */
 function askOnce(station: Station, body: Uint8Array, options: NngAskOptions, io: Io): Promise<boolean> {
   return new Promise((resolve) => {
     let answers = 0;
-    // Timers of sockets do not hold a process; the station's ticks do, as long as the command runs.
+    // Socket timers do not keep the process alive; the station's ticks do while the command runs.
     const cancel = station.socket.request?.(body, options.waitMs, {
       reply: (bytes, start, end) => {
         answers++;
@@ -56,9 +56,7 @@ function askOnce(station: Station, body: Uint8Array, options: NngAskOptions, io:
   });
 }
 
-/**
- * Answers requests and prints them, until there were `count`. Returns the exit code: 1 when `timeoutMs` ran out first.
- */
+/** Answers and prints `count` requests. Returns the exit code: 1 if `timeoutMs` expires first. */
 async function nngAnswer(options: NngAnswerOptions, io: Io): Promise<number> {
   const fixed = options.data === null ? null : bodyOf(options.data, options.hex);
   const station = new Station(options, io);
@@ -115,7 +113,7 @@ function addAnswerer(nng: Command, context: Context, name: 'rep' | 'respond', pr
     });
 }
 
-/** Adds the commands that ask and answer below `nng`. */
+/** Adds the request and reply subcommands to `nng`. */
 export function registerRequests(nng: Command, context: Context): void {
   addAsker(nng, context, 'req', 'req0', WAIT_MS);
   addAnswerer(nng, context, 'rep', 'rep0');

@@ -1,6 +1,5 @@
-// A station: one SP socket with its endpoints as a command line sees it. Peers are there or not, something changes,
-// time runs out. Used by nng.ts only. Opens the native driver over the gateway's own transports; needs no configuration
-// and no broker.
+// A station: one SP socket for the command line, with peer count, wake-ups and a timeout. Used by nng.ts and
+// request.ts. Opens the native driver over the gateway's own transports; needs no configuration or broker.
 import { systemClock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { Turn } from '../../base/turn.ts';
@@ -13,15 +12,15 @@ import type { Io } from '../cli.ts';
 import { usage } from '../usage.ts';
 import type { NngCommon } from './options.ts';
 
-/** What leaves while the command ends. */
+/** Time to flush queued messages on exit. */
 const STOP_MS = 2000;
 const SEND_BUFFER = 64 << 20;
 const RECV_MAX_SIZE = 256 << 20;
 const RECONNECT_MAX_MS = 1000;
-/** Lines about failures, until there is a peer. */
+/** Limit on error lines printed until the next peer connects. */
 const MOST_TOLD = 20;
 
-/** Why a peer was closed, in words (sp.ts has the reasons). */
+/** Descriptions of the refusal reasons in sp.ts. */
 const REFUSALS: ReadonlyMap<string, string> = new Map([
   ['wrong-protocol', 'the peer uses an incompatible SP protocol'],
   ['bad-greeting', 'the peer does not speak SP'],
@@ -30,13 +29,13 @@ const REFUSALS: ReadonlyMap<string, string> = new Map([
   ['bad-frame', 'the peer sent an invalid SP frame'],
 ]);
 
-/** A socket with its endpoints, told apart from a script's point of view: peers there or not. */
+/** A socket and its endpoints, reduced to what a script needs: whether peers are connected. */
 export class Station {
   readonly socket: SpSocket;
   peers = 0;
   private changed: (() => void)[] = [];
   private readonly io: Io;
-  /** Failures that have been told since there was a peer. */
+  /** Errors printed since a peer last connected. */
   private readonly told = new Set<string>();
 
   constructor(options: NngCommon, io: Io) {
@@ -66,7 +65,7 @@ export class Station {
     }
   }
 
-  /** The next time something happens. */
+  /** Resolves on the next event. */
   change(): Promise<void> {
     return new Promise((resolve) => this.changed.push(resolve));
   }
@@ -77,12 +76,12 @@ export class Station {
     for (const resolve of changed) resolve();
   }
 
-  /** A peer that was refused has been told by its own event. */
+  /** Skips refusals, which their own event has already reported. */
   private noteEndpoint(error: string | null): void {
     if (error !== null && !REFUSALS.has(error)) this.note(error);
   }
 
-  /** One line on standard error, not again for every try. */
+  /** Prints one line on standard error, without repeating it on each retry. */
   private note(text: string): void {
     if (this.told.has(text) || this.told.size >= MOST_TOLD) return;
     this.told.add(text);
@@ -104,7 +103,7 @@ function spOptions(options: NngCommon): SpOptions {
   };
 }
 
-/** Runs `work` with a deadline; timers of the gateway do not hold a process, so this one does. Gives the exit code. */
+/** Runs `work` with a deadline and returns the exit code. Keeps the process alive, as gateway timers do not. */
 export async function within(
   options: NngCommon,
   io: Io,

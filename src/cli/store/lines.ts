@@ -1,6 +1,6 @@
-// The JSON lines of `tidegate store export` and `import`: what a Restored looks like in text, and a line told to a
-// journal again. Called by store.ts. Payloads and correlation data are base64, "never" is null. Lines come from
-// outside: every field is checked by a schema and nothing but its fields is used.
+// The JSON lines format of `tidegate store export` and `import`. Serializes a Restored and applies lines to a journal.
+// Called by store.ts. Payloads and correlation data are base64; "never" is null. Input is untrusted: a schema validates
+// every field, and only its fields are used.
 import * as v from 'valibot';
 import { arrivalFields, arrivalOf } from '../../mqtt/arrival.ts';
 import { type Arrival, Message } from '../../mqtt/message.ts';
@@ -39,7 +39,7 @@ const properties = v.pipe(
   v.transform((p) => p as Properties | null),
 );
 
-/** How a client came; absent in lines of an earlier format, null where it is not known. */
+/** How the client connected; absent in older exports, null if unknown. */
 const arrival = v.optional(
   v.pipe(
     v.nullable(
@@ -106,7 +106,7 @@ const line = v.variant('type', [
     state: v.picklist(['queued', 'sent', 'received']),
     packetId: uint16,
     subscriptionIdentifiers: v.array(varint),
-    // Absent in lines of a store of format 1.
+    // Absent in exports from a format 1 store.
     share: v.optional(v.nullable(text), null),
     message,
   }),
@@ -140,7 +140,7 @@ function base64Of(bytes: Uint8Array): string {
   return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64');
 }
 
-/** Everything in a store, in an order in which it can be told again. */
+/** A store's entire contents, in an order suitable for import. */
 export function* linesOf(restored: Restored): Iterable<Json> {
   yield { type: 'tidegate-store', format: LINES_FORMAT };
   for (const { session, subscriptions, queue, inbound, will } of restored.sessions) {
@@ -160,7 +160,7 @@ export function* linesOf(restored: Restored): Iterable<Json> {
 }
 
 /**
- * Tells a journal what one line says. Throws an Error with what is wrong with it.
+ * Applies one line to a journal. Throws a descriptive Error if it is invalid.
  * @param known client ids that have a session; a session line adds its own
  */
 export function tellLine(journal: Journal, json: string, known: Set<string>): void {
@@ -201,7 +201,7 @@ export function tellLine(journal: Journal, json: string, known: Set<string>): vo
       return;
     }
     case 'inbound':
-      // It came before, without the messages told just now.
+      // Do not group this id with the unrelated messages just imported.
       journal.gather(false);
       journal.inboundPut(it.clientId, it.packetId);
       return;

@@ -1,6 +1,6 @@
-// The database of mosquitto 2.0 and 2.1 (format 6) as a Restored: retained messages, sessions, subscriptions, queues.
-// Called by store.ts for a file that begins like one. Pure. Every length is checked before anything is read. Layout,
-// read from files that mosquitto 2.0.11 wrote (be/le = byte order):
+// Reads a mosquitto 2.0 or 2.1 database (format 6) into a Restored. Covers retained messages, sessions, subscriptions
+// and queues. Called by store.ts for files with the magic bytes. Pure; all reads are bounds-checked. Layout, derived
+// from files written by mosquitto 2.0.11 (be/le = byte order):
 //   15 bytes magic, 4 crc, be32 version; then chunks: be32 type, be32 length, body
 //   2 message       le64 id, le64 expiry, be32 payload, be16 mid, be16 source, be16 user, be16 topic, be16 port,
 //                   8 qos, 8 retain; source, user, topic, payload, properties
@@ -65,7 +65,7 @@ class Reader {
       chunks.push({ type: bytes.readUInt32BE(at), body: bytes.subarray(at + 8, at + 8 + length) });
       at += 8 + length;
     }
-    // Sessions come before what belongs to them, whatever the order of the file.
+    // Read messages and sessions before the chunks that refer to them, regardless of file order.
     for (const type of [2, 6, 5, 4, 3])
       for (const chunk of chunks) if (chunk.type === type) this.chunk(type, chunk.body);
     for (const message of this.incoming) this.route(message);
@@ -84,7 +84,7 @@ class Reader {
     else this.queued(body);
   }
 
-  /** Steady milliseconds of a time in seconds; null when it is over, 0 = never. */
+  /** Converts an expiry in wall-clock seconds to steady milliseconds; null = expired, 0 = never. */
   private steady(seconds: bigint): number | null {
     if (seconds === 0n) return 0;
     const leftMs = Number(seconds) * 1000 - this.time.wallMs;
@@ -177,7 +177,7 @@ class Reader {
     const session = this.sessions.get(body.toString('utf8', 16, 16 + id));
     if (message === undefined || session === undefined) return;
     if (direction === 0) {
-      // Its PUBREC may have gone: here a message is delivered with it, there with its PUBREL.
+      // PUBREC may have been sent. mosquitto delivers at PUBREL but we deliver at PUBREC, so route it now.
       session.inbound.push(packetId);
       this.incoming.push(message);
       return;
@@ -210,7 +210,7 @@ function qosOf(value: number): Qos {
   throw new Error('invalid QoS');
 }
 
-/** Throws CLI-FAILED for a file that is not whole. */
+/** Throws CLI-FAILED for a truncated or invalid file. */
 export function readMosquittoDb(bytes: Buffer, time: TimeBase): ReadDatabase {
   try {
     return new Reader(time).read(bytes);

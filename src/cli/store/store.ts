@@ -1,6 +1,6 @@
-// `tidegate store`: looks into the database of a gateway that is not running, and moves its content as JSON lines.
-// Called through cli/cli.ts. check and export change nothing; import tells a journal what the lines say,
-// through the same writer a gateway uses. A database that a gateway has open is refused (STORE-OPEN).
+// `tidegate store`: checks a stopped gateway's database, exports and imports JSON lines. Called through cli/cli.ts.
+// check and export are read-only; import uses the gateway's own journal writer. A database in use by a gateway is
+// refused (STORE-OPEN).
 
 import { once } from 'node:events';
 import { createWriteStream, existsSync, realpathSync, statSync } from 'node:fs';
@@ -26,9 +26,9 @@ import type { Context } from '../cli.ts';
 import { linesOf, tellLine } from './lines.ts';
 import { MAGIC, readMosquittoDb } from './mosquittodb.ts';
 
-/** Lines told before the import waits for them to be durable. */
+/** Lines imported before waiting for a commit. */
 const IMPORT_STEP = 1000;
-/** No limit of its own: what is imported was within limits when it was stored. */
+/** No size limit: imported data was within limits when first stored. */
 const NO_LIMIT = Number.MAX_SAFE_INTEGER;
 
 function inspect(path: string): Inspected {
@@ -39,7 +39,7 @@ function inspect(path: string): Inspected {
   }
 }
 
-/** Prints what is in a store and whether it is whole; false when it is damaged. */
+/** Prints a store's row counts and integrity; returns false if it is damaged. */
 export function checkStore(path: string, out: Writable): boolean {
   let inspected: Inspected;
   try {
@@ -89,7 +89,7 @@ function attempt<T>(read: () => T, problems: string[], what: string): T | null {
   }
 }
 
-/** Hands the rows of a table to a restorer, as far as they can be read; `fault` is told where that ends. */
+/** Feeds a table's readable rows to a restorer; calls `fault` on a read error. */
 function readTable({ db }: Inspected, table: Table, into: Restorer, fault: (text: string) => void): void {
   try {
     for (const pack of readPacks(db, [table])) into.add(pack);
@@ -99,7 +99,7 @@ function readTable({ db }: Inspected, table: Table, into: Restorer, fault: (text
   }
 }
 
-/** Everything in a store that can be read, and what cannot. */
+/** Reads as much of a store as possible and lists the faults. */
 function readStore(path: string): { restored: Restored; faults: string[] } {
   const inspected = inspect(path);
   const faults: string[] = [];
@@ -117,10 +117,7 @@ function* textOf(restored: Restored): Iterable<string> {
   for (const line of linesOf(restored)) yield `${JSON.stringify(line)}\n`;
 }
 
-/**
- * Writes everything in a store as JSON lines, one thing each; gives what was damaged and is left out. Throws
- * STORE-OPEN.
- */
+/** Writes a store as JSON lines, one record each; returns the damage it skipped. Throws STORE-OPEN. */
 export async function exportStore(path: string, out: Writable): Promise<readonly string[]> {
   const { restored, faults } = readStore(path);
   for (const line of textOf(restored)) if (!out.write(line)) await once(out, 'drain');
@@ -139,9 +136,9 @@ function durable(journal: Journal): Promise<void> {
 }
 
 /**
- * Adds what JSON lines say to a store, making it when it is absent; gives the number of lines.
- * Throws CLI-FAILED with the number of a line that is wrong (the lines before it are stored), STORE-OPEN, STORE-WRITE.
- * @param force also into a store that has something in it
+ * Imports JSON lines into a store, creating it if needed; returns the line count. Throws CLI-FAILED with the number of
+ * an invalid line (earlier lines stay stored), STORE-OPEN or STORE-WRITE.
+ * @param force allow a non-empty store
  */
 export async function importStore(path: string, input: Readable, force: boolean): Promise<number> {
   const journal = sqliteJournal({
@@ -185,7 +182,7 @@ export async function importStore(path: string, input: Readable, force: boolean)
 async function linesFrom(file: string): Promise<Readable> {
   try {
     const handle = await open(file);
-    // A folder opens without complaint; only reading tells.
+    // Opening a folder succeeds; only reading it would fail.
     if ((await handle.stat()).isDirectory()) {
       await handle.close();
       throw new Error('it is a folder');
@@ -196,7 +193,7 @@ async function linesFrom(file: string): Promise<Readable> {
   }
 }
 
-/** What a database of mosquitto says as lines; null for any other file. */
+/** Converts a mosquitto database to lines; null for any other file. */
 async function mosquittoLines(file: string): Promise<{ input: Readable; expired: number } | null> {
   const isOne = await open(file)
     .then(async (handle) => {

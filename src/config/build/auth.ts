@@ -1,5 +1,5 @@
-// From the checked tree to AuthConfig: users, rights, tokens, limits, and who may be anonymous. Called by build.ts.
-// Pure: problems go to the sink. What would let everybody in, or nobody, is warned about.
+// Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access. Called by build.ts. Pure:
+// problems go to the sink. Warns about settings that would admit everyone or no one.
 
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';
@@ -91,7 +91,7 @@ function buildRemoteKeys(jwt: JwtKeys, sink: Sink): RemoteKeysConfig | null {
 function checkLdap({ auth: { ldap } }: CheckedRoot, sink: Sink): void {
   if (ldap === null || !ldap.enable) return;
   const problem = (text: string): unknown => sink.problem(sink.at(ldap), sink.path(ldap), text);
-  // With an empty password, a server may take the bind for an anonymous one.
+  // With an empty password, a server may treat the bind as anonymous.
   if (!ldap.bind_dn !== !ldap.bind_password) problem('bind_dn and bind_password must be set together');
   if ((ldap.certfile === null) !== (ldap.keyfile === null)) problem('certfile and keyfile must be set together');
   if (ldap.require_groups.length > 0 && ldap.group_base_dn === null) problem('require_groups needs group_base_dn');

@@ -1,7 +1,6 @@
-// From the checked tree to NngConfig and MqttBridgeConfig, with the checks that take more than one key. Called by
-// build.ts, and by the REST API through config/documents.ts. Pure: problems go to the sink; loops are found by
-// config/loops.ts. Sources: the documented rules of NNG bridges (what matches, what frames look like); NanoMQ's MQTT
-// bridge keys.
+// Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks. Called by build.ts, and by the
+// REST API through config/documents.ts. Pure: problems go to the sink; loops are found by config/loops.ts. Sources: the
+// documented rules of NNG bridges (matching, frame format); NanoMQ's MQTT bridge keys.
 import { type BrokerUrl, parseBrokerUrl } from '../../base/brokerurl.ts';
 import { SYSTEM_TLS } from '../../base/systemtls.ts';
 import type {
@@ -48,7 +47,7 @@ type NngKeys = PubKeys | SubKeys | PushKeys | PullKeys | PairKeys | ReqKeys | Re
 type MqttKeys = ValueOf<typeof MQTT_BRIDGE>;
 type WillKeys = NonNullable<Effective<MqttKeys>['will']>;
 
-/** Where nothing is written: the authorities of the system. */
+/** The default: trust the system's certificate authorities. */
 const DEFAULT_TLS: TlsClientConfig = { ...SYSTEM_TLS, verifyName: true, minVersion: 'TLSv1.2', ciphers: null };
 
 export function buildNng(root: CheckedRoot, sink: Sink): NngConfig {
@@ -65,10 +64,10 @@ export function buildNng(root: CheckedRoot, sink: Sink): NngConfig {
   };
 }
 
-/** What schemes the C library has. */
+/** The schemes the C library supports. */
 const NANOMSG_SCHEMES = ['tcp', 'ipc', 'inproc', 'ws'];
 
-/** What several keys of a bridge say together. */
+/** Bridge fields derived from several keys. */
 function buildCommon(
   block: NngKeys,
   key: `${'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep'}_url`,
@@ -104,7 +103,7 @@ function buildCommon(
   };
 }
 
-/** Either set of names is taken: ca or cacertfile, cert or certfile, key or keyfile. */
+/** Accepts either set of names: ca or cacertfile, cert or certfile, key or keyfile. */
 function nngTlsClient({ tls }: NngKeys): TlsClientConfig {
   if (tls === null) return DEFAULT_TLS;
   const { ca, cert, key, ...others } = tlsClient(tls);
@@ -217,7 +216,7 @@ function receiving(
   return block.subscription.map((rule) => subscriptionRule(rule, compat, sink));
 }
 
-/** remote_topic without one trailing delimiter, and the delimiter in force. */
+/** remote_topic without one trailing delimiter, and the effective delimiter. */
 export function ruleStart(remoteTopic: string, nngDelimiter: string): { prefix: string; delimiter: string } {
   const delimiter = nngDelimiter || '/';
   const prefix = remoteTopic.endsWith(delimiter) ? remoteTopic.slice(0, -delimiter.length) : remoteTopic;
@@ -226,12 +225,12 @@ export function ruleStart(remoteTopic: string, nngDelimiter: string): { prefix: 
 
 type SubscriptionKeys = SubKeys['subscription'][number];
 
-/** What frames of the rule begin with. */
+/** The prefix of the rule's frames. */
 function startOf(rule: SubscriptionKeys): string {
   return rule.frame === 'payload' ? '' : rule.remote_topic;
 }
 
-/** fallback_topic means something only where fields of the payload make the topic. */
+/** fallback_topic applies only if the topic is built from payload fields. */
 function needsFields(rule: { readonly fallback_topic: string }, key: string, topic: string, sink: Sink): void {
   if (rule.fallback_topic !== '' && !topic.includes('{json:'))
     sink.doubt(rule, 'fallback_topic', `no effect without {json:} in ${key}`);
@@ -265,7 +264,7 @@ export function buildMqttBridges(root: CheckedRoot, sink: Sink): MqttBridgeConfi
   return [...root.bridges.mqtt].map(([name, block]) => buildMqttBridge(name, block, sink));
 }
 
-/** One bridges.mqtt.<name>; what REST gets passes here too. */
+/** Builds one bridges.mqtt.<name>; also used for REST input. */
 export function buildMqttBridge(name: string, block: MqttKeys, sink: Sink): MqttBridgeConfig {
   const server = parseBrokerUrl(block.server);
   if (typeof server === 'string') sink.refuse(block, 'server', server);
@@ -327,7 +326,7 @@ function mqttTls(block: MqttKeys, kind: BrokerUrl['kind'] | null, sink: Sink): T
   };
 }
 
-/** The address part of a URL, for finding two sockets that meet. */
+/** The normalized address of a URL, used to detect two sockets on the same endpoint. */
 export function meetingPoint(url: string): string {
   const scheme = nngScheme(url);
   if (scheme === 'ipc' || scheme === 'abstract' || scheme === 'inproc' || scheme === 'program') return url;

@@ -1,5 +1,5 @@
-// Puts the sections together to a frozen Config and makes the checks between sections: addresses used twice, who may be
-// anonymous. Called by config/load.ts with a tree that the schema has accepted. Pure: problems go to the sink.
+// Assembles the sections into a frozen Config and runs the cross-section checks. These cover duplicate addresses and
+// anonymous access. Called by config/load.ts with a tree that the schema has accepted. Pure: problems go to the sink.
 
 import { isIP } from 'node:net';
 import type { Config } from '../config.ts';
@@ -71,7 +71,7 @@ function bindsOf({ host, port, otherBinds }: ProxyConfig): readonly { readonly h
   return [{ host, port }, ...otherBinds];
 }
 
-/** Whether another machine can get to the broker. */
+/** Whether the broker is reachable from another machine. */
 function isReachable(listeners: readonly OpenListener[], proxies: readonly ProxyConfig[]): boolean {
   const open = listeners.some((listener) => listener.kind !== 'unix' && !isLoopback(listener.host));
   return (
@@ -80,7 +80,7 @@ function isReachable(listeners: readonly OpenListener[], proxies: readonly Proxy
   );
 }
 
-/** Whether clients of the proxy can end in the built-in broker. */
+/** Whether the proxy can route clients to the built-in broker. */
 function leadsHere(proxy: Pick<ProxyConfig, 'default' | 'routes' | 'map' | 'split'>): boolean {
   const targets = [
     proxy.default,
@@ -92,7 +92,7 @@ function leadsHere(proxy: Pick<ProxyConfig, 'default' | 'routes' | 'map' | 'spli
 }
 
 function closeListener({ anonymous, ...listener }: OpenListener, fallback: boolean): ListenerConfig {
-  // A listener with users of its own is not open because others have none.
+  // A listener with its own users does not inherit anonymous access.
   const byDefault = listener.passwordFile === null && fallback;
   return { ...listener, allowAnonymous: anonymous ?? byDefault };
 }
@@ -130,7 +130,7 @@ function checkAddresses(config: Config, sink: Sink): void {
   warnBridgeAddresses(config, claims, sink);
 }
 
-/** The families a host takes all of the port in; a name may be either. */
+/** The address families in which a host occupies the port; a host name may be in either. */
 function families({ host, ipv6Only }: Claim): { v4: boolean; v6: boolean; any: boolean } {
   if (host === '0.0.0.0') return { v4: true, v6: false, any: true };
   if (host === '*' || host === '::') return { v4: !ipv6Only, v6: true, any: true };
@@ -145,7 +145,7 @@ function collide(a: Claim, b: Claim): boolean {
   return (x.any || y.any) && ((x.v4 && y.v4) || (x.v6 && y.v6));
 }
 
-/** A bridge that cannot bind is in state error and tries again, so this only warns. */
+/** Only warns: a bridge that cannot bind enters the error state and retries. */
 function warnBridgeAddresses(config: Config, claims: readonly Claim[], sink: Sink): void {
   const taken = new Map(
     claims.filter((c) => c.port !== 0 && isLoopback(c.host)).map((c) => [`tcp://here:${c.port}`, c.key]),
@@ -164,7 +164,7 @@ function warnBridgeAddresses(config: Config, claims: readonly Claim[], sink: Sin
   }
 }
 
-/** Freezes all the way down. Patterns are left alone: they hold no state without the flags g and y. */
+/** Deep freeze. Skips RegExps, which are stateless without the g and y flags. */
 function freeze<T>(value: T): T {
   if (typeof value !== 'object' || value === null || Object.isFrozen(value) || value instanceof RegExp) return value;
   for (const inner of Object.values(value)) freeze(inner);

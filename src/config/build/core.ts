@@ -1,5 +1,6 @@
-// From the checked tree to MqttConfig, PersistenceConfig, HttpServerConfig, MetricsConfig, WebhookConfig, LogConfig and
-// BrokerConfig, with the checks that take more than one key. Called by build.ts. Pure: problems go to the sink.
+// Builds the core sections from the checked tree, with cross-key checks. These are MqttConfig, PersistenceConfig,
+// HttpServerConfig, MetricsConfig, WebhookConfig, LogConfig and BrokerConfig. Called by build.ts. Pure: problems go to
+// the sink.
 
 import type {
   BrokerConfig,
@@ -134,7 +135,7 @@ export function buildWebhook(root: CheckedRoot, sink: Sink): WebhookConfig | nul
   return { ...own, tls: webhook.tls === null ? null : tlsClient(webhook.tls), source: sink.at(webhook) };
 }
 
-/** An HTTP service that is told something. */
+/** Checks the url and tls of an HTTP service that the gateway posts to. */
 function checkService(
   block: { readonly url: string; readonly tls: Parameters<typeof tlsClient>[0] | null },
   sink: Sink,

@@ -1,5 +1,4 @@
-// From the checked tree to listeners, with the checks that take more than one key.
-// Called by build.ts. Pure: problems go to the sink.
+// Builds the listeners from the checked tree, with cross-key checks. Called by build.ts. Pure: problems go to the sink.
 
 import type { ListenerConfig, ListenerKind, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
@@ -33,7 +32,7 @@ interface Candidate {
 /** A listener whose allowAnonymous is not decided yet. */
 export type OpenListener = Omit<ListenerConfig, 'allowAnonymous'> & { readonly anonymous: boolean | null };
 
-/** Every block of a listener, enabled or not, in the order of the kinds. */
+/** Every listener block, enabled or not, ordered by kind. */
 export function* listenerBlocks({ listeners }: CheckedRoot): Generator<Candidate> {
   for (const kind of LISTENER_KINDS) {
     const { own, named } = listeners[kind];
@@ -108,7 +107,7 @@ function buildListener({ name, kind, block }: Candidate, root: CheckedRoot, sink
   };
 }
 
-/** Whether certificates come in the PROXY header: who is believed may be anybody he likes. */
+/** Whether certificates come in the PROXY header. A trusted sender can then claim any identity. */
 function proxyCertificate(block: TcpKeys | SslKeys, host: string, sink: Sink): boolean {
   if (!('proxy_protocol_certificate' in block) || block.proxy_protocol_certificate === 'off') return false;
   const key = 'proxy_protocol_certificate';
@@ -118,7 +117,7 @@ function proxyCertificate(block: TcpKeys | SslKeys, host: string, sink: Sink): b
   return true;
 }
 
-/** TLS by pre-shared keys: neither side has a certificate. */
+/** TLS with pre-shared keys: neither side has a certificate. */
 function pskServer(block: SslKeys, file: string, sink: Sink): TlsServerConfig {
   for (const key of ['keyfile', 'certfile', 'cacertfile', 'crlfile', 'ocsp_file'] as const)
     if (block[key] !== null) sink.refuse(block, key, 'cannot be combined with psk_file');

@@ -1,6 +1,5 @@
-// From the checked tree to ProxyConfig and UpstreamConfig, with the checks that take more than one key: routes lead
-// somewhere, pools have servers, variables of the environment are set. Called by build.ts. Pure: problems go to the
-// sink.
+// Builds ProxyConfig and UpstreamConfig from the checked tree, with cross-key checks. Routes need a target, pools need
+// servers, environment variables must be set. Called by build.ts. Pure: problems go to the sink.
 
 import { networkTest } from '../../base/networks.ts';
 import type { TlsServerConfig } from '../listeners.ts';
@@ -89,7 +88,7 @@ function withSessions(
   return made === null ? null : { ...made, ...effectiveFields(TLS_SESSIONS, block) };
 }
 
-/** Everything that names an upstream names one that there is, and every client goes somewhere. */
+/** Checks that every referenced upstream exists and that clients have a target. */
 function checkTargets(block: ProxyKeys, pools: readonly string[], sink: Sink): void {
   const target = (owner: object, key: string, value: string) => {
     if (value === LOCAL || pools.includes(value)) return;
@@ -113,7 +112,7 @@ function checkTargets(block: ProxyKeys, pools: readonly string[], sink: Sink): v
     sink.refuse(block, 'default', 'is missing: clients need an upstream');
 }
 
-/** Templates name no variable of the environment that is not set. */
+/** Checks that templates use only environment variables that are set. */
 function checkTemplates(block: ProxyKeys, hasEnv: HasEnv, sink: Sink): void {
   checkEnv(block, 'split_key', block.split_key, hasEnv, sink);
   if (block.map !== null) checkEnv(block.map, 'source', block.map.source, hasEnv, sink);
@@ -122,7 +121,7 @@ function checkTemplates(block: ProxyKeys, hasEnv: HasEnv, sink: Sink): void {
   for (const key of ['clientid', 'username', 'password'] as const) {
     const template = block.set[key];
     checkEnv(block.set, key, template, hasEnv, sink);
-    // A PROXY header tells the common name of a client without TLS of its own.
+    // Without TLS on the proxy itself, the PROXY header can supply the client's common name.
     const told = block.proxy_protocol && block.tls === null;
     if (typeof template === 'string' && needsCertificate(template, told) && !block.tls?.verify_peer)
       sink.doubt(block.set, key, 'uses client certificates, but tls.verify_peer is off: no client can connect');
@@ -144,7 +143,7 @@ function mapEntries(map: NonNullable<ProxyKeys['map']>, sink: Sink): MapEntry[] 
       continue;
     }
     if (!key.startsWith('~')) {
-      // A backslash takes a text that would be something else literally.
+      // A leading backslash makes the key literal.
       values.push({ key: key.startsWith('\\') ? key.slice(1) : key, pattern: null, network: null, upstream });
       continue;
     }
@@ -182,7 +181,7 @@ function checkWeb(block: ProxyKeys, sink: Sink): void {
 
 type WebKeys = Effective<ProxyKeys>['websocket'];
 
-/** Where the path is not said /mqtt and / are served, as listeners do. */
+/** Without a path, /mqtt and / are served, as on listeners. */
 function webOf({ path, origins, maxMessageSize }: WebKeys): NonNullable<ProxyConfig['web']> {
   return {
     paths: path === null ? ['/mqtt', '/'] : path === 'any' ? null : [path],
@@ -202,7 +201,7 @@ function checkFilter(block: ProxyKeys, sink: Sink): void {
   const { prefix } = block.filter;
   if (/[+#\0]/.test(prefix.replace(/\$\{[^}]*\}/g, '')))
     sink.refuse(block.filter, 'prefix', 'no wildcards in a prefix');
-  // Variables hold no slash, so one a level, with an end, keeps the prefixes of two clients apart.
+  // Variables contain no slash, so one per level plus a trailing slash keeps client prefixes distinct.
   else if (prefix !== '' && !prefix.endsWith('/')) sink.refuse(block.filter, 'prefix', 'must end with /');
   else if (prefix.split('/').some((level) => level.split('${').length > 2))
     sink.refuse(
@@ -212,7 +211,7 @@ function checkFilter(block: ProxyKeys, sink: Sink): void {
     );
 }
 
-/** Topics lead to pools, of which each knows a client by one id. */
+/** Checks that topic rules lead to pools, with one client id per pool. */
 function checkTopics(block: ProxyKeys, pools: readonly string[], sink: Sink): void {
   const { topics, topic_routing: routing } = block;
   if (topics.length === 0) {
@@ -256,7 +255,7 @@ function noPool(name: string, pools: readonly string[]): string {
   return `there is no upstreams.${name}${close === null ? '' : `; did you mean ${close}?`}`;
 }
 
-/** Without preread nothing of CONNECT is known. */
+/** Without preread, no CONNECT fields are available. */
 function checkPlain(block: ProxyKeys, sink: Sink): void {
   const rewrites = Object.values(block.set).some((value) => value !== undefined);
   if (rewrites) sink.refuse(block, 'set', 'preread = false forwards bytes unread, so CONNECT cannot be rewritten');
@@ -312,7 +311,7 @@ function buildUpstream(name: string, block: UpstreamKeys, hasEnv: HasEnv, sink: 
   };
 }
 
-/** Keys that a type of discovery cannot do without. */
+/** Required keys by discovery type. */
 const REQUIRED = {
   dns: ['name', 'port'],
   srv: ['name'],

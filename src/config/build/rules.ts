@@ -1,6 +1,6 @@
-// From the checked tree to the rules: those with names, and NanoMQ's repub rules as the same thing. Called by build.ts,
-// and by config/documents.ts for rules that come at run time. Pure: problems go to the sink. Expressions are read by
-// the engine, which is loaded only where there are rules; it says what is wrong with them at `places`.
+// Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike. Called by build.ts, and by
+// config/documents.ts for rules added at run time. Pure: problems go to the sink. Expressions are parsed by the engine,
+// which is loaded only if there are rules; it reports their errors at `places`.
 import { parseBrokerUrl } from '../../base/brokerurl.ts';
 import { MOST_VALUES } from '../../base/json.ts';
 import type { RuleConfig } from '../rules.ts';
@@ -27,7 +27,7 @@ export function buildRules(root: CheckedRoot, sink: Sink): RuleConfig[] {
   return rules;
 }
 
-/** One rules.<name>; what REST gets passes here too. */
+/** Builds one rules.<name>; also used for REST input. */
 export function buildRule(name: string, block: ValueOf<typeof RULE>, sink: Sink): RuleConfig {
   const rule = effective(RULE, block);
   if (rule.to === '' && rule.toNng === '' && !rule.toWebhook)
@@ -71,7 +71,7 @@ function buildRepub(index: number, block: CheckedRules['repub'][number], sink: S
   ];
 }
 
-/** What a repub rule does not say. */
+/** Defaults for the fields a repub rule lacks. */
 const DEFAULTS = {
   enable: true,
   payload: 'auto',

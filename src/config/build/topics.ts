@@ -1,5 +1,5 @@
-// From the checked tree to topics, payload checks and quotas, with the checks that take more than one key. Called by
-// build.ts. Pure: problems go to the sink. Schemas are read and compiled by gateway/policies.ts.
+// Builds topics, payload checks and quotas from the checked tree, with cross-key checks. Called by build.ts. Pure:
+// problems go to the sink. Schemas are read and compiled by gateway/policies.ts.
 import { effective } from '../schema/effective.ts';
 import { LISTENER_KINDS } from '../schema/listeners.ts';
 import { QUOTAS } from '../schema/quotas.ts';
@@ -28,7 +28,7 @@ export function buildTopics(root: CheckedRoot, sink: Sink): TopicsConfig {
   return effective(TOPICS, root.topics);
 }
 
-/** Those that are enabled, in the order of the file. */
+/** Returns the enabled quotas in file order. */
 export function buildQuotas(root: CheckedRoot, sink: Sink): QuotaConfig[] {
   const names = listenerNames(root);
   const quotas: QuotaConfig[] = [];
@@ -44,7 +44,7 @@ export function buildQuotas(root: CheckedRoot, sink: Sink): QuotaConfig[] {
   return quotas;
 }
 
-/** Those that are enabled, in the order of the file. */
+/** Returns the enabled rules in file order. */
 export function buildValidation(root: CheckedRoot, sink: Sink): ValidationConfig[] {
   const rules: ValidationConfig[] = [];
   for (const [name, block] of root.validation) {

@@ -1,5 +1,5 @@
-// Small steps that the files build*.ts share: addresses, QoS, the server side of TLS, PROXY protocol, URLs.
-// Pure: problems go to the sink. Values have been checked one by one by the schema before.
+// Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs. Pure: problems go to the sink.
+// The schema has already checked each individual value.
 import type { QosLevel } from '../config.ts';
 import type { MinTlsVersion, TlsClientConfig, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
@@ -24,7 +24,7 @@ export function tlsVersion(word: 'tlsv1.2' | 'tlsv1.3'): MinTlsVersion {
 
 type TlsKeys = Checked<typeof TLS_SERVER>;
 
-/** The server side of TLS; null after a problem. `block` is where the keys stand. */
+/** Server-side TLS settings from the keys of `block`; null after a problem. */
 export function tlsServer(block: TlsKeys, sink: Sink): TlsServerConfig | null {
   const { keyfile, certfile } = block;
   if (keyfile === null) sink.refuse(block, 'keyfile', 'TLS needs a private key');
@@ -56,9 +56,7 @@ export function tlsNames(certificates: Checked<typeof CERTIFICATES>['certificate
   }));
 }
 
-/**
- * Whose PROXY protocol header is believed; warns where anybody's is and anybody can come. `host` is where the door is.
- */
+/** The trusted senders of PROXY headers. Warns if anyone is trusted and the bind `hosts` are not all loopback. */
 export function proxyProtocolFrom(
   block: { readonly proxy_protocol: boolean; readonly proxy_protocol_from: readonly string[] },
   hosts: readonly string[],
@@ -76,7 +74,7 @@ export function proxyProtocolFrom(
   return from;
 }
 
-/** Refuses what is no http:// or https:// URL. */
+/** Refuses anything but an http:// or https:// URL. */
 export function checkHttpUrl(block: object, url: string, sink: Sink): void {
   if (!/^https?:\/\/[^\s/]+/.test(url) || !URL.canParse(url))
     sink.refuse(block, 'url', 'an http:// or https:// URL expected');

@@ -1,5 +1,5 @@
-// What holds for the whole broker: limits, sessions, persistence, the log. Called by mosquitto.ts with a draft; fills
-// the tree. mosquitto's own defaults are written out where ours would mean something else to its clients.
+// Converts broker-wide settings: limits, sessions, persistence, the log. Called by mosquitto.ts with a draft; fills the
+// tree. mosquitto's defaults are written explicitly where ours would change behaviour for its clients.
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, child, put } from '../text/grow.ts';
@@ -8,7 +8,7 @@ import { parseDuration } from '../values.ts';
 import type { ConversionDraft, Settings } from './draft.ts';
 import { words } from './lines.ts';
 
-/** In flight to one client, and the Receive Maximum of 5.0, where mosquitto.conf says nothing. */
+/** mosquitto's default for in-flight messages per client and for the 5.0 Receive Maximum. */
 const INFLIGHT = 20;
 const QUEUED = 1000;
 
@@ -28,7 +28,7 @@ const FLAGS: readonly Rename[] = [
   ['retain_available', 'mqtt.retain_available'],
   ['check_retain_source', 'auth.check_retain_source'],
 ];
-/** Below 0 is mosquitto's 0: no limit. */
+/** mosquitto treats negative values as 0: no limit. */
 const NUMBERS: readonly Rename[] = [
   ['max_queued_messages', 'mqtt.max_mqueue_len'],
   ['max_queued_bytes', 'mqtt.max_mqueue_bytes'],
@@ -65,7 +65,7 @@ function placeLimits(global: Settings, root: BlockNode, at: Position, report: Re
   }
 }
 
-/** Of a listener that says nothing. */
+/** mosquitto's per-listener default. */
 const TOPIC_ALIASES = 10;
 
 function placeAliases({ first, listeners }: ConversionDraft, root: BlockNode, report: Report): void {
@@ -89,13 +89,13 @@ function placeMemory(global: Settings, root: BlockNode, report: Report): void {
   report.change(at, 'memory_limit', message);
 }
 
-/** Days of the units that are no duration here. */
+/** Days per unit, for the units that our durations lack. */
 const DAYS: ReadonlyMap<string, number> = new Map([
   ['w', 7],
   ['m', 30],
   ['y', 365],
 ]);
-/** The longest session MQTT knows. */
+/** The maximum session expiry in MQTT. */
 const LONGEST_DAYS = 49_710;
 
 function placeExpiry(global: Settings, root: BlockNode, at: Position, report: Report): void {

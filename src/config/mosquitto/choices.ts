@@ -1,4 +1,4 @@
-// Differences between mosquitto and this gateway that stay by choice, whatever a file says. Written at the top of an
+// Intentional differences between mosquitto and this gateway, regardless of configuration. Written at the top of an
 // imported file and of docs/from-mosquitto.md. Data; called by config/converting.ts and scripts/moving.ts.
 
 export const MOSQUITTO_CHOICES: readonly string[] = [

@@ -1,10 +1,9 @@
-// A mosquitto.conf with every line where it belongs: the broker, a listener, a bridge, a plugin. Made by read.ts, built
-// into a tree by place.ts, security.ts, remote.ts and general.ts's rows. Plain data: what a line means is not decided
-// here.
+// A mosquitto.conf with its lines grouped by scope: broker, listener, bridge, plugin. Made by read.ts, built into a
+// tree by place.ts, security.ts, remote.ts and general.ts's rows. Plain data: lines are not interpreted here.
 import type { Position } from '../problem.ts';
 import { flagOf, type Line, numberOf } from './lines.ts';
 
-/** The last line of each option, by its first name. */
+/** The last line of each option, by canonical name. */
 export class Settings {
   private readonly lines = new Map<string, Line>();
 
@@ -20,7 +19,7 @@ export class Settings {
     return this.lines.has(key);
   }
 
-  /** Null where it is not written. */
+  /** Null if not set. */
   text(key: string): string | null {
     return this.lines.get(key)?.value ?? null;
   }
@@ -55,7 +54,7 @@ export interface SecurityDraft {
 export interface ListenerDraft {
   readonly at: Position;
   readonly port: number;
-  /** Null: every address. The path for port 0. */
+  /** Null = every address. For port 0, the socket path. */
   readonly host: string | null;
   readonly settings: Settings;
   readonly origins: Line[];
@@ -74,7 +73,7 @@ export interface ConversionDraft {
   perListener: boolean;
   readonly global: Settings;
   readonly security: SecurityDraft;
-  /** What stands before the first listener. `port` and `bind_address` are among its settings. */
+  /** Settings before the first listener, including `port` and `bind_address`. */
   readonly first: ListenerDraft;
   readonly listeners: ListenerDraft[];
   readonly bridges: BridgeDraft[];

@@ -1,6 +1,6 @@
-// Users and rights of mosquitto_dynamic_security.so: its JSON file becomes that of auth.dynamic_security. Called by
-// config/converting.ts for a plugin of that name that guards all listeners. A file that this gateway would not start
-// with is refused. Sources: the plugin's documentation; mosquitto 2.0.11 with the plugin on the wire.
+// Converts the JSON file of mosquitto_dynamic_security.so to that of auth.dynamic_security. Called by
+// config/converting.ts when that plugin guards all listeners. Refuses a file that this gateway would not start with.
+// Sources: the plugin's documentation; observed behaviour of mosquitto 2.0.11 with the plugin.
 import { BookError, bookText, parseBook, type ReadBook } from '../../base/accountsfile.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
@@ -11,7 +11,7 @@ import type { PluginDraft } from './draft.ts';
 export interface DynsecParts {
   /** Throws ConfigError or CFG-READ. */
   read(file: string): string;
-  /** Where its users go; null when nothing but standard output is written. */
+  /** Output file for the users; null when writing only to standard output. */
   readonly file: string | null;
 }
 
@@ -21,7 +21,7 @@ export function isDynsec({ path }: PluginDraft): boolean {
   return PLUGIN.test(path);
 }
 
-/** Fills `root` and gives the text of the file; null after a problem that has been reported. */
+/** Fills `root` and returns the file's text; null after reporting a problem. */
 export function importDynsec(plugin: PluginDraft, root: BlockNode, report: Report, parts: DynsecParts): string | null {
   const { at, key } = plugin;
   const from = plugin.options.get('config_file');

@@ -1,7 +1,7 @@
-// The grammar of mosquitto.conf: a text as lines of key and value, with what is odd about them. Called by read.ts and
-// mosquitto.ts. Pure. mosquitto splits at blanks alone and knows a comment only by its first byte; what it refuses and
-// what is plain to read all the same (a tab, an indented comment, a byte order mark) is taken and told. Sources:
-// mosquitto.conf(5), mosquitto 2.0.11 on the wire.
+// The grammar of mosquitto.conf: splits a text into key-value lines and notes oddities. Called by read.ts and
+// mosquitto.ts. Pure. mosquitto splits only at spaces and recognises a comment only by the first byte; unambiguous
+// input that it refuses (a tab, an indented comment, a byte order mark) is accepted and reported. Sources:
+// mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 import type { Position } from '../problem.ts';
 
 /** One setting. */
@@ -20,7 +20,7 @@ export interface Oddity {
 
 const SETTING = /^([ \t]*)([^ \t]+)([ \t]*)(.*)$/;
 
-/** O(length). A carriage return at the end of a line is no part of it. */
+/** O(length). Trailing carriage returns are stripped. */
 export function linesOf(text: string, file: string): { lines: Line[]; odd: Oddity[] } {
   const lines: Line[] = [];
   const odd: Oddity[] = [];
@@ -53,12 +53,12 @@ export function linesOf(text: string, file: string): { lines: Line[]; odd: Oddit
   return { lines, odd };
 }
 
-/** First words of a line that say more than its whole text: `a b c` -> a, b, c. */
+/** Splits a value into words: `a b c` -> a, b, c. */
 export function words(value: string): string[] {
   return value === '' ? [] : value.split(/[ \t]+/);
 }
 
-/** A number as mosquitto 2.0 reads it: what follows its digits does not count. Null when there are none. */
+/** Parses a number like mosquitto 2.0, ignoring trailing characters. Null if there are no digits. */
 export function numberOf(value: string): { value: number; exact: boolean } | null {
   const [word = ''] = words(value);
   const found = /^([+-]?)(0[xX][0-9a-fA-F]{1,12}|0[0-7]{0,15}|[1-9]\d{0,14})(.*)$/.exec(word);

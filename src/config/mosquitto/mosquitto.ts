@@ -1,7 +1,7 @@
-// SEAM of config/mosquitto/: takes a mosquitto.conf over. Its lines become a tree of this gateway with the same
-// meaning; what means something else is told with its line and consequence, what would weaken security is refused.
-// Called by config/converting.ts and, to say what a file is, by config/foreign.ts. Sources: mosquitto.conf(5) of
-// 2.0.11, the options of 2.1, both on the wire where they differ.
+// SEAM of config/mosquitto/: imports a mosquitto.conf. Its lines become an equivalent tree for this gateway;
+// differences are reported with line and consequence, and anything that would weaken security is refused. Called by
+// config/converting.ts and, to detect the format, by config/foreign.ts. Sources: mosquitto.conf(5) of 2.0.11, the
+// options of 2.1, observed behaviour of both where they differ.
 
 import { Report } from '../report.ts';
 import type { BlockNode } from '../text/node.ts';
@@ -16,12 +16,12 @@ import { type PluginImport, placeSecurity } from './security.ts';
 
 export interface MosquittoParts {
   readonly files: Files;
-  /** Of this machine: bridges without a client id have it in theirs. */
+  /** This machine's name, part of a bridge's default client id. */
   readonly hostname: string;
   readonly importPlugin: PluginImport;
 }
 
-/** The tree and what there is to tell. Throws what `parts.files` throws. */
+/** Returns the tree and the report. Errors from `parts.files` propagate. */
 export function importMosquitto(
   text: string,
   file: string,
@@ -37,12 +37,12 @@ export function importMosquitto(
   return { tree, report };
 }
 
-/** Lines that are looked at: a file says what it is early. */
+/** Lines examined to detect the format, which shows early in a file. */
 const LOOK_LINES = 400;
 
 /**
- * Whether a text is a mosquitto.conf rather than HOCON: a line with a key of mosquitto and a value without a sign
- * between, and none that opens or closes a block or assigns. O(LOOK_LINES).
+ * Whether a text is a mosquitto.conf rather than HOCON: some line has a mosquitto key and a value with no operator
+ * between them, and no line has brackets or an assignment. O(LOOK_LINES).
  */
 export function looksLikeMosquitto(text: string): boolean {
   const { lines } = linesOf(text.split('\n', LOOK_LINES).join('\n'), '');

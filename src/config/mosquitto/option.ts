@@ -1,31 +1,31 @@
-// What a row of the tables of mosquitto.conf says: where a setting belongs, how its value is read, what becomes of it
-// here. The tables (general.ts, listener.ts, bridge.ts) are the one place that knows all options; read.ts obeys them
-// and scripts/moving.ts makes docs/from-mosquitto.md of them.
+// A row of the mosquitto.conf option tables: scope, value type and how it is converted. The tables (general.ts,
+// listener.ts, bridge.ts) are the single list of all options; read.ts follows them and scripts/moving.ts generates
+// docs/from-mosquitto.md from them.
 
-/** Whose setting it is: a listener's security stands for all listeners unless per_listener_settings is on. */
+/** What a setting applies to. Security settings cover all listeners unless per_listener_settings is on. */
 export type OptionScope = 'global' | 'listener' | 'security' | 'bridge' | 'plugin' | 'structure';
 
 /**
- * carried: means the same here. changed: carried, with a difference that is told. lost: left out, the consequence is
- * told. cosmetic: left out, no client sees a difference. refused: without it security would be weaker.
+ * carried: same meaning here. changed: carried, with a reported difference. lost: omitted, with the consequence
+ * reported. cosmetic: omitted, invisible to clients. refused: omitting it would weaken security.
  */
 export type OptionVerdict = 'carried' | 'changed' | 'lost' | 'cosmetic' | 'refused';
 
 export interface Option {
   readonly key: string;
-  /** Older names of the same. */
+  /** Older names of this option. */
   readonly aliases?: readonly string[];
   readonly scope: OptionScope;
-  /** text: the rest of the line; words: read by whoever builds with it. */
+  /** text: the rest of the line; words: parsed by the code that uses it. */
   readonly kind: 'flag' | 'int' | 'text' | 'words';
   readonly verdict: OptionVerdict;
-  /** What it becomes here. */
+  /** The corresponding setting here. */
   readonly to?: string;
-  /** For changed: the difference. For lost and refused: what holds without it. For others: a remark, or ''. */
+  /** changed: the difference. lost, refused: the behaviour without it. Otherwise a remark, or ''. */
   readonly text: string;
-  /** The value that says what holds anyway: nothing is told about it. */
+  /** The value that matches our behaviour anyway; it is not reported. */
   readonly harmless?: string;
-  /** Numbers that mosquitto takes. */
+  /** The range mosquitto accepts. */
   readonly min?: number;
   readonly max?: number;
   /** Not in 2.0. */
@@ -34,7 +34,7 @@ export interface Option {
 
 type More = Omit<Option, 'key' | 'scope' | 'kind' | 'verdict' | 'text'>;
 
-/** Rows of one scope, in short: verdict(key, kind, text, more). */
+/** Shorthand for rows of one scope: verdict(key, kind, text, more). */
 export function rows(scope: OptionScope) {
   const row =
     (verdict: OptionVerdict) =>

@@ -1,4 +1,4 @@
-// All options of mosquitto.conf by name. Asked by read.ts and mosquitto.ts.
+// All options of mosquitto.conf by name. Serves read.ts and mosquitto.ts.
 import { BRIDGE } from './bridge.ts';
 import { GENERAL } from './general.ts';
 import { LISTENER } from './listener.ts';
@@ -10,7 +10,7 @@ const BY_KEY: ReadonlyMap<string, Option> = new Map(
   OPTIONS.flatMap((option) => [option.key, ...(option.aliases ?? [])].map((key) => [key, option])),
 );
 
-/** Every name an option has. */
+/** All option names, including aliases. */
 export const OPTION_KEYS: readonly string[] = [...BY_KEY.keys()];
 
 export function optionNamed(key: string): Option | undefined {

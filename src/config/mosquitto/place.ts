@@ -1,6 +1,6 @@
-// The listeners of a mosquitto.conf: which there are, where each is open, how it speaks TLS. Called by mosquitto.ts
-// with a draft; fills the tree and the report. Who may log in is security.ts's. Sources: mosquitto.conf(5), mosquitto
-// 2.0.11 on the wire.
+// Converts the listeners of a mosquitto.conf, with their addresses and TLS settings. Called by mosquitto.ts with a
+// draft; fills the tree and the report. Authentication is in security.ts. Sources: mosquitto.conf(5), observed
+// behaviour of mosquitto 2.0.11.
 import { isIP } from 'node:net';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
@@ -10,16 +10,18 @@ import { parseDuration } from '../values.ts';
 import type { ConversionDraft, ListenerDraft, Settings } from './draft.ts';
 import type { Line } from './lines.ts';
 
-/** A listener in the making. */
+/** A listener being built. */
 export interface PlacedListener {
   readonly draft: ListenerDraft;
   readonly block: BlockNode;
   readonly tls: boolean;
-  /** Open to other machines with mosquitto's rule for anonymous clients: it lets anybody in unless told otherwise. */
+  /**
+   * An undeclared listener, on localhost ('local') or every address ('default'); allows anonymous clients by default.
+   */
   readonly implicit: 'local' | 'default' | null;
 }
 
-/** Settings before the first `listener` that open the listener on port 1883, and the value with which they do not. */
+/** Settings that open port 1883 if they precede the first `listener`, each with the value that does not. */
 const OPENING: ReadonlyMap<string, string | null> = new Map<string, string | null>([
   ['port', null],
   ['bind_address', null],
@@ -42,7 +44,7 @@ const OPENING: ReadonlyMap<string, string | null> = new Map<string, string | nul
 ]);
 const OPENING_SECURITY = ['password_file', 'psk_file', 'allow_zero_length_clientid'];
 
-/** Whether what stands before the first listener opens one of its own. */
+/** Whether the settings before the first `listener` open the default listener. */
 function opensFirst(draft: ConversionDraft): boolean {
   const { settings, security } = draft.first;
   for (const [key, harmless] of OPENING) {
@@ -91,7 +93,7 @@ function tellFirst({ settings, security, at }: ListenerDraft, others: number, re
   report.change(line?.at ?? at, line?.key ?? 'listener', message);
 }
 
-/** Settings of a listener that mosquitto does not open. */
+/** Reports the settings of a listener that mosquitto does not open. */
 function tellUnused({ settings }: ListenerDraft, report: Report): void {
   for (const key of settings.keys()) {
     const line = settings.line(key);
@@ -142,7 +144,7 @@ function freeName(wanted: string, names: Set<string>): string {
   return name;
 }
 
-/** Without an address both families; mosquitto's IPv6 sockets take no IPv4. */
+/** No address means both families; mosquitto's IPv6 sockets do not accept IPv4. */
 function placeAddress(
   { settings, at, port, host }: ListenerDraft,
   implicit: PlacedListener['implicit'],
@@ -162,7 +164,7 @@ function placeAddress(
   if (address === '::') put(block, 'ipv6_only', true, domainAt);
 }
 
-/** Without websockets_origin mosquitto takes pages of any origin. It knows no word for that. */
+/** Without websockets_origin, mosquitto accepts any origin. It has no wildcard for that. */
 const ANY_ORIGIN = '*';
 
 function placeWebSocket({ origins }: ListenerDraft, block: BlockNode, at: Position, report: Report): void {
@@ -190,8 +192,8 @@ function placeLimits(settings: Settings, block: BlockNode, report: Report): void
 }
 
 /**
- * The certificate of a client that came to the proxy is told in the header of version 2, on listeners without TLS:
- * mosquitto 2.1. Who asks for the identity and not for the certificate gets nobody in without one, as with TLS.
+ * mosquitto 2.1: on listeners without TLS, the version 2 PROXY header describes the client's certificate. As with TLS,
+ * asking for the identity requires a certificate even without require_certificate.
  */
 function placeProxy(settings: Settings, block: BlockNode, tls: boolean, report: Report): void {
   const line = settings.line('enable_proxy_protocol');
@@ -214,7 +216,7 @@ function placeProxy(settings: Settings, block: BlockNode, tls: boolean, report: 
 
 // ---- TLS
 
-/** Options that mean nothing without a certificate of the listener. */
+/** Options that have no effect unless the listener has a certificate. */
 const TLS_ONLY = [
   'cafile',
   'capath',
@@ -227,7 +229,7 @@ const TLS_ONLY = [
   'use_subject_as_username',
 ];
 
-/** Whether the listener speaks TLS. */
+/** Returns whether the listener uses TLS. */
 function placeTls({ settings, at }: ListenerDraft, block: BlockNode, isUnix: boolean, report: Report): boolean {
   const cert = settings.line('certfile');
   const key = settings.line('keyfile');
@@ -266,7 +268,7 @@ function placeTls({ settings, at }: ListenerDraft, block: BlockNode, isUnix: boo
   return true;
 }
 
-/** TLS by keys; security.ts adds their file. */
+/** TLS with pre-shared keys; security.ts adds the key file. */
 function placePsk(settings: Settings, block: BlockNode, hint: Line, report: Report): void {
   put(block, 'psk_hint', hint.value, hint.at);
   for (const key of [
@@ -322,7 +324,7 @@ function placeIdentity(
     put(block, 'verify_peer', true, requiredAt);
     put(block, 'fail_if_no_peer_cert', true, requiredAt);
   }
-  // The common name comes first where both are asked for.
+  // If both are set, the common name wins.
   const key = ['use_identity_as_username', 'use_subject_as_username'].find((name) => settings.flag(name) === true);
   if (key === undefined) return;
   const keyAt = settings.line(key)?.at ?? at;
@@ -335,13 +337,13 @@ function placeIdentity(
     );
 }
 
-/** OpenSSL takes the names of both in one list. */
+/** OpenSSL accepts both kinds of cipher in one list. */
 function placeCiphers(settings: Settings, block: BlockNode): void {
   const lines = ['ciphers_tls1.3', 'ciphers'].flatMap((key) => settings.line(key) ?? []);
   if (lines.length > 0) put(block, 'ciphers', lines.map((line) => line.value).join(':'), lines[0].at);
 }
 
-/** The least version of TLS of a listener or a bridge. */
+/** The minimum TLS version of a listener or bridge. */
 export function placeVersion(
   line: { readonly at: Position; readonly key: string; readonly value: string } | undefined,
   path: string,
@@ -356,7 +358,7 @@ export function placeVersion(
   else if (version !== 'tlsv1.2') report.invalid(line.at, line.key, 'tlsv1.3, tlsv1.2 or tlsv1.1 expected');
 }
 
-/** A number of seconds as a duration that is in range; null when it is none. */
+/** Formats seconds as a duration; null if invalid. */
 export function seconds(value: number): string | null {
   return parseDuration(`${value}s`, 's') === null ? null : `${value}s`;
 }

@@ -1,6 +1,6 @@
-// Reads the lines of a mosquitto.conf and of the folders it includes into a draft: scopes, values of the right kind,
-// and what its table says of options that have no counterpart. Called by mosquitto.ts. As mosquitto does, each file
-// begins without a listener and without a bridge of its own. Sources: mosquitto.conf(5), mosquitto 2.0.11 on the wire.
+// Reads a mosquitto.conf and its included folders into a draft. Assigns scopes, checks value types and reports options
+// that have no counterpart. Called by mosquitto.ts. As in mosquitto, each file starts with no current listener or
+// bridge. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 import { join } from 'node:path';
 import type { Report } from '../report.ts';
 import { nearest } from '../values.ts';
@@ -26,16 +26,14 @@ export interface Files {
   names(folder: string): string[] | string;
 }
 
-/** Reads a whole configuration. Throws what `files.read` throws. */
+/** Reads a whole configuration. Errors from `files.read` propagate. */
 export function readDraft(text: string, file: string, files: Files, report: Report): ConversionDraft {
   const draft = newDraft({ file, line: 1, column: 1 });
   new FileReader(draft, files, report, true).read(text, file);
   return draft;
 }
 
-/**
- * The files of include_dir: mosquitto 2.0.11 sorts without regard to case, and by case where that is all that differs.
- */
+/** The files of include_dir in mosquitto 2.0.11's order: case-insensitive, with case as the tie-breaker. */
 export function includedNames(names: readonly string[]): string[] {
   const fold = (name: string): string => name.replace(/[A-Z]/g, (c) => c.toLowerCase());
   const order = (a: string, b: string): number => (a < b ? -1 : a > b ? 1 : 0);
@@ -44,7 +42,7 @@ export function includedNames(names: readonly string[]): string[] {
     .sort((a, b) => order(fold(a), fold(b)) || order(a, b));
 }
 
-/** One file: what it says goes to the listener and the bridge that it has named last. */
+/** Reads one file; settings apply to its most recent listener and bridge. */
 class FileReader {
   private readonly draft: ConversionDraft;
   private readonly files: Files;
@@ -74,7 +72,7 @@ class FileReader {
     else if (this.isValid(option, line)) this.put(option, line);
   }
 
-  /** A name that is close to one of security may be meant for it; others say nothing that could be kept. */
+  /** Refuses a likely misspelling of a security option; other unknown names are only reported. */
   private unknown({ at, key }: Line): void {
     const close = nearest(key, OPTION_KEYS);
     const guess = close === null ? '' : `; did you mean ${close}?`;
@@ -97,7 +95,7 @@ class FileReader {
     const number = numberOf(value);
     if (number === null) return wrong('a number expected');
     const { min = -Infinity, max = 2 ** 31 - 1 } = option;
-    // What 2.0.11 writes as "no limit" is taken, whatever the range.
+    // 2.0.11's value for "no limit" is accepted regardless of the range.
     const isNone = key === 'max_packet_size' && number.value === 0;
     if (!isNone && (number.value < min || number.value > max)) return wrong(`${min} to ${max} expected`);
     if (!number.exact) this.report.change(at, key, `read as ${number.value}; mosquitto 2.1 does not start with it`);
@@ -140,7 +138,7 @@ class FileReader {
     if (!isHarmless(option, line)) this.tell(option, line);
   }
 
-  /** What the table says of an option without a counterpart. */
+  /** Reports an option that has no counterpart, as the table specifies. */
   private tell(option: Option, { at, key }: Line): void {
     if (option.verdict === 'lost') this.report.change(at, key, `not carried over: ${option.text}`);
     else if (option.verdict === 'cosmetic') this.report.cosmetic(at, key);
@@ -249,7 +247,7 @@ class FileReader {
   }
 }
 
-/** Whether a line says what holds anyway. */
+/** Whether the line matches our behaviour anyway. */
 function isHarmless(option: Option, { value }: Line): boolean {
   const { harmless, kind } = option;
   if (harmless === undefined) return false;

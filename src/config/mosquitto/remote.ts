@@ -1,6 +1,6 @@
-// The bridges of a mosquitto.conf as bridges.mqtt. Called by mosquitto.ts with a draft; fills the tree and the report.
-// TLS stays TLS, the session stays the same one at every start, the QoS of a topic line is a ceiling.
-// Sources: mosquitto.conf(5), mosquitto 2.0.11 on the wire.
+// Converts the bridges of a mosquitto.conf to bridges.mqtt. Called by mosquitto.ts with a draft; fills the tree and the
+// report. TLS is preserved, the same session is used on every start, and a topic line's QoS is a maximum. Sources:
+// mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, child, listOf, put } from '../text/grow.ts';
@@ -23,7 +23,7 @@ export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: 
   }
 }
 
-/** What mosquitto's bridges do unless told otherwise, and these do not. */
+/** Reports default behaviour of mosquitto's bridges that ours lack. */
 function tellMissing({ settings, at }: BridgeDraft, report: Report): void {
   const several = words(settings.text('address') ?? '').length > 1;
   if (!several || settings.flag('round_robin') === true) return;
@@ -59,7 +59,7 @@ function placeServers({ settings, at, name }: BridgeDraft, block: BlockNode, rep
   if (tls && !placePsk(settings, block, report)) placeTls(settings, block, report);
 }
 
-/** TLS by a key; mosquitto starts with both parts of it and without certificates only. */
+/** TLS with a pre-shared key; mosquitto requires both key and identity, and no certificates. */
 function placePsk(settings: Settings, block: BlockNode, report: Report): boolean {
   const psk = settings.line('bridge_psk');
   const identity = settings.line('bridge_identity');
@@ -143,7 +143,7 @@ function placeClient({ settings, at, name }: BridgeDraft, block: BlockNode, host
   if (marked !== undefined) put(block, 'no_local_v4', settings.flag('try_private') === true, marked.at);
 }
 
-/** The state of the bridge as a retained message, which mosquitto publishes unless it is told not to. */
+/** The bridge state as a retained message, which mosquitto publishes by default. */
 function placeNotices({ settings, at }: BridgeDraft, block: BlockNode): void {
   if (settings.flag('notifications') === false) return;
   put(block, 'notifications', blockNode(at), settings.line('notifications')?.at ?? at);
@@ -157,7 +157,7 @@ function placeNotices({ settings, at }: BridgeDraft, block: BlockNode): void {
     put(block, 'notifications.local_only', true, local.at);
 }
 
-/** When it connects: here always, and again after every end. */
+/** start_type: our bridges always connect, and always reconnect. */
 function placeStart(settings: Settings, report: Report): void {
   const line = settings.line('start_type');
   if (line === undefined) return;
@@ -218,7 +218,7 @@ function placeTopics({ settings, at, name, topics }: BridgeDraft, block: BlockNo
   }
 }
 
-/** `"a b"` is one word, `""` an empty one; what follows a # that stands alone is a comment. */
+/** `"a b"` is one word, `""` an empty one; any later word that starts with # begins a comment. */
 function topicWords(value: string): string[] {
   const quoted = /^"([^"]+)"(.*)$/.exec(value);
   const found = quoted === null ? words(value) : [quoted[1], ...words(quoted[2].trim())];

@@ -1,6 +1,7 @@
-// Who may log in and what they may do, of a mosquitto.conf: for all listeners, or with per_listener_settings for each.
-// Called by mosquitto.ts when the listeners are placed; fills the tree and the report. A plugin that cannot be asked
-// here closes what it guarded. Sources: mosquitto.conf(5), mosquitto 2.0.11 and 2.1 on the wire.
+// Converts the authentication and authorization settings of a mosquitto.conf. They apply to all listeners or, with
+// per_listener_settings, to each. Called by mosquitto.ts after the listeners are placed; fills the tree and the report.
+// An unsupported plugin turns off anonymous access to what it guarded. Sources: mosquitto.conf(5), observed behaviour
+// of mosquitto 2.0.11 and 2.1.
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { put } from '../text/grow.ts';
@@ -8,10 +9,7 @@ import type { BlockNode } from '../text/node.ts';
 import type { ConversionDraft, PluginDraft, SecurityDraft, Settings } from './draft.ts';
 import type { PlacedListener } from './place.ts';
 
-/**
- * Takes a plugin over that guards all listeners; false when it is not asked here, then or after a problem that has been
- * reported.
- */
+/** Imports a plugin that guards all listeners. Returns 'unknown' if it is unsupported, 'reported' after a problem. */
 export type PluginImport = (plugin: PluginDraft, root: BlockNode, report: Report) => 'taken' | 'reported' | 'unknown';
 
 export function placeSecurity(
@@ -25,7 +23,7 @@ export function placeSecurity(
   for (const listener of listeners) placeOwn(draft, listener, isClosed, report, importPlugin);
 }
 
-/** Gives whether a plugin guarded everything and is not here. */
+/** Returns whether an unsupported plugin guarded all listeners. */
 function placeShared(
   draft: ConversionDraft,
   listeners: readonly PlacedListener[],
@@ -100,7 +98,7 @@ function tellDefault(at: Position, report: Report): void {
   report.change(at, 'allow_anonymous', message);
 }
 
-/** The keys of a listener with psk_hint: without any nobody can connect, here and there. */
+/** The keys of a listener with psk_hint. Without any, no client can connect, as in mosquitto. */
 function placeKeys(settings: Settings, own: Settings, block: BlockNode, report: Report): void {
   const hint = own.line('psk_hint');
   if (hint === undefined || !block.fields.has('psk_hint')) return;
@@ -116,7 +114,7 @@ function putFile(settings: Settings, key: string, block: BlockNode, path: string
   if (line !== undefined) put(block, path, line.value, line.at);
 }
 
-/** What a client is called that gives no name, and whether it may. */
+/** Whether empty client ids are allowed, and the prefix of generated ones. */
 function placeClientIds(settings: Settings, own: Settings, block: BlockNode): void {
   const empty = settings.line('allow_zero_length_clientid');
   if (empty !== undefined && settings.flag('allow_zero_length_clientid') === false)
@@ -125,11 +123,11 @@ function placeClientIds(settings: Settings, own: Settings, block: BlockNode): vo
   if (prefix !== undefined) put(block, 'auto_clientid_prefix', prefix.value, prefix.at);
 }
 
-/** Whether a plugin is named that is not asked here. `root`: it guards all listeners, and may be taken over. */
+/** Whether an unsupported plugin is configured. With `root`, it guards all listeners and may be imported. */
 function guards(security: SecurityDraft, root: BlockNode | null, report: Report, importPlugin: PluginImport): boolean {
   let unasked = false;
   for (const plugin of security.plugins) {
-    // It is asked before password_file and acl_file there and here.
+    // It is consulted before password_file and acl_file, as in mosquitto.
     const isAlone = security.plugins.length === 1;
     const outcome = root !== null && isAlone ? importPlugin(plugin, root, report) : 'unknown';
     if (outcome === 'taken') continue;

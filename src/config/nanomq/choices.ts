@@ -1,5 +1,5 @@
-// Differences between NanoMQ and this gateway that stay by choice, whatever a file says. Written at the top of what
-// `tidegate convert` makes of old files and of docs/from-nanomq.md. Data; called by config/converting.ts and
+// Intentional differences between NanoMQ and this gateway, regardless of configuration. Written at the top of old files
+// converted by `tidegate convert` and of docs/from-nanomq.md. Data; called by config/converting.ts and
 // scripts/moving.ts.
 
 export const NANOMQ_CHOICES: readonly string[] = [

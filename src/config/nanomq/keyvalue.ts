@@ -1,6 +1,6 @@
-// NanoMQ's configuration before 0.14: one key=value each line, a value to the end of its line, # before a comment. Its
-// lines become a tree in the form of today, which nanomq.ts takes on. Called by foreign.ts and converting.ts. Sources:
-// NanoMQ's documentation of 0.13.
+// Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments. A value runs to the end of its line. Produces
+// a tree in the current format, which nanomq.ts then adapts. Called by foreign.ts and converting.ts. Sources: NanoMQ's
+// documentation of 0.13.
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, child, listOf, type NodeValue, put } from '../text/grow.ts';
@@ -15,7 +15,7 @@ function anyKey(...patterns: RegExp[]): RegExp {
   return new RegExp(`^(?:${patterns.map(({ source }) => source).join('|')})$`);
 }
 
-/** Keys that only this form has at the root. */
+/** Top-level keys unique to this format. */
 const OWN = anyKey(
   TUNING_KEYS,
   /url|msq_len|keepalive_backoff|allow_anonymous|acl_[a-z_]+|acl\.rule\.\d+|enable_acl_cache/,
@@ -25,9 +25,7 @@ const OWN = anyKey(
 
 const LOOK_LINES = 600;
 
-/**
- * Whether a text is in that form: nothing but assignments, and among them a key that HOCON files of NanoMQ do not have.
- */
+/** Whether a text is in this format: only assignments, with at least one key that NanoMQ's HOCON files lack. */
 export function looksLikeKeyValue(text: string): boolean {
   let own = false;
   for (const row of text.split('\n', LOOK_LINES)) {
@@ -70,7 +68,7 @@ export function readKeyValue(text: string, file: string, report: Report): BlockN
   return root;
 }
 
-/** Parts that are there and not enabled. */
+/** Key prefixes of the sections that are not enabled. */
 function switchedOff(lines: Lines): string[] {
   const parts = ['tls.', 'websocket.', 'http_server.', 'sqlite.', 'auth.http.', 'web.hook.', 'bridge.sqlite.'];
   const off = parts.filter((part) => !isTrue(lines.get(`${part}enable`)?.value));
@@ -82,7 +80,7 @@ function isTrue(value: string | undefined): boolean {
   return value === 'true' || value === 'on' || value === 'yes';
 }
 
-/** Numbers and flags as such, the rest as text. */
+/** Parses numbers and booleans; anything else stays a string. */
 function typed(value: string): NodeValue {
   if (/^(?:true|false)$/.test(value)) return value === 'true';
   return /^(?:0|[1-9]\d{0,14})$/.test(value) ? Number(value) : value;
@@ -159,7 +157,7 @@ function placeLine(key: string, line: Line, root: BlockNode, report: Report): vo
   else place(line, root, key, report);
 }
 
-/** Names and passwords have lines of their own, with one number. */
+/** Name and password are on separate lines that share a number. */
 function placeUsers(lines: Lines, root: BlockNode, report: Report): void {
   for (const [key, { at, value }] of lines) {
     const number = /^auth\.(\d+)\.login$/.exec(key)?.[1];
@@ -197,7 +195,7 @@ function placeUrl({ at, value }: Line, root: BlockNode, key: string, report: Rep
   else report.invalid(at, key, 'nmq-tcp://host:port expected');
 }
 
-/** `headers.a.b = c`: the name is everything behind. */
+/** `headers.a.b = c`: the name is everything after `headers.`. */
 function pair(root: BlockNode, path: string, block: string, value: string, at: Position): void {
   const cut = path.indexOf(`.${block}.`) + block.length + 1;
   let inner = root;
@@ -221,7 +219,7 @@ function placeParams({ at, value }: Line, root: BlockNode, key: string): void {
 
 // ---- JSON in values
 
-/** Null for what is no JSON. */
+/** Null for invalid JSON. */
 function jsonNode(text: string, at: Position): Node | null {
   try {
     return fromJson(JSON.parse(text) as unknown, at);

@@ -1,7 +1,7 @@
-// SEAM of config/nanomq/: what NanoMQ's files write differently from the schema is put into its form, before the schema
-// sees the tree. Called by config/load.ts for every file and by converting.ts: a nanomq.conf starts unchanged. What
-// cannot be taken over is warned about with its line; keys that simply have no effect are `ignored` rows of the schema.
-// Sources: NanoMQ 0.25.6, its documentation and example.
+// SEAM of config/nanomq/: rewrites NanoMQ's notation before the schema reads the tree. Called by config/load.ts for
+// every file and by converting.ts, so a nanomq.conf works unchanged. Settings that cannot be carried over get a warning
+// with their line; keys that simply have no effect are `ignored` rows of the schema. Sources: NanoMQ 0.25.6, its
+// documentation and example.
 import { DATABASES } from '../schema/rules.ts';
 import type { Sink } from '../sink.ts';
 import { put } from '../text/grow.ts';
@@ -10,10 +10,10 @@ import { parseSize } from '../values.ts';
 import { change, textOf, withoutEmpty } from './tidy.ts';
 import { adaptFirstForm } from './v014.ts';
 
-/** The longest packet MQTT has. */
+/** The maximum MQTT packet size. */
 const MAX_PACKET = 268_435_460;
 
-/** The tree in this gateway's form. `defaults`: what is not written is as NanoMQ has it. */
+/** The tree in this gateway's format. `defaults`: use NanoMQ's defaults for unset keys. */
 export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): BlockNode {
   const isNanomq = looksLikeNanomq(given);
   let tree = withoutEmpty(adaptFirstForm(given, sink));
@@ -41,7 +41,7 @@ export function adaptNanomq(given: BlockNode, sink: Sink, defaults = false): Blo
   return defaults || isNanomq ? withDefaults(tree, sink, defaults) : tree;
 }
 
-/** auth.http is an older name of auth.http_auth: who is to be asked must not be left out unseen. */
+/** auth.http is the old name of auth.http_auth; an authentication source must not be ignored silently. */
 function withHttp(tree: BlockNode, sink: Sink): BlockNode {
   const auth = tree.fields.get('auth')?.value;
   const old = auth?.kind === 'block' ? auth.fields.get('http') : undefined;
@@ -51,7 +51,7 @@ function withHttp(tree: BlockNode, sink: Sink): BlockNode {
   return change(tree, ['auth'], (member) => ({ at: member.at, value: { ...auth, fields } }));
 }
 
-/** Old files have keys directly in a block of named bridges: they cannot be bridges. */
+/** Old files have plain keys directly in a block of named bridges; these are dropped. */
 function dropValues(tree: BlockNode, path: readonly string[], sink: Sink): BlockNode {
   return change(tree, path, (member) => {
     if (member.value.kind !== 'block') return member;
@@ -87,13 +87,13 @@ function has(block: BlockNode, [name, ...rest]: readonly string[]): boolean {
   return value.kind === 'block' && has(value, rest);
 }
 
-/** A block that is there and not switched off. */
+/** Whether the block is present and not disabled. */
 function isOn(tree: BlockNode, key: string): boolean {
   const value = tree.fields.get(key)?.value;
   return value?.kind === 'block' && !/^(?:false|off|no|0)$/i.test(textOf(value.fields.get('enable')?.value));
 }
 
-/** Where NanoMQ is open and this is not: taken over when asked for, else told in one line. */
+/** NanoMQ's more permissive defaults: applied on request, otherwise reported in one warning. */
 function withDefaults(tree: BlockNode, sink: Sink, take: boolean): BlockNode {
   const open: (readonly [what: string, path: string, value: string | boolean])[] = [];
   if (!has(tree, ['listeners']) && !has(tree, ['proxy']))
@@ -113,7 +113,7 @@ function withDefaults(tree: BlockNode, sink: Sink, take: boolean): BlockNode {
   return taken;
 }
 
-/** Blocks of their own, values shared. */
+/** Copies blocks, shares values. */
 function copyOf(block: BlockNode): BlockNode {
   const copy = blockNode(block.at);
   for (const [key, { at, value }] of block.fields)

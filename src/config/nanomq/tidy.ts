@@ -1,10 +1,10 @@
-// What NanoMQ's files write for "not given", and words of theirs for what has another name here. Steps over a tree, for
-// nanomq.ts. Pure: the tree that is given stays as it is.
+// Normalises NanoMQ's notations for "not set" and its alternative names. Tree transformations for nanomq.ts. Pure: the
+// input tree is not modified.
 import type { BlockNode, Member, Node } from '../text/node.ts';
 
 /**
- * The tree with one member changed or, for null, removed; `*` stands for every block of that level. Shared nodes stay
- * as they are.
+ * The tree with one member changed, or removed if `edit` returns null; `*` matches every block at that level. Shared
+ * nodes are not modified.
  */
 export function change(block: BlockNode, path: readonly string[], edit: (member: Member) => Member | null): BlockNode {
   const [name, ...rest] = path;
@@ -23,7 +23,7 @@ export function change(block: BlockNode, path: readonly string[], edit: (member:
   return { kind: 'block', fields, at: block.at };
 }
 
-/** Of a list every block in it. */
+/** In a list, applies to every block. */
 function within(node: Node, path: readonly string[], edit: (member: Member) => Member | null): Node {
   if (node.kind === 'block') return change(node, path, edit);
   if (node.kind !== 'list') return node;
@@ -35,7 +35,7 @@ export function textOf(node: Node | undefined): string {
   return node?.kind === 'scalar' ? node.text : '';
 }
 
-/** Keys that may be left out, and that files have with nothing between the quotes. */
+/** Optional keys that files often set to "". */
 const OPTIONAL: readonly (readonly string[])[] = [
   ...['clientid', 'username', 'password'].map((key) => ['bridges', 'mqtt', '*', key]),
   ...['keyfile', 'certfile', 'cacertfile', 'key_password'].map((key) => ['bridges', 'mqtt', '*', 'ssl', key]),
@@ -52,7 +52,7 @@ const OPTIONAL: readonly (readonly string[])[] = [
   ['listeners', 'ssl', '*', 'key_password'],
 ];
 
-/** Keys with 2 for "as it is". */
+/** Keys where 2 means "unchanged". */
 const KEEPS: readonly (readonly string[])[] = ['forwards', 'subscription'].map((list) => [
   'bridges',
   'mqtt',
@@ -61,7 +61,7 @@ const KEEPS: readonly (readonly string[])[] = ['forwards', 'subscription'].map((
   'retain',
 ]);
 
-/** Without what is written and not given. */
+/** Removes keys whose value means "not set". */
 export function withoutEmpty(tree: BlockNode): BlockNode {
   let tidy = tree;
   const unlessEmpty = (member: Member): Member | null =>

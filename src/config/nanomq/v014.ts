@@ -1,6 +1,6 @@
-// The first HOCON form of nanomq.conf, of 0.14: mqtt.session, certificates under short names, bridges.mqtt.nodes,
-// authorization.sources. Called by nanomq.ts for every tree; one without such keys stays as it is. Sources: NanoMQ's
-// documentation of 0.14.
+// Adapts the first HOCON format of nanomq.conf (0.14). Covers mqtt.session, short certificate key names,
+// bridges.mqtt.nodes and authorization.sources. Called by nanomq.ts for every tree; one without such keys is unchanged.
+// Sources: NanoMQ's documentation of 0.14.
 import type { Position } from '../problem.ts';
 import type { Sink } from '../sink.ts';
 import { append, child, put } from '../text/grow.ts';
@@ -24,7 +24,7 @@ function blockAt(block: BlockNode, ...path: readonly string[]): BlockNode | null
   return inner;
 }
 
-/** A copy without `key`, into which its content may be put. */
+/** A shallow copy without `key`, safe to modify. */
 function without(block: BlockNode, key: string): BlockNode {
   const fields = new Map(block.fields);
   fields.delete(key);
@@ -51,7 +51,7 @@ function withSession(tree: BlockNode, sink: Sink): BlockNode {
   if (auth !== null) root.fields.set('auth', { at: auth.at, value: without(auth, '') });
   for (const [key, { at, value }] of session.fields) {
     const to = SESSION.get(key);
-    // A bare number of this key was kilobytes.
+    // In 0.14 a bare number meant kilobytes.
     if (key === 'max_packet_size' && /^\d+$/.test(textOf(value)))
       put(root, 'mqtt.max_packet_size', `${textOf(value)}KB`, at);
     else if (to !== undefined) put(root, to, value, at);
@@ -105,7 +105,7 @@ const NODE_NEEDLESS = /^(?:name|parallel|congestion_control|multi_stream|quic_.*
 
 function bridgeOf(node: BlockNode, path: string, sink: Sink): BlockNode {
   const bridge = blockNode(node.at);
-  // A node that says nothing was off.
+  // In 0.14 nodes were disabled by default.
   if (!node.fields.has('enable')) put(bridge, 'enable', false, node.at);
   for (const [key, { at, value }] of node.fields) {
     if (key === 'connector' && value.kind === 'block')

@@ -1,7 +1,7 @@
-// The keys of auth: each once, with type, default and text. A mistake here could leave the gateway open, so below
-// `auth` itself unknown keys are errors. Data for schema.ts; to add a key, add a row here and its name in code to the
-// options of auth/ that it belongs to, then run `make docs`. Names, units and meanings are NanoMQ's where NanoMQ has
-// the key; what it has and this gateway does not need is `ignored`.
+// The keys of auth, with type, default and description. A typo here could leave the gateway open, so unknown keys in
+// the blocks nested in `auth` are errors. Data for schema.ts; to add a key, add a row here and its code name to the
+// matching options of auth/, then run `make docs`. Keys shared with NanoMQ keep its names, units and meanings; those
+// this gateway does not need are `ignored`.
 
 import { checkNetwork, maskUrl } from '../values.ts';
 import { block, ignored, list, needless, optional, pairs } from './blocks.ts';
@@ -9,7 +9,7 @@ import { duration, flag, int, masked, text, word } from './keys.ts';
 import { LDAP } from './ldap.ts';
 import { SECRET_HEADER } from './listeners.ts';
 
-/** "#" is everybody, in NanoMQ's words. */
+/** In NanoMQ, "#" means everyone. */
 function checkWho(value: string): string | null {
   return value === '#' ? null : checkNetwork(value);
 }
@@ -93,7 +93,7 @@ export const HTTP_AUTH = optional(
   { unknown: 'error', text: 'Authentication and permissions from an HTTP service.' },
 );
 
-/** Keys of tokens that are fetched. */
+/** Settings for fetching token keys. */
 export const REMOTE_KEYS = {
   jwks_url: masked(
     maskUrl,

@@ -1,5 +1,5 @@
-// The words the schema is written in, for keys that hold others: lists, blocks, blocks with free names, map of texts.
-// Used by schema*.ts. Checked blocks are objects without prototype, so that no name in a file can reach one.
+// Schema builders for container keys: lists, blocks, named blocks, string maps. Used by schema*.ts. Checked blocks have
+// a null prototype, so that no name in a file can reach one.
 
 import type { Sink } from '../sink.ts';
 import { type BlockNode, isNull, joinPath, type Member, type Node } from '../text/node.ts';
@@ -7,7 +7,7 @@ import type { TreeValue } from '../tree.ts';
 import { nearest } from '../values.ts';
 import { type BlockKeys, type Checked, type Ignored, type Key, kindOf, required } from './key.ts';
 
-/** A list; one value stands for a list of one where `single` allows it. */
+/** A list; with `single`, a lone value is accepted as a list of one. */
 export function list<T>(
   item: Key<T>,
   options: {
@@ -44,7 +44,7 @@ export function list<T>(
   };
 }
 
-/** The same keys where a change of them takes a restart. */
+/** Marks the keys as requiring a restart. */
 export function needRestart<F extends BlockKeys>(fields: F): F {
   const marked = Object.entries(fields).map(([name, key]) => [name, { ...key, doc: { ...key.doc, restart: true } }]);
   return Object.fromEntries(marked) as F;
@@ -52,14 +52,11 @@ export function needRestart<F extends BlockKeys>(fields: F): F {
 
 interface BlockOptions {
   readonly text: string;
-  /** What a key that is not in the table is. */
+  /** How to treat unknown keys. */
   readonly unknown: Unknown;
 }
 
-/**
- * foreign: an error where the name is close to a known one, is no block, or sounds like security; a block of something
- * else warns.
- */
+/** foreign: an error if the key resembles a known one, is not a block or sounds security-related; else a warning. */
 type Unknown = 'error' | 'warn' | 'foreign';
 
 const GUARDS = /auth|acl|access|secur|user|passw|tls|ssl|cert/i;
@@ -111,7 +108,7 @@ function showFields(fields: BlockKeys, value: Readonly<Record<string, unknown>>,
   return out;
 }
 
-/** A block that is always there: absent means all defaults. */
+/** A block that always has a value: absent means all defaults. */
 export function block<F extends BlockKeys>(fields: F, options: BlockOptions): Key<Checked<F>> {
   return {
     doc: { type: 'block', default: null, text: options.text },
@@ -139,12 +136,12 @@ export function optional<F extends BlockKeys>(fields: F, options: BlockOptions):
   };
 }
 
-/** Blocks with free names; `item` is the key of one of them. */
+/** Blocks with user-chosen names; `item` is the schema of each. */
 export interface Named<T> extends Key<ReadonlyMap<string, T>> {
   readonly item: Key<T>;
 }
 
-/** Blocks with free names, in the order of the file. */
+/** Blocks with user-chosen names, in file order. */
 export function named<T>(item: Key<T>, options: { readonly text: string; readonly example: string }): Named<T> {
   return {
     item,
@@ -203,10 +200,10 @@ export function group<F extends BlockKeys>(
   };
 }
 
-/** Free map of texts: headers, user properties, users with passwords. */
+/** A free-form string map: headers, user properties, users with passwords. */
 export function pairs(options: {
   readonly text: string;
-  /** Which values are secret: all, none, or those whose name fits. */
+  /** Which values are secret: all, none, or those whose name matches. */
   readonly secret?: boolean | RegExp;
   readonly example?: TreeValue;
 }): Key<readonly (readonly [string, string])[]> {
@@ -242,7 +239,7 @@ export function pairs(options: {
   };
 }
 
-/** The same, where nothing is missed by it: all such keys of a file are told in one line. */
+/** Like ignored(), for keys that are harmless to ignore: all are reported in a single line. */
 export function needless(what: string, type = 'anything'): Key<Ignored | null> {
   const key = ignored(what, type);
   return {
@@ -255,7 +252,7 @@ export function needless(what: string, type = 'anything'): Key<Ignored | null> {
   };
 }
 
-/** A key or block of NanoMQ that does nothing here: a warning where it stands. */
+/** A NanoMQ key or block that has no effect here; gives a warning at its position. */
 export function ignored(what: string, type = 'anything'): Key<Ignored | null> {
   return {
     doc: { type, default: null, text: what, ignored: true },

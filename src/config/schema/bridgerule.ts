@@ -1,5 +1,5 @@
-// Keys that rules of NNG bridges and of bridges to remote brokers have alike: filters, QoS, frames, trace headers. Used
-// by nng.ts and remote.ts. Data alone.
+// Keys shared by the rules of NNG and MQTT bridges: filters, QoS, frames, trace headers. Used by nng.ts and remote.ts.
+// Data only.
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { digit, text, word } from './keys.ts';
 

@@ -1,4 +1,5 @@
-// The section bridges: its kinds. Data for schema.ts. The keys are in nng.ts (SP peers) and remote.ts (MQTT brokers).
+// The bridges section and its kinds. Data for schema.ts. The keys are in nng.ts (SP peers) and remote.ts (MQTT
+// brokers).
 import { block, ignored, named } from './blocks.ts';
 import { NNG } from './nng.ts';
 import { MQTT_BRIDGE } from './remote.ts';

@@ -1,4 +1,4 @@
-// The keys of broker, engine and memory profile: each once, with type, default and text. Data for schema.ts. The wiring
+// The keys of broker (engine and memory profile), with type, default and description. Data for schema.ts. The wiring
 // uses them: gateway/engine.ts, gateway/options.ts.
 import { maskUrl } from '../values.ts';
 import { block } from './blocks.ts';

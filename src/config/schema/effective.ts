@@ -1,13 +1,12 @@
-// From a checked block to its part of the effective configuration: the same values under the names that code uses, as
-// the schema says. Called by config/build/*.ts; the types of config/bridges.ts, proxy.ts and config.ts are made from
-// Effective. Pure. max_send_queue_len becomes maxSendQueueLen; a time has its unit at the end (reconnect_max:
-// reconnectMaxMs); ignored keys are left out. Objects of a key that reads itself (a condition of a route) and names
-// that users choose stay as they are.
+// Converts a checked block to its effective form: the same values under their code names. Called by config/build/*.ts;
+// the types of config/bridges.ts, proxy.ts and config.ts derive from Effective. Pure. max_send_queue_len becomes
+// maxSendQueueLen; durations get a unit suffix (reconnect_max: reconnectMaxMs); ignored keys are omitted. Values of
+// keys with a custom reader (route conditions) and user-chosen names are unchanged.
 import type { AddressTest } from '../../base/networks.ts';
 import type { Position } from '../problem.ts';
 import type { BlockKeys, Checked, Ignored, Key, KeyDoc, Quantity } from './key.ts';
 
-/** Words of the file that are more than one word, or misspelt, and how code spells them. */
+/** Compound or misspelt words in key names, and their spelling in code. */
 const WORDS = {
   clientid: 'clientId',
   servername: 'serverName',
@@ -32,7 +31,7 @@ type Leaf =
   | AddressTest
   | readonly (readonly [string, string])[];
 
-/** The effective form of a checked value: what a stage is given. */
+/** The effective form of a checked value, as a stage receives it. */
 export type Effective<T> =
   T extends Quantity<string>
     ? number
@@ -44,7 +43,7 @@ export type Effective<T> =
           ? ReadonlyMap<string, Effective<Value>>
           : { readonly [K in keyof T as NameOf<K, T[K]>]: Effective<T[K]> };
 
-/** Part of the configuration as a stage takes it: without the places in the file. `Optional` keys may be left out. */
+/** Part of the configuration as passed to a stage, without source positions. `Optional` keys may be omitted. */
 export type Given<T, Optional extends keyof T = never> = Unplaced<Omit<T, Optional> & Partial<Pick<T, Optional>>>;
 
 type Unplaced<T> = T extends Leaf

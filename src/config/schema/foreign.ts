@@ -1,5 +1,5 @@
-// Sections of NanoMQ's files that are no sections here: some mean another key (sqlite, preset), the others do nothing
-// and say so. Data for schema.ts.
+// NanoMQ sections that this gateway lacks. Some map to other keys (sqlite, preset); the rest have no effect and are
+// reported. Data for schema.ts.
 import { checkTopicFilter } from '../values.ts';
 import { block, ignored, list, named, needless, optional } from './blocks.ts';
 import { digit, flag, int, text } from './keys.ts';
@@ -28,7 +28,7 @@ const PRESET_SESSION = block(
   { unknown: 'warn', text: 'A session that exists from the start of the gateway and is kept for max_session_expiry.' },
 );
 
-/** Blocks of NanoMQ that mean something here, and those for what is not here. */
+/** NanoMQ's blocks, both supported and ignored. */
 export const FOREIGN = {
   system: needless('threads and processes are not configured; no effect', 'block'),
   sqlite: optional(

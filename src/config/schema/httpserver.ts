@@ -1,6 +1,6 @@
-// The keys of http_server, for console and REST API: each once, with type, default and text. Data for schema.ts; to add
-// a key, add a row here and its name in code to HttpSettings of console/, then run `make docs`. Names, units and
-// meanings are NanoMQ's where NanoMQ has the key.
+// The keys of http_server (console and REST API), with type, default and description. Data for schema.ts; to add a key,
+// add a row here and its code name to HttpSettings of console/, then run `make docs`. Keys shared with NanoMQ keep its
+// names, units and meanings.
 import { block, named, needRestart, optional } from './blocks.ts';
 import { flag, int, size, text, word } from './keys.ts';
 import { TLS_SERVER } from './listeners.ts';

@@ -1,6 +1,6 @@
-// The words the schema is written in, for keys with one value: flags, numbers, sizes, durations, texts, words.
-// A Key reads a node into a checked value, knows its default and shows a value, secrets masked. Used by schema*.ts.
-// Problems are collected, never thrown, and never repeat a value that may be a secret.
+// Schema builders for scalar keys: flags, numbers, sizes, durations, strings, keywords. A Key parses a node into a
+// checked value, provides a default and shows a value with secrets masked. Used by schema*.ts. Problems are collected,
+// never thrown, and never echo a value that may be a secret.
 
 import { holdsPrivateKey } from '../../base/pem.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
@@ -13,11 +13,11 @@ interface Common<T> {
   readonly restart?: boolean;
   readonly secret?: boolean;
   readonly example?: TreeValue;
-  /** What is wrong with a value that has the right type, or null. */
+  /** Validates a parsed value: an error message, or null. */
   readonly check?: (value: T) => string | null;
 }
 
-/** A key with one value; `parse` gives undefined where the text is not of the type `what`. */
+/** A scalar key; `parse` returns undefined if the text is not of type `what`. */
 function scalar<T, D>(
   what: string,
   parse: (node: ScalarNode) => T | undefined,
@@ -55,7 +55,7 @@ function scalar<T, D>(
   };
 }
 
-/** What was written, where that is harmless and short. */
+/** Echoes the input if it is short and safe to show. */
 function given(node: ScalarNode, secret: boolean | undefined): string {
   if (secret || node.text.length > 40 || !/^[\x20-\x7e]*$/.test(node.text)) return '';
   return `, not ${node.quoted ? JSON.stringify(node.text) : node.text}`;
@@ -98,7 +98,7 @@ export function int(options: IntOptions & { readonly default?: number | null }):
   });
 }
 
-/** One of some whole numbers that follow each other, the lowest first: a QoS, a protocol version. */
+/** One of a few consecutive integers, listed lowest first: a QoS, a protocol version. */
 export function digit<const N extends number>(
   numbers: readonly [N, ...N[]],
   options: Common<number> & { readonly default: null },
@@ -119,7 +119,7 @@ export function digit<const N extends number>(
     fallback,
     check: (value) => inRange(value, range) ?? options.check?.(value) ?? null,
   });
-  // The range lets nothing else through.
+  // The range check admits no other value.
   return key as Key<N | null>;
 }
 
@@ -128,7 +128,7 @@ export function seconds(options: Common<number> & Range & { readonly default: nu
   return counted(int({ ...options, unit: 's' }), 'Seconds');
 }
 
-/** `key` with the unit of its value, which its name in code ends in. */
+/** Tags `key` with the unit suffix of its code name. */
 function counted<U extends 'Ms' | 'Seconds'>(key: Key<number>, counts: U): Key<Quantity<U>> {
   return { ...key, doc: { ...key.doc, counts } } as Key<Quantity<U>>;
 }
@@ -155,10 +155,10 @@ export function size(options: Common<number> & Range & { readonly default: strin
   });
 }
 
-/** Timers of Node.js take 31 bits of milliseconds. */
+/** Node.js timers are limited to 31 bits of milliseconds. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** Milliseconds; `unit` is that of a bare number, seconds unless told. */
+/** Milliseconds; `unit` applies to a bare number and defaults to seconds. */
 export function duration(
   options: Common<number> & Range & { readonly default: string; readonly unit?: 's' | 'ms' },
 ): Key<Quantity<'Ms'>> {
@@ -188,10 +188,10 @@ export function decimal(options: Common<number> & { readonly default: number; re
   return scalar<number, never>('a number', parse, { ...options, fallback, check });
 }
 
-/** A number written in a file is taken as the text it was written as, unless `strict`. */
+/** Unless `strict`, a number is accepted as its source text. */
 interface TextOptions extends Common<string> {
   readonly strict?: boolean;
-  /** Whether the text may hold U+0000: one that becomes bytes of a frame, never a path or a header. */
+  /** Allows U+0000: only for text that goes into a frame, never for a path or header. */
   readonly nul?: boolean;
 }
 export function text(options: TextOptions & { readonly default: null }): Key<string | null>;
@@ -208,7 +208,7 @@ export function text(options: TextOptions & { readonly default?: string | null }
   });
 }
 
-/** One of some words, upper or lower case. */
+/** One of the given words, case-insensitive. */
 export function word<const W extends string>(
   words: readonly W[],
   options: Common<NoInfer<W>> & { readonly default?: NoInfer<W> },
@@ -218,12 +218,12 @@ export function word<const W extends string>(
   return scalar<W, never>(what, parse, { ...options, fallback: options.default });
 }
 
-/** `key` with what is secret inside its value hidden by `mask`, as in a URL with a password. */
+/** Wraps `key` so that `mask` hides the secret part of its value, such as a password in a URL. */
 export function masked<T extends string | null>(mask: (value: string) => string, key: Key<T>): Key<T> {
   return { ...key, show: (value, hide) => (hide && typeof value === 'string' ? mask(value) : value) };
 }
 
-/** `one` or something else that `parse` knows; both are scalars. */
+/** Either `one` or a special value recognised by `parse`; both are scalars. */
 export function special<T, S>(
   what: string,
   one: Key<T>,

@@ -1,5 +1,5 @@
-// The keys of auth.ldap: each once, with type, default and text. Data for auth.ts; to add a key, add a row here and its
-// name in code to auth/ldap/options.ts, then run `make docs`.
+// The keys of auth.ldap, with type, default and description. Data for auth.ts; to add a key, add a row here and its
+// code name to auth/ldap/options.ts, then run `make docs`.
 import { list, optional } from './blocks.ts';
 import { duration, flag, int, text } from './keys.ts';
 

@@ -1,8 +1,7 @@
-// The keys of listeners, and of TLS wherever it is spoken: each once, with type, default and text. Data for schema.ts;
-// to add a key, add a row here and its name in code to the options of who uses it: ClientRules of broker/broker.ts,
-// ListenerOptions or TLS of transport/transport.ts. Then run `make docs`. A kind of listener is a group in KINDS.
-// Names, units and meanings are NanoMQ's where NanoMQ has the key; what it has and this gateway does not need is
-// `ignored`.
+// The keys of listeners and of all TLS blocks, with type, default and description. Data for schema.ts; to add a key,
+// add a row here and its code name to the consumer's options: ClientRules of broker/broker.ts, ListenerOptions or TLS
+// of transport/transport.ts. Then run `make docs`. Each listener kind is a group in KINDS. Keys shared with NanoMQ keep
+// its names, units and meanings; those this gateway does not need are `ignored`.
 
 import { isPemText } from '../../base/pem.ts';
 import { checkNetwork, checkTopicName, parseAddress } from '../values.ts';
@@ -24,13 +23,13 @@ function checkBindPath(value: string): string | null {
 const ANY_ORIGIN = '*';
 const BARE_HOST = /^(?:\[[0-9a-f:]+\]|[a-z0-9.-]{1,253})(?::\d{1,5})?$/;
 
-/** As browsers write it: scheme, host and a port that is not the usual one, nothing behind; or a host alone. */
+/** An origin as browsers send it (scheme, host, non-default port, nothing more), or a bare host. */
 function checkOrigin(value: string): string | null {
   if (value === ANY_ORIGIN || BARE_HOST.test(value)) return null;
   try {
     if (value === 'null' || new URL(value).origin === value) return null;
   } catch {
-    // falls through to the advice
+    // falls through to the error message
   }
   return 'an origin such as "https://panel.example:8443" expected, in lower case and without a path';
 }
@@ -38,7 +37,7 @@ function checkOrigin(value: string): string | null {
 /** Headers whose value is not shown. */
 export const SECRET_HEADER = /auth|token|key|cookie|secret|password/i;
 
-/** It is the beginning of a topic; the names of clients are one level each. */
+/** A mount point is a topic prefix, with at most one client name per level. */
 function checkMountPoint(value: string): string | null {
   if (value === '') return null;
   // With "t/%u", the topic "b/x" of user a would be the topic "/x" of user ab.
@@ -51,7 +50,7 @@ export function checkMode(value: string): string | null {
   return /^0?[0-7]{3}$/.test(value) ? null : 'permissions in octal expected, as in "0660"';
 }
 
-/** Bytes of a PEM text in a configuration: a chain of a few certificates. */
+/** Maximum bytes of inline PEM text: enough for a short certificate chain. */
 const MAX_PEM = 65_536;
 
 /** A path, or the PEM text itself; a private key in it is never shown. */
@@ -63,7 +62,7 @@ function pem(options: { readonly default: null; readonly text: string; readonly 
   return text({ ...options, check });
 }
 
-/** Either side of TLS: what is spoken at least. */
+/** Minimum TLS strength, for both client and server. */
 const TLS_STRENGTH = {
   min_version: word(['tlsv1.2', 'tlsv1.3'], { default: 'tlsv1.2', text: 'Lowest TLS version accepted.' }),
   ciphers: text({
@@ -112,7 +111,7 @@ export const TLS_SERVER = {
   ...TLS_STRENGTH,
 };
 
-/** How sessions of TLS begin and are taken up again. */
+/** TLS key exchange and session resumption. */
 export const TLS_SESSIONS = {
   curves: text({
     default: null,
@@ -129,7 +128,7 @@ export const TLS_SESSIONS = {
   }),
 };
 
-/** Certificates beside the first one, wherever clients are served over TLS. */
+/** Additional certificates, for any TLS server. */
 export const CERTIFICATES = {
   certificates: list(
     block(
@@ -153,7 +152,7 @@ export const CERTIFICATES = {
   ),
 };
 
-/** Client side of TLS, for upstreams; the names of listeners.ssl are taken too. */
+/** Client-side TLS, for upstreams; the names of listeners.ssl are also accepted. */
 export const TLS_CLIENT = {
   ca: pem({
     default: null,
@@ -245,10 +244,7 @@ export const LISTENER = {
     check: checkMountPoint,
   }),
 };
-/**
- * Where a PROXY protocol header is read: with it a peer says who the client is. Not for Unix sockets, whose peers have
- * no address.
- */
+/** Peers that may identify the client with a PROXY header. Not for Unix sockets, whose peers have no address. */
 export const PROXY_FROM = {
   proxy_protocol_from: list(text({ text: 'Address or network.', check: checkNetwork }), {
     single: true,
@@ -258,7 +254,7 @@ export const PROXY_FROM = {
     example: ['10.0.0.0/8'],
   }),
 };
-/** Of listeners without TLS of their own. */
+/** For listeners that do not terminate TLS. */
 const PROXY_CERTIFICATE = {
   proxy_protocol_certificate: word(['off', 'required', 'username'], {
     default: 'off',

@@ -1,5 +1,5 @@
-// The keys of log: each once, with type, default and text. Data for schema.ts; to add a key, add a row here, use it in
-// cli/start.ts and run `make docs`. Names, units and meanings are NanoMQ's where NanoMQ has the key.
+// The keys of log, with type, default and description. Data for schema.ts; to add a key, add a row here, use it in
+// cli/start.ts and run `make docs`. Keys shared with NanoMQ keep its names, units and meanings.
 import { block, ignored, list } from './blocks.ts';
 import { int, size, text, word } from './keys.ts';
 

@@ -1,11 +1,11 @@
-// The form of a line in a proxy's access log: text, json, a template, or the keys of a JSON object. Data for proxy.ts
-// of this folder. Lines are made in proxy/, which has a value for every name of LOG_FIELDS. Source: docs/proxy.md.
+// The line format of a proxy's access log: text, json, a template, or a list of JSON keys. Data for proxy.ts in this
+// folder. Lines are produced in proxy/, which supplies every field of LOG_FIELDS. Source: docs/proxy.md.
 import { isNull, type Node } from '../text/node.ts';
 import { nearest } from '../values.ts';
 import type { Key } from './key.ts';
 import { CLIENT_VARIABLES, VARIABLE } from './template.ts';
 
-/** What is known of a connection when it ends. */
+/** Fields available when a connection ends. */
 const OWN_FIELDS = [
   'time',
   'mqtt_version',
@@ -19,7 +19,7 @@ const OWN_FIELDS = [
 ];
 export const LOG_FIELDS: readonly string[] = [...OWN_FIELDS, ...CLIENT_VARIABLES];
 const CAPTURED = /^match\.[A-Za-z0-9_]{1,64}$/;
-/** Of one line. */
+/** Maximum length of a line template. */
 const MAX_CHARACTERS = 4096;
 
 function unknown(name: string): string | null {
@@ -33,7 +33,7 @@ function wrongTemplate(text: string): string | null {
   const names = [...text.matchAll(VARIABLE)].map(([, name]) => name);
   if (names.length === 0)
     return 'text, json, a template such as "$' + '{clientid} $' + '{status}" or a list of keys expected';
-  // A line is one line, whatever is in it.
+  // An entry must stay on one line.
   if (/\p{Cc}/u.test(text)) return 'a template must not contain control characters';
   if (text.length > MAX_CHARACTERS) return `a template has at most ${MAX_CHARACTERS} characters`;
   return names.map(unknown).find((problem) => problem !== null) ?? null;

@@ -1,6 +1,6 @@
-// What a route, allow or deny of a proxy has to fit: the block form and the text form of conditions, patterns compiled.
-// Data for proxy.ts. Must not repeat a value in a message: it may be a name of a person.
-// Sources: NGINX's map (~ and ~* before patterns), docs/proxy.md (the text form).
+// Conditions of a proxy's routes, allow and deny, in block or text form. Compiles their patterns. Data for proxy.ts.
+// Messages must not echo a value: it may be a person's name. Sources: NGINX's map (~ and ~* before patterns),
+// docs/proxy.md (the text form).
 import { type AddressTest, networkTest } from '../../base/networks.ts';
 import { TLS_VARIABLES, type TlsVariable } from '../../base/tlsvariables.ts';
 import { compilePattern } from '../pattern.ts';
@@ -15,11 +15,11 @@ export type MatchOp = '==' | '!=' | '=~' | '!~' | '=~*' | '!~*';
 export interface RouteCondition {
   readonly field: MatchField;
   readonly op: MatchOp;
-  /** The text to compare, or the pattern without its marks. */
+  /** The text to compare, or the pattern without its ~ prefix. */
   readonly value: string;
-  /** Compiled for the linear engine, case already cared for; null for == and !=. */
+  /** Compiled for the linear engine, with case folding applied; null for == and !=. */
   readonly pattern: RegExp | null;
-  /** Whether an address is in the network that `value` names; null where it names none. */
+  /** Tests whether an address is in the network `value`; null if `value` is not a network. */
   readonly network: AddressTest | null;
 }
 
@@ -43,7 +43,7 @@ export interface Match {
   readonly written: TreeValue;
 }
 
-/** A condition, or what is wrong with it. */
+/** A condition, or an error message. */
 function condition(field: string, op: MatchOp, value: string): RouteCondition | string {
   const known = FIELDS.find((name) => name === field);
   if (known === undefined) {
@@ -51,7 +51,7 @@ function condition(field: string, op: MatchOp, value: string): RouteCondition | 
     return `unknown field${close === null ? '' : `; did you mean ${close}?`}; valid names: ${FIELDS.join(', ')}`;
   }
   if (op === '==' || op === '!=') {
-    // No address holds a slash.
+    // A plain address never contains a slash.
     if (known !== 'remote_addr' || !value.includes('/'))
       return { field: known, op, value, pattern: null, network: null };
     const network = networkTest([value]);

@@ -1,5 +1,4 @@
-// The keys of metrics, a page for Prometheus on a port of its own: each once, with type, default and text. Data for
-// schema.ts.
+// The keys of metrics (Prometheus on a separate port), with type, default and description. Data for schema.ts.
 import { optional } from './blocks.ts';
 import { text, word } from './keys.ts';
 import { checkBind } from './listeners.ts';

@@ -1,6 +1,6 @@
-// The keys of mqtt, limits and features of MQTT: each once, with type, default and text. Data for schema.ts; to add a
-// key, add a row here, use it by its name in code (max_keepalive: maxKeepaliveSeconds) and run `make docs`. Names,
-// units and meanings are NanoMQ's where NanoMQ has the key.
+// The keys of mqtt (limits and features), with type, default and description. Data for schema.ts; to add a key, add a
+// row here, use it by its code name (max_keepalive: maxKeepaliveSeconds) and run `make docs`. Keys shared with NanoMQ
+// keep its names, units and meanings.
 import { block, needless } from './blocks.ts';
 import { digit, duration, flag, int, real, seconds, size, text } from './keys.ts';
 

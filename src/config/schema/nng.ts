@@ -1,7 +1,6 @@
-// The keys of bridges.nng, bridges to peers that speak Scalability Protocols: each once, with type, default and text.
-// Data for bridges.ts; to add a key, add a row here, use it by its name in code in bridge/nng/ (max_frame_rate:
-// maxFrameRate) and run `make docs`. Sources: NanoMQ's documentation of its bridges, whose names, units and defaults
-// are kept.
+// The keys of bridges.nng (Scalability Protocols peers), with type, default and description. Data for bridges.ts; to
+// add a key, add a row here, use it by its code name in bridge/nng/ (max_frame_rate: maxFrameRate) and run `make docs`.
+// Sources: NanoMQ's bridge documentation, whose names, units and defaults are kept.
 import { checkNngUrl, checkTopicName } from '../values.ts';
 import { block, list, named, optional } from './blocks.ts';
 import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, QOS, TRACE } from './bridgerule.ts';
@@ -14,7 +13,7 @@ function checkTemplate(topic: string): string | null {
   if (topic === '') return null;
   const unknown = /\{(?!(?:topic|suffix|json:[^{}]+)\})[^}]*\}/.exec(topic);
   if (unknown !== null) return 'only {topic}, {suffix} and {json:field} can be filled in';
-  // What is filled in holds no wildcard; the names of fields may look like one.
+  // Substituted values contain no wildcards, but field names may.
   return checkTopicName(topic.replace(/\{json:[^{}]+\}/g, 'x'));
 }
 

@@ -1,5 +1,5 @@
-// The keys of persistence: each once, with type, default and text. Data for schema.ts; to add a key, add a row here
-// and its name in code to the options of store/sqlite.ts, then run `make docs`.
+// The keys of persistence, with type, default and description. Data for schema.ts; to add a key, add a row here and its
+// code name to the options of store/sqlite.ts, then run `make docs`.
 import { block } from './blocks.ts';
 import { duration, flag, size, text, word } from './keys.ts';
 

@@ -1,11 +1,11 @@
-// Presets of NNG bridges: what a known peer needs, as other defaults. Everything that is written counts more. Used by
-// nng.ts. A preset is filled into the block before it is read, so that checks, `check --print` and REST see what is
-// in force. Sources: docs/local-analytics.md (what eKuiper, Neuron and NanoMQ's nngproxy speak).
+// Presets of NNG bridges: alternative defaults for known peers. Explicit settings take precedence. Used by nng.ts. A
+// preset is merged into the block before it is read, so that checks, `check --print` and REST see the effective values.
+// Sources: docs/local-analytics.md (the protocols of eKuiper, Neuron and NanoMQ's nngproxy).
 import { type BlockNode, type Member, type Node, textNode } from '../text/node.ts';
 import type { Key } from './key.ts';
 
 interface Preset {
-  /** Types of bridges it is made for; others are refused. */
+  /** The bridge types it supports; others are refused. */
   readonly types: readonly string[];
   /** Keys of the bridge; those that its type does not have are left out. */
   readonly bridge: Readonly<Record<string, string>>;
@@ -13,7 +13,7 @@ interface Preset {
   readonly subscription: Readonly<Record<string, string>>;
 }
 
-/** Bytes of frames kept while the peer is away: an hour of a hundred small messages a second. */
+/** Spool size while the peer is offline: one hour at a hundred small messages per second. */
 const SPOOL = '64MB';
 const SENDING = { overflow: 'drop_oldest', spool: SPOOL } as const;
 const OUT = { frame: 'payload', qos: '1' } as const;
@@ -39,7 +39,7 @@ const PRESETS: Readonly<Record<string, Preset>> = {
   },
 };
 
-/** The same block, with the defaults of the preset that it names. */
+/** Wraps a block key to apply the defaults of the preset it names. */
 export function withPreset<T>(key: Key<T>): Key<T> {
   const known = key.inside?.kind === 'fields' ? key.inside.fields : {};
   const type = ['pub', 'sub', 'push', 'pull', 'pair'].find((one) => Object.hasOwn(known, `${one}_url`)) ?? '';

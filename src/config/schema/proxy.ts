@@ -1,6 +1,6 @@
-// The keys of proxy: each once, with type, default and text. Data for schema.ts; to add a key, add a row here and its
-// name in code to proxy/proxy.ts, then run `make docs`. Sources: NGINX's stream modules (mqtt_preread, limit_conn),
-// whose defaults are kept where they suit MQTT.
+// The keys of proxy, with type, default and description. Data for schema.ts; to add a key, add a row here and its code
+// name to proxy/proxy.ts, then run `make docs`. Sources: NGINX's stream modules (mqtt_preread, limit_conn), whose
+// defaults are kept where they suit MQTT.
 import { isNull, type ScalarNode } from '../text/node.ts';
 import { block, list, named, optional, pairs } from './blocks.ts';
 import type { Key, Quantity } from './key.ts';
@@ -30,7 +30,7 @@ function rate(node: ScalarNode): number | undefined {
   if (found === null) return undefined;
   return Number(found[1]) / (found[2] === 'h' ? 3600 : found[2] === 'm' ? 60 : 1);
 }
-/** A number of events a second; shown as such. */
+/** A rate, stored and shown as events per second. */
 function rateKey(what: string): Key<Quantity<'PerSecond'>> {
   const key: Key<number> = {
     doc: { type: 'number/s, number/m or number/h', default: 0, text: what, example: '100/s', counts: 'PerSecond' },
@@ -46,7 +46,7 @@ function rateKey(what: string): Key<Quantity<'PerSecond'>> {
   return key as Key<Quantity<'PerSecond'>>;
 }
 
-/** A part of the clients, in hundredths of a percent; "*" = all that are left. */
+/** A share of the clients, in hundredths of a percent; "*" = the rest. */
 const PERCENT: Key<number> = {
   doc: {
     type: 'percent | *',

@@ -1,6 +1,6 @@
-// The keys of bridges.mqtt, bridges to remote MQTT brokers: each once, with type, default and text. Data for
-// bridges.ts; to add a key, add a row here and its name in code to bridge/mqtt/options.ts, then run `make docs`.
-// Sources: NanoMQ's documentation of its bridges, whose names, units and defaults are kept.
+// The keys of bridges.mqtt (remote MQTT brokers), with type, default and description. Data for bridges.ts; to add a
+// key, add a row here and its code name to bridge/mqtt/options.ts, then run `make docs`. Sources: NanoMQ's bridge
+// documentation, whose names, units and defaults are kept.
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { block, list, needless, optional, pairs } from './blocks.ts';
 import { checkRuleFilter, FALLBACK, QOS, TRACE } from './bridgerule.ts';

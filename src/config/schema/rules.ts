@@ -1,7 +1,6 @@
-// The keys of rules.<name>, and NanoMQ's blocks below `rules`: each once, with type, default and text. Data for
-// schema.ts; to add a key, add a row here, its name in code to rules/rules.ts, and run `make docs`. Expressions are
-// CEL: rules/expression.ts reads them when the rules are brought into force. Source of the repub keys: NanoMQ's
-// documentation.
+// The keys of rules.<name> and NanoMQ's `rules` blocks, with type, default and description. Data for schema.ts; to add
+// a key, add a row here and its code name to rules/rules.ts, then run `make docs`. Expressions are CEL:
+// rules/expression.ts parses them when the rules are activated. Source of the repub keys: NanoMQ's documentation.
 import { MOST_VALUES } from '../../base/json.ts';
 import { isNull, joinPath } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';
@@ -16,7 +15,7 @@ function checkFrom(filter: string): string | null {
   return checkTopicFilter(filter);
 }
 
-/** What is filled in holds no wildcard; the names of fields may look like one. */
+/** Substituted values contain no wildcards, but field names may. */
 function checkTo(topic: string): string | null {
   if (topic === '') return null;
   return checkTopicName(topic.replace(/\{(?:topic|[1-9][0-9]{0,2}|json:[^{}]+)\}/g, 'x'));

@@ -1,6 +1,6 @@
-// The whole schema: every key of every section once, with type, default, unit, text and whether a change takes a
-// restart. Read by config/load.ts and config/converting.ts (checking), gateway/keys.ts and scripts/reference.ts (etc/
-// and docs/). Each section is in the file of its name.
+// The whole schema: every key with its type, default, unit, description and restart flag. Read by config/load.ts and
+// config/converting.ts (checking), gateway/keys.ts and scripts/reference.ts (etc/ and docs/). Each section is in the
+// file of the same name.
 
 import { AUTH } from './auth.ts';
 import { block, list } from './blocks.ts';
@@ -58,7 +58,7 @@ export const SECTIONS = {
   broker: BROKER,
 };
 
-/** Those, and the ones of NanoMQ's files that are read from. */
+/** Our sections plus the recognised NanoMQ ones. */
 export const ROOT_FIELDS = { ...SECTIONS, ...FOREIGN };
 
 export const ROOT = block(ROOT_FIELDS, { unknown: 'foreign', text: 'The configuration.' });

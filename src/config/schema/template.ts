@@ -1,9 +1,8 @@
-// Templates of the proxy as configurations write them: which variables there are.
-// Values are filled in by proxy/. Pure.
+// The variables allowed in proxy templates. Values are filled in by proxy/. Pure.
 import { isCertificateVariable, TLS_VARIABLES } from '../../base/tlsvariables.ts';
 
 export const VARIABLE = /\$\{([^}]*)\}/g;
-/** What is known of a client. */
+/** Variables that describe a client. */
 export const CLIENT_VARIABLES: readonly string[] = [
   'clientid',
   'username',
@@ -19,7 +18,7 @@ export const CLIENT_VARIABLES: readonly string[] = [
   'remote_port',
   ...TLS_VARIABLES,
 ];
-/** `match.1`, `match.name`: what the pattern of the route has captured. */
+/** `match.1`, `match.name`: captures of the route's pattern. */
 const OTHER_VARIABLE = /^(?:env\.[A-Za-z_][A-Za-z0-9_]*|match\.[A-Za-z0-9_]{1,64})$/;
 
 const COMMON_NAMES = ['cert_cn', 'ssl_client_cn'];
@@ -35,7 +34,7 @@ export function checkTemplate(template: string): string | null {
   return null;
 }
 
-/** Whether it holds a variable that only a client certificate can give a value; `told`: beside its common name. */
+/** Whether the template needs a client certificate; `told`: the common name is available without one. */
 export function needsCertificate(template: string, told = false): boolean {
   return [...template.matchAll(VARIABLE)].some(
     ([, name]) => (name === 'cert_cn' || isCertificateVariable(name)) && !(told && COMMON_NAMES.includes(name)),

@@ -1,12 +1,12 @@
-// The keys of topics and validation.<name>: each once, with type, default and text. Data for schema.ts; to add a key,
-// add a row here, its name in code to policy/topics.ts or policy/payload.ts, and run `make docs`. Schemas are compiled
-// by gateway/policies.ts.
+// The keys of topics and validation.<name>, with type, default and description. Data for schema.ts; to add a key, add a
+// row here and its code name to policy/topics.ts or policy/payload.ts, then run `make docs`. Schemas are compiled by
+// gateway/policies.ts.
 import { MOST_VALUES } from '../../base/json.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { block, list, named } from './blocks.ts';
 import { digit, flag, int, seconds, size, text, word } from './keys.ts';
 
-/** A timer of Node.js ends after 31 bits of milliseconds. */
+/** Node.js timers are limited to 31 bits of milliseconds. */
 const MOST_DELAY_SECONDS = 24 * 24 * 3600;
 
 function checkFrom(filter: string): string | null {
@@ -14,7 +14,7 @@ function checkFrom(filter: string): string | null {
   return checkTopicFilter(filter);
 }
 
-/** What is filled in may hold wildcards, where a filter is rewritten; what is written here may not. */
+/** Substituted values may contain wildcards when a filter is rewritten; the template itself may not. */
 function checkTo(topic: string): string | null {
   return checkTopicName(topic.replace(/\{(?:topic|[1-9][0-9]{0,2})\}|%[cu]/g, 'x'));
 }

@@ -5,7 +5,7 @@ import { needRestart, optional, pairs } from './blocks.ts';
 import { duration, flag, int, masked, real, text } from './keys.ts';
 import { SECRET_HEADER, TLS_CLIENT } from './listeners.ts';
 
-/** All are taken up at the start: the router is chosen by them. */
+/** All require a restart: they determine which router is used. */
 const KEYS = needRestart({
   enable: flag({ default: true, text: 'Whether traces and metrics are exported.' }),
   url: masked(

@@ -1,6 +1,6 @@
-// A tree with its durations written with their unit. A tree has milliseconds, while a bare number in a file has the
-// unit of its key, often seconds: what people copy has to read back as the same time. Called by documents.ts (bridges,
-// rules) and `check --print`. Pure.
+// Adds explicit units to the durations in a tree. A tree uses milliseconds, while a bare number in a file has its key's
+// unit, often seconds; copied output must read back as the same duration. Called by documents.ts (bridges, rules) and
+// `check --print`. Pure.
 import type { TreeValue } from '../tree.ts';
 import { formatDuration } from '../values.ts';
 import type { Key } from './key.ts';
@@ -14,8 +14,8 @@ function isTree(value: TreeValue): value is { readonly [key: string]: TreeValue 
 }
 
 /**
- * @param every also durations whose bare number is milliseconds; otherwise those stay numbers
- * @param write a duration as text
+ * @param every also convert keys whose unit is milliseconds; otherwise they stay numbers
+ * @param write formats a duration
  */
 export function withUnits(
   key: Key<unknown>,
@@ -34,7 +34,7 @@ export function withUnits(
   if (!isTree(value) || inside.kind === 'list') return value;
   const keyOf = (name: string): Key<unknown> | undefined => {
     if (inside.kind === 'fields') return Object.hasOwn(inside.fields, name) ? inside.fields[name] : undefined;
-    // A group has the keys of its nameless block beside the named ones.
+    // A group holds the keys of its unnamed block alongside the named blocks.
     const own = inside.item.inside?.kind === 'fields' ? inside.item.inside.fields : {};
     return inside.group && Object.hasOwn(own, name) ? own[name] : inside.item;
   };

@@ -1,6 +1,6 @@
-// The keys of upstreams, pools of servers for proxies: each once, with type, default and text. Data for schema.ts; to
-// add a key, add a row here and its name in code to proxy/proxy.ts, then run `make docs`. Sources: NGINX's upstream
-// module, whose defaults are kept where they suit MQTT.
+// The keys of upstreams (server pools for proxies), with type, default and description. Data for schema.ts; to add a
+// key, add a row here and its code name to proxy/proxy.ts, then run `make docs`. Sources: NGINX's upstream module,
+// whose defaults are kept where they suit MQTT.
 import { maskUrl } from '../values.ts';
 import { block, list, named, optional } from './blocks.ts';
 import { duration, flag, int, masked, text, word } from './keys.ts';

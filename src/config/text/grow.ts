@@ -1,5 +1,5 @@
-// Small steps for building a tree: blocks on the way to a key, values as nodes. Used by the imports of mosquitto.conf
-// and nanomq.conf.
+// Helpers for building a tree: intermediate blocks, values as nodes. Used by the imports of mosquitto.conf and
+// nanomq.conf.
 import type { Position } from '../problem.ts';
 import { type BlockNode, blockNode, type Node, textNode } from './node.ts';
 
@@ -11,7 +11,7 @@ export function nodeOf(value: NodeValue, at: Position): Node {
   return { kind: 'scalar', value, text: String(value), quoted: false, at };
 }
 
-/** The block of that name, made where it is not there. */
+/** The child block with that name, created if missing. */
 export function child(block: BlockNode, key: string, at: Position): BlockNode {
   const known = block.fields.get(key)?.value;
   if (known?.kind === 'block') return known;
@@ -20,7 +20,7 @@ export function child(block: BlockNode, key: string, at: Position): BlockNode {
   return made;
 }
 
-/** Sets `path` below `root`, blocks on the way included. */
+/** Sets `path` under `root`, creating intermediate blocks. */
 export function put(root: BlockNode, path: string, value: NodeValue, at: Position): void {
   const keys = path.split('.');
   const last = keys.pop() ?? path;
@@ -33,7 +33,7 @@ export function listOf(values: readonly NodeValue[], at: Position): Node {
   return { kind: 'list', items: values.map((value) => nodeOf(value, at)), at };
 }
 
-/** Adds one to the list `key` of a block. */
+/** Appends a value to the list `key` of a block. */
 export function append(block: BlockNode, key: string, value: NodeValue, at: Position): void {
   const before = block.fields.get(key)?.value;
   const items = before?.kind === 'list' ? before.items : [];

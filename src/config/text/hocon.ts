@@ -1,17 +1,17 @@
-// Reads HOCON text (https://github.com/lightbend/config/blob/main/HOCON.md) into an unresolved tree; resolve.ts does
-// the rest. Called by config/load.ts and by itself for includes. Synchronous; runs nothing it reads, fetches nothing,
-// opens only files below the main file's folder. Every value keeps file, line and column. Left out: url() and
-// classpath() includes, include without extension. Bounds: MAX_FILE_BYTES over all files, MAX_DEPTH levels,
-// MAX_INCLUDES files inside each other.
+// Parses HOCON text into an unresolved tree; resolve.ts does the rest. Specification:
+// https://github.com/lightbend/config/blob/main/HOCON.md. Called by config/load.ts and by itself for includes.
+// Synchronous; executes nothing, fetches nothing, opens only files under the main file's folder. Every value keeps
+// file, line and column. Unsupported: url() and classpath() includes, includes without an extension. Bounds:
+// MAX_FILE_BYTES over all files, MAX_DEPTH levels, MAX_INCLUDES nested files.
 import { isAbsolute, resolve as resolvePath } from 'node:path';
 import { ConfigError, type Position, type Problem } from '../problem.ts';
 import { FORBIDDEN_KEY, formatPath, MAX_DEPTH, MAX_KEY, MAX_NODES, type ScalarNode } from './node.ts';
 import { joinText, put, type Raw, type RawBlock, type RawList, type RawReference } from './raw.ts';
 import { Scanner } from './scanner.ts';
 
-/** Opens files for includes: null = not there. Throws GatewayError CFG-READ when it may not or cannot be read. */
+/** Opens included files: null = not found. Throws if a file is forbidden or unreadable. */
 export interface IncludeSource {
-  /** `path` is absolute; `at` and `key` tell where the include stands. */
+  /** `path` is absolute; `at` and `key` locate the include. */
   open(path: string, at: Position, key: string): string | null;
   /** The path as it is shown in messages. */
   show(path: string): string;
@@ -23,14 +23,14 @@ const WHOLE_NUMBER = /^-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][+-]?\d+)?$/;
 const INCLUDE = /include(?=[\s"])[^\S\n]*(?="|required\s*\(|file\s*\(|url\s*\(|classpath\s*\()/y;
 
 /**
- * Parses the text of the file at `path` (absolute), includes included. Throws ConfigError at the first mistake; what is
- * odd and still clear goes to `warnings`.
+ * Parses the text of the file at `path` (absolute) and its includes. Throws ConfigError at the first error; suspicious
+ * but valid input goes to `warnings`.
  */
 export function parseHocon(text: string, path: string, source: IncludeSource, warnings: Problem[]): RawBlock {
   return new Parser(text, path, { source, warnings, nodes: 0 }, [], [], 0).parseRoot();
 }
 
-/** A key path as in `--set`: `a."b.c".d` -> [a, b.c, d]; null when it is none. */
+/** Parses a key path as in `--set`: `a."b.c".d` -> [a, b.c, d]; null if invalid. */
 export function parsePath(text: string): string[] | null {
   const source: IncludeSource = { open: () => null, show: () => '' };
   const parser = new Parser(text, '', { source, warnings: [], nodes: 0 }, [], [], 0);
@@ -42,7 +42,7 @@ export function parsePath(text: string): string[] | null {
   }
 }
 
-/** What the parsers of a file and of all it includes share. */
+/** State shared by the parsers of a file and its includes. */
 interface Reading {
   readonly source: IncludeSource;
   readonly warnings: Problem[];
@@ -53,11 +53,11 @@ interface Reading {
 class Parser extends Scanner {
   private readonly path: string;
   private readonly reading: Reading;
-  /** Files being read, to find includes that never end. */
+  /** Files being read, to detect include cycles. */
   private readonly stack: readonly string[];
   private readonly prefix: readonly string[];
   private depth: number;
-  /** Keys from the root of the main file to where we are. */
+  /** The current key path from the root of the main file. */
   private readonly keys: string[];
 
   constructor(
@@ -200,7 +200,7 @@ class Parser extends Scanner {
     return path;
   }
 
-  /** Between members: a new line or one comma, or the end of the block follows. */
+  /** After a member, expects a newline, one comma or the end of the block. */
   private parseSeparator(end: '}' | ']' | ''): void {
     const before = this.line;
     this.skipBlank();
@@ -283,7 +283,7 @@ class Parser extends Scanner {
       if (c === ',') this.fail('a comma without a value before it');
       const value = this.parseValue();
       if (value.kind === 'concat' && value.parts.filter((part) => part.kind === 'block').length > 1) {
-        // HOCON makes one element of them, NanoMQ two: a rule that vanishes without a word is worse than an error.
+        // HOCON merges them into one element, NanoMQ sees two: an error is better than silently losing a rule.
         this.failAt(value.at, 'two blocks side by side in a list: put a comma or a new line between them');
       }
       items.push(value);
@@ -352,7 +352,7 @@ class Parser extends Scanner {
     }
     const text = this.reading.source.open(path, at, key);
     if (text === null) {
-      // Users and rights left out by a misspelt name would leave the gateway open, so there it is never passed over.
+      // Under auth a missing file is always an error: a typo could drop users and rights and leave the gateway open.
       const must = required || this.keys[0] === 'auth';
       const problem = { at, key, message: `there is no file ${name}` };
       if (must) throw new ConfigError([problem]);

@@ -1,6 +1,6 @@
-// The parsed form every dialect ends in: scalars, lists and blocks, each knowing where it was written. Made by
-// hocon.ts, toml.ts and config/overrides.ts; read by config/schema/keys.ts. Blocks are Maps, so that no name can reach
-// an object's prototype, and keep the order of the file.
+// The parse tree shared by all dialects: scalars, lists and blocks with source positions. Made by hocon.ts, toml.ts and
+// config/overrides.ts; read by config/schema/keys.ts. Blocks are Maps, which keep file order and prevent any name from
+// reaching an object's prototype.
 import type { Position } from '../problem.ts';
 
 export interface ScalarNode {
@@ -8,7 +8,7 @@ export interface ScalarNode {
   readonly value: string | number | boolean | null;
   /** The value as written, without quotes. */
   readonly text: string;
-  /** From quotes, the environment or `--set`: a text that only looks like a number may still be one. */
+  /** From quotes, the environment or `--set`; such a string may still be read as a number. */
   readonly quoted: boolean;
   readonly at: Position;
 }
@@ -18,7 +18,7 @@ export interface ListNode {
   readonly at: Position;
 }
 export interface Member {
-  /** Where the key stands. */
+  /** Position of the key. */
   readonly at: Position;
   readonly value: Node;
 }
@@ -29,13 +29,13 @@ export interface BlockNode {
 }
 export type Node = ScalarNode | ListNode | BlockNode;
 
-/** Levels of blocks and lists; deeper text is refused, so that nothing that walks a tree can run out of stack. */
+/** Maximum nesting of blocks and lists, so that walking a tree cannot overflow the stack. */
 export const MAX_DEPTH = 64;
-/** Nodes of a whole tree, references counted each time they are used. */
+/** Maximum nodes in a tree, counting references each time they are used. */
 export const MAX_NODES = 500_000;
-/** Characters of one name. */
+/** Maximum characters in a name. */
 export const MAX_KEY = 1000;
-/** Bytes of a file with everything it includes. */
+/** Maximum bytes of a file and all its includes. */
 export const MAX_FILE_BYTES = 16 * 1024 * 1024;
 
 /** The one name no block may use: objects made from a tree would lose it. */

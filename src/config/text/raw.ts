@@ -1,10 +1,10 @@
-// HOCON values as they are written, before references are resolved, and how assignments to one key come together.
-// Made by hocon.ts, consumed by resolve.ts. Blocks are Maps of all values a key was given that may still matter.
+// Unresolved HOCON values, and how repeated assignments to a key are merged. Made by hocon.ts, consumed by resolve.ts.
+// A block maps each key to all assigned values that may still matter.
 
 import type { Position } from '../problem.ts';
 import type { Node, ScalarNode } from './node.ts';
 
-/** A value as written, before substitutions: what is not yet known stays a reference. */
+/** A value as written, with references not yet substituted. */
 export type Raw = ScalarNode | RawList | RawBlock | RawReference | RawConcat;
 export interface RawList {
   readonly kind: 'list';
@@ -27,13 +27,13 @@ export interface RawReference {
   /** As written, for the environment. */
   readonly name: string;
   readonly optional: boolean;
-  /** Where the file that holds it was included; looked up below that first. */
+  /** The key path at which its file was included; searched first. */
   readonly prefix: readonly string[];
-  /** Key path of the value it stands in, for messages. */
+  /** Key path of the enclosing value, for messages. */
   readonly key: string;
   readonly at: Position;
 }
-/** Values written side by side; blanks between them are scalars with quoted = false and only blanks in `text`. */
+/** Concatenated values; whitespace between them is kept as scalars with quoted = false. */
 export interface RawConcat {
   readonly kind: 'concat';
   readonly parts: Raw[];
@@ -43,7 +43,7 @@ export interface RawConcat {
   readonly at: Position;
 }
 
-/** Scalars side by side are one text, blanks between them kept; null when something else is among them. */
+/** Joins adjacent scalars into one string, keeping whitespace; null if any part is not a scalar. */
 export function joinText(parts: readonly (Raw | Node)[], at: Position): ScalarNode | null {
   let text = '';
   for (const part of parts) {
@@ -53,7 +53,7 @@ export function joinText(parts: readonly (Raw | Node)[], at: Position): ScalarNo
   return { kind: 'scalar', value: text, text, quoted: true, at };
 }
 
-/** A scalar, or a list without references: nothing older can shine through. */
+/** A scalar, or a list without references: it fully replaces older values. */
 function definite(value: Raw): boolean {
   if (value.kind === 'list') return value.items.every(settled);
   return value.kind === 'scalar';
@@ -67,7 +67,7 @@ function settled(value: Raw): boolean {
   return definite(value);
 }
 
-/** block.path = value: blocks merge, a scalar or list hides what was there, a reference waits for resolve.ts. */
+/** block.path = value: blocks merge, a scalar or list overrides, a reference is left for resolve.ts. */
 export function put(block: RawBlock, path: readonly string[], value: Raw, at: Position): void {
   for (let i = path.length - 1; i > 0; i--) {
     value = { kind: 'block', fields: new Map([[path[i], { entries: [value], at }]]), at };
@@ -78,7 +78,7 @@ export function put(block: RawBlock, path: readonly string[], value: Raw, at: Po
     return;
   }
   const last = field.entries[field.entries.length - 1];
-  // Long runs of += become one list, not a chain: nothing in them looks at the values before.
+  // Flatten runs of += into one list instead of a chain: the items do not refer to earlier values.
   if (value.kind === 'concat' && value.added?.items.every(settled)) {
     const list = last.kind === 'concat' ? last.added : last;
     if (list?.kind === 'list') {

@@ -1,25 +1,22 @@
-// Puts values in the place of references (${a.b}, ${?a.b}), joins what stands side by side and merges blocks: HOCON.md,
-// "Substitutions". Called by config/load.ts with what hocon.ts has parsed. A reference that finds nothing in the file
-// is looked up in the environment, taken literally. Work is bounded: a tree of more than MAX_NODES nodes or MAX_TEXT
-// characters of joined text is refused, not built.
+// Resolves references (${a.b}, ${?a.b}), concatenates values and merges blocks. See HOCON.md, "Substitutions". Called
+// by config/load.ts with the output of hocon.ts. A reference not found in the file is looked up in the environment and
+// taken literally. Work is bounded: a tree with more than MAX_NODES nodes or MAX_TEXT characters of joined text is
+// refused, not built.
 
 import { ConfigError, type Position, type Problem } from '../problem.ts';
 import { type BlockNode, MAX_NODES, type Member, type Node, textNode } from './node.ts';
 import { joinText, type Raw, type RawBlock, type RawConcat, type RawField, type RawReference } from './raw.ts';
 
-/** Characters of all joined texts together: as much as a file may hold. */
+/** Maximum total characters of joined text; equals the file size limit. */
 const MAX_TEXT = 16 * 1024 * 1024;
-/** References that lead to references; deeper ones would use up the stack. */
+/** Maximum depth of chained references; more would overflow the stack. */
 const MAX_CHAIN = 500;
-/** Values looked at, each time counted: what may be asked for twice at every step doubles. */
+/** Maximum value visits: a value referenced twice at each step causes exponential work. */
 const MAX_STEPS = 2_000_000;
 
 export type EnvLookup = (name: string) => string | undefined;
 
-/**
- * The tree without references. Throws ConfigError with every reference that finds nothing, or when the tree grows too
- * large.
- */
+/** The resolved tree. Throws ConfigError listing every unresolved reference, or if the tree grows too large. */
 export function resolveTree(root: RawBlock, env: EnvLookup): BlockNode {
   const resolver = new Resolver(root, env);
   const tree = resolver.block(root);
@@ -36,7 +33,7 @@ class Resolver {
   private readonly done = new Map<RawField, Node | null>();
   private readonly sizes = new WeakMap<Node, number>();
   private readonly reported = new Set<RawReference>();
-  /** Rises when a reference met a field that is being resolved: such results hold in that place only. */
+  /** Counts references to fields still being resolved: such results depend on context and are not cached. */
   private loops = 0;
   private textLength = 0;
   private chain = 0;
@@ -142,7 +139,7 @@ class Resolver {
     return null;
   }
 
-  /** path[k...] below a block, without resolving what is beside it. */
+  /** Looks up path[k...] in a block without resolving siblings. */
   private find(block: RawBlock, path: readonly string[], k: number): Node | null {
     const field = block.fields.get(path[k]);
     if (field === undefined) return null;

@@ -1,6 +1,6 @@
-// NanoMQ's rule SQL, read into the terms of a rule: SELECT becomes `set`, FROM becomes `from`, WHERE becomes a CEL
-// expression. Called by config/build/rules.ts for `rules.repub`. Pure. What is not supported has a text that names it.
-// Source: NanoMQ's documentation (rule engine):
+// Translates NanoMQ's rule SQL into a rule. SELECT becomes `set`, FROM becomes `from`, WHERE becomes a CEL expression.
+// Called by config/build/rules.ts for `rules.repub`. Pure. Errors name the unsupported feature. Source: NanoMQ's
+// documentation (rule engine):
 //
 //   SELECT field [AS name] , ... | *  FROM "filter" , ...  [WHERE field op literal AND|OR ...]
 //   field: topic qos clientid username timestamp payload payload.a.b, in WHERE also a name given with AS;
@@ -14,7 +14,7 @@ export interface SqlRule {
 
 const LONGEST_SQL = 4096;
 
-/** Fields and what they are in CEL. */
+/** Fields and their CEL equivalents. */
 const FIELDS: Readonly<Record<string, string>> = {
   qos: 'qos',
   topic: 'topic',
@@ -37,7 +37,7 @@ const OPERATORS: Readonly<Record<string, string>> = {
   '>': '>',
   '>=': '>=',
 };
-/** Words of other SQL that people try. */
+/** Keywords from other SQL dialects that users may try. */
 const NOT_SUPPORTED: ReadonlySet<string> = new Set(
   'group order limit having join union distinct case insert update delete between like in is foreach do'.split(' '),
 );
@@ -57,7 +57,7 @@ interface Token {
 
 class SqlError extends Error {}
 
-/** The rule of a statement, or what is wrong with it. */
+/** The rule for a statement, or an error message. */
 export function readSql(sql: string): SqlRule | string {
   if (sql.length > LONGEST_SQL) return `longer than ${LONGEST_SQL} characters`;
   try {
@@ -88,7 +88,7 @@ function tokens(sql: string): Token[] {
 class Reader {
   private readonly tokens: readonly Token[];
   private at = 0;
-  /** Names given with AS and what they stand for. */
+  /** AS aliases and their expressions. */
   private readonly names = new Map<string, string>();
 
   constructor(tokens: readonly Token[]) {

@@ -1,15 +1,15 @@
-// The characters of a HOCON text: where we are, blanks and comments, quoted texts, mistakes with their place.
-// hocon.ts builds its grammar on it. Lines and columns count from 1, columns in UTF-16 units as editors do.
-// Source: HOCON.md, "Comments", "Whitespace", "Multi-line strings"; RFC 8259 section 7 for escapes.
+// The HOCON scanner: position, whitespace, comments, quoted strings, located errors. hocon.ts builds its grammar on it.
+// Lines and columns count from 1, columns in UTF-16 units as in editors. Source: HOCON.md, "Comments", "Whitespace",
+// "Multi-line strings"; RFC 8259 section 7 for escapes.
 import { ConfigError, type Position } from '../problem.ts';
 
 const BLANKS = /[^\S\n]+/y;
 const COMMENT = /(?:#|\/\/)[^\n]*/y;
-// Plain classes only: the engine keeps a stack for everything else that repeats, and long texts would use it up.
+// Repeat only plain character classes: anything else uses the regex stack, which long input would overflow.
 const STRING_PLAIN = /[^"\\\n\r]+/y;
-/** Control characters that JSON wants escaped; a tab is let through, as NanoMQ's files have it. */
+/** Control characters that JSON requires to be escaped; tabs are allowed because NanoMQ's files contain them. */
 const CONTROL = /[^\P{Cc}\t\u007f-\u009f]/u;
-// HOCON.md, "Unquoted strings": characters that cannot stand in them. A run also ends at "//".
+// Excludes the characters forbidden by HOCON.md, "Unquoted strings". A run also ends at "//".
 const RUN = /[^$"{}[\]:=,+#`^?!@*&\\\s/]+/y;
 const LONE_SURROGATE = /\p{Surrogate}/u;
 const ESCAPES: ReadonlyMap<string, string> = new Map([
@@ -26,7 +26,7 @@ const ESCAPES: ReadonlyMap<string, string> = new Map([
 export class Scanner {
   protected readonly text: string;
   protected pos = 0;
-  /** The line we are in. */
+  /** The current line. */
   protected line = 1;
   private readonly file: string;
   private lineStart = 0;
@@ -52,7 +52,7 @@ export class Scanner {
     return this.peek() === '#' || (this.peek() === '/' && this.text[this.pos + 1] === '/');
   }
 
-  /** Characters that need no quotes, up to blanks, a sign or a comment. */
+  /** Unquoted characters up to whitespace, punctuation or a comment. */
   matchRun(): string {
     const from = this.pos;
     for (;;) {
@@ -62,12 +62,12 @@ export class Scanner {
     }
   }
 
-  /** Blanks within a line; gives what it has passed. */
+  /** Skips whitespace within a line and returns it. */
   skipSpaces(): string {
     return this.match(BLANKS);
   }
 
-  /** Blanks, new lines and comments. */
+  /** Skips whitespace, newlines and comments. */
   skipBlank(): void {
     for (;;) {
       this.skipSpaces();
@@ -145,7 +145,7 @@ export class Scanner {
     return value;
   }
 
-  /** Everything up to the last three quotes of the first run of three or more, as it stands. */
+  /** Verbatim text up to the last three quotes of the first run of three or more. */
   private parseTripleString(at: Position): string {
     const from = this.pos + 3;
     let end = this.text.indexOf('"""', from);

@@ -1,8 +1,8 @@
-// Reads TOML (https://toml.io, 0.5) with @iarna/toml and finds out where every key and value stands, which that package
-// does not tell. Called by config/load.ts; the package is loaded here and only for .toml files. The finder goes first:
-// where it stops, the package may read no further, and keys that are names of every object (constructor, toString) get
-// another name before the package sees them, because it would write the table [constructor] into the object Object
-// itself. Sources: the package's error has `line` and `col` counted from 0, `col` up to two past the end of the line.
+// Parses TOML with @iarna/toml and adds source positions, which that package lacks. Format: https://toml.io, 0.5.
+// Called by config/load.ts; the package is loaded here, only for .toml files. The finder runs first: the package reads
+// only as far as the finder got, and keys inherited by every object (constructor, toString) are renamed beforehand,
+// because the package would write the table [constructor] into Object itself. Sources: the package's error has 0-based
+// `line` and `col`; `col` can be up to two past the end of the line.
 import { createRequire } from 'node:module';
 import { ConfigError, type Position } from '../problem.ts';
 import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, MAX_KEY, MAX_NODES, type Member, type Node } from './node.ts';
@@ -11,14 +11,14 @@ interface TomlPackage {
   parse(text: string): unknown;
 }
 
-/** What stands at a place of the tree: a key of a table, or an element of a list. */
+/** The source position of a table key or list element, and of its children. */
 interface Spot {
   at: Position;
   readonly keys: Map<string, Spot>;
   readonly items: Spot[];
 }
 
-/** Throws ConfigError with the place of the first mistake. */
+/** Throws ConfigError with the position of the first error. */
 export function parseToml(text: string, file: string): BlockNode {
   if (text.startsWith('\ufeff')) text = text.slice(1);
   const finder = new Finder(text, file);
@@ -29,7 +29,7 @@ export function parseToml(text: string, file: string): BlockNode {
   throw new ConfigError([{ at: finder.here(), key: 'syntax', message: 'not TOML' }]);
 }
 
-/** Put before names that every object has; a sign of the private use area, which no key begins with by chance. */
+/** Prefix for names inherited from Object.prototype; a private-use character that no key starts with by chance. */
 const MARK = '\ue000';
 
 function isInherited(key: string): boolean {
@@ -37,8 +37,7 @@ function isInherited(key: string): boolean {
 }
 
 /**
- * Loaded at the first .toml file. In the bundle `require` is there and the package is a part of it; as a source file it
- * is not.
+ * Loaded on the first .toml file. The bundle has `require` and includes the package; source files have no `require`.
  */
 function tomlPackage(): TomlPackage {
   if (typeof require === 'function') return require('@iarna/toml') as TomlPackage;
@@ -77,7 +76,7 @@ function convert(value: unknown, spot: Spot, depth: number): Node {
   return scalar(text, at);
 }
 
-/** Keys in the order of the file: an object of JavaScript would put names that are numbers first. */
+/** Keeps keys in file order: a JavaScript object would put numeric names first. */
 function table(value: object, spot: Spot, depth: number): BlockNode {
   const fields = new Map<string, Member>();
   const given = Object.keys(value).map((name) =>
@@ -102,7 +101,7 @@ function nowhere(at: Position): Spot {
 }
 
 const BARE = /[A-Za-z0-9_-]+/y;
-// Plain classes only: the engine keeps a stack for everything else that repeats, and long texts would use it up.
+// Repeat only plain character classes: anything else uses the regex stack, which long input would overflow.
 const BASIC_PLAIN = /[^"\\\n]+/y;
 const BLANKS = /[ \t\r]+/y;
 const SPACE = /\s+/y;
@@ -117,10 +116,10 @@ class Finder {
   private line = 1;
   private lineStart = 0;
   private lineEnd: number;
-  /** Keys that need another name: where they begin and end, and what to write there. */
+  /** Keys to rename: their range and replacement. */
   private readonly renamed: { readonly from: number; readonly to: number; readonly text: string }[] = [];
   private values = 0;
-  /** Whether everything was understood. */
+  /** Whether the whole text was scanned. */
   finished = false;
 
   constructor(text: string, file: string) {
@@ -146,7 +145,7 @@ class Finder {
     return this.root;
   }
 
-  /** What the package may read: the text up to where the finder stopped, with some keys renamed. */
+  /** The package's input: the text up to where the finder stopped, with some keys renamed. */
   safeText(): string {
     let out = '';
     let done = 0;
@@ -204,7 +203,7 @@ class Finder {
     else this.match(PLAIN_VALUE);
   }
 
-  /** What stands between brackets, up to `close`; ends where a member is not understood. */
+  /** Scans members up to `close`; stops at one it cannot parse. */
   private members(close: ']' | '}', member: () => void): void {
     this.pos++;
     for (;;) {
@@ -244,7 +243,7 @@ class Finder {
     }
   }
 
-  /** Passes a text in quotes; '' when it has no end. */
+  /** Consumes a quoted string; '' if it is unterminated. */
   private quoted(quote: '"' | "'", mayBeLong: boolean): string {
     const from = this.pos;
     const long = mayBeLong && this.text.startsWith(quote.repeat(3), from);
@@ -268,7 +267,7 @@ class Finder {
     return this.text.slice(from, this.pos);
   }
 
-  /** Blanks, new lines and comments. */
+  /** Skips whitespace, newlines and comments. */
   private skipSpace(): void {
     while (this.match(SPACE) !== '' || this.match(COMMENT) !== '') {}
   }
@@ -307,12 +306,12 @@ class Finder {
   }
 }
 
-/** The element a header after [[...]] goes on in. */
+/** The element that a header after [[...]] refers to. */
 function last(spot: Spot): Spot {
   return spot.items.length > 0 ? spot.items[spot.items.length - 1] : spot;
 }
 
-/** A basic string of TOML; what JSON does not know stays as it is, then the key is found by the package only. */
+/** Unquotes a TOML basic string. One that is not valid JSON is left as is, so only the package finds that key. */
 function unquoteKey(quoted: string): string {
   try {
     const value: unknown = JSON.parse(quoted);

@@ -3,14 +3,14 @@
 import type { BlockNode, ListNode, Member, Node, ScalarNode } from './node.ts';
 
 const PLAIN_KEY = /^[A-Za-z0-9_-]+$/;
-/** Words that need no quotes in HOCON and cannot be taken for something else. */
+/** Words that are unambiguous in HOCON without quotes. */
 const PLAIN_WORD = /^(?!(?:true|false|null|include)$)[A-Za-z][A-Za-z0-9_]*$/;
 
 function key(name: string): string {
   return PLAIN_KEY.test(name) ? name : quote(name);
 }
 
-/** A JSON text; DEL and the C1 controls are escaped too, which TOML demands. */
+/** A JSON string, with DEL and the C1 controls also escaped, as TOML requires. */
 function quote(text: string): string {
   return JSON.stringify(text).replace(
     /[\u007f-\u009f\u2028\u2029]/g,
@@ -22,7 +22,7 @@ function isNull(node: Node): boolean {
   return node.kind === 'scalar' && node.value === null;
 }
 
-/** Numbers only where they come back as written: 1.10 would not. */
+/** Numbers are unquoted only if they round-trip: 1.10 would not. */
 function plain(node: ScalarNode): string | null {
   if (typeof node.value === 'boolean') return String(node.value);
   return typeof node.value === 'number' && String(node.value) === node.text ? node.text : null;
@@ -69,7 +69,7 @@ function isTables(node: Node): node is ListNode {
   return node.kind === 'list' && node.items.length > 0 && node.items.every((item) => item.kind === 'block');
 }
 
-/** Values first, then the tables below, as TOML wants it. */
+/** Values first, then subtables, as TOML requires. */
 function tomlTable(block: BlockNode, path: readonly string[]): string {
   let out = '';
   const tables: [string, Member][] = [];
@@ -91,7 +91,7 @@ function tomlTable(block: BlockNode, path: readonly string[]): string {
   return out;
 }
 
-/** A table that only holds tables is made by their headers. */
+/** A table that holds only tables is implied by their headers. */
 function needsHeader(block: BlockNode): boolean {
   if (block.fields.size === 0) return true;
   return [...block.fields.values()].some(({ value }) => value.kind !== 'block' && !isTables(value));

@@ -1,8 +1,8 @@
-// Servers from Consul: the healthy instances of a service, followed by blocking queries, so that a change arrives at
-// once. Made by discovery.ts. X-Consul-Index of an answer goes with the next query, which Consul holds until there is a
-// newer one or WAIT is over; an index that goes backwards, or is not positive, starts over at 0, and queries are spaced
-// by MIN_GAP_MS. Sources: https://developer.hashicorp.com/consul/api-docs/health (Service.Address, Node.Address,
-// Weights.Passing), .../features/blocking.
+// Discovery from Consul: the healthy instances of a service, watched with blocking queries. Made by discovery.ts. Each
+// query carries the last X-Consul-Index, and Consul holds it until something changes or WAIT_S has passed. An index
+// that goes backwards or is not positive resets to 0. Queries are at least MIN_GAP_MS apart. Sources:
+// https://developer.hashicorp.com/consul/api-docs/health (Service.Address, Node.Address, Weights.Passing),
+// .../features/blocking.
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
 import {
   type DiscoveredServer,
@@ -18,7 +18,7 @@ import { shownUrl } from './http.ts';
 const WAIT_S = 60;
 /** Consul may hold a query a sixteenth longer than it was asked to. */
 const HOLD_MS = WAIT_S * 1000 * (1 + 1 / 16);
-/** Between two queries: a service that flaps must not turn into a loop of requests. */
+/** Minimum gap between queries, so a flapping service cannot cause a request loop. */
 const MIN_GAP_MS = 500;
 
 export function consulSource(options: DiscoveryOptions, parts: ProxyParts): DiscoverySource {

@@ -1,7 +1,6 @@
-// Keeps the servers of a pool up to date from a source outside the configuration: asks it again and again, and passes
-// on what is new. Made by pool.ts. An answer that fails or is empty keeps the servers there are and raises an alarm; a
-// source is never asked twice at once. Never throws and never rejects. Sources: dns.ts, file.ts, http.ts, consul.ts,
-// one row each in SOURCES.
+// Service discovery: polls an external source and reports changes to a pool's servers. Made by pool.ts. A failed or
+// empty response keeps the current servers and raises an alarm. Queries never overlap. Never throws or rejects.
+// Sources: dns.ts, file.ts, http.ts, consul.ts, one row each in SOURCES.
 import type { Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { UPSTREAM_METRICS as M } from '../metrics.ts';
@@ -22,7 +21,7 @@ const SOURCES: Readonly<
   consul: consulSource,
 };
 
-/** After a failure the source is asked again after this time, doubling up to the refresh time or a minute. */
+/** First retry delay after a failure. It doubles up to the refresh interval, at most one minute. */
 const FIRST_RETRY_MS = 1000;
 const LAST_RETRY_MS = 60_000;
 
@@ -127,7 +126,7 @@ export class Discovery {
   }
 }
 
-/** A log line stays short, however many servers come at once. */
+/** Keeps log lines short when many servers change at once. */
 const MOST_NAMED = 10;
 
 function named(servers: readonly DiscoveredServer[]): string[] {

@@ -1,7 +1,6 @@
-// Servers from a file that is looked at again and again: JSON, or TOML where its name ends in .toml. Made by
-// discovery.ts. Form: a list, or { servers: [...] }, of "host:port" or { addr, weight, backup, metadata }; also the
-// form of Prometheus' file_sd (listed.ts reads all of them). A file that is being written, or is gone, keeps the
-// servers there are.
+// Discovery from a polled file: JSON, or TOML if its name ends in .toml. Made by discovery.ts. Format: a list, or {
+// servers: [...] }, of "host:port" or { addr, weight, backup, metadata }; or Prometheus file_sd (listed.ts parses them
+// all). If the file is missing or half-written, the current servers are kept.
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
 import { type DiscoverySource, MAX_ANSWER } from './found.ts';
 import { listedServers } from './listed.ts';

@@ -1,6 +1,5 @@
-// A server that a source names, and the checks every source's answer goes through: addresses, weights, metadata, and
-// how many. Used by the sources beside it and by discovery.ts. What is malformed makes the whole answer fail, so that
-// no half of it is used.
+// Discovered servers and their validation: address, weight, metadata and count. Used by the sources in this folder and
+// by discovery.ts. One malformed entry fails the whole response, so a partial list is never used.
 export interface DiscoveredServer {
   /** "host:port", host in brackets where it has colons. */
   readonly addr: string;
@@ -15,26 +14,26 @@ export interface DiscoveredServer {
 export interface DiscoveryResult {
   /** null = nothing has changed since the last answer. */
   readonly servers: readonly DiscoveredServer[] | null;
-  /** Milliseconds until the source is to be asked again. */
+  /** Milliseconds until the next query. */
   readonly againMs: number;
 }
 
 export interface DiscoverySource {
-  /** For people: "srv _mqtt._tcp.example.org", "https://...". Without credentials. */
+  /** For display: "srv _mqtt._tcp.example.org", "https://...". Without credentials. */
   readonly where: string;
-  /** Asks once. Rejects with the reason. */
+  /** Queries once. Rejects on failure. */
   next(signal: AbortSignal): Promise<DiscoveryResult>;
 }
 
 export const MAX_SERVERS = 10_000;
-/** Bytes of an answer. */
+/** Maximum response size in bytes. */
 export const MAX_ANSWER = 8 * 1024 * 1024;
 const MAX_WEIGHT = 65_535;
 const MAX_METADATA = 32;
 const MAX_TEXT = 1024;
 const HOST = /^(?:[A-Za-z0-9_](?:[A-Za-z0-9_.-]{0,253}[A-Za-z0-9_.])?|[0-9A-Fa-f:.]{2,45}(?:%[A-Za-z0-9]{1,16})?)$/;
 
-/** Throws with what is wrong. */
+/** Validates one server. Throws if it is invalid. */
 export function foundServer(
   host: string,
   port: number,
@@ -60,7 +59,7 @@ export function foundServer(
   };
 }
 
-/** "host:port", "[v6]:port", or a host alone where `defaultPort` is given. Throws with what is wrong. */
+/** Parses "host:port", "[v6]:port", or a bare host if `defaultPort` is set. Throws if invalid. */
 export function splitAddress(text: string, defaultPort: number | null): { host: string; port: number } {
   const match = text.match(/^\[([^\]]{2,60})\](?::(\d{1,5}))?$/) ?? text.match(/^([^:[\]]{1,255})(?::(\d{1,5}))?$/);
   if (match === null) throw new Error(`not an address: ${JSON.stringify(text.slice(0, 100))}`);
@@ -69,9 +68,7 @@ export function splitAddress(text: string, defaultPort: number | null): { host: 
   return { host: match[1], port };
 }
 
-/**
- * Texts of an object, as far as they are texts or numbers: bounded in number and length, never a name every object has.
- */
+/** An object's scalar values as strings, limited in count and length. Skips keys of Object.prototype. */
 export function metadataOf(value: unknown): Record<string, string> {
   const found: Record<string, string> = Object.create(null);
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return found;
@@ -85,7 +82,7 @@ export function metadataOf(value: unknown): Record<string, string> {
   return found;
 }
 
-/** One entry for each address, the first one; throws when there are too many. */
+/** Removes duplicate addresses (the first wins). Throws if there are too many servers. */
 export function distinct(servers: readonly DiscoveredServer[]): DiscoveredServer[] {
   const byAddress = new Map<string, DiscoveredServer>();
   for (const server of servers) if (!byAddress.has(server.addr)) byAddress.set(server.addr, server);

@@ -1,6 +1,5 @@
-// Servers from a document that a web server gives: Prometheus' http_sd form, or the form of a file (listed.ts). Made by
-// discovery.ts. GET with a time limit and a bound on bytes; an answer other than 200 is a failure. ETags spare the
-// parsing.
+// Discovery over HTTP: Prometheus http_sd, or the file format (listed.ts). Made by discovery.ts. A GET with a timeout
+// and a size limit; any status but 200 or 304 is a failure. ETags avoid reparsing.
 import type { DiscoveryOptions, ProxyParts } from '../proxy.ts';
 import { type DiscoverySource, MAX_ANSWER } from './found.ts';
 import { listedServers } from './listed.ts';
@@ -24,7 +23,7 @@ export function httpSource(options: DiscoveryOptions, parts: ProxyParts): Discov
   };
 }
 
-/** A URL as people may see it: without user, password and query. */
+/** A URL safe for display: without user, password and query. */
 export function shownUrl(text: string): string {
   const { protocol, host, pathname } = new URL(text);
   return `${protocol}//${host}${pathname}`;

@@ -1,7 +1,7 @@
-// Servers out of a parsed document: this gateway's own list, or groups of targets with labels as Prometheus' service
-// discovery has them. Used by file.ts and http.ts. Throws with what is wrong; nothing of a malformed document is used.
-// Source: https://prometheus.io/docs/prometheus/latest/http_sd/ ([{ "targets": ["host:port"], "labels": { "name":
-// "value" } }]).
+// Extracts servers from a parsed document: our own list format or Prometheus target groups. Used by file.ts and
+// http.ts. Throws on a malformed document, so none of it is used. Source:
+// https://prometheus.io/docs/prometheus/latest/http_sd/ ([{ "targets": ["host:port"], "labels": { "name": "value" }
+// }]).
 import type { DiscoveryOptions } from '../proxy.ts';
 import {
   type DiscoveredServer,

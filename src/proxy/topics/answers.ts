@@ -1,6 +1,6 @@
-// Answers of several servers that the client gets as one: SUBACK, UNSUBACK, and PUBCOMP for an identifier that nobody
-// here knows. Made by requests.ts for each SUBSCRIBE, UNSUBSCRIBE and such PUBREL. Pure. Sources: MQTT 5.0 sections
-// 3.9, 3.11, 3.7.
+// Merges the responses of several servers into one for the client. Covers SUBACK, UNSUBACK, and PUBCOMP for an
+// identifier unknown to the proxy. Made by requests.ts for each SUBSCRIBE, UNSUBSCRIBE and such PUBREL. Pure. Sources:
+// MQTT 5.0 sections 3.9, 3.11, 3.7.
 import { encodeAck } from '../../codec/ack.ts';
 import { encodeSuback, encodeUnsuback } from '../../codec/subscribe.ts';
 import { PUBCOMP, PUBREL, SUBACK, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE, type Version } from '../../mqtt/packet.ts';
@@ -10,13 +10,13 @@ const FAILURES = 0x80;
 
 export type Asked = typeof SUBSCRIBE | typeof UNSUBSCRIBE | typeof PUBREL;
 
-/** One question to several servers. */
+/** Collects the responses to one request sent to several servers. */
 export class JointAnswer {
   readonly type: Asked;
   private readonly packetId: number;
   /** Code of each filter so far, -1 = none. */
   private readonly codes: number[];
-  /** Filters by upstream, as places in `codes`. */
+  /** The filters sent to each upstream, as indexes into `codes`. */
   private readonly places: ReadonlyMap<number, readonly number[]>;
   private readonly left: Set<number>;
 
@@ -33,7 +33,7 @@ export class JointAnswer {
     return this.left.size === 0;
   }
 
-  /** Takes the answer of an upstream; `codes` in the order in which it was asked, a missing one is 0. */
+  /** Records an upstream's response. `codes` are in request order; a missing one counts as 0. */
   take(upstream: number, codes: readonly number[]): void {
     if (!this.left.delete(upstream)) return;
     for (const [i, place] of (this.places.get(upstream) ?? []).entries())
@@ -67,7 +67,7 @@ export class JointAnswer {
 
   private worse(one: number, other: number): number {
     if (one < 0) return other;
-    // One who has known it is enough.
+    // Success if any server knew the identifier.
     if (this.type === PUBREL) return Math.min(one, other);
     if (one >= FAILURES || other >= FAILURES) return Math.max(one, other);
     if (this.type === UNSUBSCRIBE) return one === NO_SUBSCRIPTION_EXISTED ? other : one;
@@ -75,7 +75,7 @@ export class JointAnswer {
   }
 }
 
-/** What a client is told that releases what no server has. */
+/** The PUBCOMP for a PUBREL that no server knows. */
 export function unknownRelease(version: Version, packetId: number): Buffer {
   return encodeAck(version, PUBCOMP, packetId, PACKET_IDENTIFIER_NOT_FOUND);
 }

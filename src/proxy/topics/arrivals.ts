@@ -1,6 +1,6 @@
-// What servers send to the client of an exchange: messages under identifiers of the client's, acknowledgements,
-// answers. Made by exchange.ts. A message comes through only from the upstream that its topic belongs to: copies that
-// other servers have (a bridge between them, a topic that has moved) are acknowledged and counted. Sources: MQTT 5.0
+// Forwards messages from an exchange's servers to its client, translating packet identifiers. Also handles their
+// acknowledgements. Made by exchange.ts. A message is forwarded only from the upstream that owns its topic; copies on
+// other servers (a bridge between them, a moved topic) are acknowledged, dropped and counted. Sources: MQTT 5.0
 // sections 3.3.4 (Receive Maximum), 4.3.
 import { ProtocolError } from '../../base/errors.ts';
 import { ackPacketId, encodeAck } from '../../codec/ack.ts';
@@ -12,7 +12,7 @@ import type { Ends } from './ends.ts';
 import type { Leg } from './leg.ts';
 
 export class Arrivals {
-  /** Of the client: messages above QoS 0 that are under way at once. */
+  /** The client's limit on QoS 1 and 2 messages in flight. */
   private readonly receiveMaximum: number;
   private readonly ends: Ends;
   private readonly scan = newScan();
@@ -22,7 +22,7 @@ export class Arrivals {
     this.receiveMaximum = receiveMaximum;
   }
 
-  /** A PUBLISH of a server; false = the client has to acknowledge others first [MQTT-3.3.4-9]. */
+  /** Handles a server's PUBLISH. False if the client must acknowledge others first [MQTT-3.3.4-9]. */
   publish(leg: Leg, bytes: Buffer, frame: Frame): boolean {
     const { ends, scan } = this;
     const { version } = ends;
@@ -37,20 +37,20 @@ export class Arrivals {
     if (qos > 0) {
       const id = this.identifier(leg, packetId);
       if (id === 0) return false;
-      // The chunk is ours: nobody else reads it.
+      // We own the chunk, so it can be modified in place.
       bytes.writeUInt16BE(id, scan.packetIdAt);
     }
     ends.passToClient(bytes, frame.packetStart, frame.end);
     return true;
   }
 
-  /** PUBREL of a server. */
+  /** Handles a server's PUBREL. */
   release(leg: Leg, bytes: Buffer, frame: Frame): void {
     const { ends } = this;
     const serverId = ackPacketId(bytes, frame);
     const id = ends.deliveries.known(leg.index, serverId);
     if (id === 0) {
-      // The client has completed it, or has never been given it.
+      // The client has already completed it, or never received it.
       leg.acknowledge(encodeAck(ends.version, PUBCOMP, serverId));
       return;
     }
@@ -58,7 +58,7 @@ export class Arrivals {
     ends.passToClient(bytes, frame.packetStart, frame.end);
   }
 
-  /** PUBACK, PUBREC or PUBCOMP of the client. */
+  /** Handles the client's PUBACK, PUBREC or PUBCOMP. */
   acknowledged(bytes: Buffer, frame: Frame): void {
     const { ends } = this;
     const { deliveries } = ends;

@@ -1,6 +1,6 @@
-// What it means for a client of an exchange that one of its servers comes, comes back, refuses it or is lost: the
-// client is closed, or the server's topics are refused, or they wait, as `topic_routing.lost` says. Made by
-// exchange.ts. Sources: MQTT 5.0 sections 3.2.2.1.1 (Session Present), 4.1, 4.13; docs/proxy.md.
+// Reacts when a server of an exchange connects, reconnects, refuses the client or is lost. Depending on
+// `topic_routing.lost`, the client is disconnected, or that server's topics are refused or queued. Made by exchange.ts.
+// Sources: MQTT 5.0 sections 3.2.2.1.1 (Session Present), 4.1, 4.13; docs/proxy.md.
 import { type ConnackPacket, PUBLISH, type Qos } from '../../mqtt/packet.ts';
 import {
   NOT_AUTHORIZED,
@@ -23,10 +23,10 @@ export interface AttendanceParts {
   readonly opening: ExchangeOpening;
   readonly publishes: Publishes;
   readonly requests: JointRequests;
-  /** Whether the client still waits for its CONNACK. */
+  /** Whether the client is still waiting for its CONNACK. */
   readonly isConnecting: () => boolean;
   readonly isOver: () => boolean;
-  /** Ends a client that has had no CONNACK; `answer` is what a server says, code 0 = it is told nothing. */
+  /** Refuses a client before its CONNACK. `answer` is a server's CONNACK, if any; code 0 = close without one. */
   readonly turnAway: (status: Status, reason: string, code: number, answer: ConnackPacket | null) => void;
 }
 
@@ -37,7 +37,7 @@ export class Attendance {
     this.parts = parts;
   }
 
-  /** A server has accepted the client; `again` = not for the first time. */
+  /** A server has accepted the client; `again` = this is a reconnect. */
   up(leg: Leg, answer: ConnackPacket, again: boolean): void {
     const { ends, home, isConnecting, opening, requests } = this.parts;
     if (ends.version === 5) home.exchanges.learn(ends.table.upstreams[leg.index], answer.properties);
@@ -47,7 +47,7 @@ export class Attendance {
       return;
     }
     if (answer.sessionPresent || (!again && !opening.presumed(leg))) return;
-    // The client has to know that a session is lost, and that nobody can say what became of its exchanges of QoS 2.
+    // The client must learn that the session is lost and the state of its QoS 2 messages is unknown.
     if (leg.persistent || leg.backlog.hasQos2 || ends.deliveries.hasQos2(leg.index)) {
       ends.close(SERVER_BUSY, 'a server has lost the session');
       return;
@@ -65,7 +65,7 @@ export class Attendance {
     else this.refuseAll(leg, NOT_AUTHORIZED);
   }
 
-  /** A server is away, or gone; `broken` = it makes no sense to try again. */
+  /** A server is unreachable or has disconnected; `broken` = retrying is pointless. */
   lost(leg: Leg, reason: string, broken: boolean): void {
     const { ends, home, isConnecting } = this.parts;
     if (isConnecting()) {
@@ -83,7 +83,7 @@ export class Attendance {
   private lostEarly(leg: Leg, reason: string): void {
     const { ends, opening, turnAway } = this.parts;
     if (leg.index !== 0 && ends.options.topicRouting.lost !== 'close') opening.away(leg);
-    // A server that closes in the place of a CONNACK has given its answer: the client gets the same.
+    // Closing instead of sending CONNACK is the server's answer, so do the same to the client.
     else if (leg.closedUnanswered) turnAway(200, reason, 0, null);
     else turnAway(502, 'no server can be reached', SERVER_UNAVAILABLE, null);
   }

@@ -1,6 +1,6 @@
-// What one server of a client has still to be given, and what it has been given and has not acknowledged. Made by
-// leg.ts, which sends. Order is kept; bytes count against the client's memory. Sources: MQTT 5.0 sections 4.3
-// (exchanges), 4.4 (what is sent again), 4.9 (Receive Maximum).
+// One client's queued and unacknowledged packets for one server. Made by leg.ts, which does the sending. Order is
+// preserved; bytes count against the client's memory. Sources: MQTT 5.0 sections 4.3 (exchanges), 4.4 (retransmission),
+// 4.9 (Receive Maximum).
 import { encodeAck } from '../../codec/ack.ts';
 import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, type Version } from '../../mqtt/packet.ts';
 import type { ClientMemory } from './held.ts';
@@ -18,27 +18,27 @@ interface Waiting {
 }
 
 export class ServerBacklog {
-  /** Of the server: PUBLISH above QoS 0 that it takes at once. */
+  /** The server's limit on QoS 1 and 2 messages in flight. */
   receiveMaximum = ID_COUNT;
   private readonly held: ClientMemory;
   private readonly keepsCopies: boolean;
   private queue: Waiting[] = [];
-  /** Bytes of packets that wait. */
+  /** Bytes of queued packets. */
   private waitingBytes = 0;
-  /** Place in the queue of the first that waits. */
+  /** Index of the first queued packet. */
   private head = 0;
-  /** PUBLISH above QoS 0, SUBSCRIBE and UNSUBSCRIBE on their way: a copy, or the first byte where none is kept. */
+  /** QoS 1 and 2 PUBLISH, SUBSCRIBE and UNSUBSCRIBE in flight: a copy, or just the first byte if none is kept. */
   private sent = new Map<number, Buffer | number>();
   /** QoS 2 exchanges past PUBREC; true = the client has sent PUBREL. */
   private readonly releasing = new Map<number, boolean>();
   private publishing = 0;
   private readonly onCrowded: (on: boolean) => void;
-  /** The server is being reached for the first time; the client waits for it, rather than what it sends. */
+  /** State of the first connection attempt, during which a long queue pauses the client. */
   private first: 'opening' | 'crowded' | 'over' = 'opening';
 
   /**
-   * `keepsCopies`: what was lost with a connection is sent again. `onCrowded` is called until settle(): with true where
-   * so much waits that the client should, then once with false.
+   * `keepsCopies`: resend unacknowledged packets after a reconnect. `onCrowded` is called with true if the client
+   * should be paused before settle(), then once with false.
    */
   constructor(held: ClientMemory, keepsCopies: boolean, onCrowded: (on: boolean) => void) {
     this.held = held;
@@ -46,7 +46,7 @@ export class ServerBacklog {
     this.onCrowded = onCrowded;
   }
 
-  /** Packets that wait. */
+  /** Number of queued packets. */
   get waitingCount(): number {
     return this.queue.length - this.head;
   }
@@ -62,7 +62,7 @@ export class ServerBacklog {
     return first >> 4 === PUBLISH && (first & 6) !== 0 && this.publishing >= this.receiveMaximum;
   }
 
-  /** A packet with an identifier is about to be sent. False = there is no memory for it. */
+  /** Records a packet with an identifier before it is sent. False if out of memory. */
   note(bytes: Buffer, packetId: number): boolean {
     const { held, sent, keepsCopies } = this;
     if (keepsCopies && !held.take(bytes.length)) return false;
@@ -73,10 +73,10 @@ export class ServerBacklog {
     return true;
   }
 
-  /** A packet that cannot be sent now. False = there is no memory for it. */
+  /** Queues a packet that cannot be sent now. False if out of memory. */
   put(bytes: Buffer, packetId: number): boolean {
     if (!this.held.take(bytes.length)) return false;
-    // A copy: a chunk of many packets would be kept for one of them.
+    // Copy, so that one packet does not pin a whole chunk.
     this.queue.push({ bytes: Buffer.from(bytes), packetId });
     this.waitingBytes += bytes.length;
     if (this.first === 'opening' && this.waitingBytes > CROWDED_BYTES) {
@@ -86,14 +86,14 @@ export class ServerBacklog {
     return true;
   }
 
-  /** The server has been reached, or not. */
+  /** The first connection attempt has finished, successfully or not. */
   settle(): void {
     const { first } = this;
     this.first = 'over';
     if (first === 'crowded') this.onCrowded(false);
   }
 
-  /** The first that waits, taken out where it may be sent now; null = none may. */
+  /** Dequeues the next packet; null if there is none or it must still wait. */
   next(): Waiting | null {
     const { queue, head } = this;
     if (head === queue.length || this.mustWait(queue[head].bytes[0])) return null;
@@ -108,13 +108,13 @@ export class ServerBacklog {
     return one;
   }
 
-  /** PUBREL of the client. */
+  /** Records the client's PUBREL. */
   release(packetId: number): void {
     if (!this.releasing.has(packetId)) this.publishing++;
     this.releasing.set(packetId, true);
   }
 
-  /** What the server has acknowledged. */
+  /** Records an acknowledgement from the server. */
   acknowledged(type: number, packetId: number, code: number): void {
     const sent = this.sent.get(packetId);
     if (sent !== undefined) {
@@ -127,7 +127,7 @@ export class ServerBacklog {
     } else if (sent !== undefined && (type === PUBACK || type === PUBREC)) this.publishing--;
   }
 
-  /** What the server has not acknowledged, in its order, as it is sent again [MQTT-4.4.0-1]. */
+  /** The unacknowledged packets, in order, ready for retransmission [MQTT-4.4.0-1]. */
   again(version: Version): Buffer[] {
     const list: Buffer[] = [];
     for (const one of this.sent.values()) {
@@ -140,7 +140,7 @@ export class ServerBacklog {
     return list;
   }
 
-  /** What the server was not given, or may not have got: taken out, to be refused. */
+  /** Removes and returns all queued and unacknowledged packets, so they can be refused. */
   takeBack(): readonly { readonly first: number; readonly packetId: number }[] {
     const list = [...this.sent].map(([packetId, one]) => ({ first: firstOf(one), packetId }));
     for (const { bytes, packetId } of this.waiting) list.push({ first: bytes[0], packetId });
@@ -148,7 +148,7 @@ export class ServerBacklog {
     return list;
   }
 
-  /** Gives up what waits and what is under way. */
+  /** Discards queued and in-flight packets. */
   drop(): void {
     const { held } = this;
     held.give(this.waitingBytes);

@@ -1,6 +1,6 @@
-// What a client sends once its exchange is open, packet by packet: each to the part that deals with it. Made by
-// exchange.ts. PUBLISH goes straight through; before anything else of the client is written, what runs to the servers
-// is flushed, so that order holds. Sources: MQTT 5.0 sections 3.1, 3.12, 3.14.
+// Dispatches a client's packets once its exchange is open. Made by exchange.ts. PUBLISH takes the fast path; pending
+// output to the servers is flushed before other requests are written, to preserve order. Sources: MQTT 5.0 sections
+// 3.1, 3.12, 3.14.
 import { ProtocolError } from '../../base/errors.ts';
 import { ackPacketId } from '../../codec/ack.ts';
 import type { Frame } from '../../codec/codec.ts';
@@ -24,7 +24,7 @@ import { copyOf } from './cutter.ts';
 import { Dispatcher } from './dispatcher.ts';
 
 export class ClientPackets extends Dispatcher {
-  /** Throws ProtocolError for what a client may not send. */
+  /** Throws ProtocolError on a packet that a client may not send. */
   take(bytes: Buffer, frame: Frame): void {
     checkFrame(this.ends.version, frame, 'client');
     switch (frame.type) {
@@ -64,7 +64,7 @@ export class ClientPackets extends Dispatcher {
         this.disconnect(bytes, frame);
         return;
       default:
-        // AUTH: the server of the route alone takes part in it.
+        // AUTH goes only to the route's server.
         this.ends.leg(0)?.acknowledge(copyOf(bytes, frame));
     }
   }

@@ -1,6 +1,6 @@
-// The client's end of an exchange: its bytes cut into packets on the way in, through the client's filter where it has
-// one; packets in one order on the way out; no reading while a server, the filter or CONNACK is waited for. Made by
-// exchange.ts, which deals with the packets. Sources: MQTT 5.0 sections 2.1, 3.1.2.10.
+// The client side of an exchange: splits input into packets and keeps output in order. Applies the client's filter, if
+// any. Reading pauses while waiting for a server, the filter or CONNACK. Made by exchange.ts, which handles the
+// packets. Sources: MQTT 5.0 sections 2.1, 3.1.2.10.
 import { ProtocolError } from '../../base/errors.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { FilterGuard } from '../guard.ts';
@@ -18,20 +18,20 @@ export interface ClientSideParts {
   readonly loan: Loan;
   readonly maxPacketBytes: number;
   readonly keepAliveMs: number;
-  /** 0 = never idle. */
+  /** 0 = no idle timeout. */
   readonly idleTimeoutMs: number;
   readonly nowMs: number;
-  /** Makes the filter of this client where it has one. */
+  /** Creates this client's filter, if it has one. */
   readonly guarding: (toServer: Out, toClient: Out, hold: (on: boolean) => void) => FilterGuard | null;
-  /** One packet; false = not now, go() says when. */
+  /** Handles one packet; false defers it until go(). */
   readonly take: TakePacket;
-  /** All packets of a chunk have been given. */
+  /** Called after the last packet of each chunk. */
   readonly onDone: () => void;
-  /** The client takes no more for now, or does again. */
+  /** Called when back-pressure from the client starts or ends. */
   readonly onFull: (full: boolean) => void;
-  /** It has sent what may not be. */
+  /** Called on a protocol error by the client. */
   readonly onBroken: (error: ProtocolError) => void;
-  /** Called for the end of what it sends and for the end of its connection. */
+  /** Called when the client's input ends and when its connection closes. */
   readonly onGone: (reason: string) => void;
 }
 
@@ -61,12 +61,12 @@ export class ClientSide {
     return this.outlet.sentBytes;
   }
 
-  /** It takes no more for now. */
+  /** Whether output to the client is backed up. */
   get isFull(): boolean {
     return this.outlet.isFull;
   }
 
-  /** Makes ready for what the client sends; nothing is read yet. */
+  /** Attaches the handlers and the filter; does not read yet. */
   attach(): void {
     const { client, guarding, loan, onGone } = this.parts;
     client.onEnd(() => onGone('closed by client'));
@@ -86,7 +86,7 @@ export class ClientSide {
     if (this.guard !== null) loan.refuse();
   }
 
-  /** Takes what was read before, then reads. */
+  /** Consumes the preread bytes, then starts reading. */
   begin(bytes: Buffer): void {
     const { client, loan } = this.parts;
     this.read(bytes);
@@ -99,19 +99,19 @@ export class ClientSide {
     this.regulate();
   }
 
-  /** Goes on with what was not taken; packets that are larger are refused from now on. */
+  /** Sets the packet size limit and resumes with the deferred packets. */
   go(maxPacketBytes: number): void {
     this.cutter.limit(maxPacketBytes);
     this.guarded(() => this.cutter.go());
     this.regulate();
   }
 
-  /** Asked now and then: why the client is to go. */
+  /** Called periodically. Returns the timeout that has expired, if any. */
   sweep(nowMs: number): 'keep alive' | 'idle' | null {
     return this.silence.verdict(nowMs, this.bytesIn + this.bytesOut, !this.paused);
   }
 
-  /** A server takes no more for now, or does again. */
+  /** Back-pressure from a server has started or ended. */
   serverFull(full: boolean): void {
     this.fullServers += full ? 1 : -1;
     this.regulate();
@@ -125,29 +125,29 @@ export class ClientSide {
     this.out(bytes);
   }
 
-  /** Sends a range of a buffer that stays as it is, with what follows it there. */
+  /** Sends a range of a buffer, which must not change. Adjacent ranges are merged. */
   pass(bytes: Buffer, start: number, end: number): void {
     this.run.add(this.outlet, bytes, start, end);
   }
 
-  /** Sends what pass() was given. */
+  /** Flushes the ranges collected by pass(). */
   flush(): void {
     this.run.flush();
   }
 
-  /** Sends what no filter sees: a refusal. */
+  /** Sends a refusal, bypassing the filter. */
   answer(bytes: Buffer): void {
     this.outlet.write(bytes);
   }
 
-  /** Takes and shows nothing more; what was sent is on its way. */
+  /** Flushes pending output and stops handling input. */
   leave(): void {
     this.run.flush();
     this.over = true;
     this.cutter.stop();
   }
 
-  /** Ends the connection after what is under way; resolves when it has ended. */
+  /** Ends the connection after pending writes; resolves when it has closed. */
   end(): Promise<void> {
     this.parts.client.end();
     return this.isConnected

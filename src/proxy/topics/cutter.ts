@@ -1,14 +1,13 @@
-// One side of an exchange cut into packets by codec/cutter.ts, with what an exchange needs beside: a packet that cannot
-// be taken now keeps its place and everything behind it, and what is held counts against the client's memory. Used by
-// clientside.ts and by leg.ts for each server. Throws ProtocolError for lengths that may not be, and where there is no
-// memory. Source: MQTT 5.0 section 2.1.
+// Wraps codec/cutter.ts for one side of an exchange, adding deferral and memory accounting. A deferred packet blocks
+// everything after it, and buffered bytes count against the client's memory. Used by clientside.ts and by leg.ts for
+// each server. Throws ProtocolError on an invalid length or when out of memory. Source: MQTT 5.0 section 2.1.
 import { ProtocolError } from '../../base/errors.ts';
 import type { Frame } from '../../codec/codec.ts';
 import { PacketCutter } from '../../codec/cutter.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import type { ClientMemory } from './held.ts';
 
-/** false = not now: nothing more is shown before go(). */
+/** Return false to defer the packet: nothing more is delivered until go(). */
 export type TakePacket = (bytes: Buffer, frame: Frame) => boolean;
 
 export class Cutter {
@@ -16,12 +15,12 @@ export class Cutter {
   private readonly show: (bytes: Buffer) => boolean;
   private readonly onDone: () => void;
   private readonly held: ClientMemory;
-  /** Chunks that have to wait, the first one from the packet on that was not taken. */
+  /** Deferred chunks; the first starts at the deferred packet. */
   private waiting: Buffer[] = [];
   private stopped = false;
   private blocked = false;
 
-  /** `onDone` is called when all packets of a chunk have been shown. */
+  /** `onDone` is called after each chunk has been processed. */
   constructor(maxBytes: number, held: ClientMemory, take: TakePacket, onDone: () => void) {
     this.held = held;
     this.onDone = onDone;
@@ -38,12 +37,12 @@ export class Cutter {
     return this.blocked;
   }
 
-  /** Packets that are larger are refused from now on. */
+  /** Sets the maximum packet size. */
   limit(maxBytes: number): void {
     this.packets.maxBytes = maxBytes;
   }
 
-  /** Takes a chunk that is the cutter's from now on. */
+  /** Consumes a chunk and takes ownership of it. */
   push(chunk: Buffer): void {
     if (this.stopped) return;
     if (!this.blocked) this.cut(chunk);
@@ -53,7 +52,7 @@ export class Cutter {
     }
   }
 
-  /** Goes on where `take` has said not now. */
+  /** Resumes at the packet that `take` deferred. */
   go(): void {
     if (!this.blocked) return;
     this.blocked = false;
@@ -65,7 +64,7 @@ export class Cutter {
     }
   }
 
-  /** Shows nothing more and gives back what is held. */
+  /** Stops delivering packets and releases all memory. */
   stop(): void {
     this.stopped = true;
     this.blocked = false;
@@ -76,7 +75,7 @@ export class Cutter {
 
   private cut(chunk: Buffer): void {
     const at = this.packets.feed(chunk, this.show);
-    // What came behind the last packet is nobody's.
+    // Discard anything that followed the last packet.
     if (this.stopped) this.packets.clear();
     this.onDone();
     if (!this.blocked) return;

@@ -1,15 +1,15 @@
-// Packet identifiers of messages on their way from several servers to one client: each server counts for itself, the
-// client needs one count. Made by exchange.ts for each client. What a client has of QoS 2 outlives its connection:
-// exchanges.ts keeps it for the next one. Source: MQTT 5.0 sections 2.2.1 and 4.3.3.
+// Maps the packet identifiers of several servers into the client's single identifier space. Made by exchange.ts for
+// each client. QoS 2 mappings outlive the connection: exchanges.ts keeps them for the next one. Source: MQTT 5.0
+// sections 2.2.1 and 4.3.3.
 import type { Qos } from '../../mqtt/packet.ts';
 
-/** One delivery that is not complete. */
+/** An unfinished delivery. */
 export interface Delivery {
   /** Index of the upstream. */
   readonly upstream: number;
-  /** As the server counts. */
+  /** The packet identifier on the server side. */
   readonly serverId: number;
-  /** As the client is told. */
+  /** The packet identifier on the client side. */
   readonly clientId: number;
   readonly qos: Qos;
 }
@@ -17,13 +17,13 @@ export interface Delivery {
 const ID_MAX = 65_535;
 const QOS_2 = 0x1000000;
 
-/** Numbers for what is looked up: upstream, then identifier. */
+/** Packs upstream and identifier into one numeric key. */
 function keyOf(upstream: number, serverId: number): number {
   return upstream * 65_536 + serverId;
 }
 
 export class Deliveries {
-  /** Server's key with the QoS by the client's identifier, and the way back. */
+  /** Client-side identifier to server key plus QoS flag, and the reverse. */
   private readonly byClient = new Map<number, number>();
   private readonly byServer = new Map<number, number>();
   private last = 0;
@@ -37,7 +37,7 @@ export class Deliveries {
     return this.byServer.get(keyOf(upstream, serverId)) ?? 0;
   }
 
-  /** An identifier for a new delivery, the server's own where nobody has it; 0 = all are in use. */
+  /** Allocates an identifier for a new delivery, the server's own if it is free; 0 = all are in use. */
   take(upstream: number, serverId: number, qos: Qos): number {
     let id = serverId;
     if (this.byClient.has(id)) {
@@ -50,18 +50,18 @@ export class Deliveries {
     return id;
   }
 
-  /** Upstream of what the client calls `id`, -1 = nothing is. */
+  /** The upstream of client-side identifier `id`; -1 if unknown. */
   upstreamOf(id: number): number {
     const found = this.byClient.get(id);
     return found === undefined ? -1 : Math.floor((found % QOS_2) / 65_536);
   }
 
-  /** What the server of upstreamOf(id) calls it. */
+  /** The server-side identifier for `id`. */
   serverIdOf(id: number): number {
     return (this.byClient.get(id) ?? 0) % 65_536;
   }
 
-  /** It is complete. */
+  /** Frees the identifier of a completed delivery. */
   free(id: number): void {
     const found = this.byClient.get(id);
     if (found === undefined) return;
@@ -69,7 +69,7 @@ export class Deliveries {
     this.byServer.delete(found % QOS_2);
   }
 
-  /** Forgets what an upstream has under way: its server knows nothing of it any more. */
+  /** Drops an upstream's deliveries after its server has lost the session. */
   forget(upstream: number): void {
     for (const id of [...this.byClient.keys()]) if (this.upstreamOf(id) === upstream) this.free(id);
   }
@@ -79,7 +79,7 @@ export class Deliveries {
     return false;
   }
 
-  /** What the client has to be reminded of under the same identifiers after it comes back. */
+  /** The QoS 2 deliveries, which must keep their identifiers when the client reconnects. */
   unfinished(): Delivery[] {
     const list: Delivery[] = [];
     for (const [clientId, found] of this.byClient)

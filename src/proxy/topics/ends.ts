@@ -1,4 +1,4 @@
-// What the parts of one client's exchange share: its servers, the way to the client, the counters. Made by exchange.ts.
+// State shared by the parts of an exchange: servers, client output and counters. Made by exchange.ts.
 import type { Cell } from '../../base/metrics.ts';
 import type { Version } from '../../mqtt/packet.ts';
 import { NOT_AUTHORIZED, QUOTA_EXCEEDED, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
@@ -10,11 +10,11 @@ import type { UpstreamTable } from './table.ts';
 
 /** Counters of a proxy with `topics`. */
 export interface TopicCells {
-  /** Sessions with servers that are open. */
+  /** Open sessions with servers. */
   readonly sessions: Cell;
-  /** Sessions that were lost while the client was there. */
+  /** Sessions lost while the client was connected. */
   readonly lost: Cell;
-  /** PUBLISH and SUBSCRIBE that no server was given. */
+  /** PUBLISH and SUBSCRIBE packets not forwarded to any server. */
   readonly refused: Cell;
   /** Messages of a server on topics that belong to another upstream. */
   readonly foreign: Cell;
@@ -27,25 +27,25 @@ export interface Ends {
   readonly cells: TopicCells;
   readonly held: ClientMemory;
   readonly deliveries: Deliveries;
-  /** The session with an upstream, opened when it is not; null = the client has as many as it may have. */
+  /** The session with an upstream, opened on demand; null if the client is at its session limit. */
   leg(index: number): Leg | null;
-  /** Those that exist. */
+  /** The sessions created so far. */
   legs(): readonly Leg[];
   /** Sends whole packets. */
   toClient(bytes: Buffer): void;
-  /** Sends a range of a buffer that stays as it is. */
+  /** Sends a range of a buffer, which must not change. */
   passToClient(bytes: Buffer, start: number, end: number): void;
-  /** Sends a range of a buffer that stays as it is; only to one that is ready. */
+  /** Sends a range of a buffer, which must not change. The leg must be ready. */
   passToServer(leg: Leg, bytes: Buffer, start: number, end: number): void;
-  /** Before anything else is written to servers. */
+  /** Call before writing anything else to a server. */
   flushToServers(): void;
-  /** Ends the client's connection because something is wrong. */
+  /** Disconnects the client because of an error. */
   close(code: number, reason: string): void;
-  /** Ends it because one side wants so; servers get `farewell`, else they see a lost connection. */
+  /** Ends the exchange at one side's request. Servers get `farewell`; without it they see a lost connection. */
   over(reason: string, farewell: Buffer | null): void;
 }
 
-/** Why an upstream takes nothing now, as a reason code of 5.0; 0 = it does, or it will soon. */
+/** Why an upstream accepts nothing now, as a 5.0 reason code; 0 if it does or soon will. */
 export function refusalOf(leg: Leg | null, lost: ProxyOptions['topicRouting']['lost']): number {
   if (leg === null) return QUOTA_EXCEEDED;
   if (leg.state === 'refused') return NOT_AUTHORIZED;

@@ -1,12 +1,12 @@
-// One client with the servers of several upstreams, each for its topics: what the client sends goes to the part that
-// deals with it, what servers send too, until one side ends. Made by relay.ts where the proxy has `topics`.
+// Connects one client to several upstreams, routed by topic. Dispatches packets from the client and the servers until
+// one side ends. Made by relay.ts if the proxy has `topics`.
 //
 //   PUBLISH:  client --> clientside.ts --> clientpackets.ts --> publishes.ts --> leg.ts --> server
 //             server --> leg.ts --> serverpackets.ts --> arrivals.ts --> clientside.ts --> client
 //
-//   connecting --CONNACK of all that are needed at once (opening.ts)--> open --> over
+//   connecting --CONNACK from all initial servers (opening.ts)--> open --> over
 //
-// Sources: MQTT 5.0 sections 3.1, 3.2, 3.14, 4.8, 4.13; docs/proxy.md says what users may rely on.
+// Sources: MQTT 5.0 sections 3.1, 3.2, 3.14, 4.8, 4.13; docs/proxy.md states the guarantees.
 import { boundedKey } from '../../base/brief.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import { type Frame, newFrame } from '../../codec/codec.ts';
@@ -62,11 +62,11 @@ export interface ExchangeParts {
   readonly facts: Facts;
   /** Upstream of the route. */
   readonly upstream: string;
-  /** CONNECT as the upstream of the route gets it. */
+  /** The CONNECT for the route's upstream. */
   readonly connect: Buffer;
   /** Client id that the server got, null when it is the client's own. */
   readonly rewrittenId: string | null;
-  /** Makes the filter of this client where it has one. */
+  /** Creates this client's filter, if it has one. */
   readonly guarding: (toServer: Out, toClient: Out, hold: (on: boolean) => void) => FilterGuard | null;
   /** Called once, when it ends by itself. */
   readonly onOver: (status: Status, reason: string) => void;
@@ -95,7 +95,7 @@ export class Exchange implements Counts, Ends, LegOwner {
   private readonly upRun = new PacketRun<Leg>((leg, bytes) => leg.pass(bytes));
   private waitsForConnect = true;
 
-  /** Throws ProtocolError for a CONNECT that cannot be taken apart. */
+  /** Throws ProtocolError if the CONNECT cannot be decoded. */
   constructor(parts: ExchangeParts) {
     const { home, rules, topics, upstream } = parts;
     const { options } = rules;
@@ -162,7 +162,7 @@ export class Exchange implements Counts, Ends, LegOwner {
         this.upRun.flush();
         this.close(error.reasonCode, error.message);
       },
-      // What it has sent before is still handed on.
+      // Data already received is still forwarded.
       onGone: (reason) => this.finish(200, reason, null),
     });
   }
@@ -180,11 +180,11 @@ export class Exchange implements Counts, Ends, LegOwner {
     return this.sessions.tried;
   }
 
-  /** `bytes` is CONNECT and what was read behind it. */
+  /** `bytes` is the CONNECT and anything read after it. */
   start(bytes: Buffer): void {
     this.client.attach();
     if (this.version === 3 && this.connect.username?.includes('\ufffd') === true) {
-      // 3.1 alone allows a user name that is no text; it does not survive being written again.
+      // Only 3.1 allows a user name that is not valid UTF-8, and re-encoding would corrupt it.
       this.refuse(BAD_USER_NAME_OR_PASSWORD, null);
       this.finish(400, 'username is not well-formed UTF-8', null);
       return;
@@ -193,7 +193,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     this.client.begin(bytes);
   }
 
-  /** Ends it when the client has been silent for too long; called now and then. */
+  /** Called periodically: enforces the keep alive and idle timeouts. */
   sweep(nowMs: number): void {
     for (const leg of this.legs()) leg.sweep(nowMs);
     if (this.state !== 'open') return;
@@ -201,7 +201,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     if (silence !== null) this.close(silence === 'idle' ? UNSPECIFIED_ERROR : KEEP_ALIVE_TIMEOUT, silence);
   }
 
-  /** Ends all sides after what is under way. Resolves when the client is gone. */
+  /** Ends all connections after pending writes. Resolves when the client has disconnected. */
   stop(): Promise<void> {
     this.leave(null);
     return this.client.end();
@@ -213,7 +213,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     this.client.destroy();
   }
 
-  /** The same client has come again. */
+  /** Another connection has taken over the client id. */
   takenOver(): void {
     this.close(SESSION_TAKEN_OVER, 'taken over');
   }
@@ -259,14 +259,14 @@ export class Exchange implements Counts, Ends, LegOwner {
 
   // ---- packets of the client
 
-  /** One packet of the client; false = the servers have not answered yet. */
+  /** Handles one client packet; false defers it until the servers have answered. */
   private fromClient(bytes: Buffer, frame: Frame): boolean {
     if (this.state === 'open') this.clientPackets.take(bytes, frame);
     else if (this.state === 'connecting') return this.beforeConnack(bytes, frame);
     return true;
   }
 
-  /** CONNECT, which every server gets in its own form, and answers of the client to AUTH packets. */
+  /** Before CONNACK: skips the CONNECT (each server gets its own) and forwards the client's AUTH packets. */
   private beforeConnack(bytes: Buffer, frame: Frame): boolean {
     if (frame.type === CONNECT && this.waitsForConnect) {
       this.waitsForConnect = false;
@@ -332,13 +332,13 @@ export class Exchange implements Counts, Ends, LegOwner {
 
   // ---- CONNACK
 
-  /** All servers that are needed at once have answered. */
+  /** Called when all initial servers have answered. */
   private open(connack: ConnackPacket): void {
     const { client, connect, publishes } = this;
     const { maxPacketBytes } = this.options.topicRouting;
     const { properties } = connack;
     const { exchanges } = this.parts.home;
-    // The client's older connection ends here, and leaves what it has under way.
+    // Ends the client's previous connection, which hands over its unfinished deliveries.
     if (connect.clientId !== '') exchanges.enter(this.key, this);
     this.opening.recall();
     publishes.aliasMaximum = properties?.topicAliasMaximum ?? 0;
@@ -387,7 +387,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     if (this.connect.clientId !== '' && outlives(this.connect))
       exchanges.remember(this.key, this.table.upstreams, this.deliveries.unfinished());
     for (const leg of this.legs()) {
-      // What waits for a server that is away has no place to go any more.
+      // Packets queued for a server that is down are lost now.
       if (leg.state === 'down') this.cells.refused.value += leg.backlog.waitingCount;
       leg.finish(farewell);
     }

@@ -1,12 +1,12 @@
-// What the clients of one proxy with `topics` share: their memory, who is connected under which client id, what is left
-// of those who have gone, and what servers have said of their limits. Made by entrance.ts, through which each exchange
-// asks. A client id is taken over here when its new connection has been let in by the server, so that the old one does
-// not fight for it.
+// State shared by the clients of a proxy with `topics`. Holds the memory budget, connected client ids, unfinished
+// deliveries of offline clients and the servers' announced limits. Made by entrance.ts, through which exchanges reach
+// it. A client id is taken over here once the server has accepted the new connection, so that the old one does not
+// compete for it.
 import type { Properties } from '../../mqtt/property.ts';
 import type { Delivery } from './deliveries.ts';
 import type { ProxyBudget } from './held.ts';
 
-/** Deliveries of clients that have gone; the oldest clients are forgotten first. */
+/** Maximum deliveries kept for offline clients; the oldest clients are evicted first. */
 const REMEMBERED = 100_000;
 
 interface Remembered {
@@ -25,7 +25,7 @@ export class ProxyExchanges {
   private rememberedCount = 0;
   private readonly limits = new Map<string, Properties>();
 
-  /** The client is in; another connection of the same is ended. */
+  /** Registers a connected client and ends any other connection with the same key. */
   enter(key: string, one: Taken): void {
     const other = this.connected.get(key);
     this.connected.set(key, one);
@@ -36,7 +36,7 @@ export class ProxyExchanges {
     if (this.connected.get(key) === one) this.connected.delete(key);
   }
 
-  /** Keeps what a client with a session has not completed. */
+  /** Stores the unfinished deliveries of a client with a persistent session. */
   remember(key: string, upstreams: readonly string[], deliveries: readonly Delivery[]): void {
     if (deliveries.length === 0) return;
     this.recall(key, upstreams);
@@ -49,7 +49,7 @@ export class ProxyExchanges {
     }
   }
 
-  /** Gives it back, once. */
+  /** Removes and returns the stored deliveries. */
   recall(key: string, upstreams: readonly string[]): readonly Delivery[] {
     const found = this.remembered.get(key);
     if (found === undefined) return [];
@@ -58,7 +58,7 @@ export class ProxyExchanges {
     return found.upstreams === upstreams.join('\0') ? found.deliveries : [];
   }
 
-  /** What a server of an upstream has said in CONNACK, for clients that are connected before it is asked. */
+  /** Caches an upstream's CONNACK properties, for clients that get their CONNACK before it is dialed. */
   learn(upstream: string, properties: Properties | null): void {
     this.limits.set(upstream, properties ?? {});
   }
@@ -67,7 +67,7 @@ export class ProxyExchanges {
     return this.limits.get(upstream) ?? {};
   }
 
-  /** Before 5.0 nobody says what is too large; what servers have said to other clients still saves holding it. */
+  /** Before 5.0, servers announce no size limit. Limits learned through other clients still avoid buffering. */
   largestKnown(upstreams: readonly string[], maxPacketBytes: number): number {
     const limits = upstreams.map((name) => this.known(name).maximumPacketSize ?? maxPacketBytes);
     return Math.min(maxPacketBytes, Math.max(...limits));

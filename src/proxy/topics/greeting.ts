@@ -1,6 +1,5 @@
-// The CONNECT that each server of a client gets, and the one CONNACK that the client gets for all their answers. Pure;
-// called by exchange.ts. Sources: MQTT 5.0 sections 3.1 and 3.2. No topic aliases are taken from servers: each of them
-// would count for itself.
+// Builds the CONNECT for each server and merges their CONNACKs into one for the client. Pure; called by exchange.ts.
+// Sources: MQTT 5.0 sections 3.1 and 3.2. Servers may not use topic aliases, because their numbers would collide.
 import { CONNACK, type ConnackPacket, type ConnectPacket } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 
@@ -13,12 +12,12 @@ export function outlives(packet: ConnectPacket): boolean {
 }
 
 export interface ConnectFor {
-  /** That of the route: it alone may take part in an exchange of AUTH packets. */
+  /** Whether this is the route's upstream, the only one that exchanges AUTH packets. */
   readonly home: boolean;
   readonly clientId: string;
-  /** The will is published here. */
+  /** Whether this server publishes the will. */
   readonly will: boolean;
-  /** Largest packet that is passed on. */
+  /** Maximum size of a forwarded packet. */
   readonly maxPacketBytes: number;
 }
 
@@ -42,7 +41,7 @@ function propertiesFor(properties: Properties | null, home: boolean, maxPacketBy
   return made;
 }
 
-/** What a server may take less of than another; the client has to keep to the least. */
+/** Limits that may differ between servers; the client gets the lowest. */
 const LEAST = [
   'receiveMaximum',
   'maximumPacketSize',
@@ -57,7 +56,7 @@ const FLAGS = [
   'sharedSubscriptionAvailable',
 ] as const;
 
-/** `properties` narrowed to what another server takes as well. */
+/** Narrows `properties` to what another server also supports. */
 function narrow(properties: Properties, other: Properties | null): void {
   if (other === null) return;
   for (const key of LEAST) {
@@ -68,8 +67,8 @@ function narrow(properties: Properties, other: Properties | null): void {
 }
 
 /**
- * The CONNACK for all: that of the route's upstream, narrowed. `answers` holds null for an upstream that was asked and
- * is away; `known` is what upstreams that are not asked yet have said to others.
+ * The merged CONNACK: that of the route's upstream, narrowed by the others. `answers` has null for an unreachable
+ * upstream; `known` holds the cached properties of upstreams not dialed yet.
  */
 export function mergeConnacks(
   first: ConnackPacket,
@@ -81,8 +80,7 @@ export function mergeConnacks(
   for (const answer of answers) narrow(properties, answer?.properties ?? null);
   for (const one of known) narrow(properties, { ...one, serverKeepAlive: undefined, sessionExpiryInterval: undefined });
   narrow(properties, { maximumPacketSize: maxPacketBytes });
-  // One that is away is taken to have the session: told otherwise the client would drop what it has under way with the
-  // others.
+  // Assume an unreachable server has the session, or the client would discard its state for the others too.
   const sessionPresent = answers.every((answer) => answer === null || answer.sessionPresent);
   return { type: CONNACK, sessionPresent, reasonCode: first.reasonCode, properties };
 }

@@ -1,6 +1,6 @@
-// Memory that clients of a proxy with `topics` hold: what waits for a server, copies of what is not acknowledged,
-// incomplete packets. One budget for each proxy (exchanges.ts), one share of it for each client (exchange.ts). Counts
-// bytes, holds none.
+// Memory accounting for the clients of a proxy with `topics`. Covers queued packets, copies of unacknowledged ones and
+// partial packets. One budget per proxy (exchanges.ts), with a share per client (exchange.ts). Only counts bytes;
+// stores none.
 
 /** The bytes of all clients of a proxy. */
 export interface ProxyBudget {

@@ -1,11 +1,10 @@
-// The session of one client with one server of several: dialled when first needed, greeted with the client's CONNECT,
-// opened again when it is lost and the options say so. Made by exchange.ts, which decides what goes in and what becomes
-// of what comes out.
+// One client's session with one of its servers. Dialed on demand, opened with the client's CONNECT, and reconnected
+// after a loss if the options allow. Made by exchange.ts, which routes its input and output.
 //
-//   idle --open()--> dialing --reached--> greeting --CONNACK 0--> open --lost--> down --after a while--> dialing
+//   idle --open()--> dialing --reached--> greeting --CONNACK 0--> open --lost--> down --after a delay--> dialing
 //                       '----not reached----> down      '--CONNACK > 0--> refused          finish(): drained, then over
 //
-// Sources: MQTT 5.0 sections 3.1.2.10 (keep alive), 4.4 (what is sent again), 4.9 (Receive Maximum).
+// Sources: MQTT 5.0 sections 3.1.2.10 (keep alive), 4.4 (retransmission), 4.9 (Receive Maximum).
 
 import type { Timer } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
@@ -46,9 +45,9 @@ export type LegState = 'idle' | 'dialing' | 'greeting' | 'open' | 'down' | 'refu
 export class Leg {
   state: LegState = 'idle';
   readonly index: number;
-  /** What it has to be given, and what it has not acknowledged. */
+  /** Queued and unacknowledged packets. */
   readonly backlog: ServerBacklog;
-  /** Largest packet that the server takes. */
+  /** The server's maximum packet size. */
   maxPacketBytes = 268_435_460;
   /** The server has read CONNECT and closed without CONNACK. */
   closedUnanswered = false;
@@ -58,7 +57,7 @@ export class Leg {
   private server: Connection | null = null;
   private outlet: Outlet | null = null;
   private cutter: Cutter | null = null;
-  /** Gives the server back to its pool. */
+  /** Releases the server to its pool. */
   private giveBack: (() => void) | null = null;
   private timer: Timer | null = null;
 
@@ -67,7 +66,7 @@ export class Leg {
   /** The exchange has ended with this DISCONNECT, or without one (null). */
   private farewell: Buffer | null | undefined = undefined;
   private readonly retries = new Retries();
-  /** The client takes nothing more; a packet of this server has to wait for the client. */
+  /** Reasons to pause the server: the client is backed up, or a packet is deferred until the client acknowledges. */
   private clientFull = false;
   private waitsForClient = false;
 
@@ -85,7 +84,7 @@ export class Leg {
     return outlives(this.parts.connect);
   }
 
-  /** Dials, unless that is done or under way. */
+  /** Dials, unless already started. */
   open(): void {
     if (this.state !== 'idle') return;
     this.state = 'dialing';
@@ -94,52 +93,52 @@ export class Leg {
 
   // ---- to the server
 
-  /** Sends bytes of one or more packets that need no answer and may be lost with the connection; only where isReady. */
+  /** Sends packets without tracking them, so they may be lost with the connection. Requires isReady. */
   pass(bytes: Buffer): void {
     this.pings.sent();
     this.outlet?.write(bytes);
   }
 
-  /** Nothing waits: what is passed now keeps its place. */
+  /** Open with an empty queue, so pass() preserves order. */
   get isReady(): boolean {
     return this.state === 'open' && this.backlog.waitingCount === 0;
   }
 
-  /** The same for a packet with this first byte, which the backlog has to note unless it is of QoS 0. */
+  /** Whether a packet with this first byte can be sent now. Above QoS 0, the backlog must note() it. */
   takes(first: number): boolean {
     return this.isReady && !this.backlog.mustWait(first);
   }
 
-  /** An acknowledgement: it has no place in the order of messages, and none in another connection. */
+  /** Sends an acknowledgement. It bypasses the queue and is valid only on the current connection. */
   acknowledge(bytes: Buffer): void {
     if (this.state === 'open') this.pass(bytes);
   }
 
-  /** Takes a whole packet of the client; `packetId` 0 for QoS 0. False = there is no memory for it. */
+  /** Sends or queues a client packet; `packetId` is 0 for QoS 0. False if out of memory. */
   send(bytes: Buffer, packetId: number): boolean {
     return this.takes(bytes[0]) ? this.transmit(bytes, packetId) : this.backlog.put(bytes, packetId);
   }
 
-  /** PUBREL of the client. */
+  /** Forwards the client's PUBREL. */
   release(packetId: number, bytes: Buffer): void {
     this.backlog.release(packetId);
     this.acknowledge(bytes);
   }
 
-  /** What the server has acknowledged. */
+  /** Records an acknowledgement from the server. */
   acknowledged(type: number, packetId: number, code: number): void {
     const { backlog } = this;
     backlog.acknowledged(type, packetId, code);
     if (backlog.waitingCount > 0) this.drain();
   }
 
-  /** Stops the server while the client takes nothing more. */
+  /** Pauses the server while the client is backed up. */
   hold(on: boolean): void {
     this.clientFull = on;
     this.regulate();
   }
 
-  /** Goes on with what fromServer() has put off. */
+  /** Resumes with the packets that fromServer() deferred. */
   go(): void {
     if (!this.deferred.isEmpty) this.guarded(() => this.deferred.drain());
     const { cutter } = this;
@@ -151,7 +150,7 @@ export class Leg {
 
   // ---- the end
 
-  /** Ends it after what waits has been sent; with `farewell`, else as if the connection were lost. */
+  /** Sends the queue, then closes: with `farewell`, or else as if the connection were lost. */
   finish(farewell: Buffer | null): void {
     const onItsWay = this.state === 'dialing' || this.state === 'greeting';
     if (this.state !== 'open' && !(onItsWay && this.backlog.waitingCount > 0)) {
@@ -176,10 +175,7 @@ export class Leg {
     this.state = 'over';
   }
 
-  /**
-   * Called now and then: PINGREQ where the client's own packets go elsewhere, and the end of a server that does not
-   * answer.
-   */
+  /** Called periodically: pings a server that has had no traffic, and drops one that does not answer. */
   sweep(nowMs: number): void {
     if (this.state !== 'open') return;
     const due = this.pings.due(nowMs, !this.clientFull && !this.waitsForClient);
@@ -247,7 +243,7 @@ export class Leg {
       if (cutter.isBlocked) loan.kept = true;
     });
     this.timer = proxy.clock.after(options.connectTimeoutMs, () => this.lost('no CONNACK in time', false));
-    // Before 5.0 a session is cleaned again each time, or never.
+    // A reconnect resumes a persistent session. Before 5.0, a session is either always clean or never.
     const again = this.greeted && this.persistent;
     outlet.write(encodeConnect(again ? { ...connect, cleanStart: false } : connect));
   }
@@ -269,7 +265,7 @@ export class Leg {
       this.greeting(bytes, frame);
       return true;
     }
-    // The exchange has ended: acknowledgements still make room for what waits.
+    // Also runs after the exchange has ended: acknowledgements still let queued packets through.
     const taken = this.deferred.offer(bytes, frame);
     if (!taken) {
       this.waitsForClient = true;
@@ -320,7 +316,7 @@ export class Leg {
     while (this.state === 'open') {
       const next = this.backlog.next();
       if (next === null) break;
-      // The memory has just been given back.
+      // Cannot fail: next() has just released this memory.
       this.transmit(next.bytes, next.packetId);
     }
     if (this.farewell === undefined || this.state !== 'open') return;
@@ -357,7 +353,7 @@ export class Leg {
     });
   }
 
-  /** Lets go of the connection; with `server` after what is under way, else at once. */
+  /** Releases the connection: gracefully if `ending` is given, otherwise immediately. */
   private leave(ending: Connection | null = null): void {
     const { server, giveBack, outlet } = this;
     if (this.state === 'open') this.parts.sessions.value--;

@@ -9,23 +9,23 @@ import type { Leg } from './leg.ts';
 import type { Loan } from './loan.ts';
 
 export interface LegOwner {
-  /** The server has been reached; false = greet() will say when it gets CONNECT. */
+  /** The server is connected. Return false to defer CONNECT until greet(). */
   legReached(leg: Leg): boolean;
-  /** CONNACK with code 0; `again` = it is not the first one. */
+  /** CONNACK with code 0; `again` = this is a reconnect. */
   legUp(leg: Leg, answer: ConnackPacket, again: boolean): void;
-  /** CONNACK with another one: there will be no session. */
+  /** CONNACK with an error code: there will be no session. */
   legRefused(leg: Leg, answer: ConnackPacket): void;
-  /** No session, or none any more; `broken` = it makes no sense to try again. */
+  /** The session failed or was lost; `broken` = retrying is pointless. */
   legLost(leg: Leg, reason: string, broken: boolean): void;
-  /** One packet of the server; false = not now, go() says when. */
+  /** Handles one server packet; false defers it until go(). */
   fromServer(leg: Leg, bytes: Buffer, frame: Frame): boolean;
   /** Whether a delivery to the client may need a PUBREL of this server to complete. */
   awaitsRelease(leg: Leg): boolean;
   /** All packets of a chunk have been given. */
   chunkDone(): void;
-  /** The server takes no more for now, or does again. */
+  /** Back-pressure from the server has started or ended. */
   legFull(full: boolean): void;
-  /** There is no memory for what this client needs. */
+  /** This client has run out of memory. */
   outOfMemory(): void;
 }
 

@@ -1,5 +1,5 @@
-// The sessions of one client with servers, one for each upstream of its table, made when they are first needed. Made by
-// exchange.ts. Knows which upstream publishes the client's will. Source: MQTT 5.0 section 3.1.
+// One client's server sessions: one per upstream in its table, created on demand. Made by exchange.ts. Knows which
+// upstream publishes the client's will. Source: MQTT 5.0 section 3.1.
 import type { ProxyHome } from '../home.ts';
 import { connectFor } from './greeting.ts';
 import { Leg } from './leg.ts';
@@ -25,29 +25,29 @@ export class Legs {
     this.byIndex = parts.table.upstreams.map(() => null);
   }
 
-  /** Those that exist. */
+  /** The sessions created so far. */
   get all(): readonly Leg[] {
     return this.byIndex.filter((leg) => leg !== null);
   }
 
-  /** Names of upstreams that have none yet. */
+  /** Names of upstreams without a session yet. */
   get missing(): string[] {
     return this.parts.table.upstreams.filter((_, index) => this.byIndex[index] === null);
   }
 
-  /** That of the route. */
+  /** The session with the route's upstream. */
   get home(): Leg | null {
     return this.byIndex[0];
   }
 
-  /** The session with an upstream, opened when it is not; null = the client has as many as it may have, or no pool. */
+  /** The session with an upstream, opened on demand; null at the session limit or if the pool is missing. */
   at(index: number): Leg | null {
     const leg = this.byIndex[index] ?? this.make(index);
     leg?.open();
     return leg;
   }
 
-  /** Those for these upstreams, not opened yet; what is more than the client may have is left out. */
+  /** Creates sessions for these upstreams, up to the session limit, without opening them. */
   prepare(indexes: ReadonlySet<number>): Leg[] {
     const made: Leg[] = [];
     for (const index of indexes) {
@@ -64,7 +64,7 @@ export class Legs {
     return connect.will === null ? -1 : table.owner(Buffer.from(connect.will.topicName));
   }
 
-  /** Goes on with what was put off. */
+  /** Resumes deferred packets. */
   go(): void {
     for (const leg of this.byIndex) leg?.go();
   }
@@ -79,7 +79,7 @@ export class Legs {
       return null;
     }
     const template = topics.clientIds.get(upstream);
-    // All clients without an id would share the one that the template makes of nothing.
+    // Otherwise the template would give all clients without an id the same one.
     const ownId = connect.clientId === '' || template === undefined || index === 0;
     const leg = new Leg({
       ...this.parts,

@@ -1,12 +1,11 @@
-// What is read for an exchange, into buffers that are used again: whoever needs bytes of a chunk after it was dealt
-// with says so, and the buffer is left to the exchange. Made by exchange.ts, one for all its connections: chunks are
-// dealt with one after the other.
+// Tracks the reusable read buffers lent to an exchange. Code that needs a chunk after handling it sets `kept`, and that
+// buffer is not reused. Made by exchange.ts; one serves all its connections, since chunks are handled one at a time.
 import type { Connection, ReadBuffers } from '../../transport/transport.ts';
 
 export class Loan {
-  /** Bytes of the present chunk are still needed: unsent, or not dealt with. */
+  /** Bytes of the current chunk are still needed: unsent or unprocessed. */
   kept = false;
-  /** Nobody says what is kept: every chunk has a buffer of its own. */
+  /** Reuse is disabled: every chunk gets its own buffer. */
   private own = false;
   private reading = false;
   private readonly gathering: { flush(): void }[] = [];
@@ -16,18 +15,18 @@ export class Loan {
     this.buffers = buffers;
   }
 
-  /** A filter has come between: it keeps what it cannot decide on. */
+  /** Disables reuse, because a filter keeps partial packets without setting `kept`. */
   refuse(): void {
     this.own = true;
   }
 
-  /** Has `outlet` flushed when the present chunk is dealt with. False when there is none. */
+  /** Flushes `outlet` at the end of the current chunk. Returns false if no chunk is being handled. */
   gather(outlet: { flush(): void }): boolean {
     if (this.reading) this.gathering.push(outlet);
     return this.reading;
   }
 
-  /** Has `take` get what `source` sends. */
+  /** Delivers the chunks of `source` to `take`. */
   read(source: Connection, take: (chunk: Buffer) => void): void {
     const lent = (chunk: Buffer): boolean => {
       this.kept = false;

@@ -1,7 +1,6 @@
-// The beginning of an exchange: the sessions that are needed at once are opened, their answers are waited for, the
-// client gets one CONNACK for all. Made by exchange.ts.
+// Opens an exchange: connects the initial sessions and merges their CONNACKs. Made by exchange.ts.
 //
-//   begin() --> reached() of each --> up() or away() of each --> onOpen(CONNACK), once
+//   begin() --> reached() for each --> up() or away() for each --> onOpen(CONNACK), once
 //
 // Sources: MQTT 5.0 sections 3.1.2.4 (sessions), 3.2.
 import type { ConnackPacket, ConnectPacket } from '../../mqtt/packet.ts';
@@ -20,16 +19,16 @@ export interface OpeningParts {
   readonly legs: Legs;
   readonly deliveries: Deliveries;
   readonly exchanges: ProxyExchanges;
-  /** Under which the proxy remembers the client. */
+  /** The client's key in Exchanges. */
   readonly key: string;
   readonly onOpen: (connack: ConnackPacket) => void;
 }
 
 export class ExchangeOpening {
   private readonly parts: OpeningParts;
-  /** Answers of the sessions that are waited for; null = it is away, undefined = not yet. */
+  /** CONNACKs of the initial sessions; null = unreachable, undefined = pending. */
   private readonly answers = new Map<Leg, ConnackPacket | null | undefined>();
-  /** Servers that are there and have not been sent CONNECT. */
+  /** Connected servers that have not been sent CONNECT. */
   private readonly ready = new Set<Leg>();
   private toldPresent = false;
 
@@ -40,7 +39,7 @@ export class ExchangeOpening {
   begin(): void {
     const { connect, legs, table } = this.parts;
     const first = new Set([0]);
-    // A session may be there already, or has to be there when the client comes again.
+    // Any upstream may already have a session, or must have one when the client reconnects.
     if (!connect.cleanStart || outlives(connect)) for (const index of table.upstreams.keys()) first.add(index);
     if (legs.willIndex >= 0) first.add(legs.willIndex);
     const made = legs.prepare(first);
@@ -48,10 +47,10 @@ export class ExchangeOpening {
     for (const leg of made) leg.open();
   }
 
-  /** A server has been reached; false = it gets CONNECT with the others. */
+  /** A server is connected. Returns false if its CONNECT is sent together with the others. */
   reached(leg: Leg): boolean {
     if (this.parts.options.topicRouting.lost !== 'close') return true;
-    // A session that would be given up at once because another server is away is not begun.
+    // Do not start a session that would be abandoned at once because another server is down.
     this.ready.add(leg);
     if (this.ready.size < this.answers.size) return false;
     for (const one of this.ready) one.greet();
@@ -64,19 +63,19 @@ export class ExchangeOpening {
     this.openWhenAll();
   }
 
-  /** A server is away; the client begins without it. */
+  /** A server is unreachable; the client starts without it. */
   away(leg: Leg): void {
     if (!this.answers.has(leg)) return;
     this.answers.set(leg, null);
     this.openWhenAll();
   }
 
-  /** Whether the client believes that it has a session there which nobody has seen. */
+  /** Whether the client got Session Present without this server having confirmed it. */
   presumed(leg: Leg): boolean {
     return this.toldPresent && this.answers.get(leg) === null;
   }
 
-  /** Deliveries of QoS 2 that the client may know under other identifiers than the servers; after the last answer. */
+  /** Restores the identifier mappings of unfinished QoS 2 deliveries. Call after the last CONNACK. */
   recall(): void {
     const { connect, deliveries, exchanges, key, table } = this.parts;
     const remembered = exchanges.recall(key, table.upstreams);

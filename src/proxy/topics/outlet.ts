@@ -1,10 +1,10 @@
-// What goes out on one connection that several others write to: order is kept, and a reader that is slow is told of in
-// time. Used by clientside.ts for the client and by leg.ts for a server. Knows nothing of MQTT.
+// Ordered output with back-pressure for a connection that has several writers. Used by clientside.ts for the client and
+// by leg.ts for a server. Not MQTT-aware.
 import type { Connection } from '../../transport/transport.ts';
 import { hasDrained, isCongested } from '../watermarks.ts';
 import type { Loan } from './loan.ts';
 
-/** Written behind what waits, to be told when that is taken. */
+/** An empty write, used to get a callback once the queued data is flushed. */
 const NOTHING = Buffer.alloc(0);
 
 export class Outlet {
@@ -23,7 +23,7 @@ export class Outlet {
     this.onFull(false);
   };
 
-  /** `onFull` is called whenever that changes. */
+  /** `onFull` is called whenever `isFull` changes. */
   constructor(sink: Connection, loan: Loan, onFull: (full: boolean) => void) {
     this.sink = sink;
     this.loan = loan;
@@ -32,8 +32,8 @@ export class Outlet {
   }
 
   /**
-   * Sends bytes that stay as they are until they are taken. What one chunk leads to leaves in one system call, also
-   * where its packets go to several servers in turn.
+   * Sends bytes, which must not change until flushed. The output of one input chunk takes one system call per
+   * connection, even if its packets alternate between servers.
    */
   write(bytes: Buffer): void {
     const { sink } = this;

@@ -1,6 +1,6 @@
-// Upstreams of topics by the bytes of their names: one that has been seen is found without text and without its rules.
-// Made by table.ts, asked for every PUBLISH of either side. Bounded in entries and in bytes of each; a new topic takes
-// the place of one of its set, so a flood of new topics costs lookups, not memory.
+// Caches each topic's upstream by its bytes, to skip decoding and rule matching. Made by table.ts, queried for every
+// PUBLISH in either direction. Entry count and size are bounded: a new topic evicts one from its set, so a flood of
+// topics costs lookups, not memory.
 
 /** Power of two; two entries each: 4096 topics in all. */
 const SETS = 2048;
@@ -14,7 +14,7 @@ interface Known {
 
 export class Owners {
   private readonly entries: (Known | null)[] = new Array<Known | null>(2 * SETS).fill(null);
-  /** Nobody outside knows which topics share a set. */
+  /** Random, so an attacker cannot predict which topics share a set. */
   private readonly seed = Math.floor(Math.random() * 0x7fff_ffff);
   private last: Known | null = null;
 
@@ -33,7 +33,7 @@ export class Owners {
     return -1;
   }
 
-  /** Takes up a topic that find() did not find. */
+  /** Adds a topic after a miss in find(). */
   add(buffer: Uint8Array, start: number, end: number, owner: number): void {
     if (end - start > LONG_BYTES) return;
     const name = new Uint8Array(end - start);
@@ -56,7 +56,7 @@ export class Owners {
 function same(name: Uint8Array, buffer: Uint8Array, start: number, end: number): boolean {
   const { length } = name;
   if (end - start !== length) return false;
-  // Topics of one load differ at their ends.
+  // Compare backwards: similar topics usually differ at the end.
   for (let i = length - 1; i >= 0; i--) if (name[i] !== buffer[start + i]) return false;
   return true;
 }

@@ -1,12 +1,12 @@
-// When a server of several gets PINGREQ: the client's own packets may all go to the others. Made by leg.ts. Counts
-// times alone, sends nothing. Source: MQTT 5.0 section 3.1.2.10.
+// Decides when to ping a server, since the client's packets may all go to other servers. Made by leg.ts. Only tracks
+// time; sends nothing. Source: MQTT 5.0 section 3.1.2.10.
 
 export class Pings {
   /** 0 = the client has no keep alive. */
   private keepAliveMs = 0;
   private wrote = false;
   private wroteMs = 0;
-  /** When PINGREQ went that is not answered, -1 = none. */
+  /** When the unanswered PINGREQ was sent; -1 = none. */
   private pingMs = -1;
 
   /** A session has begun. */
@@ -25,7 +25,7 @@ export class Pings {
     this.pingMs = -1;
   }
 
-  /** Asked now and then: it is time for PINGREQ, or the server has not answered the last one. */
+  /** Called periodically: 'ping' if a PINGREQ is due, 'dead' if the last one timed out. */
   due(nowMs: number, isRead: boolean): 'ping' | 'dead' | null {
     const { keepAliveMs } = this;
     if (keepAliveMs === 0) return null;

@@ -1,6 +1,6 @@
-// What a client publishes, led to the server of its topic, with the acknowledgements that belong to it. Made by
-// exchange.ts. The client's packet identifiers are used towards every server as they are: each of them sees a part of
-// one count. Sources: MQTT 5.0 sections 3.3, 3.3.2.3.4 (Topic Alias), 4.3; docs/proxy.md for what is refused.
+// Routes a client's PUBLISH packets to the server that owns the topic, and tracks their acks. Made by exchange.ts. The
+// client's packet identifiers are forwarded unchanged, so each server sees a subset of them. Sources: MQTT 5.0 sections
+// 3.3, 3.3.2.3.4 (Topic Alias), 4.3; docs/proxy.md for what is refused.
 import { ProtocolError } from '../../base/errors.ts';
 import { encodeAck } from '../../codec/ack.ts';
 import type { Frame } from '../../codec/codec.ts';
@@ -22,14 +22,14 @@ import type { Leg } from './leg.ts';
 const TOPIC_ALIAS = 0x23;
 
 export class Publishes {
-  /** What the CONNACK has allowed. */
+  /** The Topic Alias Maximum announced in CONNACK. */
   aliasMaximum = 0;
   private readonly ends: Ends;
   private readonly scan = newScan();
   private readonly aliases = new Map<number, Buffer>();
-  /** Most of them at once, as the CONNACK has said. */
+  /** The Receive Maximum announced in CONNACK. */
   receiveMaximum = 65_535;
-  /** Upstreams by the identifier of a message above QoS 0 that is not complete. */
+  /** The upstream of each QoS 1 and 2 message in flight, by packet identifier. */
   private readonly upstreams = new Map<number, number>();
 
   constructor(ends: Ends) {
@@ -60,13 +60,13 @@ export class Publishes {
     this.upstreams.delete(packetId);
   }
 
-  /** Gives back what is held. */
+  /** Releases the memory of the aliases. */
   stop(): void {
     for (const topic of this.aliases.values()) this.ends.held.give(topic.length);
     this.aliases.clear();
   }
 
-  /** The client is told that nobody has its message; before 5.0 only the end of the connection says so. */
+  /** Refuses a message that no server accepted. Before 5.0, the only way is to close the connection. */
   refuse(qos: Qos, packetId: number, code: number): void {
     const { ends } = this;
     ends.cells.refused.value++;
@@ -107,7 +107,7 @@ export class Publishes {
       throw new ProtocolError(RECEIVE_MAXIMUM_EXCEEDED, 'more than Receive Maximum at once'); // [MQTT-3.3.4-7]
   }
 
-  /** The packet with its topic in the place of an alias; null = it has none. */
+  /** Returns the packet with its alias replaced by the topic; null if it has no alias. */
   private resolve(bytes: Buffer, frame: Frame): { packet: Buffer; topic: Buffer } | null {
     const { scan, ends } = this;
     const named = scan.topicEnd > scan.topicStart;
@@ -142,10 +142,10 @@ export class Publishes {
   }
 }
 
-/** Bytes of the value of a property by its identifier; -1 text, -2 pair of texts, -3 Variable Byte Integer. */
+/** Value size by property identifier; -1 string, -2 string pair, -3 Variable Byte Integer. */
 const VALUES: Readonly<Record<number, number>> = { 1: 1, 2: 4, 3: -1, 8: -1, 9: -1, 11: -3, 35: 2, 38: -2 };
 
-/** The Topic Alias in the properties of a PUBLISH at [at, end), 0 = none; what is malformed is left to the server. */
+/** Finds the Topic Alias in the properties at [at, end); 0 = none. Malformed properties are left to the server. */
 function aliasOf(bytes: Buffer, at: number, end: number): number {
   while (bytes[at++] > 127);
   while (at < end) {

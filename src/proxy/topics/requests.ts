@@ -1,6 +1,5 @@
-// SUBSCRIBE, UNSUBSCRIBE and PUBREL of a client, asked of all servers that they concern, and answered once. Made by
-// exchange.ts. Sources: MQTT 5.0 sections 3.8 to 3.11, 4.8.2 (shared subscriptions, which are split like the filter in
-// them).
+// Fans a client's SUBSCRIBE, UNSUBSCRIBE and PUBREL out to its servers and answers once. Made by exchange.ts. Sources:
+// MQTT 5.0 sections 3.8 to 3.11, 4.8.2 (shared subscriptions are routed by their inner filter).
 import { ProtocolError } from '../../base/errors.ts';
 import { ackPacketId } from '../../codec/ack.ts';
 import type { Frame } from '../../codec/codec.ts';
@@ -26,7 +25,7 @@ import { type Asked, JointAnswer, unknownRelease } from './answers.ts';
 import { type Ends, refusalOf } from './ends.ts';
 import type { Leg } from './leg.ts';
 
-/** What a subscription is counted as, beside its filter. */
+/** Memory charged per subscription, in addition to its filter. */
 const SUBSCRIPTION_BYTES = 100;
 
 interface Subscribed {
@@ -36,18 +35,18 @@ interface Subscribed {
 
 interface Asking {
   readonly packet: SubscribePacket;
-  /** Places of its filters by upstream. */
+  /** Indexes of its filters, by upstream. */
   readonly places: ReadonlyMap<number, readonly number[]>;
 }
 
 export class JointRequests {
   private readonly ends: Ends;
   private readonly answers = new Map<number, JointAnswer>();
-  /** SUBSCRIBE packets that are not answered, where what is granted has to be remembered. */
+  /** Pending SUBSCRIBE packets whose grants must be remembered. */
   private readonly asked = new Map<number, Asking>();
-  /** Subscriptions by upstream and filter, where the proxy has to make them again. */
+  /** Subscriptions the proxy must restore after a reconnect, by upstream and filter. */
   private readonly subscribed = new Map<number, Map<string, Subscribed>>();
-  /** Identifiers of SUBSCRIBE packets of the proxy itself. */
+  /** Identifiers of the proxy's own SUBSCRIBE packets. */
   private readonly own = new Set<number>();
 
   constructor(ends: Ends) {
@@ -74,11 +73,11 @@ export class JointRequests {
     for (const [upstream, mine] of places) for (const i of mine) this.forget(upstream, topicFilters[i]);
   }
 
-  /** PUBREL for what this connection has not published: every server is asked, one of them may have kept it. */
+  /** PUBREL for a message not published on this connection: sent to every server, since any may hold it. */
   release(bytes: Buffer, frame: Frame): void {
     const { ends } = this;
     const packetId = ackPacketId(bytes, frame);
-    // One that is away is asked when it is back: it may be the one that has the message.
+    // A server that is down gets it on reconnect: it may be the one with the message.
     const asked = ends.legs().filter((leg) => leg.state !== 'refused' && leg.state !== 'over');
     if (asked.length === 0) {
       ends.toClient(unknownRelease(ends.version, packetId));
@@ -89,7 +88,7 @@ export class JointRequests {
     for (const leg of asked) leg.release(packetId, packet);
   }
 
-  /** An answer of a server. */
+  /** Handles a server's SUBACK or UNSUBACK. */
   answered(leg: Leg, bytes: Buffer, frame: Frame): void {
     const { version } = this.ends;
     const { packetId, reasonCodes } =
@@ -103,7 +102,7 @@ export class JointRequests {
     this.settle(packetId, answer);
   }
 
-  /** PUBCOMP of a server; false = it was not asked here. */
+  /** Handles a server's PUBCOMP. False if it does not answer a PUBREL sent from here. */
   completed(leg: Leg, packetId: number, code: number): boolean {
     const answer = this.answers.get(packetId);
     if (answer === undefined || answer.type !== PUBREL || !answer.asks(leg.index)) return false;
@@ -112,7 +111,7 @@ export class JointRequests {
     return true;
   }
 
-  /** A server will not answer this any more. */
+  /** Fails a request that this server will never answer. */
   failed(upstream: number, packetId: number, code: number): void {
     const answer = this.answers.get(packetId);
     if (answer === undefined) return;
@@ -120,7 +119,7 @@ export class JointRequests {
     this.settle(packetId, answer);
   }
 
-  /** Makes the subscriptions again at a server that has lost them with the connection. */
+  /** Resubscribes on a server that lost the subscriptions with the connection. */
   again(leg: Leg): void {
     const mine = this.subscribed.get(leg.index);
     if (mine === undefined) return;
@@ -128,13 +127,13 @@ export class JointRequests {
       const packetId = this.freeId();
       this.own.add(packetId);
       const properties = identifiers === undefined ? null : { subscriptionIdentifiers: identifiers };
-      // What is retained has been sent already.
+      // Retained messages have already been sent.
       const subscriptions = [{ ...request, retainHandling: 2 as const }];
       leg.pass(encodeSubscribe(this.ends.version, { type: SUBSCRIBE, packetId, subscriptions, properties }));
     }
   }
 
-  /** Gives back what is held. */
+  /** Releases the memory of the remembered subscriptions. */
   stop(): void {
     for (const [upstream, kept] of this.subscribed)
       for (const filter of [...kept.keys()]) this.forget(upstream, filter);
@@ -175,7 +174,7 @@ export class JointRequests {
     this.ends.toClient(answer.encode(this.ends.version));
   }
 
-  /** Places of the filters by upstream. */
+  /** Indexes of the filters, by upstream. */
   private places(topicFilters: readonly string[]): Map<number, number[]> {
     const places = new Map<number, number[]>();
     for (const [i, topicFilter] of topicFilters.entries())
@@ -187,7 +186,7 @@ export class JointRequests {
     return places;
   }
 
-  /** Remembers what a server has granted that will not remember it itself. */
+  /** Remembers granted subscriptions if the server's session is not persistent. */
   private granted(leg: Leg, packetId: number, reasonCodes: readonly number[]): void {
     const { ends } = this;
     const asked = this.asked.get(packetId);
@@ -212,7 +211,7 @@ export class JointRequests {
     this.ends.held.give(topicFilter.length + SUBSCRIPTION_BYTES);
   }
 
-  /** From above: clients count from below. */
+  /** Allocates from the top, since clients count up from the bottom. */
   private freeId(): number {
     let id = 65_535;
     while (this.answers.has(id) || this.own.has(id)) id--;

@@ -1,9 +1,8 @@
-// How long a server that was lost is left alone, and when it makes no sense to try again. Made by leg.ts. Counts times
-// alone.
+// Reconnect backoff for a lost server, and when to give up. Made by leg.ts. Only tracks time.
 
 const FIRST_MS = 500;
 const MOST_MS = 10_000;
-/** Ended this soon after CONNACK, this often in a row: the server does not want what this client sends. */
+/** This many consecutive sessions ending this soon after CONNACK mean that the server rejects the client's traffic. */
 const SHORT_MS = 2000;
 const SHORT_COUNT = 3;
 
@@ -17,7 +16,7 @@ export class Retries {
     this.openedMs = nowMs;
   }
 
-  /** It has ended; true = as soon as those before it. */
+  /** A session has ended. Returns true after too many short sessions in a row. */
   lost(nowMs: number): boolean {
     const short = nowMs - this.openedMs < SHORT_MS;
     this.shortCount = short ? this.shortCount + 1 : 0;

@@ -1,6 +1,5 @@
-// Packets that follow each other unchanged in one buffer and go the same way: they leave as one piece, without being
-// copied. Used by exchange.ts for each direction of a client. Must be flushed before anything else is written to the
-// same place.
+// Merges adjacent unchanged packets for the same target into one write, without copying. Used by exchange.ts for each
+// direction of a client. Must be flushed before anything else is written to that target.
 
 export class PacketRun<Target> {
   private readonly send: (target: Target, bytes: Buffer) => void;

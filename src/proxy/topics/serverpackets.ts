@@ -1,5 +1,5 @@
-// What the servers of an exchange send, packet by packet: each to the part that deals with it. Made by exchange.ts.
-// Sources: MQTT 5.0 sections 3.2, 3.14, 3.15, 4.3.
+// Dispatches the packets from an exchange's servers. Made by exchange.ts. Sources: MQTT 5.0 sections 3.2, 3.14, 3.15,
+// 4.3.
 import { ProtocolError } from '../../base/errors.ts';
 import { ackPacketId } from '../../codec/ack.ts';
 import type { Frame } from '../../codec/codec.ts';
@@ -22,9 +22,7 @@ import { Dispatcher } from './dispatcher.ts';
 import type { Leg } from './leg.ts';
 
 export class ServerPackets extends Dispatcher {
-  /**
-   * False = not now: the client has to acknowledge others first. Throws ProtocolError for what a server may not send.
-   */
+  /** Returns false to defer the packet until the client acknowledges others. Throws ProtocolError on an invalid one. */
   take(leg: Leg, bytes: Buffer, frame: Frame): boolean {
     switch (frame.type) {
       case PUBLISH:
@@ -54,17 +52,14 @@ export class ServerPackets extends Dispatcher {
     }
   }
 
-  /** What may come before CONNACK: AUTH, of the server of the route alone; false = all else has to wait. */
+  /** Before CONNACK, only AUTH from the route's server is forwarded. Returns false to defer other packet types. */
   early(leg: Leg, bytes: Buffer, frame: Frame): boolean {
     if (frame.type !== AUTH) return false;
     if (leg.index === 0) this.ends.toClient(copyOf(bytes, frame));
     return true;
   }
 
-  /**
-   * The client has gone; a server is still given what it sent, and gets the end of an exchange of QoS 2 if it asks for
-   * it.
-   */
+  /** After the client has left, only acknowledgements are handled, so that its queued packets can still be sent. */
   late(leg: Leg, bytes: Buffer, frame: Frame): void {
     const { type } = frame;
     if (type === PUBACK || type === PUBREC || type === PUBCOMP)
@@ -81,7 +76,7 @@ export class ServerPackets extends Dispatcher {
     this.ends.passToClient(bytes, frame.packetStart, frame.end);
   }
 
-  /** A server that only goes away is lost when its connection ends; what else it says is for the client. */
+  /** A plain shutdown is handled as a loss once the connection closes. Other reasons are forwarded to the client. */
   private disconnected(bytes: Buffer, frame: Frame): void {
     const { reasonCode } = decodeDisconnect(bytes, frame, this.ends.version, 'server');
     if (reasonCode === SERVER_SHUTTING_DOWN || reasonCode === SERVER_BUSY || reasonCode === 0) return;

@@ -1,5 +1,5 @@
-// When a client of an exchange has been silent for too long. Made by clientside.ts. Counts times alone. Source: MQTT
-// 5.0 section 3.1.2.10.
+// Keep alive and idle timeouts for the client of an exchange. Made by clientside.ts. Only tracks time. Source: MQTT 5.0
+// section 3.1.2.10.
 
 export class Silence {
   /** 0 = no keep alive. */
@@ -10,7 +10,7 @@ export class Silence {
   private mark = 0;
   private movedMs: number;
 
-  /** `idleTimeoutMs` 0 = never idle. */
+  /** `idleTimeoutMs` 0 = no idle timeout. */
   constructor(keepAliveMs: number, idleTimeoutMs: number, nowMs: number) {
     this.keepAliveMs = keepAliveMs;
     this.idleTimeoutMs = idleTimeoutMs;
@@ -24,8 +24,8 @@ export class Silence {
   }
 
   /**
-   * Asked now and then: why it is to end. `moved` grows with every byte, either way; one that is not read from cannot
-   * be heard.
+   * Called periodically. Returns the timeout that has expired, if any. `moved` counts bytes in both directions. Keep
+   * alive is suspended while the client is not being read.
    */
   verdict(nowMs: number, moved: number, isRead: boolean): 'keep alive' | 'idle' | null {
     if (this.spoke || !isRead) {

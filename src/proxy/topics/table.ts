@@ -1,7 +1,7 @@
-// Which upstream a topic belongs to, and which ones a Topic Filter may reach: the rules of `topics` for the clients of
-// one upstream. Made by compileTopics() for rules.ts, asked by exchange.ts for every PUBLISH and SUBSCRIBE. Pure but
-// for a bounded cache (owners.ts). Topics are compared by their bytes: texts here hold one byte a character (latin1),
-// as they are cut from packets without decoding. Source: MQTT 5.0 section 4.7; docs/proxy.md says what is promised.
+// Maps a topic to its upstream, and a Topic Filter to all upstreams it may match. Applies the `topics` rules for the
+// clients routed to one upstream. Made by rules.ts; queried for every PUBLISH and SUBSCRIBE. Pure except for a bounded
+// cache (owners.ts). Topics are compared bytewise: strings here are latin1, taken from packets without decoding.
+// Source: MQTT 5.0 section 4.7; docs/proxy.md states the guarantees.
 import { matches, parseShare } from '../../mqtt/topic.ts';
 import type { Facts } from '../facts.ts';
 import { covers, overlaps } from '../filter.ts';
@@ -15,7 +15,7 @@ interface Row {
 }
 
 export class UpstreamTable {
-  /** The first is that of the route, where everything goes that no rule takes. */
+  /** The first is the route's upstream, which gets every topic that no rule matches. */
   readonly upstreams: readonly string[];
   private readonly rows: readonly Row[];
   private readonly owners = new Owners();
@@ -28,7 +28,7 @@ export class UpstreamTable {
     }));
   }
 
-  /** Index of the upstream that the topic in bytes[start, end) belongs to: that of the first rule that fits. */
+  /** Index of the upstream that owns the topic in bytes[start, end). The first matching rule wins. */
   owner(bytes: Buffer, start = 0, end = bytes.length): number {
     const known = this.owners.find(bytes, start, end);
     if (known >= 0) return known;
@@ -38,10 +38,7 @@ export class UpstreamTable {
     return owner;
   }
 
-  /**
-   * Indexes of all upstreams that may have messages for a filter, a shared subscription by the filter in it. Never
-   * empty.
-   */
+  /** Indexes of all upstreams that may have messages for a filter (the inner one, if shared). Never empty. */
   reach(topicFilter: string): number[] {
     const filter = bytesOf(parseShare(topicFilter)?.topicFilter ?? topicFilter);
     const found = new Set<number>();
@@ -68,7 +65,7 @@ function bytesOf(text: string): string {
 export class TopicRules {
   private readonly rules: readonly TopicRuleOptions[];
   private readonly tables = new Map<string, UpstreamTable>();
-  /** Client ids by upstream, where a rule gives one. */
+  /** Client id templates by upstream, where a rule sets one. */
   readonly clientIds: ReadonlyMap<string, FactTemplate>;
 
   constructor(rules: readonly TopicRuleOptions[], env: Readonly<Record<string, string | undefined>>) {
@@ -80,8 +77,8 @@ export class TopicRules {
   }
 
   /**
-   * A variable of the client's certificate that a client id for one of the upstreams needs and this client does not
-   * give, or null: clients without it would share an id.
+   * A certificate variable that an upstream's client id needs and this client lacks, or null. Clients without it would
+   * share an id.
    */
   missing(facts: Facts): string | null {
     for (const template of this.clientIds.values()) {
@@ -91,7 +88,7 @@ export class TopicRules {
     return null;
   }
 
-  /** For clients whose route leads to `home`: one table for each upstream that routes name. */
+  /** The table for clients routed to `home`, cached per upstream. */
   table(home: string): UpstreamTable {
     let table = this.tables.get(home);
     if (table === undefined) {

@@ -1,5 +1,5 @@
-// bus0: each message goes to every peer, and what peers send comes in; nothing is passed on from one peer to another.
-// Named in protocol.ts. Source: sp-bus of the nanomsg RFCs, nng_bus(7).
+// bus0: sends to and receives from every peer; never relays between peers. Named in protocol.ts. Source: sp-bus of the
+// nanomsg RFCs, nng_bus(7).
 import type { Host, ProtocolRow } from '../pattern.ts';
 import { Fanout } from './fanout.ts';
 

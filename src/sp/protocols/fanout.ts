@@ -1,8 +1,8 @@
-// A copy for every peer: how pub0, bus0 and surveys send. Used by pub.ts, bus.ts and surveyor.ts.
-// With no peer the message is gone, as with every publisher. Source: sp-pubsub and sp-bus of the nanomsg RFCs.
+// Fan-out sending for pub0, bus0 and surveys: one copy per peer. Used by pub.ts, bus.ts and surveyor.ts. Without peers
+// the message is discarded. Source: sp-pubsub and sp-bus of the nanomsg RFCs.
 import type { Host, Receipt, SpPeer } from '../pattern.ts';
 
-/** From this many messages on, sending them as one run is worth its preparation. */
+/** Minimum message count for which a run is worth its setup cost. */
 const FEW = 4;
 
 export class Fanout {
@@ -50,7 +50,7 @@ export class Fanout {
     return receiptOf(this.host.peers);
   }
 
-  /** Everything to one peer, whatever others do: the socket drops where it must. */
+  /** Sends the whole run to one peer, independently of the others; overflow is dropped. */
   private sendAll(peer: SpPeer, head: Uint8Array, source: Uint8Array, spans: Int32Array, count: number): void {
     for (let i = peer.sendReady(head, source, spans, 0, count); i < count; i++)
       peer.send(head, source, spans[2 * i], spans[2 * i + 1]);
@@ -78,7 +78,7 @@ export function countRun(host: Host, head: Uint8Array, spans: Int32Array, count:
   host.stats.bytesSent += bytes;
 }
 
-/** Whether some peer would take `bytes` now; when not, the host is asked to tell of room. */
+/** Whether any peer can take `bytes` now; if not, requests an onRoom callback. */
 export function readyPeer(host: Host, bytes: number): boolean {
   const { peers } = host;
   for (let i = 0; i < peers.length; i++) if (peers[i].takes(bytes)) return true;

@@ -1,5 +1,5 @@
-// pull0: what pushers send, from whichever has something.
-// Named in protocol.ts. Source: sp-pipeline of the nanomsg RFCs, nng_pull(7).
+// pull0: receives from all connected pushers. Named in protocol.ts. Source: sp-pipeline of the nanomsg RFCs,
+// nng_pull(7).
 import type { ProtocolRow } from '../pattern.ts';
 import { Silent } from './silent.ts';
 

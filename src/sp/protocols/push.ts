@@ -1,5 +1,5 @@
-// push0: each message for one of the pullers, in turn. A puller that sends is closed, as in nng.
-// Named in protocol.ts. Source: sp-pipeline of the nanomsg RFCs, nng_push(7).
+// push0: sends each message to one puller, round-robin. A puller that sends is closed, as in nng. Named in protocol.ts.
+// Source: sp-pipeline of the nanomsg RFCs, nng_push(7).
 import type { Host, ProtocolRow } from '../pattern.ts';
 import { Rotation } from './rotation.ts';
 

@@ -1,7 +1,7 @@
-// req0: asks one of its peers and gets one answer. A request whose peer goes away, or that has no answer for a minute,
-// is sent again to whichever peer is ready. request() has many under way; send() is nng's plain socket: a new request
-// takes the place of the one before. Named in protocol.ts. Requests without an answer hold at most `send_buffer` bytes.
-// Source: sp-reqrep of the nanomsg RFCs, nng_req(7).
+// req0: sends a request to one peer and receives one reply. If the peer disconnects or does not reply within a minute,
+// the request is resent to any ready peer. request() allows concurrent requests; send() replaces the previous one, like
+// a plain nng socket. Named in protocol.ts. Pending requests are limited to `send_buffer` bytes. Source: sp-reqrep of
+// the nanomsg RFCs, nng_req(7).
 import type { Timer } from '../../base/clock.ts';
 import type { Host, Pattern, ProtocolRow, Receipt, ReplyHandler, SpPeer } from '../pattern.ts';
 import { bodyStart, firstNumber, joinRequest, nextNumber, readWord, WORD_BYTES } from './backtrace.ts';
@@ -15,7 +15,7 @@ interface Request {
   readonly number: number;
   readonly message: Buffer;
   readonly asking: ReplyHandler;
-  /** Who was asked last; null: waits for a peer. */
+  /** The peer it was last sent to; null = waiting for one. */
   peer: SpPeer | null;
   limit: Timer | null;
   resend: Timer | null;
@@ -28,9 +28,9 @@ class Req implements Pattern {
   private readonly open = new Map<number, Request>();
   private heldBytes = 0;
   private turn = 0;
-  /** Of send(). */
+  /** The pending request of send(). */
   private only: Request | null = null;
-  /** Whose reply is being handed over. */
+  /** The peer whose reply is being delivered. */
   private source: SpPeer | null = null;
 
   constructor(host: Host) {
@@ -78,7 +78,7 @@ class Req implements Pattern {
       peer.refuse('bad-frame');
       return;
     }
-    // A reply to what was given up, or a second one, is nothing new.
+    // Ignore late and duplicate replies.
     const request = this.open.get(readWord(bytes, start));
     if (request === undefined) return;
     this.close(request);
@@ -119,7 +119,7 @@ class Req implements Pattern {
     return request;
   }
 
-  /** Sends a request to the next peer that is ready; with none it waits. */
+  /** Sends a request to the next ready peer, or leaves it waiting. */
   private dispatch(request: Request): void {
     const { host } = this;
     const { peers, stats } = host;

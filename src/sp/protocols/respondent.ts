@@ -1,5 +1,5 @@
-// respondent0: answers surveys, each once and as long as the surveyor waits.
-// Named in protocol.ts. Source: sp-survey of the nanomsg RFCs, nng_respondent(7).
+// respondent0: answers each survey once, within the surveyor's deadline. Named in protocol.ts. Source: sp-survey of the
+// nanomsg RFCs, nng_respondent(7).
 import type { ProtocolRow } from '../pattern.ts';
 import { rep0 } from './rep.ts';
 

@@ -1,6 +1,6 @@
-// One peer for each message, in turn: how push0 and pair send. Used by push.ts, pair.ts. A peer that is ready goes
-// first, so that a slow one holds no work that another could do. Without `block` a message may also wait in a peer's
-// queue, or push an older one out of it. Source: sp-pipeline and sp-pair of the nanomsg RFCs.
+// Round-robin sending for push0 and pair: one peer per message. Used by push.ts, pair.ts. Ready peers are preferred, so
+// a slow peer never holds work that an idle one could take. Without `block`, a message may also wait in a peer's queue
+// or evict an older one. Source: sp-pipeline and sp-pair of the nanomsg RFCs.
 import type { Host, Receipt, SpPeer } from '../pattern.ts';
 import { countRun, readyPeer, receiptOf } from './fanout.ts';
 
@@ -62,7 +62,7 @@ export class Rotation {
     return receiptOf(this.last === null ? [] : [this.last]);
   }
 
-  /** The next peer in turn that is ready, whose queue has room, or whichever it is. */
+  /** The next peer in rotation that is ready, has queue space, or simply exists, as `wanted` specifies. */
   private pick(bytes: number, wanted: 'ready' | 'queue' | 'any'): SpPeer | null {
     const { peers } = this.host;
     for (let i = 0; i < peers.length; i++) {

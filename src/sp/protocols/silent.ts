@@ -1,4 +1,4 @@
-// A socket that only receives: what it is asked to send goes nowhere. Used by sub.ts and pull.ts.
+// Base for receive-only sockets: sends are discarded. Used by sub.ts and pull.ts.
 import type { Receipt } from '../pattern.ts';
 import { receiptOf } from './fanout.ts';
 

@@ -1,5 +1,5 @@
-// sub0: what publishers send, as far as it begins with a subscribed prefix. Publishers send everything; the filter is
-// here. Named in protocol.ts. Source: sp-pubsub of the nanomsg RFCs, nng_sub(7).
+// sub0: receives messages that start with a subscribed prefix. Publishers send everything; filtering is local. Named in
+// protocol.ts. Source: sp-pubsub of the nanomsg RFCs, nng_sub(7).
 import type { Host, Pattern, ProtocolRow, SpPeer } from '../pattern.ts';
 import { Prefixes } from '../prefixes.ts';
 import { Silent } from './silent.ts';

@@ -1,5 +1,5 @@
-// surveyor0: asks all its peers; what they answer comes in until the time is over. request() has several surveys under
-// way; send() is nng's plain socket: a survey of one second, which takes the place of the one before. Named in
+// surveyor0: sends a survey to all peers and collects responses until the deadline. request() allows concurrent
+// surveys; send() starts a one-second survey that replaces the previous one, like a plain nng socket. Named in
 // protocol.ts. Source: sp-survey of the nanomsg RFCs, nng_surveyor(7).
 import type { Timer } from '../../base/clock.ts';
 import type { Host, Pattern, ProtocolRow, ReplyHandler, SpPeer } from '../pattern.ts';
@@ -8,7 +8,7 @@ import { Fanout } from './fanout.ts';
 
 /** NNG_OPT_SURVEYOR_SURVEYTIME: 1 s. */
 const SURVEY_MS = 1000;
-/** Surveys that may be under way at once. */
+/** Limit on concurrent surveys. */
 const MOST_SURVEYS = 65_536;
 const NO_BYTES = new Uint8Array(0);
 

@@ -1,4 +1,4 @@
-// MQTT users, groups and roles as the REST API has them, and as forms hold them: lists of names as text. Pure; used by
+// MQTT users, groups and roles: REST types, and conversion to and from name lists in forms. Pure; used by
 // pages/mqttusers.tsx and its dialogs.
 
 export interface Uses {
@@ -47,13 +47,13 @@ export function namesOf(list: readonly Uses[] | undefined): string[] {
   return (list ?? []).map((one) => one.rolename ?? one.groupname ?? one.username ?? '');
 }
 
-/** Names of a field, one a line or with commas between. */
+/** The names in a field, separated by newlines or commas. */
 function readNames(text: string): string[] {
   return [...new Set(text.split(/[\n,]/).map((name) => name.trim()))].filter((name) => name !== '');
 }
 
 /**
- * The list of a field as the API takes it: a name that was there keeps its priority.
+ * Converts a field to the API's list; existing names keep their priority.
  * @param key rolename, groupname or username
  */
 export function usesOf(text: string, key: keyof Uses, before: readonly Uses[] | undefined): Uses[] {

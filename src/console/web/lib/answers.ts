@@ -1,6 +1,6 @@
-// What the gateway says, in Chinese: whole sentences from the dictionary, and sentences with names or figures in them
-// by pattern. Called by words.ts for every answer of the REST API that is shown. Pure. What nobody has translated stays
-// as it is: a wrong translation would be worse.
+// Translates gateway messages into Chinese. Whole sentences come from the dictionary; those with names or numbers are
+// matched by pattern. Called by words.ts for every REST response shown. Pure. Untranslated text is left unchanged: a
+// wrong translation would be worse.
 
 import { CHINESE } from './chinese.ts';
 import { ANSWERS } from './chineseanswers.ts';
@@ -10,12 +10,12 @@ interface Pattern {
   readonly chinese: string;
 }
 
-/** "{a} to {b} expected" as an expression with a group for each gap. */
+/** Compiles "{a} to {b} expected" to a regex with one group per placeholder. */
 function patternOf(english: string, chinese: string): Pattern {
   const gaps: string[] = [];
   const escaped = english.replace(/[.*+?^$()|[\]\\]/g, '\\$&').replace(/\{(\w+)\}/g, (_, name: string) => {
     gaps.push(name);
-    // A gap never spans two parts of an answer.
+    // A placeholder never spans two parts of a message.
     return `(?<${name}>(?:(?!: ).){1,500}?)`;
   });
   return { found: new RegExp(`^${escaped}$`, 's'), chinese };
@@ -27,12 +27,12 @@ function compile(): readonly Pattern[] {
     .map(([english, chinese]) => patternOf(english, chinese));
 }
 
-/** Longest text that is looked at: sentences are shorter. */
+/** Longer text is not translated; no sentence is this long. */
 const MAX_TEXT = 600;
-/** A detail stands behind the text of its code. */
+/** Separators between a code's text and its detail. */
 const PARTS = /: | \(|, /;
 
-/** The sentence in the language that is on. @param patterns compiled once by the caller's module */
+/** The Chinese sentence, or null if unknown. @param patterns the result of compile() */
 function translate(text: string, patterns: readonly Pattern[]): string | null {
   if (Object.hasOwn(ANSWERS, text)) return ANSWERS[text];
   if (Object.hasOwn(CHINESE, text)) return CHINESE[text];
@@ -43,7 +43,7 @@ function translate(text: string, patterns: readonly Pattern[]): string | null {
   return null;
 }
 
-/** The sentence in Chinese, as far as it is known. */
+/** Translates as much of the text as possible. */
 export function inChinese(text: string): string {
   if (text.length > MAX_TEXT) return text;
   const patterns = compile();

@@ -1,5 +1,5 @@
-// Calls of the REST API, and who is logged in. Used by every page. The cookie is the browser's; the token that changes
-// have to send is kept here. A call without a valid session ends in the login page, whichever page made it.
+// REST API client and login state. Used by every page. The browser holds the cookie; the CSRF token for writes is kept
+// here. Any call without a valid session leads to the login page.
 
 import { createStore } from './store.ts';
 import type { ProblemJson } from './types.ts';
@@ -15,7 +15,7 @@ export interface Me {
   readonly csrf: string | null;
 }
 
-/** A call that was refused, with what the answer says about it. */
+/** A refused call, with the details from its response. */
 export class ApiError extends Error {
   readonly status: number;
   readonly code: number;
@@ -33,7 +33,7 @@ export class ApiError extends Error {
 
 /** undefined: not known yet; null: nobody is logged in. */
 export const me = createStore<Me | null | undefined>(undefined);
-/** Whether the user has logged out himself: nothing of his pages stays then. */
+/** Whether the user logged out explicitly, in which case page state is discarded. */
 export const left = createStore(false);
 /** Whether the last call reached the gateway. */
 export const reachable = createStore(true);
@@ -117,12 +117,12 @@ export async function logout(): Promise<void> {
   me.set(null);
 }
 
-/** A value in a path or query. */
+/** Escapes a value for a path or query. */
 export function escaped(text: string): string {
   return encodeURIComponent(text);
 }
 
-/** "?a=1&b=x" of what is not empty. */
+/** Builds "?a=1&b=x" from the non-empty values. */
 export function query(values: Readonly<Record<string, string | number | undefined>>): string {
   const parts = Object.entries(values)
     .filter(([, value]) => value !== undefined && value !== '')
@@ -130,7 +130,7 @@ export function query(values: Readonly<Record<string, string | number | undefine
   return parts.length === 0 ? '' : `?${parts.join('&')}`;
 }
 
-/** What went wrong, in the language of the page. */
+/** The error message, in the page's language. */
 export function textOf(error: unknown): string {
   return answerText(error instanceof Error ? error.message : String(error));
 }

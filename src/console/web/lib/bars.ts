@@ -1,16 +1,15 @@
-// A distribution as bars, one for each bucket, from the first that holds something to the last. Pure; used by
-// ui/histogram.tsx.
+// A distribution as bars, one per bucket, from the first non-empty bucket to the last. Pure; used by ui/histogram.tsx.
 
 export interface Bar {
-  /** The bucket ends here; the one above the last bound begins here. */
+  /** The bucket's upper bound; for the overflow bucket, its lower bound. */
   readonly bound: number;
   readonly over: boolean;
   readonly count: number;
-  /** Of all, 0 to 1. */
+  /** Fraction of the total, 0 to 1. */
   readonly share: number;
 }
 
-/** `counts` has one more than `bounds`: what is above the last. */
+/** `counts` has one more entry than `bounds`: the overflow bucket. */
 export function barsOf(bounds: readonly number[], counts: readonly number[]): Bar[] {
   const all = counts.reduce((sum, one) => sum + one, 0);
   const first = counts.findIndex((one) => one > 0);

@@ -5,7 +5,7 @@ import { decode as decodeCbor } from 'cborg';
 
 export type Packing = 'cbor' | 'msgpack';
 
-/** JSON has no bytes, no big numbers and no dates: they are written as text that says what they are. */
+/** JSON has no bytes, big integers or dates, so these become recognisable strings. */
 function asJson(value: unknown): string | null {
   const text = JSON.stringify(
     value,

@@ -1,16 +1,16 @@
-// A bridge's document as a form holds it, and back; which field a problem belongs to. Pure; used by the bridge form and
+// Converts between a bridge's document and form state, and maps problems to fields. Pure; used by the bridge form and
 // its tests.
 import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './formdoc.ts';
 import { waysOf } from './tracks.ts';
 import type { Bridge, NngTypeJson, ProblemJson, Rule } from './types.ts';
 
-/** Of a rule: pub makes frames of messages, sub messages of frames. */
+/** A rule's direction: pub turns messages into frames, sub frames into messages. */
 export type Direction = 'pub' | 'sub';
 
-/** What an empty delimiter stands for. */
+/** Used when the delimiter is empty. */
 export const DEFAULT_DELIMITER = '/';
 
-/** One rule while it is edited: everything is text. */
+/** A rule being edited, with values as text. */
 export interface RuleForm {
   readonly local_topic: string;
   readonly remote_topic: string;
@@ -19,7 +19,7 @@ export interface RuleForm {
   /** pub: any, live, retained; sub: true, false. */
   readonly retain: string;
   readonly match: string;
-  /** topic or payload; "" = as the preset of the bridge has it. */
+  /** topic or payload; "" = the bridge preset's default. */
   readonly frame: string;
   /** strip, keep or add; "" as for frame. */
   readonly trace: string;
@@ -48,11 +48,11 @@ export interface BridgeForm {
   readonly mode: string;
   /** "" = none. */
   readonly preset: string;
-  /** One URL a line. */
+  /** One URL per line. */
   readonly urls: string;
-  /** Of a req bridge. */
+  /** req bridges only. */
   readonly requests: readonly RequestForm[];
-  /** Of a rep bridge: one filter a line, and whether requests may publish. */
+  /** rep bridges only: one filter per line, and whether requests may publish. */
   readonly topics: string;
   readonly publish: boolean;
   readonly forwards: readonly RuleForm[];
@@ -108,7 +108,7 @@ const RULE_KEYS = [
   ...['local_topic', 'remote_topic', 'nng_delimiter', 'qos', 'retain', 'match', 'frame', 'trace', 'enable'],
   ...['payload', 'fallback_topic'],
 ];
-/** Not in the JSON of other keys: they have fields, or tell only what the bridge is doing. */
+/** Excluded from the JSON of other keys: these have their own fields or are status only. */
 const SHOWN_KEYS = [
   ...['type', 'name', 'enable', 'mode', 'pub_url', 'sub_url', 'push_url', 'pull_url', 'pair_url'],
   ...['req_url', 'rep_url', 'preset', 'requests', 'topics', 'publish'],
@@ -189,16 +189,13 @@ function requestDocument(rule: RequestForm): Record<string, unknown> {
   };
 }
 
-/** What only bridges for requests have. */
+/** Keys specific to req and rep bridges. */
 function requestKeys({ type, requests, topics, publish }: BridgeForm): Record<string, unknown> {
   if (type === 'req') return { requests: requests.map(requestDocument) };
   return type === 'rep' ? { topics: listOf(topics), publish } : {};
 }
 
-/**
- * The rule as the gateway takes it. A field that makes no number is sent as it stands: the gateway says what is wrong
- * with it.
- */
+/** The rule's document. A non-numeric value in a number field is sent as is, for the gateway to report. */
 export function ruleDocument(type: Direction, rule: RuleForm): Record<string, unknown> {
   const retain = rule.retain === 'true' ? true : rule.retain === 'false' ? false : rule.retain;
   return {
@@ -217,7 +214,7 @@ export function ruleDocument(type: Direction, rule: RuleForm): Record<string, un
   };
 }
 
-/** The document to send, or what is wrong before it can be. */
+/** The document to send, or a problem that prevents sending it. */
 export function bridgeDocument(form: BridgeForm): { document: Record<string, unknown> } | { problem: ProblemJson } {
   const other = otherKeys(form.more);
   if ('problem' in other) return other;
@@ -231,7 +228,7 @@ export function bridgeDocument(form: BridgeForm): { document: Record<string, unk
     enable: form.enable,
     ...(preset === '' ? {} : { preset }),
     ...(form.mode === '' ? {} : { mode: form.mode }),
-    // A preset has an address.
+    // A preset supplies a default address.
     ...(preset !== '' && urls.length === 0 ? {} : { [`${form.type}_url`]: urls }),
     ...requestKeys(form),
     ...(lists.includes('forwards') ? { forwards: form.forwards.map((rule) => ruleDocument('pub', rule)) } : {}),
@@ -242,10 +239,7 @@ export function bridgeDocument(form: BridgeForm): { document: Record<string, unk
   return { document };
 }
 
-/**
- * Fields of the form by the JSON pointers that the gateway gives: "/forwards/0/nng_delimiter" is
- * forwards/0/nng_delimiter.
- */
+/** Maps the gateway's JSON pointer to a form field: "/forwards/0/nng_delimiter" is forwards/0/nng_delimiter. */
 export function fieldOf(pointer: string): string {
   const path = pointer
     .split('/')
@@ -266,7 +260,7 @@ export function fieldOf(pointer: string): string {
   return 'more';
 }
 
-/** Problems by field; the first of each field counts. */
+/** The first problem of each field. */
 export function byField(problems: readonly ProblemJson[]): ReadonlyMap<string, string> {
   return firstByField(problems, fieldOf);
 }

@@ -10,7 +10,7 @@ export function fromBase64(text: string): Uint8Array {
 
 export function toBase64(bytes: Uint8Array): string {
   let raw = '';
-  // In pieces: a call takes only so many arguments.
+  // In chunks: the number of call arguments is limited.
   for (let i = 0; i < bytes.length; i += 4096) raw += String.fromCharCode(...bytes.subarray(i, i + 4096));
   return btoa(raw);
 }
@@ -28,7 +28,7 @@ export function asText(bytes: Uint8Array): string | null {
   }
 }
 
-/** Bytes written in hex, white space anywhere between them; null when it is something else. */
+/** Parses hex, ignoring whitespace; null if invalid. */
 export function fromHex(text: string): Uint8Array | null {
   const digits = text.replace(/\s+/g, '');
   if (digits.length % 2 !== 0 || !/^[0-9a-f]*$/i.test(digits)) return null;
@@ -41,12 +41,12 @@ export function hexByte(byte: number): string {
   return byte.toString(16).padStart(2, '0');
 }
 
-/** A byte as a character where it has one that can be seen, else a dot. */
+/** The byte's character if printable, otherwise a dot. */
 export function visible(byte: number): string {
   return byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : '·';
 }
 
-/** Offset, sixteen bytes, their characters: one line each. */
+/** Each line has the offset, sixteen bytes and their characters. */
 export function hexDump(bytes: Uint8Array, limit = 4096): string {
   const lines: string[] = [];
   const end = Math.min(bytes.length, limit);
@@ -61,7 +61,7 @@ export function hexDump(bytes: Uint8Array, limit = 4096): string {
   return lines.join('\n');
 }
 
-/** JSON laid out over lines, null when the text is none. */
+/** Pretty-printed JSON; null if the text is not JSON. */
 export function prettyJson(text: string): string | null {
   try {
     return JSON.stringify(JSON.parse(text), null, 2);

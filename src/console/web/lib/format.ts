@@ -1,6 +1,6 @@
-// Numbers, sizes, times as people read them. Pure; used by every page.
+// Human-readable numbers, sizes and times. Pure; used by every page.
 
-/** 1234 -> "1,234", 12345678 -> "12.3 M": at most five signs. */
+/** A compact count: 1234 -> "1,234", 12345678 -> "12.3 M". */
 export function count(value: number): string {
   if (!Number.isFinite(value)) return '-';
   const size = Math.abs(value);
@@ -15,7 +15,7 @@ const UNITS = [
   [1e3, 'k'],
 ] as const;
 
-/** Three digits that matter. */
+/** Three significant digits. */
 function three(value: number): string {
   const size = Math.abs(value);
   return value.toFixed(size < 10 ? 2 : size < 100 ? 1 : 0);

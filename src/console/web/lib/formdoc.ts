@@ -1,8 +1,8 @@
-// What the forms of both kinds of bridges have in common on the way to a document and back: other keys as JSON, and
-// problems by field. Used by bridgedoc.ts and remotedoc.ts.
+// Helpers shared by both bridge forms: other keys as JSON, and problems by field. Used by bridgedoc.ts and
+// remotedoc.ts.
 import type { ProblemJson } from './types.ts';
 
-/** Keys that have no field of their own, or what is wrong with their text. */
+/** Parses the keys that have no form field, or returns the problem. */
 export function otherKeys(text: string): { more: Record<string, unknown> } | { problem: ProblemJson } {
   let more: unknown = {};
   if (text.trim() !== '') {
@@ -18,7 +18,7 @@ export function otherKeys(text: string): { more: Record<string, unknown> } | { p
   return { more: more as Record<string, unknown> };
 }
 
-/** Problems by the field that their pointer means; the first of each field counts. */
+/** The first problem of each field, located by its pointer. */
 export function firstByField(
   problems: readonly ProblemJson[],
   fieldOf: (pointer: string) => string,

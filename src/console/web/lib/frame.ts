@@ -1,5 +1,5 @@
-// Which bytes of a bridge's frame are topic, delimiter and payload. Pure; used by the rule tester and its tests.
-// The gateway says what a rule makes of an input; this only finds the borders in it.
+// Splits a bridge frame into topic, delimiter and payload. Pure; used by the rule tester and its tests. The gateway
+// evaluates the rule; this only finds the boundaries.
 
 export type FramePart = 'topic' | 'delimiter' | 'trace' | 'payload' | 'frame';
 
@@ -9,7 +9,7 @@ const TRACE_BYTES = 26;
 export interface Segment {
   readonly part: FramePart;
   readonly start: number;
-  /** Behind its last byte. */
+  /** Exclusive. */
   readonly end: number;
 }
 
@@ -20,7 +20,7 @@ function endsWith(bytes: Uint8Array, end: number, tail: Uint8Array): boolean {
   return true;
 }
 
-/** Where `part` stands in `bytes` for the first time, -1 when it does not. */
+/** Index of the first occurrence of `part` in `bytes`, or -1. */
 export function indexOf(bytes: Uint8Array, part: Uint8Array): number {
   if (part.length === 0) return -1;
   for (let at = 0; at + part.length <= bytes.length; at++) if (endsWith(bytes, at + part.length, part)) return at;
@@ -31,7 +31,7 @@ function filled(segments: readonly Segment[]): Segment[] {
   return segments.filter(({ start, end }) => end > start);
 }
 
-/** Where a payload that ends at `end` and may have a trace header in front of it begins, header included. */
+/** The start of the trace header before the payload, or `payloadStart` if there is none. */
 function tracedStart(frame: Uint8Array, payloadStart: number): number {
   const at = payloadStart - TRACE_BYTES;
   return at >= 0 && frame[at] === 0x0a && frame[at + 1] === 0xce ? at : payloadStart;
@@ -47,9 +47,8 @@ export function cutPayload(frame: Uint8Array): Segment[] {
 }
 
 /**
- * Cuts a frame at the payload that ends it, and at the delimiter before that. A payload that was packed on its way
- * (base64, JSON) does not stand in the frame: then the first delimiter is the border, and without one the frame is one
- * piece.
+ * Splits a frame at its trailing payload and the delimiter before it. An encoded payload (base64, JSON) does not appear
+ * verbatim: then the first delimiter is the boundary, and without one the frame is a single segment.
  */
 export function cut(frame: Uint8Array, payload: Uint8Array, delimiter: Uint8Array): Segment[] {
   let payloadStart = -1;
@@ -61,7 +60,7 @@ export function cut(frame: Uint8Array, payload: Uint8Array, delimiter: Uint8Arra
   } else {
     delimiterStart = indexOf(frame, delimiter);
     payloadStart = delimiterStart < 0 ? -1 : delimiterStart + delimiter.length;
-    // A header in front of what was packed.
+    // A trace header before the encoded payload.
     if (payloadStart >= 0 && tracedStart(frame, payloadStart + TRACE_BYTES) === payloadStart)
       payloadStart += TRACE_BYTES;
   }

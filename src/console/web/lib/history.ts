@@ -1,9 +1,9 @@
-// Figures of the past and what happened, as the charts draw them. Used by pages/overview.tsx and pages/events.tsx.
+// Metric history and past events, prepared for the charts. Used by pages/overview.tsx and pages/events.tsx.
 import type { Mark } from '../ui/chart.tsx';
 import { call, fetchData, query } from './api.ts';
 import type { SampleSeries } from './rates.ts';
 
-/** What the charts can span; `live` is ten minutes: what the gateway has kept, then what this page has seen. */
+/** Chart ranges; `live` is ten minutes: stored history followed by this page's own samples. */
 export const RANGES = ['live', '1h', '6h', '24h', '7d', '30d'] as const;
 export type Range = (typeof RANGES)[number];
 
@@ -17,7 +17,7 @@ const SPANS: Readonly<Record<Range, { readonly ms: number; readonly stepMs: numb
   '30d': { ms: 30 * 24 * HOUR_MS, stepMs: 600_000 },
 };
 
-/** How often a range is asked for again. */
+/** The refresh interval of a range. */
 export function refreshMs(range: Range): number {
   return Math.max(10_000, SPANS[range].stepMs / 2);
 }
@@ -30,20 +30,20 @@ export interface History {
 
 export async function loadHistory(range: Range): Promise<History> {
   const { ms, stepMs } = SPANS[range];
-  // By the gateway's clock, which may differ from the browser's.
+  // Relative to the gateway's clock, which may differ from the browser's.
   const from = `-${ms / 60_000}m`;
   const { times, values } = await fetchData<History>(`/history${query({ from, step: stepMs })}`);
   return withGaps(times, values, stepMs);
 }
 
-/** The lines of charts over common times (seconds since the epoch). */
+/** Chart lines on a shared time axis (seconds since the epoch). */
 export interface Lines {
   readonly times: number[];
   rate(name: string): (number | null)[];
   gauge(name: string, factor?: number): (number | null)[];
 }
 
-/** What the gateway has kept, continued by the finer samples of `live` from its last gap on. */
+/** Stored history, followed by the finer samples of `live` since its last gap. */
 export function linesOf(past: History, live: SampleSeries | null): Lines {
   // The first sample after a gap has no rate.
   const first = (live?.rates('received').lastIndexOf(null) ?? -1) + 1;
@@ -61,7 +61,7 @@ export function linesOf(past: History, live: SampleSeries | null): Lines {
   };
 }
 
-/** Steps that are missing become gaps: the gateway was away. */
+/** Missing steps become gaps: the gateway was down. */
 function withGaps(times: readonly number[], values: History['values'], stepMs: number): History {
   const names = Object.keys(values);
   const out: Record<string, (number | null)[]> = {};
@@ -93,7 +93,7 @@ export interface EventPage {
   readonly meta: { readonly next: number | null };
 }
 
-/** The query of events as the REST API takes it. */
+/** The REST API's event query. */
 export interface EventsAsked {
   readonly from: string;
   readonly kinds?: string;
@@ -114,7 +114,7 @@ const COLOURS: Readonly<Record<string, string>> = {
   alarm: 'bad',
 };
 
-/** Lines for the charts of a range. */
+/** Event markers for the charts of a range. */
 export async function loadMarks(range: Range): Promise<Mark[]> {
   const from = range === 'live' ? '-10m' : `-${range}`;
   const { data } = await loadEvents({ from, kinds: MARKED, limit: 200 });

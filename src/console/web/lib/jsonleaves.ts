@@ -1,4 +1,4 @@
-// The single values of a JSON document by their paths, to show what has changed and to draw numbers. Pure.
+// The leaf values of a JSON document by path, for showing changes and plotting numbers. Pure.
 
 export interface Leaf {
   /** "a.b.0"; "" = the document itself. */
@@ -9,7 +9,7 @@ export interface Leaf {
 const MOST_LEAVES = 100;
 const DEEPEST = 12;
 
-/** null: the text is no JSON. */
+/** null if the text is not JSON. */
 export function leavesOf(text: string): Leaf[] | null {
   let document: unknown;
   try {

@@ -1,5 +1,5 @@
-// Whether changes made here are written to tidegate.d, so that they hold after a restart. One choice for all pages, on
-// where the gateway can keep changes and the user may.
+// Whether console changes are written to tidegate.d, so that they survive a restart. One setting for all pages, on by
+// default if the gateway supports it and the user is allowed to.
 import { can, fetchData } from './api.ts';
 import { createStore } from './store.ts';
 
@@ -13,7 +13,7 @@ export async function findKeeping(): Promise<void> {
   if (keeping.get() === null && file !== null) keeping.set(true);
 }
 
-/** The path of a call that changes something, with what was chosen. */
+/** Adds keep=true to the path of a write, if enabled. */
 export function kept(path: string): string {
   if (keeping.get() !== true || !can('admin')) return path;
   return `${path}${path.includes('?') ? '&' : '?'}keep=true`;

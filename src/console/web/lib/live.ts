@@ -1,23 +1,23 @@
-// Server-sent events as the pages use them: one stream of counters, bridges and happenings for the whole console,
-// others while a page is shown. Streams are closed while the tab is hidden: a browser has six connections to one host,
-// and nobody looks.
+// Server-sent events for the pages. One stream of counters, bridges and events serves the whole console; others are
+// open only while their page is shown. Streams are closed while the tab is hidden, because a browser allows only six
+// connections per host.
 import { useEffect, useState } from 'preact/hooks';
 import { SampleSeries } from './rates.ts';
 import { createStore } from './store.ts';
 import { tracksOf } from './tracks.ts';
 import type { BridgeActivity } from './types.ts';
 
-/** stale: the connection is there, but nothing has come for a while. */
+/** stale = connected, but nothing received for a while. */
 export type StreamState = 'connecting' | 'open' | 'stale' | 'lost';
 
-/** Counters come every two seconds; a gateway that is silent for longer does not answer. */
+/** Counters arrive every two seconds; a longer silence means the gateway is unresponsive. */
 const SILENT_MS = 4500;
-/** A stream that is silent is opened again after this time, then twice as long, up to the last. */
+/** Delay before reopening a silent stream; doubles up to LAST_RETRY_MS. */
 const FIRST_RETRY_MS = 2000;
 const LAST_RETRY_MS = 30_000;
 type Handlers = Readonly<Record<string, (data: never) => void>>;
 
-/** A stream that opens again by itself; `stop` ends it. */
+/** A stream that reconnects automatically until `stop`. */
 export class Stream {
   private readonly path: string;
   private readonly handlers: Handlers;
@@ -53,7 +53,7 @@ export class Stream {
     source.onopen = () => this.onLink('open');
     source.onerror = () => {
       this.onLink('lost');
-      // A refusal is final for EventSource; a gateway that restarts answers with one for a moment.
+      // EventSource does not retry after an error response, which a restarting gateway briefly sends.
       if (source.readyState === EventSource.CLOSED && this.source === source) {
         this.close();
         this.retry = setTimeout(this.visible, 3000);
@@ -108,13 +108,13 @@ export interface Happening {
   readonly [field: string]: unknown;
 }
 
-/** Ten minutes at one sample in two seconds. */
+/** Ten minutes at one sample every two seconds. */
 const SAMPLES = 300;
 const HAPPENINGS = 100;
 const COUNTERS = ['received', 'sent', 'dropped', 'received_bytes', 'sent_bytes', 'connects', 'refused', 'denied'];
 
 export const link = createStore<StreamState>('connecting');
-/** When the gateway was last heard of, as Date.now(); 0 = not yet. */
+/** Date.now() of the last stats event; 0 = none yet. */
 export const heardAt = createStore(0);
 export const stats = createStore<Stats | null>(null);
 export const series = new SampleSeries(SAMPLES);
@@ -153,9 +153,7 @@ function takeBridges(next: { time: number; bridges: readonly BridgeActivity[] })
   bridges.set(next.bridges);
 }
 
-/**
- * Takes what was just asked for, all bridges of one kind: after a switch it is newer than what the stream last said.
- */
+/** Adopts a freshly fetched list of one kind of bridge: after a switch it is newer than the last stream event. */
 export function adoptBridges(kind: BridgeActivity['kind'], list: readonly BridgeActivity[]): void {
   bridges.set([...list, ...(bridges.get() ?? []).filter((bridge) => bridge.kind !== kind)]);
 }
@@ -164,7 +162,7 @@ function happened(event: Happening): void {
   happenings.set([event, ...happenings.get()].slice(0, HAPPENINGS));
 }
 
-/** The stream of the whole console with a watch over its silence, while somebody is logged in. */
+/** The console-wide stream with a silence watchdog; runs while a user is logged in. */
 export class Live {
   private stream: Stream;
   private readonly watch: ReturnType<typeof setInterval>;
@@ -181,7 +179,7 @@ export class Live {
     this.stream.stop();
   }
 
-  /** A hidden tab hears nothing by intention. */
+  /** Silence is expected in a hidden tab. */
   private look(): void {
     const heard = heardAt.get();
     const now = Date.now();
@@ -208,7 +206,7 @@ function openLive(): Stream {
   const told = Object.fromEntries(
     ['bridge', 'connected', 'disconnected', 'refused', 'dropped'].map((kind) => [kind, happened]),
   );
-  // Opening again after a silence is no news until something is heard.
+  // After a silence, a reopened stream stays stale until data arrives.
   const onLink = (state: StreamState): void => {
     const silent = heardAt.get() !== 0 && Date.now() - heardAt.get() >= SILENT_MS;
     link.set(silent && state !== 'lost' ? 'stale' : state);
@@ -223,7 +221,7 @@ export interface Fetched<T> {
   reload(): void;
 }
 
-/** Loads something when `key` changes, again every `everyMs` while the tab is shown, and when asked. */
+/** Loads data when `key` changes, every `everyMs` while the tab is visible, and on reload(). */
 export function useLoaded<T>(load: () => Promise<T>, key: string, everyMs = 0): Fetched<T> {
   const [state, setState] = useState<{ value: T | null; error: unknown }>({ value: null, error: null });
   const [turn, setTurn] = useState(0);

@@ -16,9 +16,7 @@ export class SampleSeries {
     this.limit = limit;
   }
 
-  /**
-   * Takes a sample; one from the past is left out, and a counter that has fallen (a restart) begins the series anew.
-   */
+  /** Adds a sample. Out-of-order samples are ignored; a counter that decreased (a restart) resets the series. */
   add(sample: Sample, counters: readonly string[]): void {
     const last = this.samples.at(-1);
     if (last !== undefined) {
@@ -38,12 +36,12 @@ export class SampleSeries {
     return this.samples.map(({ time }) => time / 1000);
   }
 
-  /** A gauge as it was. */
+  /** A gauge's values over time. */
   gauge(name: string, factor = 1): (number | null)[] {
     return this.samples.map(({ values }) => (values[name] === undefined ? null : values[name] * factor));
   }
 
-  /** A counter's rise in a second, null for the first sample and after gaps in which nobody looked. */
+  /** A counter's per-second rates; null for the first sample and after sampling gaps. */
   rates(name: string, gapMs = 15_000): (number | null)[] {
     return this.samples.map((sample, i) => {
       const before = this.samples[i - 1];
@@ -52,7 +50,7 @@ export class SampleSeries {
     });
   }
 
-  /** The latest rate of a counter, null while there are not two samples. */
+  /** The latest rate of a counter; null until there are two samples. */
   rate(name: string): number | null {
     return this.rates(name).at(-1) ?? null;
   }

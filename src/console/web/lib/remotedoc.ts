@@ -1,10 +1,9 @@
-// The document of a bridge to a remote broker as a form holds it, and back; which field a problem belongs to. Pure;
-// used by the form.
+// Converts between an MQTT bridge's document and form state, and maps problems to fields. Pure; used by the form.
 import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './formdoc.ts';
 import { emptyTls, isSecure, TLS_FIELDS, type TlsForm, tlsBlock, tlsForm } from './tlsdoc.ts';
 import type { Bridge, ProblemJson, Rule } from './types.ts';
 
-/** One rule while it is edited: everything is text; "" = as it comes. */
+/** A rule being edited, with values as text; "" = same as the message. */
 export interface RemoteRule {
   readonly local_topic: string;
   readonly remote_topic: string;
@@ -26,13 +25,13 @@ export interface RemoteForm {
   readonly proto_ver: string;
   readonly clientid: string;
   readonly username: string;
-  /** "" = as it is, where there is one. */
+  /** "" = keep the current password, if any. */
   readonly password: string;
   readonly hasPassword: boolean;
   readonly keepalive: string;
   /** The remote broker keeps the session while the link is down: clean_start = false. */
   readonly durable: boolean;
-  /** Seconds that it keeps it, MQTT 5. */
+  /** Session expiry in seconds (MQTT 5). */
   readonly expiry: string;
   readonly tls: TlsForm;
   readonly forwards: readonly RemoteRule[];
@@ -60,7 +59,7 @@ export function emptyRemote(): RemoteForm {
 
 const RULE_KEYS = ['local_topic', 'remote_topic', 'qos', 'retain', 'trace', 'fallback_topic'];
 const FIELDS = ['name', 'server', 'proto_ver', 'clientid', 'username', 'password', 'keepalive'];
-/** Not in the JSON of other keys: they have fields, or tell only what the bridge is doing. */
+/** Excluded from the JSON of other keys: these have their own fields or are status only. */
 const SHOWN_KEYS = [
   ...[
     ...FIELDS,
@@ -138,13 +137,13 @@ function ruleDocument(rule: RemoteRule): Record<string, unknown> {
   };
 }
 
-/** What stands for the password: a new one, the one there is, or none where there is no user. */
+/** The password to send: a new one, "***" to keep the current one, or null without a user. */
 function passwordOf({ username, password, hasPassword }: RemoteForm): string | null {
   if (password !== '') return password;
   return hasPassword && username !== '' ? '***' : null;
 }
 
-/** A session is kept under a name: a random one would leave it behind. */
+/** A persistent session needs a stable client id: a random one would orphan it. */
 export function durableId({ name }: Pick<RemoteForm, 'name'>): string {
   return `tidegate-${name.trim()}`;
 }
@@ -161,7 +160,7 @@ function sslBlock({ tls }: RemoteForm): Record<string, unknown> {
   return block === undefined ? {} : { ssl: block };
 }
 
-/** The document to send, or what is wrong before it can be. */
+/** The document to send, or a problem that prevents sending it. */
 export function remoteDocument(form: RemoteForm): { document: Record<string, unknown> } | { problem: ProblemJson } {
   const other = otherKeys(form.more);
   if ('problem' in other) return other;
@@ -184,7 +183,7 @@ export function remoteDocument(form: RemoteForm): { document: Record<string, unk
   return { document };
 }
 
-/** Fields of the form by the JSON pointers that the gateway gives. */
+/** Maps the gateway's JSON pointer to a form field. */
 function fieldOf(pointer: string): string {
   const [first, index, key] = pointer.split('/').slice(1);
   if (first === undefined || first === '') return '';
@@ -197,7 +196,7 @@ function fieldOf(pointer: string): string {
   return FIELDS.includes(first) ? first : 'more';
 }
 
-/** Problems by field; the first of each field counts. */
+/** The first problem of each field. */
 export function problemsByField(problems: readonly ProblemJson[]): ReadonlyMap<string, string> {
   return firstByField(problems, fieldOf);
 }

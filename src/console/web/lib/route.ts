@@ -1,9 +1,9 @@
-// Which page is shown: the part of the address behind "#/". Used by main.tsx and by links between pages.
+// Hash routing: the part of the URL after "#/" selects the page. Used by main.tsx and by links between pages.
 import { createStore } from './store.ts';
 
 export interface PageAddress {
   readonly page: string;
-  /** What stands behind the page: a client id, a tab. */
+  /** The part after the page name: a client id, a tab. */
   readonly rest: string;
 }
 

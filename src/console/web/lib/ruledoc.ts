@@ -1,5 +1,5 @@
-// The document of a rule as a form holds it, and back; which field a problem belongs to. Pure; used by the rule form
-// and its tests.
+// Converts between a rule's document and form state, and maps problems to fields. Pure; used by the rule form and its
+// tests.
 import { firstByField } from './formdoc.ts';
 import type { ProblemJson, RuleRow } from './types.ts';
 
@@ -9,11 +9,11 @@ export interface SetRow {
   readonly expression: string;
 }
 
-/** A rule while it is edited: everything is text; "" = the default. */
+/** A rule being edited, with values as text; "" = the default. */
 export interface RuleDraft {
   readonly name: string;
   readonly enable: boolean;
-  /** One filter a line. */
+  /** One filter per line. */
   readonly from: string;
   readonly where: string;
   readonly set: readonly SetRow[];
@@ -42,7 +42,7 @@ function word(value: unknown): string {
   return value === null || value === undefined ? '' : String(value);
 }
 
-/** Words for what is off anyway are left out of the form. */
+/** Zero means off and is shown as an empty field. */
 function number(value: unknown): string {
   const text = word(value);
   return /^0(?:ms|s)?$/.test(text) ? '' : text;
@@ -70,12 +70,12 @@ export function draftOf(rule: RuleRow): RuleDraft {
   };
 }
 
-/** A field that makes no number is sent as it stands: the gateway says what is wrong with it. */
+/** A non-numeric value is sent as is, for the gateway to report. */
 function numeric(text: string): number | string {
   return /^-?\d+(?:\.\d+)?$/.test(text) ? Number(text) : text;
 }
 
-/** The document to send. Only what is given: everything else is a default. */
+/** The document to send; fields left at their default are omitted. */
 export function draftDocument(draft: RuleDraft): Record<string, unknown> {
   const { where, to, fallback_topic, to_nng, changed } = draft;
   const texts = Object.entries({ where, to, fallback_topic, to_nng, changed }).filter(([, text]) => text !== '');
@@ -100,7 +100,7 @@ export function draftDocument(draft: RuleDraft): Record<string, unknown> {
 
 const FIELDS: ReadonlySet<string> = new Set(Object.keys(emptyDraft()));
 
-/** "/set/temp" is set/temp, "/from/0" is from, what is no field is "". */
+/** "/set/temp" -> set/temp, "/from/0" -> from, an unknown field -> "". */
 function fieldOf(pointer: string): string {
   const [first, second] = pointer
     .replace(/^\/rule(?=\/|$)/, '')
@@ -111,12 +111,12 @@ function fieldOf(pointer: string): string {
   return first === 'set' && second !== undefined ? `set/${second}` : first;
 }
 
-/** Problems by field; the first of each field counts. */
+/** The first problem of each field. */
 export function ruleProblems(problems: readonly ProblemJson[]): ReadonlyMap<string, string> {
   return firstByField(problems, fieldOf);
 }
 
-/** A topic that one of the filters takes, to begin with. */
+/** An initial sample topic that matches one of the filters. */
 export function sampleTopic(from: string): string {
   const filter = from.split('\n').find((one) => one !== '' && !one.startsWith('nng:')) ?? '';
   return filter.replaceAll('+', 'a').replace(/#$/, 'a') || 'a/b';

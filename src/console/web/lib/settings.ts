@@ -1,4 +1,5 @@
-// The effective configuration beside its defaults, key by key. Pure; used by the configuration page and its tests.
+// Compares the effective configuration with its defaults, key by key. Pure; used by the configuration page and its
+// tests.
 
 export interface KeyInfo {
   readonly key: string;
@@ -11,7 +12,7 @@ export interface KeyInfo {
 }
 
 export interface Setting {
-  /** As it can be set: "mqtt.max_packet_size". */
+  /** The path used to set it: "mqtt.max_packet_size". */
   readonly path: string;
   readonly section: string;
   readonly value: unknown;
@@ -20,9 +21,7 @@ export interface Setting {
   readonly differs: boolean;
 }
 
-/**
- * Keys of the schema by pattern: names that users choose are `*`, and may be left out where a block stands for itself.
- */
+/** Schema keys by pattern: `*` matches a user-chosen name, or nothing for an unnamed block. */
 export class KeyBook {
   private readonly exact = new Map<string, KeyInfo>();
 
@@ -51,7 +50,7 @@ export function equal(a: unknown, b: unknown): boolean {
   return JSON.stringify(a) === JSON.stringify(b);
 }
 
-/** Every value of the tree, blocks opened, lists kept whole. */
+/** Flattens the tree's blocks into settings; lists are kept whole. */
 export function settings(tree: Readonly<Record<string, unknown>>, book: KeyBook): Setting[] {
   const found: Setting[] = [];
   const walk = (value: unknown, path: readonly string[]): void => {
@@ -60,7 +59,7 @@ export function settings(tree: Readonly<Record<string, unknown>>, book: KeyBook)
       for (const [name, member] of Object.entries(value)) walk(member, [...path, name]);
       return;
     }
-    // A block that is off, and keys that only other files have, tell nothing.
+    // Skip disabled blocks and foreign keys.
     if (info === null && value === null) return;
     const known = info !== null && 'default' in info;
     found.push({

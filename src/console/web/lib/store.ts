@@ -1,4 +1,4 @@
-// A value that pages watch. Used by everything that outlives one page: session, theme, language, live counters.
+// An observable value. Used by everything that outlives one page: session, theme, language, live counters.
 import { useEffect, useState } from 'preact/hooks';
 
 export interface Store<T> {
@@ -25,7 +25,7 @@ export function createStore<T>(initial: T): Store<T> {
   };
 }
 
-/** The value of a store; the component is drawn again when it changes. */
+/** The value of a store; re-renders the component when it changes. */
 export function useStore<T>(store: Store<T>): T {
   const [value, setValue] = useState(() => store.get());
   useEffect(() => {
@@ -35,7 +35,7 @@ export function useStore<T>(store: Store<T>): T {
   return value;
 }
 
-/** What the browser keeps for this page, or the fallback where it keeps nothing. */
+/** The value in localStorage, or the fallback. */
 export function remembered(key: string, fallback: string): string {
   try {
     return localStorage.getItem(`tidegate.${key}`) ?? fallback;
@@ -48,6 +48,6 @@ export function remember(key: string, value: string): void {
   try {
     localStorage.setItem(`tidegate.${key}`, value);
   } catch {
-    // A browser that keeps nothing starts with the defaults each time.
+    // Without storage, every visit starts with the defaults.
   }
 }

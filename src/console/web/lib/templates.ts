@@ -1,4 +1,4 @@
-// Messages that somebody publishes again and again, kept by name in the browser. Used by pages/publish.tsx.
+// Named message templates, stored in the browser. Used by pages/publish.tsx.
 import { remember, remembered } from './store.ts';
 
 /** The fields of the form, as they are typed. */
@@ -7,7 +7,7 @@ export type PublishTemplate = Readonly<Record<string, string>>;
 const KEY = 'publish.templates';
 const MOST = 50;
 
-/** What is kept; anything of another shape is left out. */
+/** The stored templates; malformed ones are skipped. */
 export function templates(): ReadonlyMap<string, PublishTemplate> {
   const found = new Map<string, PublishTemplate>();
   try {
@@ -21,7 +21,7 @@ export function templates(): ReadonlyMap<string, PublishTemplate> {
       )
         found.set(name, fields as PublishTemplate);
   } catch {
-    // What cannot be read is not there.
+    // Treat unreadable data as empty.
   }
   return found;
 }

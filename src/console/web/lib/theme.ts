@@ -1,4 +1,4 @@
-// Light, dark, or what the system says. Used by main.tsx and the switch in the head of the page.
+// The theme: light, dark or the system setting. Used by main.tsx and the switch in the page header.
 import { createStore, remember, remembered } from './store.ts';
 
 export type Theme = 'auto' | 'light' | 'dark';
@@ -11,7 +11,7 @@ function first(): Theme {
 export const theme = createStore<Theme>(first());
 
 const system = matchMedia('(prefers-color-scheme: dark)');
-/** Whether what is seen is dark; charts are drawn anew when it changes. */
+/** Whether the effective theme is dark; charts are redrawn when it changes. */
 export const dark = createStore(false);
 
 function apply(): void {
@@ -21,7 +21,7 @@ function apply(): void {
   dark.set(chosen === 'dark' || (chosen === 'auto' && system.matches));
 }
 
-/** Sets what was chosen before, and follows the system from now on. */
+/** Applies the saved choice and follows system changes. */
 export function startTheme(): void {
   system.addEventListener('change', apply);
   theme.watch(apply);

@@ -1,10 +1,10 @@
-// The TLS keys of a bridge to a remote broker as a form holds them, and back. Pure; used by remotedoc.ts. A field holds
-// a path on the gateway or the PEM text itself.
+// Converts between an MQTT bridge's TLS keys and form state. Pure; used by remotedoc.ts. A field holds a path on the
+// gateway or the PEM text itself.
 
 export interface TlsForm {
   readonly ca: string;
   readonly cert: string;
-  /** "" = as it is, where there is one. */
+  /** "" = keep the current key, if any. */
   readonly key: string;
   readonly hasKey: boolean;
   readonly keyPassword: string;
@@ -18,7 +18,7 @@ export interface TlsForm {
 const MASK = '***';
 const KEYS = ['cacertfile', 'certfile', 'keyfile', 'key_password', 'servername', 'verify_peer'];
 
-/** Whether the URL of a server asks for TLS. */
+/** Whether a server URL uses TLS. */
 export function isSecure(server: string): boolean {
   return /^(?:tls\+mqtt-tcp|mqtts|wss):/.test(server.trim());
 }

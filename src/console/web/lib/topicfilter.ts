@@ -1,5 +1,4 @@
-// Whether a text may be a topic filter (MQTT 5.0 section 4.7), told before anything is asked of the gateway. Pure; used
-// by the message page.
+// Client-side validation of topic filters (MQTT 5.0 section 4.7). Pure; used by the message page.
 
 /** '#' only as the whole last level, '+' only as a whole level, no U+0000, not empty. */
 export function isTopicFilter(text: string): boolean {

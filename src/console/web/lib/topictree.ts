@@ -14,11 +14,11 @@ export interface TopicNode {
   /** Retained messages here and below. */
   retainedBelow: number;
   subscribersBelow: number;
-  /** What is published on exactly this topic, null when it is not counted. */
+  /** Traffic on exactly this topic; null if not counted. */
   traffic: Traffic | null;
-  /** Topics that are published on, here and below. */
+  /** Topics with traffic, here and below. */
   topicsBelow: number;
-  /** A second, here and below. */
+  /** Per second, here and below. */
   messageRate: number;
   byteRate: number;
 }
@@ -43,7 +43,7 @@ export function emptyTree(): TopicNode {
   return node('', '');
 }
 
-/** The nodes from below the root to the one of `topic`, made where they are missing. */
+/** The nodes on the path to `topic`, excluding the root; missing ones are created. */
 function path(root: TopicNode, topic: string): TopicNode[] {
   const found: TopicNode[] = [];
   let at = root;
@@ -76,7 +76,7 @@ export function addSubscriber(root: TopicNode, filter: string): void {
   for (const one of [root, ...nodes]) one.subscribersBelow++;
 }
 
-/** Each topic once. */
+/** Call once per topic. */
 export function addTraffic(root: TopicNode, topic: string, traffic: Traffic): void {
   const nodes = path(root, topic);
   const last = nodes.at(-1);
@@ -98,7 +98,7 @@ export function nodeOf(root: TopicNode, topic: string): TopicNode | undefined {
 
 const byName = new Intl.Collator('en', { numeric: true });
 
-/** Children by name, wildcards first; or those with most messages a second first. */
+/** Children by name, wildcards first; with `busiest`, by descending message rate. */
 export function sorted(children: ReadonlyMap<string, TopicNode>, busiest = false): TopicNode[] {
   const rank = (name: string): number => (name === '#' ? 0 : name === '+' ? 1 : 2);
   return [...children.values()].sort(

@@ -1,14 +1,13 @@
-// What a bridge carries which way: its rules with their counters, whatever kind of bridge it is. Pure; used by the
-// pictures of bridges.
+// The rules and counters of any kind of bridge, by direction. Pure; used by the bridge diagrams.
 import type { BridgeActivity, RuleCountersJson } from './types.ts';
 
-/** out: from MQTT here to the peer or the remote broker; in: from there to MQTT here. */
+/** out: from local MQTT to the peer or remote broker; in: the reverse. */
 export type Way = 'out' | 'in';
 
 export interface Track {
   readonly way: Way;
   readonly counters: RuleCountersJson;
-  /** Names the rule among all of all bridges. */
+  /** Identifies the rule across all bridges. */
   readonly key: string;
 }
 
@@ -23,7 +22,7 @@ export function trackKey(bridge: Pick<BridgeActivity, 'kind' | 'type' | 'name'>,
   return `${bridge.kind}/${bridge.type ?? ''}/${bridge.name}/${way}/${index}`;
 }
 
-/** All rules of a bridge: those that send are its `rules`, others stand beside them where it has both. */
+/** All rules of a bridge. In a two-way bridge, `rules` holds the sending ones and the receiving ones are separate. */
 export function tracksOf(bridge: BridgeActivity): Track[] {
   const ways = waysOf(bridge.type);
   const made = (way: Way, list: readonly RuleCountersJson[] | undefined): Track[] =>
@@ -32,7 +31,7 @@ export function tracksOf(bridge: BridgeActivity): Track[] {
   return [...made('out', bridge.rules), ...made('in', bridge.taking ?? bridge.remote?.fetching)];
 }
 
-/** What a bridge connects, and which way. */
+/** A label for a bridge's protocols and direction. */
 export function directionOf({ kind, type }: Pick<BridgeActivity, 'kind' | 'type'>): string {
   if (kind === 'mqtt') return 'MQTT ↔ MQTT';
   const ways = waysOf(type);

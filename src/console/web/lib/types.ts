@@ -1,6 +1,6 @@
-// Documents of the REST API as the pages read them. Only what is shown is named.
+// Types of the REST API's documents, limited to the fields the pages show.
 
-/** What is wrong with a document, and where in it (RFC 6901). */
+/** An error in a document and its location (RFC 6901). */
 export interface ProblemJson {
   readonly pointer: string;
   readonly message: string;
@@ -39,10 +39,10 @@ export interface EndpointJson {
   readonly last_error: string | null;
 }
 
-/** How an NNG bridge speaks; null for bridges to remote brokers. */
+/** The protocol of an NNG bridge; null for bridges to remote brokers. */
 export type NngTypeJson = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';
 
-/** What a bridge is doing, as the event stream tells it. */
+/** A bridge's state, as reported by the event stream. */
 export interface BridgeActivity {
   readonly kind: 'nng' | 'mqtt';
   readonly type: NngTypeJson | null;
@@ -51,7 +51,7 @@ export interface BridgeActivity {
   readonly state: string;
   readonly last_error: string | null;
   readonly rules?: readonly RuleCountersJson[];
-  /** Of a pair: the rules that receive. */
+  /** The receiving rules of a pair. */
   readonly taking?: readonly RuleCountersJson[];
   readonly waiting?: { readonly frames: number; readonly bytes: number; readonly spooled: number };
   readonly remote?: { readonly fetching?: readonly RuleCountersJson[]; readonly queued?: number };
@@ -87,7 +87,7 @@ export interface RuleRow {
   readonly [key: string]: unknown;
 }
 
-/** What a rule makes of one message, or why nothing. */
+/** A rule's output for one message, or why there is none. */
 export interface RuleOutcome {
   readonly outcome: 'passed' | 'filtered' | 'error';
   readonly reason?: string;
@@ -150,11 +150,11 @@ export interface Retained {
   readonly from_username: string | null;
 }
 
-/** What is published on one topic, or on several. */
+/** Traffic on one or more topics. */
 export interface Traffic {
   readonly messages: number;
   readonly bytes: number;
-  /** A second. */
+  /** Per second. */
   readonly messages_rate: number;
   readonly bytes_rate: number;
   /** The beginning of one topic's last message, for operators. */
@@ -166,7 +166,7 @@ export interface Topic extends Traffic {
 }
 
 export interface TopicMeta extends Meta {
-  /** Milliseconds that the rates are over. */
+  /** The averaging window of the rates, in milliseconds. */
   readonly window_ms: number;
   readonly sum: Traffic;
   readonly topics_limit: number;

@@ -1,6 +1,6 @@
-// User Properties as lines "name: value" in a form, and as the REST API takes them. Pure.
+// Converts "name: value" lines in a form to the REST API's User Properties. Pure.
 
-/** null: a line has no colon, or a name comes twice. */
+/** null if a line has no colon or a name is repeated. */
 export function readUserProperties(text: string): Record<string, string> | null {
   const found = new Map<string, string>();
   for (const line of text.split('\n')) {

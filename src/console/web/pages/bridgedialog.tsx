@@ -1,5 +1,4 @@
-// The window in which a bridge is added or changed: an NNG bridge (bridgeform.tsx) or one to a remote broker
-// (remoteform.tsx).
+// The dialog for adding or editing a bridge: NNG (bridgeform.tsx) or MQTT (remoteform.tsx).
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { BridgeForm } from '../lib/bridgedoc.ts';
 import type { RemoteForm } from '../lib/remotedoc.ts';
@@ -9,14 +8,14 @@ import { Dialog, SelectField } from '../ui/parts.tsx';
 import { NngBridgeForm } from './bridgeform.tsx';
 import { RemoteBridgeForm } from './remoteform.tsx';
 
-/** What is edited; `form` is null for a new bridge. */
+/** The bridge being edited; `form` is null for a new one. */
 export type Edited =
   | { readonly kind: 'nng'; readonly form: BridgeForm | null }
   | { readonly kind: 'mqtt'; readonly form: RemoteForm | null };
 
 type Kind = NngTypeJson | 'mqtt';
 
-/** What a bridge may be; NNG ones in the words of SP. */
+/** The bridge kinds; NNG ones use their SP names. */
 const KINDS: readonly (readonly [Kind, string])[] = [
   ['pub', 'MQTT → NNG (pub)'],
   ['sub', 'NNG → MQTT (sub)'],
@@ -42,7 +41,7 @@ export function BridgeDialog({
   const [turned, setTurned] = useState(0);
   const body = useRef<HTMLDivElement>(null);
   const remote = kind === 'mqtt';
-  // Another form takes the place: the keyboard stays where it was.
+  // Keep the keyboard focus when the form is swapped.
   useEffect(() => {
     if (turned > 0) body.current?.querySelector('select')?.focus();
   }, [turned, remote]);

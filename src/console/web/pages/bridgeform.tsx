@@ -1,5 +1,5 @@
-// Adding and changing an NNG bridge: its addresses and rules, each rule with its tester; what the gateway refuses is
-// shown at the field.
+// The form for an NNG bridge: addresses and rules, each rule with a tester. Errors from the gateway are shown at their
+// field.
 import { useState } from 'preact/hooks';
 import { escaped } from '../lib/api.ts';
 import {
@@ -96,7 +96,7 @@ function RuleFields(props: RuleProps) {
   );
 }
 
-/** All rules of one list, and the button for another one. */
+/** All rules of one list, plus the add button. */
 function RuleFieldset({ list, field, problems }: Form<BridgeForm> & { readonly list: RuleList }) {
   const type = list === 'forwards' ? 'pub' : 'sub';
   return (
@@ -115,7 +115,7 @@ function RuleFieldset({ list, field, problems }: Form<BridgeForm> & { readonly l
   );
 }
 
-/** What depends on the type of a bridge. */
+/** The fields that depend on the bridge type. */
 function pick(form: BridgeForm): Pick<BridgeForm, 'type' | 'forwards' | 'subscription' | 'requests'> {
   const { type, forwards, subscription, requests } = form;
   return { type, forwards, subscription, requests };

@@ -1,5 +1,5 @@
-// What surrounds the fields of a bridge, whatever its kind: the list of its rules, its other keys, what went wrong, and
-// the buttons. Used by bridgeform.tsx and remoteform.tsx.
+// Parts shared by all bridge forms: rule list, other keys, errors and buttons. Used by bridgeform.tsx and
+// remoteform.tsx.
 import type { ComponentChildren, ComponentType } from 'preact';
 import { useState } from 'preact/hooks';
 import { call } from '../lib/api.ts';
@@ -11,7 +11,7 @@ import { KeepCheck } from '../ui/keepcheck.tsx';
 import { Alert, Button, Check, IconButton, SelectField, TextField } from '../ui/parts.tsx';
 import { ConnectionTest, type Tested } from './connectiontest.tsx';
 
-/** What is done with a trace header; "" = the default. */
+/** Trace header handling; "" = the default. */
 export function TraceField(binding: Binding<string>) {
   return (
     <SelectField
@@ -42,7 +42,7 @@ interface RuleListProps<Rule> extends Binding<readonly Rule[]> {
   readonly children: (rule: Form<Rule>) => ComponentChildren;
 }
 
-/** All rules of one list, and the button for another one. */
+/** All rules of one list, plus the add button. */
 export function RuleEditors<Rule>({ list, value: rules, onValue, problem, problems, ...look }: RuleListProps<Rule>) {
   const editor = (values: Rule, i: number) => {
     const rule = bindForm(

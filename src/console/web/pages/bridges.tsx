@@ -1,5 +1,4 @@
-// Bridges: each as a picture of its flow with live rates; add, change, switch, remove; a bench to try rules without
-// touching anything.
+// Bridges page: flow diagrams with live rates; add, edit, switch, remove; a rule test bench.
 import { useState } from 'preact/hooks';
 import { call, can, escaped, fetchData } from '../lib/api.ts';
 import { bridgeForm, type Direction, emptyRule, type RuleForm } from '../lib/bridgedoc.ts';
@@ -31,14 +30,14 @@ import { BridgeDialog, type Edited } from './bridgedialog.tsx';
 import { ConnectionTest } from './connectiontest.tsx';
 import { RuleTester } from './ruletester.tsx';
 
-/** What the stream last said of a bridge, over what was loaded. */
+/** The bridge's latest streamed state, falling back to the loaded one. */
 function current(bridge: Bridge, live: readonly BridgeActivity[] | null): BridgeActivity {
   const same = ({ kind, type, name }: BridgeActivity): boolean =>
     kind === bridge.kind && type === bridge.type && name === bridge.name;
   return live?.find(same) ?? bridge;
 }
 
-/** The path of a bridge, with what follows it. */
+/** The REST path of a bridge, with an optional action. */
 function pathOf({ kind, type, name }: Bridge, verb = ''): string {
   return `/${kind}/bridges/${escaped(name)}${verb}${kind === 'nng' ? `?type=${type ?? ''}` : ''}`;
 }
@@ -47,7 +46,7 @@ function edited(bridge: Bridge): Edited {
   return bridge.kind === 'nng' ? { kind: 'nng', form: bridgeForm(bridge) } : { kind: 'mqtt', form: remoteForm(bridge) };
 }
 
-/** What goes from MQTT to the peers: rules, requests, or the topics that requests may ask for. */
+/** The MQTT-to-peer side: rules, requests, or the topics that requests may access. */
 function sendingRules({ forwards, requests, topics }: Bridge): readonly Rule[] {
   if (forwards !== undefined) return forwards;
   if (Array.isArray(requests)) return requests.map((rule: Rule) => ({ ...rule, frame: rule.frame ?? 'payload' }));
@@ -55,7 +54,7 @@ function sendingRules({ forwards, requests, topics }: Bridge): readonly Rule[] {
   return filters.map((filter) => ({ local_topic: String(filter), frame: 'payload' }));
 }
 
-/** Where a bridge goes or listens, also while it is off. */
+/** The configured addresses, even if the bridge is disabled. */
 function addressesOf(bridge: Bridge): readonly string[] {
   const found: unknown = bridge.kind === 'mqtt' ? bridge.server : bridge[`${bridge.type ?? ''}_url`];
   return (Array.isArray(found) ? found : [found]).filter((one): one is string => typeof one === 'string');
@@ -114,13 +113,13 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
   );
 }
 
-/** What the bench begins with. */
+/** The test bench's initial rules. */
 const SAMPLES: Readonly<Record<Direction, RuleForm>> = {
   pub: { ...emptyRule(), local_topic: 'sensor/#', remote_topic: 'sensors' },
   sub: { ...emptyRule(), remote_topic: 'result' },
 };
 
-/** A rule that belongs to no bridge, to try things with. */
+/** A standalone rule to experiment with. */
 function Bench() {
   const [type, setType] = useState<Direction>('pub');
   const [rule, setRule] = useState<RuleForm>(SAMPLES.pub);
@@ -153,7 +152,7 @@ function Bench() {
   );
 }
 
-/** Bridges of one kind, and what they are doing, where the stream has not told it yet. */
+/** Fetches the bridges of one kind, including state that the stream has not reported yet. */
 async function load(kind: Bridge['kind']): Promise<readonly Bridge[]> {
   const rows = await fetchData<readonly Bridge[]>(`/${kind}/bridges`);
   const list = rows.map((bridge) => ({ ...bridge, kind, type: kind === 'nng' ? bridge.type : null }));

@@ -1,5 +1,5 @@
-// The alarm of certificates on the overview: those that have expired, expire within 30 days or cannot be read; nothing
-// where all are well.
+// Overview alerts for certificates that are expired, expire within 30 days or are unreadable. Renders nothing if there
+// are none.
 import { fetchData } from '../lib/api.ts';
 import { date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

@@ -1,5 +1,5 @@
-// Clients: search, order, pages; one client with its subscriptions, in-flight and queued messages and last error;
-// disconnecting it.
+// Clients page: search, sorting, paging, details and disconnect. Details show subscriptions, in-flight and queued
+// messages, and the last error.
 import { useEffect, useState } from 'preact/hooks';
 import { call, can, escaped, fetchData, query } from '../lib/api.ts';
 import { bytes, count, date, duration } from '../lib/format.ts';
@@ -64,7 +64,7 @@ function SortHead({
 }) {
   const up = sort === column.key;
   const down = sort === `-${column.key}`;
-  // Numbers are looked at from the highest down.
+  // Numeric columns sort descending first.
   const next = column.number === true ? (down ? column.key : `-${column.key}`) : up ? `-${column.key}` : column.key;
   return (
     <th class={column.number === true ? 'number' : ''} aria-sort={up ? 'ascending' : down ? 'descending' : undefined}>
@@ -199,7 +199,7 @@ interface Listing {
 }
 type State = '' | 'connected' | 'disconnected';
 
-/** The text, a moment after the last key. */
+/** The text, debounced. */
 function useSettled(text: string): string {
   const [settled, setSettled] = useState(text);
   useEffect(() => {

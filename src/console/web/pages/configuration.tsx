@@ -1,5 +1,5 @@
-// Configuration: every value that holds now beside its default, with its text; changes are collected, checked and
-// applied together.
+// Configuration page: each effective value with its default and description. Changes are staged, validated and applied
+// together.
 import { useMemo, useState } from 'preact/hooks';
 import { ApiError, call, can, fetchData, textOf } from '../lib/api.ts';
 import { bytes, duration } from '../lib/format.ts';
@@ -21,7 +21,7 @@ function written(value: unknown, info: KeyInfo | null): string {
   return typeof value === 'string' ? (value === '' ? '""' : value) : JSON.stringify(value);
 }
 
-/** What the edit field begins with: as one would write it in the file. */
+/** The edit field's initial value, in file syntax. */
 function editable(value: unknown, info: KeyInfo | null): string {
   if (value === null || value === undefined || info?.secret === true) return '';
   if (typeof value === 'number' && info?.type === 'duration')
@@ -161,7 +161,7 @@ async function loadKeys(): Promise<readonly KeyInfo[]> {
   return rows.map((row) => ({ ...row, text: KEY_TEXTS[row.text] ?? row.text }));
 }
 
-/** What may be written, in words: "list of text", "a | b". */
+/** Translates a type description: "list of text", "a | b". */
 function typeWords(type: string): string {
   const [, item] = /^list of (.+)$/.exec(type) ?? [];
   return item === undefined ? t(type) : t('list of {n}', { n: t(item) });

@@ -1,5 +1,5 @@
-// Test connection: what the gateway finds on its way to the other side of a bridge, step by step. Used in the forms of
-// bridges and on their cards. The form gets the steps that fail and shows each at its field.
+// Test connection: step-by-step results of connecting to a bridge's peer. Used in the bridge forms and cards. The form
+// receives the failed steps and shows each at its field.
 import { useEffect, useState } from 'preact/hooks';
 import { call } from '../lib/api.ts';
 import { date } from '../lib/format.ts';
@@ -26,7 +26,7 @@ interface Step {
 
 const TONES = { ok: 'good', warning: 'warn', failed: 'bad', skipped: 'disabled' } as const;
 
-/** What each step is called; read by t() below. */
+/** The translated label of a step. */
 function stepName(step: string): string {
   switch (step) {
     case 'resolve':
@@ -76,11 +76,11 @@ export function Steps({ steps }: { readonly steps: readonly Step[] }) {
   );
 }
 
-/** What is tested: a document, or a bridge that is there as it is. */
+/** The test target: a document or an existing bridge. */
 export interface Tested {
   readonly type: string;
   readonly name: string;
-  /** Makes the document now; null: the bridge as it is. */
+  /** Builds the current document; null = test the existing bridge. */
   readonly document: (() => { document: Record<string, unknown> } | { problem: ProblemJson }) | null;
 }
 
@@ -89,7 +89,7 @@ interface ConnectionTestProps {
   readonly onProblems?: (problems: readonly ProblemJson[]) => void;
 }
 
-/** @param onProblems gets what is wrong, with pointers into the document */
+/** @param onProblems receives the errors, with pointers into the document */
 export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
   const [steps, setSteps] = useState<readonly Step[] | null>(null);
   const [error, setError] = useState<unknown>(null);
@@ -123,7 +123,7 @@ export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
       },
     );
   };
-  // On a card the button that opens it has asked for the test.
+  // On a card, opening the panel starts the test.
   useEffect(() => {
     if (tested.document === null) run();
   }, []);

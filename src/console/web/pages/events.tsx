@@ -1,5 +1,5 @@
-// Events: what happened before, over restarts: starts, changes and by whom, bridges, alarms, clients in sums; by kind
-// and text, page by page, and as a file.
+// Events page: the event history across restarts, with filters, paging and export. Covers starts, changes and their
+// authors, bridges, alarms and client totals; filters by kind and text.
 import { useState } from 'preact/hooks';
 import { query } from '../lib/api.ts';
 import { usePages } from '../lib/delayed.ts';
@@ -25,7 +25,7 @@ type Kind = (typeof KINDS)[number];
 const SINCE = ['1h', '24h', '7d', '30d'] as const;
 type Since = (typeof SINCE)[number];
 const PAGE = 100;
-/** While somebody types. */
+/** Debounce delay while typing. */
 const PATIENCE_MS = 250;
 
 function fieldsText(fields: PastEvent['fields']): string {

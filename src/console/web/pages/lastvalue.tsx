@@ -1,5 +1,5 @@
-// The last message of a topic: its payload, which values of its JSON have changed, and one number of it over time.
-// Part of topicdetail.tsx. Begins with the message that the gateway has kept and goes on with those that arrive.
+// A topic's last message: payload, changed JSON values and a chart of one number. Part of topicdetail.tsx. Starts with
+// the message cached by the gateway, then follows live ones.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { escaped, fetchData } from '../lib/api.ts';
 import { asText, fromBase64 } from '../lib/bytes.ts';
@@ -12,7 +12,7 @@ import { Chart } from '../ui/chart.tsx';
 import { Empty, Facts, Scroll } from '../ui/parts.tsx';
 import { Payload } from '../ui/payload.tsx';
 
-/** Messages whose numbers are drawn. */
+/** Maximum messages in the chart. */
 const DRAWN = 300;
 const DRAW_MS = 200;
 

@@ -1,4 +1,4 @@
-// Log: the last lines and those that come, by level and text. The stream ends with the page.
+// Log page: recent and live lines, filtered by level and text. The stream closes with the page.
 import { useEffect, useState } from 'preact/hooks';
 import { fetchData } from '../lib/api.ts';
 import { clock, short } from '../lib/format.ts';

@@ -1,5 +1,4 @@
-// Logging in by user and password, or with a token where the gateway takes tokens. Shown by shell.tsx while nobody is
-// logged in.
+// Login by user and password, or by token if the gateway accepts tokens. Shown by shell.tsx while no user is logged in.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { ApiError, login } from '../lib/api.ts';
 import { useForm } from '../lib/form.ts';
@@ -17,7 +16,7 @@ function reasonOf(error: unknown): string {
   return error.message;
 }
 
-/** Over a page that waits, whose own dialogs may be open: only another modal dialog can be used then. */
+/** Login over the current page. Modal, because the page's own open dialogs would block anything else. */
 export function LoginAgain() {
   const dialog = useRef<HTMLDialogElement>(null);
   useEffect(() => dialog.current?.showModal(), []);
@@ -28,7 +27,7 @@ export function LoginAgain() {
   );
 }
 
-/** @param again somebody was logged in before: his page waits below */
+/** @param again the session has ended; the user's page is preserved underneath */
 export function LoginPage({ again = false }: { readonly again?: boolean }) {
   const { values, field } = useForm({ username: '', password: '' });
   const [token, setToken] = useState<string | null>(null);

@@ -1,5 +1,5 @@
-// Messages: what is published on topic filters, live, with payloads as text, JSON, hex, CBOR or MessagePack, and as a
-// file. Publishing: publish.tsx.
+// Messages page: a live view of topic filters, with export. Shows payloads as text, JSON, hex, CBOR or MessagePack.
+// Publishing: publish.tsx.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { can } from '../lib/api.ts';
 import { asText, fromBase64 } from '../lib/bytes.ts';
@@ -14,9 +14,9 @@ import { Publish } from './publish.tsx';
 
 /** Messages that are kept on the page. */
 const KEPT = 500;
-/** The list is drawn at most this often, however many messages come. */
+/** Minimum interval between renders of the list. */
 const DRAW_MS = 150;
-/** Filters of one stream. */
+/** Maximum filters per stream. */
 const FILTERS = 32;
 
 /** Why a filter cannot be added to these, null when it can. */
@@ -30,7 +30,7 @@ function refusal(filter: string, filters: readonly string[]): string | null {
   return null;
 }
 
-/** The query for these filters: commas part them, so one that holds a comma goes by itself. */
+/** The query for these filters. They are comma-separated, so one that contains a comma is passed separately. */
 function askedFor(filters: readonly string[]): string {
   const alone = filters.find((one) => one.includes(','));
   const others = filters.filter((one) => one !== alone);
@@ -43,7 +43,7 @@ interface Shown extends LiveMessage {
   readonly id: number;
 }
 
-/** Collects what a stream brings and draws it now and then. */
+/** Buffers streamed messages and renders them periodically. */
 function useMessages(
   filters: readonly string[],
   retained: boolean,
@@ -72,7 +72,7 @@ function useMessages(
       setLink,
     ).start();
     const timer = setInterval(() => {
-      // A list that moves under the pointer cannot be clicked: it waits, what comes meanwhile is drawn afterwards.
+      // A moving list is hard to click, so defer updates while the pointer is over it.
       if (still.current) return;
       const fresh = waiting.current.splice(0).reverse();
       if (fresh.length > 0) setList((old) => [...fresh, ...old].slice(0, KEPT));
@@ -103,14 +103,14 @@ const COLUMNS = [
   'payload_base64',
 ];
 
-/** As RFC 4180 has it; what a spreadsheet would take for a formula is led by an apostrophe. */
+/** An RFC 4180 field; text that a spreadsheet would treat as a formula gets a leading apostrophe. */
 function csvField(value: unknown): string {
   const text = value === null || value === undefined ? '' : String(value);
   const safe = typeof value === 'string' && /^[=+\-@\t\r]/.test(text) ? `'${text}` : text;
   return /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
 }
 
-/** Gives the messages of the page as a file, oldest first. */
+/** Downloads the page's messages, oldest first. */
 function save(list: readonly Shown[], format: 'jsonl' | 'csv'): void {
   const rows = [...list].reverse().map(({ id: _, ...message }) => message as Readonly<Record<string, unknown>>);
   const text =

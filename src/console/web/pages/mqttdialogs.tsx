@@ -1,5 +1,5 @@
-// The windows in which an MQTT user, a group or a role is added or changed. Used by mqttusers.tsx. What the gateway
-// refuses is shown below the fields.
+// Dialogs for adding or editing an MQTT user, group or role. Used by mqttusers.tsx. Errors from the gateway are shown
+// below the fields.
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import { ACL_TYPES, type Acl, type MqttGroup, type MqttRole, type MqttUser, namesOf, usesOf } from '../lib/accounts.ts';
@@ -18,7 +18,7 @@ interface FrameProps extends Closing {
   readonly children: ComponentChildren;
 }
 
-/** Name, fields, what went wrong, buttons. */
+/** The shared layout: name, fields, error, buttons. */
 function Frame({ title, name: initial, wide, send, onClose, onSaved, children }: FrameProps) {
   const [name, setName] = useState(initial ?? '');
   const [error, setError] = useState<unknown>(null);
@@ -116,7 +116,7 @@ export function MqttGroupDialog({ group, ...closing }: Closing & { readonly grou
   );
 }
 
-/** What a kind of right allows, in words. */
+/** The label of an ACL type. */
 export function aclWords(acltype: string): string {
   switch (acltype) {
     case 'publishClientSend':

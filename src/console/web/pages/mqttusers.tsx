@@ -1,5 +1,5 @@
-// MQTT users: who may connect, in which groups, with which roles, and what holds where no role decides. For admins;
-// with auth.dynamic_security only, which this page says where it is missing.
+// MQTT users page: users, groups, roles and default access. Admins only. Requires auth.dynamic_security, and shows a
+// hint if that is missing.
 import { useState } from 'preact/hooks';
 import { type MqttGroup, type MqttRole, type MqttUser, namesOf, type Uses } from '../lib/accounts.ts';
 import { ApiError, call, escaped, fetchData, query } from '../lib/api.ts';
@@ -14,7 +14,7 @@ import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog } from './mqt
 type Kind = 'users' | 'groups' | 'roles';
 type Row = MqttUser | MqttGroup | MqttRole;
 
-/** The answer of a gateway without auth.dynamic_security. */
+/** The error code of a gateway without auth.dynamic_security. */
 const NOT_CONFIGURED = 210;
 const DRAWN = 200;
 
@@ -116,7 +116,7 @@ function AccountTable({
 
 type Defaults = Readonly<Record<string, boolean | string | null>>;
 
-/** What holds where no role says anything. */
+/** Default access, used when no role matches. */
 function DefaultAccess() {
   const loaded = useLoaded(() => fetchData<Defaults>('/mqtt/default_access'), 'defaults');
   const flags = Object.entries(loaded.value ?? {}).filter(([, value]) => typeof value === 'boolean');
@@ -197,7 +197,7 @@ export function MqttUsersPage() {
   const [editing, setEditing] = useState<{ row: Row | null } | null>(null);
   const [removing, setRemoving] = useState<Row | null>(null);
   if (list.error instanceof ApiError && list.error.code === NOT_CONFIGURED) return <NotConfigured />;
-  // Rows of the kind that was shown before are not drawn as the other kind.
+  // Do not render stale rows of the previously selected kind.
   const rows = list.value?.kind === kind ? list.value.rows : [];
   const closing = { onClose: () => setEditing(null), onSaved: list.reload };
   const added = { users: t('Add an MQTT user'), groups: t('Add a group'), roles: t('Add a role') }[kind];

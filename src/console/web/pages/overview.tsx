@@ -1,5 +1,4 @@
-// Overview: what goes in and out now and in the last ten minutes, how the gateway itself is, bridges, and what has just
-// happened.
+// Overview page: current and recent traffic, gateway health, bridges and recent events.
 
 import { useState } from 'preact/hooks';
 import { fetchData } from '../lib/api.ts';
@@ -29,7 +28,7 @@ function perSecond(value: number | null): string {
   return value === null ? '–' : `${count(value)}/s`;
 }
 
-/** What the store says about itself, if anything is kept. */
+/** The store's status, if persistence is on. */
 function storeNote(store: Stats['store']): { value: string; note: string; tone: string } {
   if (store === null || store.enable !== true) {
     return { value: t('off'), note: t('persistence is off'), tone: '' };
@@ -80,7 +79,7 @@ function Tiles({ now }: { readonly now: Stats }) {
   );
 }
 
-/** How often the marks of the charts are asked for. */
+/** Refresh interval of the chart markers. */
 const MARKS_MS = 30_000;
 const NO_HISTORY: History = { times: [], values: {} };
 

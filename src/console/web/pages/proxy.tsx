@@ -1,4 +1,4 @@
-// Proxy: pools with the health of their servers, what leads to them, and taking a server out of its pool for a while.
+// Proxy page: pools with server health, routes, and draining servers.
 import { call, can, escaped, fetchData } from '../lib/api.ts';
 import { count } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
@@ -54,7 +54,7 @@ function Routes({ proxies }: { readonly proxies: Readonly<Record<string, Proxy>>
   );
 }
 
-/** Where the servers of a pool are looked for, and how that goes. */
+/** A pool's discovery source and status. */
 function Discovery({ pool: { discovery } }: { readonly pool: Upstream }) {
   if (!discovery) return null;
   const { source, servers, error } = discovery;

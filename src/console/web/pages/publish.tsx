@@ -1,5 +1,5 @@
-// Publishing a message through the API, with all properties of MQTT 5 that a publisher may send, and templates that the
-// browser keeps. Part of messages.tsx.
+// The publish form, with all MQTT 5 publisher properties and browser-stored templates. Publishes through the API. Part
+// of messages.tsx.
 import { useState } from 'preact/hooks';
 import { call } from '../lib/api.ts';
 import { encodeText, fromBase64, fromHex, toBase64 } from '../lib/bytes.ts';
@@ -36,7 +36,7 @@ function decoded({ form, payload }: Fields): Uint8Array | null {
   }
 }
 
-/** The body of the call, or what is wrong with which field. */
+/** The request body, or the errors by field. */
 function bodyOf(fields: Fields): { readonly body: Record<string, unknown> } | { readonly problems: Problems } {
   const raw = decoded(fields);
   if (raw === null)
@@ -57,7 +57,7 @@ function bodyOf(fields: Fields): { readonly body: Record<string, unknown> } | { 
   return { body: Object.keys(properties).length === 0 ? message : { ...message, properties } };
 }
 
-/** Only fields of the form: a template may be older than it. */
+/** Takes only the current form's fields: a template may predate it. */
 function filled(template: PublishTemplate): Fields {
   const fields = { ...EMPTY };
   for (const name of Object.keys(EMPTY) as (keyof Fields)[]) fields[name] = template[name] ?? EMPTY[name];

@@ -56,7 +56,7 @@ const POINTS = 200;
 const PATIENCE_MS = 300;
 const COLOURS = ['one', 'two', 'three'];
 
-/** Filter and time that the page looks at. */
+/** The selected filter and time range. */
 export interface RecordingQuery {
   readonly topic: string;
   readonly from: string;
@@ -128,7 +128,7 @@ export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
   );
 }
 
-/** The first topics of a filter, drawn over one another: each point at its own time. */
+/** Plots the first topics of a filter in one chart, each point at its own time. */
 export function Series({ wanted, field }: { readonly wanted: RecordingQuery; readonly field: string }) {
   const asked = query({ ...wanted, field, points: POINTS });
   const lines = useLoaded(() => fetchData<readonly Line[]>(`/recording/series${asked}`), asked);

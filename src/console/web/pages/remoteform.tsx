@@ -1,5 +1,5 @@
-// Adding and changing a bridge to a remote broker: where it is, as whom, what is sent and fetched; what the gateway
-// refuses is shown at the field.
+// The form for a bridge to a remote broker: address, credentials and rules. Errors from the gateway are shown at their
+// field.
 import { useState } from 'preact/hooks';
 import { escaped } from '../lib/api.ts';
 import { bindForm, type Form, literalOptions } from '../lib/form.ts';
@@ -53,7 +53,7 @@ function RuleFields({ out, values: rule, field }: Form<RemoteRule> & { readonly 
   );
 }
 
-/** All rules of one list, and the button for another one. */
+/** All rules of one list, plus the add button. */
 function RuleFieldset({ list, field, problems }: Form<RemoteForm> & { readonly list: RemoteList }) {
   const out = list === 'forwards';
   return (
@@ -70,7 +70,7 @@ function RuleFieldset({ list, field, problems }: Form<RemoteForm> & { readonly l
   );
 }
 
-/** Where the broker is, and as whom the gateway comes. */
+/** The broker's address and the gateway's credentials. */
 function Connection({ values: form, field }: Form<RemoteForm>) {
   return (
     <>

@@ -1,5 +1,4 @@
-// Recorded messages published again: starting a replay of what the recording page looks at, and those that run or have
-// ended. Part of recording.tsx.
+// Starts a replay of the recording page's selection and lists running and finished replays. Part of recording.tsx.
 import { useState } from 'preact/hooks';
 import { call, fetchData } from '../lib/api.ts';
 import { count, date } from '../lib/format.ts';

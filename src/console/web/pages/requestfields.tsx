@@ -1,4 +1,4 @@
-// The fields of bridges for requests: rules of a req bridge, topics of a rep bridge. Used by bridgeform.tsx.
+// Form fields for the rules of a req bridge and the topics of a rep bridge. Used by bridgeform.tsx.
 import { type BridgeForm, emptyRequest, type RequestForm } from '../lib/bridgedoc.ts';
 import type { Form } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
@@ -22,7 +22,7 @@ function RequestFields({ field }: Form<RequestForm>) {
   );
 }
 
-/** MQTT clients ask, a local process answers. */
+/** MQTT clients send requests, a local process replies. */
 export function RequestRules({ field, problems }: Form<BridgeForm>) {
   return (
     <RuleEditors

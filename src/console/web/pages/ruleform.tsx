@@ -1,5 +1,5 @@
-// Adding and changing a rule: what it takes, its expressions, where the result goes, and a test of what stands in the
-// form; what the gateway refuses is shown at the field. Used by rules.tsx.
+// The form for a rule: source, expressions, destination, and a test of the draft. Errors from the gateway are shown at
+// their field. Used by rules.tsx.
 import { useState } from 'preact/hooks';
 import { call, escaped } from '../lib/api.ts';
 import { bindForm, type Form, type Problems, problemsOf } from '../lib/form.ts';
@@ -114,7 +114,7 @@ function PaceFields({ values: draft, field, problems }: Form<RuleDraft>) {
 }
 
 /**
- * @param draft what stands in it at first; null for a new rule
+ * @param draft the initial values; null for a new rule
  * @param taken names that a new rule cannot have
  */
 export function RuleDialog({
@@ -130,7 +130,7 @@ export function RuleDialog({
   const change = (next: RuleDraft): void => {
     setDraft(next);
     const changed: string[] = (Object.keys(next) as (keyof RuleDraft)[]).filter((key) => next[key] !== draft[key]);
-    // What was said of a field holds until the field is changed.
+    // Editing a field clears its error.
     setProblems(new Map([...problems].filter(([key]) => !changed.includes(key))));
   };
   const part = bindForm(draft, change, problems);

@@ -1,5 +1,5 @@
-// Rules: what each takes, asks, builds and where it sends, with its counters; add, change, switch, remove, and try one
-// on a sample or on live messages.
+// Rules page: each rule's source, condition, output, destination and counters. Add, edit, switch, remove, and test on a
+// sample or on live messages.
 import { useState } from 'preact/hooks';
 import { call, can, escaped, fetchData } from '../lib/api.ts';
 import { count, date } from '../lib/format.ts';
@@ -17,7 +17,7 @@ import { RuleTrial } from './ruletrial.tsx';
 
 const EVERY_MS = 2000;
 
-/** Rules of NanoMQ's rules.repub have no document of their own: their file has it. */
+/** NanoMQ's rules.repub rules have no document; they are edited in their file. */
 function isForeign(rule: RuleRow): boolean {
   return rule.name.startsWith('repub:');
 }
@@ -49,7 +49,7 @@ function Counters({ rule }: { readonly rule: RuleRow }) {
   );
 }
 
-/** What a rule says, without what is left at its default. */
+/** A rule's settings, omitting defaults. */
 function Saying({ rule }: { readonly rule: RuleRow }) {
   const code = (text: string) => <code>{text}</code>;
   const set = Object.entries(rule.set ?? {});
@@ -118,7 +118,7 @@ function RuleCard({
   );
 }
 
-/** The rule that is edited; a draft of null is a new one. */
+/** The rule being edited; a null draft means a new rule. */
 interface Edited {
   readonly draft: RuleDraft | null;
 }

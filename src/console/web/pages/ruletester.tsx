@@ -1,5 +1,5 @@
-// What a rule would do with one message or frame, byte by byte. The gateway decides (POST /nng/test); nothing is sent
-// to anybody.
+// Dry run of a bridge rule on one message or frame, shown byte by byte. The gateway evaluates it (POST /nng/test);
+// nothing is sent.
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, call, textOf } from '../lib/api.ts';
 import { DEFAULT_DELIMITER, type Direction, type RuleForm, ruleDocument } from '../lib/bridgedoc.ts';
@@ -45,7 +45,7 @@ function bodyOf(type: Direction, rule: RuleForm, trial: Trial, bytes: Uint8Array
 
 const DELAY_MS = 200;
 
-/** The outcome for what stands in the form now, a moment after the last key. */
+/** The outcome for the current form values, debounced. */
 function useOutcome(type: Direction, rule: RuleForm, trial: Trial): Tried {
   const [tried, setTried] = useState<Tried>({ outcome: null, problem: null });
   const key = JSON.stringify([type, rule, trial]);
@@ -68,7 +68,7 @@ function useOutcome(type: Direction, rule: RuleForm, trial: Trial): Tried {
   return tried;
 }
 
-/** The delimiter that an empty field stands for. */
+/** The effective delimiter. */
 function inForce(rule: RuleForm): string {
   return rule.nng_delimiter || DEFAULT_DELIMITER;
 }
@@ -152,12 +152,12 @@ function Result({ tried, type, rule, trial }: { tried: Tried; type: Direction; r
   );
 }
 
-/** A topic that the rule's filter takes, to begin with. */
+/** An initial sample topic that matches the rule's filter. */
 function sampleTopic(filter: string): string {
   return filter.replaceAll('+', 'a').replace(/#$/, 'a') || 'a/b';
 }
 
-/** A frame that the rule takes, to begin with. */
+/** An initial sample frame that matches the rule. */
 function sampleFrame(rule: RuleForm): string {
   return rule.frame === 'payload' ? '{"temp":21.5}' : `${rule.remote_topic || 'a/b'}${inForce(rule)}21.5`;
 }

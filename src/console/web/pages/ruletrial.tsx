@@ -1,5 +1,5 @@
-// What a rule would do with one message, or does with the messages of the next seconds. The gateway decides, by the
-// code that runs (POST /rules/test); nothing is published.
+// Dry run of a rule on a sample or on a few seconds of live messages. The gateway evaluates it with the production code
+// (POST /rules/test); nothing is published.
 import { useEffect, useState } from 'preact/hooks';
 import { ApiError, call, textOf } from '../lib/api.ts';
 import { asText, encodeText, fromBase64, toBase64 } from '../lib/bytes.ts';
@@ -84,7 +84,7 @@ function Outcome({ outcome }: { readonly outcome: RuleOutcome }) {
   );
 }
 
-/** The messages of the next seconds and what the rule makes of each. */
+/** The rule's result for each message in the next few seconds. */
 function Live({ rule }: { readonly rule: Subject }) {
   const [state, setState] = useState<{ busy: boolean; seen: readonly Seen[] | null; problem: string | null }>({
     busy: false,
@@ -129,7 +129,7 @@ function Live({ rule }: { readonly rule: Subject }) {
   );
 }
 
-/** @param from the filters of the rule, one a line */
+/** @param from the rule's filters, one per line */
 export function RuleTrial({ rule, from }: { readonly rule: Subject; readonly from: string }) {
   const [sample, setSample] = useState<Sample>({ topic: sampleTopic(from), payload: '{"temp":21.5}', qos: '0' });
   const { outcome, problem } = useOutcome(rule, sample);

@@ -1,5 +1,4 @@
-// Security: who may come in through which listener, what decides on rights, why a client may or may not do something,
-// and who changed what.
+// Security page: authentication and authorization per listener, permission check, audit log.
 import { useState } from 'preact/hooks';
 import { fetchData, query, textOf } from '../lib/api.ts';
 import { useForm } from '../lib/form.ts';
@@ -18,7 +17,7 @@ interface Verdict {
   readonly as: { readonly username: string | null; readonly address: string; readonly listener: string };
 }
 
-/** Of a client that is not there: as whom it was judged. */
+/** The identity assumed for a client that is not connected. */
 function JudgedAs({ verdict }: { readonly verdict: Verdict }) {
   const { username, address, listener } = verdict.as;
   return (

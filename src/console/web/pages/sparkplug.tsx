@@ -31,7 +31,7 @@ function problemText(problem: string | null): string {
   return problem === null ? '–' : (texts[problem] ?? problem);
 }
 
-/** The first rows of a list, its search box, and what to say below it. */
+/** The first rows of a list, its search box and its footer notes. */
 function useListing<Row>(path: string, label: string, device?: string) {
   const [search, setSearch] = useState('');
   const asked = `${path}${query({ search, device, limit: ROWS })}`;

@@ -1,5 +1,5 @@
-// The TLS fields of a bridge to a remote broker: authority, certificate and key as a path on the gateway or as pasted
-// PEM text, which a file of this computer can fill in. Used by remoteform.tsx.
+// The TLS fields of a bridge to a remote broker: CA, certificate and key. Each is a path on the gateway, or PEM text
+// that is pasted or loaded from a local file. Used by remoteform.tsx.
 
 import type { Binding, Form } from '../lib/form.ts';
 import type { TlsForm } from '../lib/tlsdoc.ts';
@@ -7,7 +7,7 @@ import { t } from '../lib/words.ts';
 import { SecretField } from '../ui/form.tsx';
 import { Alert, Check, TextField } from '../ui/parts.tsx';
 
-/** Bytes of a PEM file: a chain of a few certificates. */
+/** Maximum bytes of a PEM file: enough for a short certificate chain. */
 const MAX_FILE = 65_536;
 
 interface PemProps extends Binding<string> {

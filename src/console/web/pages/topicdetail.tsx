@@ -1,5 +1,4 @@
-// One topic of the topic page: how much comes on it, its retained value, who gets it. A topic filter: who subscribes to
-// it.
+// Details of one topic: traffic, retained value and subscribers. For a topic filter, only its subscribers.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { call, can, escaped, fetchData, query } from '../lib/api.ts';
 import { bytes, count, date } from '../lib/format.ts';
@@ -20,14 +19,14 @@ import { TopicHistory } from './topichistory.tsx';
 const SHOWN = 300;
 const SUBSCRIBERS_MS = 10_000;
 const VALUE_MS = 3000;
-/** Ten minutes of looks every three seconds. */
+/** Ten minutes at one sample every three seconds. */
 const SAMPLES = 200;
 
 function perSecond(value: number, format: (value: number) => string): string {
   return `${format(value)}/s`;
 }
 
-/** The rates of a topic and what is below it over the time that somebody looks. */
+/** Rates of a topic and its subtree since it was selected. */
 function RateCharts({ node, time }: { readonly node: TopicNode; readonly time: number }) {
   const series = useRef(new SampleSeries(SAMPLES));
   const [, drawn] = useState(0);
@@ -129,7 +128,7 @@ function Value({ topic, onCleared }: { readonly topic: string; readonly onCleare
   );
 }
 
-/** Who gets a topic, shared subscriptions and wildcards included; of a filter, who subscribes to just that. */
+/** Subscribers matching a topic, including shared and wildcard ones; for a filter, its exact subscribers. */
 function Subscribers({ topic, wild }: { readonly topic: string; readonly wild: boolean }) {
   const asked = wild ? { topic, limit: SHOWN } : { matches: topic, limit: SHOWN };
   const loaded = useLoaded(
@@ -160,11 +159,11 @@ function Subscribers({ topic, wild }: { readonly topic: string; readonly wild: b
   );
 }
 
-/** Where everything stands in one column what was chosen is below the tree: it is brought into sight. */
+/** In the single-column layout the details are below the tree, so they are scrolled into view. */
 const ONE_COLUMN = '(max-width: 900px)';
 
 /**
- * @param time when the traffic of `node` was asked for, 0 when it is not known
+ * @param time when the traffic of `node` was fetched, 0 if unknown
  * @param recording there is a file of recorded messages
  */
 export function TopicDetail({

@@ -1,5 +1,5 @@
-// What was recorded of one topic: its messages, and a number of them over time. Part of topicdetail.tsx; shows nothing
-// where nothing of the topic is recorded.
+// A topic's recorded messages, and a chart of one numeric field. Part of topicdetail.tsx; renders nothing if the topic
+// has no recording.
 import { useState } from 'preact/hooks';
 import { call, fetchData, query } from '../lib/api.ts';
 import { literalOptions } from '../lib/form.ts';

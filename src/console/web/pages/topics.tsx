@@ -1,4 +1,4 @@
-// Topics: what is published, retained messages and subscriptions as one tree of levels, with the rates of every branch.
+// Topics page: traffic, retained messages and subscriptions in one tree, with branch rates.
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import { ApiError, call, can, query } from '../lib/api.ts';
 import { bytes, count } from '../lib/format.ts';
@@ -10,13 +10,13 @@ import { Icon } from '../ui/icons.tsx';
 import { Check, Empty, Failed, Panel, SearchBox } from '../ui/parts.tsx';
 import { TopicDetail } from './topicdetail.tsx';
 
-/** Rows that are loaded at most; a tree of more is no reading matter, searching narrows it. */
+/** Maximum rows loaded; a larger tree is unreadable and should be narrowed by searching. */
 const LOADED = 5000;
 /** Children of one node that are drawn. */
 const DRAWN = 300;
 const EVERY_MS = 10_000;
 const RATES_MS = 3000;
-/** With more topics, rates are asked for every EVERY_MS: each answer takes the gateway tens of milliseconds. */
+/** With more topics, rates are polled only every EVERY_MS: each response costs the gateway tens of milliseconds. */
 const MANY_TOPICS = 2000;
 
 interface Everything {
@@ -45,11 +45,11 @@ async function load(search: string, system: boolean): Promise<Everything> {
 interface Published {
   readonly topics: readonly Topic[];
   readonly meta: TopicMeta;
-  /** When it was asked for. */
+  /** When it was fetched. */
   readonly time: number;
 }
 
-/** The busiest topics; null where the broker engine does not count topic by topic. */
+/** The busiest topics; null if the broker engine has no per-topic counts. */
 async function loadTraffic(search: string, system: boolean): Promise<Published | null> {
   const asked = { search, sort: '-messages_rate', limit: LOADED };
   const path = can('operator') ? '/values' : '/topics';
@@ -168,7 +168,7 @@ function Branches({ among, view }: { readonly among: TopicNode['children']; read
   );
 }
 
-/** With few topics all of them are seen at once. */
+/** A small tree starts fully expanded. */
 function firstOpen(root: TopicNode): Set<string> {
   const found = new Set<string>();
   if (Math.max(root.retainedBelow + root.subscribersBelow, root.topicsBelow) > 60) return found;
@@ -182,7 +182,7 @@ function firstOpen(root: TopicNode): Set<string> {
   return found;
 }
 
-/** What all topics come to, and what the tree leaves out. */
+/** Totals over all topics, and notes on those the tree omits. */
 function Sum({ published }: { readonly published: Published }) {
   const { sum, others, count: topics, hasnext } = published.meta;
   return (

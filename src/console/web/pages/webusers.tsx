@@ -1,4 +1,4 @@
-// Security: who may use this console and the API, with which role; adding, changing and removing them. For admins.
+// Security page: listing, adding, editing and removing console and API users. Admins only.
 import { useState } from 'preact/hooks';
 import { ApiError, call, escaped, me, textOf, type UserRole } from '../lib/api.ts';
 import { kept } from '../lib/keep.ts';
@@ -25,7 +25,7 @@ interface WebUser {
   readonly username: string;
   readonly role: UserRole;
   readonly hashed: boolean;
-  /** Stands in http_server.username: changed in the configuration only. */
+  /** Defined by http_server.username; editable only in the configuration. */
   readonly fixed: boolean;
 }
 interface Users {
@@ -90,7 +90,7 @@ function UserDialog({ user, onClose, onSaved }: Closing & { readonly user: WebUs
   );
 }
 
-/** What holds where there are no users, or they are not all. */
+/** Explains how access works when there are no users or they do not apply. */
 function Note({ users }: { readonly users: Users }) {
   if (users.auth_type === 'jwt')
     return (

@@ -1,5 +1,5 @@
-// The search of the documentation site, in the browser: loads the index with the first key press and shows the sections
-// that match. Bundled by scripts/site.ts. Asks no other host.
+// Client-side search for the documentation site. Loads the index on the first key press and lists matching sections.
+// Bundled by scripts/site.ts. Contacts no other host.
 import MiniSearch from 'minisearch';
 import { INDEX_OPTIONS, type Section } from './words.ts';
 
@@ -17,7 +17,7 @@ function start(input: HTMLInputElement, list: HTMLElement): void {
     const wanted = input.value.trim().slice(0, 200);
     loading ??= load();
     const index = await loading;
-    // Typed further meanwhile: that search shows its own results.
+    // The input has changed meanwhile; the newer search shows its own results.
     if (wanted !== input.value.trim().slice(0, 200)) return;
     const found = wanted === '' ? [] : index.search(wanted).slice(0, MOST_RESULTS);
     list.replaceChildren(

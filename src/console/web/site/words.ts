@@ -1,5 +1,5 @@
-// How the documentation is searched: what is a word, and what counts more. Used by search.ts in the browser and by
-// scripts/site.ts, which builds the index; both must cut texts in the same way.
+// Tokenizer and ranking of the documentation search. Used by search.ts in the browser and by scripts/site.ts, which
+// builds the index; both must tokenize identically.
 import type { Options } from 'minisearch';
 
 export interface Section {
@@ -13,7 +13,7 @@ export interface Section {
 
 const HAN = /[\u3400-\u9fff\uf900-\ufaff]/;
 
-/** Words in lower case; Chinese as single characters and pairs, because nothing stands between its words. */
+/** Lower-case words; Chinese as single characters and pairs, because it has no word separators. */
 export function wordsOf(text: string): string[] {
   const words: string[] = [];
   for (const [part] of text.toLowerCase().matchAll(/[\u3400-\u9fff\uf900-\ufaff]+|[\p{L}\p{N}_$]+/gu)) {

@@ -1,5 +1,4 @@
-// One chart over time, drawn by uPlot on a canvas. Colours are those of the page and follow its theme; what it shows is
-// also said in words.
+// A time-series chart, drawn by uPlot on a canvas. Colours follow the page's theme; values are also given as text.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import uPlot from 'uplot';
 import { clock, date } from '../lib/format.ts';
@@ -13,7 +12,7 @@ export interface ChartLine {
   readonly values: (number | null)[];
 }
 
-/** Something that happened, as a line across the chart. */
+/** An event, drawn as a vertical line. */
 export interface Mark {
   /** Seconds since the epoch. */
   readonly time: number;
@@ -22,7 +21,7 @@ export interface Mark {
   readonly text: string;
 }
 
-/** What a colour of the style sheet comes to now. */
+/** The computed value of a style sheet colour. */
 function resolved(probe: HTMLElement, name: string): string {
   probe.style.color = `var(--${name})`;
   return getComputedStyle(probe).color;
@@ -57,9 +56,9 @@ interface Drawing {
   readonly format: Format;
   readonly steps: number[] | undefined;
   readonly spans: boolean;
-  /** Read when it is drawn. */
+  /** Called at draw time. */
   readonly marks: () => readonly Mark[];
-  /** The point under the pointer, null: there is none. */
+  /** Receives the point under the pointer, or null. */
   readonly onPoint: (index: number | null) => void;
 }
 
@@ -110,18 +109,16 @@ function clockTicks(_: uPlot, ticks: number[]): string[] {
   const span = (ticks.at(-1) ?? 0) - (ticks[0] ?? 0);
   return ticks.map((tick) => {
     const ms = tick * 1000;
-    // Seconds, minutes or days, by what the axis spans.
+    // Seconds, minutes or days, depending on the axis span.
     if (span > DAYS_SECONDS) return date(ms).slice(5, 10);
     return span > HOUR_SECONDS ? clock(ms).slice(0, 5) : clock(ms);
   });
 }
 
-/** Seconds that a chart spans at least. */
+/** Minimum span of a chart, in seconds. */
 const LEAST_SECONDS = 60;
 
-/**
- * uPlot would give a single point a day, so the times themselves are looked at; without any there is nothing to span.
- */
+/** Derives the range from the data, because uPlot would give a single point a whole day; unchanged without data. */
 function timeRange(plot: uPlot, min: number, max: number): uPlot.Range.MinMax {
   const [times] = plot.data;
   const last = times.at(-1);
@@ -156,10 +153,10 @@ interface ChartProps {
   readonly lines: readonly ChartLine[];
   readonly format: Format;
   readonly height?: number;
-  /** Steps of the axis that read well with the format, 1, 2, 5 unless told. */
+  /** Axis steps that suit the format; 1, 2, 5 by default. */
   readonly steps?: number[];
   readonly marks?: readonly Mark[];
-  /** Lines go on over points without a value, and the scale need not begin at 0. */
+  /** Lines bridge missing values, and the scale need not start at 0. */
   readonly spans?: boolean;
 }
 
@@ -221,7 +218,7 @@ function wordOf(value: number | null | undefined, format: Format): string {
 }
 
 const NO_MARKS: readonly Mark[] = [];
-/** Marks this near to a point, in shares of the width, are told with it. */
+/** Marks within this fraction of the width from a point are shown with it. */
 const NEAR = 0.01;
 
 function nearTo(times: number[], at: number, marks: readonly Mark[]): readonly Mark[] {

@@ -1,5 +1,4 @@
-// The picture of a bridge: what it takes from MQTT, its rules, and the other side (NNG peers or a remote broker), with
-// live rates.
+// A bridge's flow diagram with live rates: MQTT side, rules, and NNG peers or remote broker.
 import type { ComponentChildren } from 'preact';
 import { DEFAULT_DELIMITER } from '../lib/bridgedoc.ts';
 import { count } from '../lib/format.ts';
@@ -60,11 +59,11 @@ interface RowProps {
   readonly way: Way;
   readonly rule: Rule;
   readonly index: number;
-  /** The other side stands on the left: then rows begin there. */
+  /** The remote side is on the left, so rows start there. */
   readonly mirrored: boolean;
 }
 
-/** The rule as it stands between both sides: how a frame looks, or what the topic is at the remote broker. */
+/** The rule's node between the two sides: the frame format, or the topic at the remote broker. */
 function RuleNode({ bridge, way, rule, index }: RowProps) {
   const label = t('Rule {n}', { n: index + 1 });
   if (bridge.kind === 'mqtt') {
@@ -124,12 +123,12 @@ function RuleRow(props: RowProps) {
   );
 }
 
-/** What all rules of a bridge carry together in a second. */
+/** Messages per second over all rules of a bridge. */
 function totalRate(bridge: BridgeActivity): number {
   return tracksOf(bridge).reduce((sum, { key }) => sum + (flows.get(key)?.rate('forwarded') ?? 0), 0);
 }
 
-/** Frames that wait for a peer, where the bridge keeps some. */
+/** Frames queued for a peer, if any. */
 function Waiting({ bridge }: { readonly bridge: BridgeActivity }) {
   const frames = (bridge.waiting?.frames ?? 0) + (bridge.waiting?.spooled ?? 0) + (bridge.remote?.queued ?? 0);
   return frames === 0 ? null : <span class="warn-text small">{t('{n} waiting', { n: count(frames) })}</span>;
@@ -173,12 +172,12 @@ export function Flow({
   subscription,
 }: {
   readonly bridge: BridgeActivity;
-  /** Shown where no endpoint tells more. */
+  /** Shown when there are no endpoints. */
   readonly addresses: readonly string[];
   readonly forwards: readonly Rule[];
   readonly subscription: readonly Rule[];
 }) {
-  // What only receives is read from the left too: peers first.
+  // A receive-only bridge also reads left to right: peers first.
   const mirrored = forwards.length === 0 && subscription.length > 0;
   const rate = bridge.enable ? totalRate(bridge) : null;
   const rows = (

@@ -1,4 +1,4 @@
-// A distribution of times as bars; what each comes to is said in words too. Used by the overview.
+// A histogram of durations, with a text alternative for each bar. Used by the overview.
 import { type Bar, barsOf } from '../lib/bars.ts';
 import { count, duration, percent } from '../lib/format.ts';
 import { t } from '../lib/words.ts';

@@ -1,4 +1,4 @@
-// The choice whether changes are kept; nothing where they cannot be.
+// The checkbox for keeping changes; hidden if they cannot be kept.
 import { useEffect } from 'preact/hooks';
 import { can } from '../lib/api.ts';
 import { findKeeping, keeping } from '../lib/keep.ts';
@@ -9,7 +9,7 @@ import { Check } from './parts.tsx';
 export function KeepCheck() {
   const value = useStore(keeping);
   useEffect(() => {
-    // A gateway that does not answer is told by the page itself.
+    // The page itself reports an unreachable gateway.
     findKeeping().catch(() => {});
   }, []);
   if (value === null || !can('admin')) return null;

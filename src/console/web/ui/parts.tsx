@@ -1,4 +1,4 @@
-// Small pieces that all pages are made of: buttons, badges, fields, panels, notices. No data of their own.
+// Basic components of all pages: buttons, badges, fields, panels, notices. They load no data.
 import type { ButtonHTMLAttributes, ComponentChildren } from 'preact';
 import { useEffect, useId, useRef, useState } from 'preact/hooks';
 import { query, textOf } from '../lib/api.ts';
@@ -26,7 +26,7 @@ export function Panel({
   );
 }
 
-/** Colour by what a state means, and always its word. */
+/** Colour by state; a badge always has text as well. */
 const TONES: Readonly<Record<string, string>> = {
   connected: 'good',
   listening: 'calm',
@@ -68,7 +68,7 @@ export function Button({
   );
 }
 
-/** A button that is only a picture: its name is read out and shown as a hint. */
+/** An icon-only button; its label is the accessible name and tooltip. */
 export function IconButton({
   icon,
   label,
@@ -115,7 +115,7 @@ export function Field({
   );
 }
 
-/** What every input is given; pages keep the value. */
+/** Props of every input; the page owns the value. */
 interface InputProps<T> {
   readonly label: string;
   readonly value: T;
@@ -126,7 +126,7 @@ interface ToggleProps extends InputProps<boolean> {
   readonly disabled?: boolean;
 }
 
-/** One of a few values, each with its word. */
+/** One of a few labelled values. */
 interface ChoiceProps<T extends string> extends InputProps<T> {
   readonly options: readonly (readonly [T, string])[];
 }
@@ -201,7 +201,7 @@ export function Check({ label, value, onValue, disabled }: ToggleProps) {
   );
 }
 
-/** On or off at once, without a form. */
+/** A toggle that takes effect immediately. */
 export function Switch({ label, value, onValue, disabled }: ToggleProps) {
   return (
     <button
@@ -219,7 +219,7 @@ export function Switch({ label, value, onValue, disabled }: ToggleProps) {
   );
 }
 
-/** A choice between a few things that are all seen. */
+/** A segmented control: all options are visible. */
 export function Choice<T extends string>({ label, value, onValue, options }: ChoiceProps<T>) {
   return (
     <fieldset class="choice" aria-label={label}>
@@ -248,7 +248,7 @@ export function SearchBox({ label, value, onValue }: InputProps<string>) {
   );
 }
 
-/** A part of the page that scrolls by itself, with the keyboard too. */
+/** A keyboard-accessible scroll area. */
 export function Scroll({ label, look, children }: Children & { readonly label: string; readonly look: string }) {
   return (
     // biome-ignore lint/a11y/noNoninteractiveTabindex: what scrolls has to be reached without a mouse
@@ -276,7 +276,7 @@ export function Failed({ error }: { readonly error: unknown }) {
   return error === null || error === undefined ? null : <Alert>{textOf(error)}</Alert>;
 }
 
-/** Names and values below each other. */
+/** A list of name-value pairs. */
 export function Facts({ rows }: { readonly rows: readonly (readonly [string, ComponentChildren])[] }) {
   return (
     <dl class="facts">
@@ -290,7 +290,7 @@ export function Facts({ rows }: { readonly rows: readonly (readonly [string, Com
   );
 }
 
-/** A window above the page. The browser keeps the focus in it and closes it on Escape. */
+/** A modal dialog. The browser traps the focus and closes it on Escape. */
 export function Dialog({
   title,
   onClose,
@@ -314,7 +314,7 @@ export function Dialog({
   );
 }
 
-/** Asks before something that cannot be taken back. */
+/** Confirmation for an irreversible action. */
 export function Confirm({
   title,
   action,

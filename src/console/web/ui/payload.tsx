@@ -1,4 +1,4 @@
-// The payload of one message, in the form that fits it best or that the reader chooses.
+// A message payload, in the best-fitting or user-selected format.
 import { useEffect, useState } from 'preact/hooks';
 import type { Packing } from '../lib/binary.ts';
 import { asText, fromBase64, hexDump, prettyJson } from '../lib/bytes.ts';
@@ -18,7 +18,7 @@ const PACKINGS = [
 type Unpack = (bytes: Uint8Array, packing: Packing) => string | null;
 type View = 'text' | 'json' | 'hex' | 'base64' | 'sparkplug' | Packing;
 
-/** Bytes as text, JSON, hex, base64, CBOR, MessagePack or Sparkplug B; begins with what fits them best. */
+/** Shows bytes as text, JSON, hex, base64, CBOR, MessagePack or Sparkplug B; defaults to the best fit. */
 export function Payload({ base64, topic, time, total }: Received & { readonly total?: number }) {
   const raw = fromBase64(base64);
   const text = asText(raw);
@@ -28,7 +28,7 @@ export function Payload({ base64, topic, time, total }: Received & { readonly to
   const sparkplug = SPARKPLUG_TOPIC.test(topic);
   const view = chosen ?? (sparkplug && (total ?? 0) <= raw.length ? 'sparkplug' : best);
   const packing = view === 'cbor' || view === 'msgpack' ? view : null;
-  // The decoders are loaded when somebody asks for them.
+  // The decoders are loaded on demand.
   const [unpack, setUnpack] = useState<Unpack | null>(null);
   useEffect(() => {
     if (packing !== null && unpack === null)

@@ -1,5 +1,4 @@
-// The frame around every page: head with switches, list of pages, the page itself; the login page where nobody is
-// logged in.
+// The app shell: header with switches, navigation and the current page, or the login page.
 import type { ComponentType } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { fetchData, left, logout, type Me, me, reachable, textOf } from '../lib/api.ts';
@@ -67,7 +66,7 @@ function LinkState() {
   );
 }
 
-/** Whether what is shown is old: the gateway was heard of once, and is not now. */
+/** Whether the data is stale: the gateway responded earlier but no longer does. */
 function useStale(): boolean {
   const state = useStore(link);
   const there = useStore(reachable);
@@ -75,7 +74,7 @@ function useStale(): boolean {
   return heard !== 0 && (!there || state === 'stale' || state === 'lost');
 }
 
-/** Says that the gateway does not answer, and how old the page is. */
+/** Shows that the gateway is unresponsive, and the age of the data. */
 function StaleBanner() {
   const heard = useStore(heardAt);
   const [now, setNow] = useState(Date.now());
@@ -160,7 +159,7 @@ function Console({ user, active }: { readonly user: Me; readonly active: boolean
   );
 }
 
-/** Who was logged in last: his page stays as it is while he logs in again. */
+/** The last logged-in user, whose page is preserved while they log in again. */
 function useLast(user: Me | null | undefined): Me | null {
   const last = useRef<Me | null>(null);
   if (user !== null && user !== undefined) last.current = user;
@@ -171,7 +170,7 @@ function useLast(user: Me | null | undefined): Me | null {
 export function App() {
   const user = useStore(me);
   const last = useLast(user);
-  // Texts are looked up while drawing: a change of language draws everything anew.
+  // Texts are looked up during rendering, so a language change re-renders everything.
   const words = useStore(language);
   return (
     <>

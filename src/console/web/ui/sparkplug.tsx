@@ -55,7 +55,7 @@ export function MetricTable({ metrics }: { readonly metrics: readonly ShownMetri
 export interface Received {
   readonly base64: string;
   readonly topic: string;
-  /** When it reached the gateway; absent: not known, and no aliases are resolved. */
+  /** When it reached the gateway; if absent, aliases are not resolved. */
   readonly time?: number;
 }
 

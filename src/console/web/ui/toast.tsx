@@ -1,5 +1,4 @@
-// Short notices at the edge of the page: what was done, what failed. Read out politely; failures stay until they are
-// closed.
+// Toast notifications for successes and failures. Announced with aria-live="polite"; failures stay until closed.
 import { textOf } from '../lib/api.ts';
 import { createStore, useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
@@ -24,7 +23,7 @@ export function tell(text: string, bad = false): void {
   if (!bad) setTimeout(() => close(id), SHOWN_MS);
 }
 
-/** Does something and tells how it went. */
+/** Runs `work` and shows the outcome as a toast. */
 export async function attempt(work: () => Promise<unknown>, done: string): Promise<boolean> {
   try {
     await work();
