@@ -65,7 +65,7 @@ export function parseJson(text: string, long = true): unknown {
 /** Passes long integers through JSON.parse as strings with an unguessable marker. Throws on invalid JSON. */
 function parseExact(text: string): unknown {
   const plain = JSON.parse(text) as unknown;
-  const mark = randomUUID();
+  const mark = randomUUID().slice(-12);
   let found = false;
   const marked = text.replace(TOKEN, (token) => {
     if (!LONG_INTEGER.test(token) || Number.isSafeInteger(Number(token))) return token;
@@ -73,11 +73,16 @@ function parseExact(text: string): unknown {
     return `"${mark}${token}"`;
   });
   if (!found) return plain;
-  return JSON.parse(marked, (_key, value: unknown) => {
+  // A reviver would take several times as long.
+  const restore = (value: unknown): unknown => {
+    if (Array.isArray(value)) return value.map(restore);
+    if (typeof value === 'object' && value !== null)
+      for (const [key, item] of Object.entries(value)) Reflect.set(value, key, restore(item));
     if (typeof value !== 'string' || !value.startsWith(mark)) return value;
     const exact = BigInt(value.slice(mark.length));
-    return exact >= LEAST && exact < MOST ? exact : Number(value.slice(mark.length));
-  }) as unknown;
+    return exact >= LEAST && exact < MOST ? exact : Number(exact);
+  };
+  return restore(JSON.parse(marked));
 }
 
 /** Serializes a value from parseJson(), or one built from such values. Throws if it has no JSON form. */

@@ -6,7 +6,7 @@
 const MOST_STEPS = 500_000;
 
 /** What starting the engine costs. */
-const CALL_STEPS = 16;
+const CALL_STEPS = 32;
 /** For each JSON value that a message may have. */
 const STEPS_A_VALUE = 25;
 

@@ -2,6 +2,7 @@
 // still queued when its connection closes never emits 'close'. Here they are bounded, and served one after the other.
 import { type IncomingMessage, type RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
+import { abortPipeline } from '../base/httpabort.ts';
 
 /** Unanswered requests of one connection, the one being served and those waiting; one more closes it. */
 const MOST_UNANSWERED = 1 + 64;
@@ -15,7 +16,7 @@ export class CountedResponse<Request extends IncomingMessage = IncomingMessage> 
     const socket: Socket & { [UNANSWERED]?: { count: number } } = this.req.socket;
     socket[UNANSWERED] ??= { count: 0 };
     const open = socket[UNANSWERED];
-    if (++open.count > MOST_UNANSWERED) this.req.destroy();
+    if (++open.count > MOST_UNANSWERED) abortPipeline(this.req);
     else this.once('finish', () => open.count--);
   }
 }

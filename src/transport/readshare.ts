@@ -3,6 +3,8 @@
 
 /** Time spent on such reads after which other sockets come first. */
 const SHARE_MS = 4;
+/** Spent in Node.js and OpenSSL before a handler is called: most of the cost of a tiny TLS record. */
+const READ_MS = 0.004;
 /** No buffer for a stream of packets is smaller, so a shorter read has emptied the socket. */
 export const FULL_READ_BYTES = 2048;
 
@@ -20,7 +22,7 @@ export class ReadShare {
 
   /** A read that began at `beganMs` (performance.now) has been handled. */
   charge(beganMs: number): void {
-    this.usedMs += performance.now() - beganMs;
+    this.usedMs += performance.now() - beganMs + READ_MS;
     if (this.usedMs < SHARE_MS || this.waiting) return;
     this.waiting = true;
     this.stop();

@@ -5,6 +5,7 @@ import type { Server as HttpServer, IncomingMessage } from 'node:http';
 import type { Socket } from 'node:net';
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
+import { abortPipeline } from '../base/httpabort.ts';
 import { Acceptor } from './acceptor.ts';
 import type { Handshake } from './handshake.ts';
 import { LINGER_MS, StreamConnection } from './stream.ts';
@@ -109,7 +110,7 @@ class WsListener implements TlsListener {
   }
 
   private plainRequest(request: IncomingMessage): void {
-    if (!request.socket.writable) request.destroy();
+    if (!request.socket.writable) abortPipeline(request);
     else if (this.isPath(request)) this.answer(request.socket, 426, 'ws-upgrade');
     else this.answer(request.socket, 404, 'ws-path');
   }

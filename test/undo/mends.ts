@@ -146,6 +146,27 @@ export const MENDS: readonly Mend[] = [
     tests: ['test/limits/memory.test.ts', '-t', 'failed logins'],
   },
   {
+    fault: 'one socket is read 32 times in a row',
+    folder: 'transport',
+    now: 'this.usedMs < SHARE_MS',
+    before: 'true',
+    tests: ['test/limits/floods.test.ts', '-t', 'frames without payload'],
+  },
+  {
+    fault: 'TLS handshakes do not take turns',
+    folder: 'transport',
+    now: 'turns.enter(socket)',
+    before: 'socket',
+    tests: ['test/limits/floods.test.ts', '-t', '400 tls'],
+  },
+  {
+    fault: 'JSON of any size is parsed',
+    folder: 'base',
+    now: 'return count > most;',
+    before: 'return false;',
+    tests: ['test/limits/documents.test.ts', '-t', 'wide object.*NNG'],
+  },
+  {
     fault: 'an imported mosquitto bridge loses its session',
     folder: 'config',
     now: "settings.flag('cleansession') === true, clean",
