@@ -10,6 +10,7 @@
 //   ciphers.ts        Default cipher suites of the gateway's servers
 //   clock.ts          An injectable clock, so that tests control time
 //   errors.ts         The table of errors: stable code, exit code and message
+//   httpabort.ts      Ends the connection of an HTTP request together with the requests that were pipelined behind it
 //   inorder.ts        Releases responses in request order, each once it has settled
 //   json.ts           JSON with exact integers
 //   ledger.ts         Central accounting of the memory that peers make the gateway hold, by kind

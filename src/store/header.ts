@@ -20,15 +20,15 @@ export function headerDamage(path: string): string | null {
   const bytes = Buffer.alloc(HEADER_BYTES);
   const fd = openSync(path, 'r');
   try {
-    if (readSync(fd, bytes, 0, HEADER_BYTES, 0) < HEADER_BYTES) return 'the header is cut off';
+    return damageOf(bytes.subarray(0, readSync(fd, bytes, 0, HEADER_BYTES, 0)));
   } finally {
     closeSync(fd);
   }
-  return damageOf(bytes);
 }
 
 /** Like headerDamage(), for a header in memory. */
 export function damageOf(bytes: Buffer): string | null {
+  if (bytes.length < HEADER_BYTES) return 'the header is cut off';
   if (!bytes.subarray(0, MAGIC.length).equals(MAGIC)) return 'no SQLite header';
   const pageBytes = bytes.readUInt16BE(16);
   const powerOfTwo = pageBytes >= 512 && (pageBytes & (pageBytes - 1)) === 0;
