@@ -150,6 +150,11 @@ class Running {
     await this.asShown();
   }
 
+  /** A silent sender, such as nngcat, stays connected for a moment after its message has arrived. */
+  async lingered(): Promise<void> {
+    if (this.command.output.length === 0) await Promise.race([this.ended, pause(3000, undefined, { ref: false })]);
+  }
+
   /** Ends it as Ctrl-C does. What it prints then is not looked at. */
   async interrupt(): Promise<void> {
     this.interrupted = true;
@@ -204,6 +209,7 @@ export async function runTour(
         else await running.started(connections);
       }
       for (const running of here) await running.asShown();
+      await here.at(-1)?.lingered();
     }
   } finally {
     for (const running of terminals.values()) await running.interrupt();

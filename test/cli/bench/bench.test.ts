@@ -186,7 +186,7 @@ describe('a load over a broker that fails', () => {
       options({ broker: { kind: 'tcp', host: '127.0.0.1', port: bad.port }, count: 100, stallMs: 300 }),
       null,
     ).run();
-    await expect(run).rejects.toThrow(/not ours|unexpected|packet/);
+    await expect(run).rejects.toThrow('a message from outside this benchmark');
     bad.close();
   });
 });
