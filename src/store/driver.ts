@@ -109,6 +109,13 @@ class LibsqlStatement implements Statement {
   }
 }
 
+const EMPTY_BLOB = new Uint8Array(new ArrayBuffer(1), 0, 0);
+
+/** Node.js 22 binds an empty array that has no memory behind it as NULL. */
+function bindable(value: Value): Value {
+  return value instanceof Uint8Array && value.length === 0 ? EMPTY_BLOB : value;
+}
+
 /**
  * node:sqlite: values are separate arguments; rows are objects in column order before setReturnArrays existed (22.16).
  */
@@ -123,14 +130,14 @@ class NodeStatement implements Statement {
   }
   run(values: readonly Value[]): void {
     try {
-      this.raw.run(...values);
+      this.raw.run(...values.map(bindable));
     } catch (error) {
       throw asSqliteError(error);
     }
   }
   get(values: readonly Value[]): Row | undefined {
     try {
-      const row = this.raw.get(...values);
+      const row = this.raw.get(...values.map(bindable));
       return row === undefined ? undefined : this.row(row);
     } catch (error) {
       throw asSqliteError(error);
@@ -138,7 +145,7 @@ class NodeStatement implements Statement {
   }
   all(values: readonly Value[]): Row[] {
     try {
-      const rows = this.raw.all(...values) as unknown[];
+      const rows = this.raw.all(...values.map(bindable)) as unknown[];
       return this.arrays ? (rows as Row[]) : rows.map((row) => this.row(row));
     } catch (error) {
       throw asSqliteError(error);
