@@ -52,7 +52,7 @@ export const clienthello: ByteTarget = {
   read(bytes) {
     const [half, whole] = [helloName(bytes.subarray(0, bytes.length >> 1)), helloName(bytes)];
     if (half !== 'more') assert.deepEqual(whole, half);
-    if (whole !== 'more' && whole.name !== null) assert.match(whole.name, /^[a-z0-9._-]+$/);
+    if (whole !== 'more' && whole.name !== null) assert.match(whole.name, /^[a-z0-9*._-]+$/);
   },
 };
 
