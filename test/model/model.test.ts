@@ -50,3 +50,14 @@ test('shrinking leaves only what a failure needs', async () => {
   const small = await shrink(scriptOf(1), async (script) => /"publish"[^}]*"qos":2/.test(JSON.stringify(script)));
   expect(small).toEqual({ steps: [{ do: expect.any(String), actions: [{ do: 'publish', qos: 2 }] }] });
 });
+
+test.each([
+  ['equal copies of a message that was published twice', 2129],
+  ['a will that fills a queue before shared messages are handed on', 3095],
+])(
+  'the model explains %s',
+  async (_, seed) => {
+    expect((await tryGateway(scriptOf(seed))).finding).toBeNull();
+  },
+  120_000,
+);

@@ -98,7 +98,9 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   const doubt = (copy: Copy): number => (copy.optional ? 2 : 0) + (copy.offer ? 1 : 0);
   const candidates = [...identify(model, link, packet, session.waiting)].sort((a, b) => doubt(a) - doubt(b));
   if (link.version < 5 && qos > 0 && candidates.length > 1) preferAsSentAgain(model, session, packet, candidates);
-  const copy = model.anyOf(candidates, candidates[0].message.payload);
+  // A choice that overtakes other messages rules them out, so it concerns more than this one.
+  const overtakes = candidates.some((one) => overtakenBy(session, one).length > 0);
+  const copy = model.anyOf(candidates, overtakes ? undefined : candidates[0].message.payload);
   demand(next?.copy.qos !== qos, '4.6.0-5', 'a new message before those that are sent again');
   take(model, session, copy);
   if (qos === 0) return;
@@ -121,9 +123,13 @@ function passOn(model: Model, session: Session, payload?: string): void {
   }
 }
 
+function overtakenBy({ waiting }: Session, copy: Copy): Copy[] {
+  return waiting.slice(0, waiting.indexOf(copy)).filter((one) => precedes(one, copy));
+}
+
 /** The copy has arrived: what it has overtaken, and the copies of other members, can no longer come. */
 function take(model: Model, session: Session, copy: Copy): void {
-  const overtaken = session.waiting.slice(0, session.waiting.indexOf(copy)).filter((one) => precedes(one, copy));
+  const overtaken = overtakenBy(session, copy);
   for (const { optional, message } of overtaken) demand(optional, '4.6.0-5', `it overtakes ${label(message)}`);
   session.waiting = session.waiting.filter((one) => one !== copy && !overtaken.includes(one));
   const { offer } = copy;

@@ -104,6 +104,10 @@ function publishWill(model: Model, session: Session): void {
 
 function endSession(model: Model, session: Session): void {
   if (!model.sessions.delete(session.owner.clientId)) return;
+  // The will and the messages that are handed on may be queued in either order, which shows at a full queue.
+  const handsOn = [...session.waiting, ...session.flights.map(({ copy }) => copy)].some(({ offer }) => offer);
+  const willFirst = handsOn && model.limits.max_mqueue_len !== undefined && model.perhaps();
+  if (willFirst) publishWill(model, session);
   // Shared messages go to another member, except those of QoS 2 that have been sent (4.8.2-5).
   for (const { copy, awaits } of session.flights) {
     // One that could not be sent again, for want of the right to read it, may be gone already.
@@ -115,7 +119,7 @@ function endSession(model: Model, session: Session): void {
     if (copy.maybeSent && copy.qos === 2) excuse(copy);
     offerToMembers(model, copy.offer);
   }
-  publishWill(model, session);
+  if (!willFirst) publishWill(model, session);
 }
 
 /** Lets time pass: wills become due and sessions expire, the earliest first. */
