@@ -7,6 +7,7 @@ import { freePort } from '../harness/port.ts';
 import { PING_MS } from './attack.ts';
 import { bytesOf, overlapping, type Report, total, WatchedGateway, Wire } from './watch.ts';
 
+const HEAP_MB = Number(process.env.HEAP_MB ?? 256);
 const PERSON = { username: 'u', password: 'p' };
 const CONF = `
 listeners.tcp { bind = "127.0.0.1:0" }
@@ -29,7 +30,7 @@ let gateway: WatchedGateway;
 beforeAll(async () => {
   httpPort = await freePort();
   const conf = `${CONF}http_server { port = ${httpPort}, last_values = 0 }`;
-  gateway = await WatchedGateway.start(conf, Number(process.env.HEAP_MB ?? 256));
+  gateway = await WatchedGateway.start(conf, HEAP_MB);
 }, 90_000);
 
 afterAll(() => gateway.stop());
@@ -276,7 +277,7 @@ test('packets that come in part, from clients and from nobody', async () => {
     }
     return [...wires, { drop: () => sockets.map((socket) => socket.destroy()) }];
   });
-  expect(after.counted.input).toBeLessThan(64 * MB);
+  expect(after.counted.input).toBeLessThan((HEAP_MB / 4) * MB);
 }, 120_000);
 
 test('topic aliases of 64 KB', async () => {
