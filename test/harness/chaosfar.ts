@@ -64,7 +64,8 @@ export class ChaosFar implements Companion {
   private constructor(mosquitto: Mosquitto, gateway: () => KillGateway) {
     this.mosquitto = mosquitto;
     this.gateway = gateway;
-    this.link = new FlappyLink(mosquitto.port);
+    // If its write fails right after CONNECT, mosquitto 2.0.11 later sends PUBLISH in place of PUBREL: its own duplicate.
+    this.link = new FlappyLink(mosquitto.port, true);
     const subscriber = new KillClient({
       clientId: 'far',
       version: 4,

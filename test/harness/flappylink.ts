@@ -8,8 +8,11 @@ export class FlappyLink {
   private readonly server: net.Server;
   private readonly pairs = new Set<[net.Socket, net.Socket]>();
   private held = false;
+  private readonly drains: boolean;
 
-  constructor(target: number) {
+  /** @param drains after a cut, the target's writes still succeed and are discarded */
+  constructor(target: number, drains = false) {
+    this.drains = drains;
     this.server = net.createServer((near) => this.join(near, net.connect({ port: target, host: '127.0.0.1' })));
   }
 
@@ -25,13 +28,21 @@ export class FlappyLink {
 
   /** Ends every connection at once, with what is on its way. */
   cut(): void {
-    for (const pair of this.pairs) for (const socket of pair) socket.destroy();
+    for (const pair of this.pairs) this.drop(pair);
   }
 
   /** Nothing passes while it is held. */
   hold(on: boolean): void {
     this.held = on;
     for (const pair of this.pairs) for (const socket of pair) on ? socket.pause() : socket.resume();
+  }
+
+  private drop(pair: [net.Socket, net.Socket]): void {
+    const [near, far] = pair;
+    this.pairs.delete(pair);
+    near.destroy();
+    if (this.drains) far.removeAllListeners('data').resume().end();
+    else far.destroy();
   }
 
   private join(near: net.Socket, far: net.Socket): void {
@@ -47,10 +58,7 @@ export class FlappyLink {
       to.on('drain', () => {
         if (!this.held) from.resume();
       });
-      from.on('close', () => {
-        this.pairs.delete(pair);
-        to.destroy();
-      });
+      from.on('close', () => this.drop(pair));
       if (this.held) from.pause();
     }
   }
