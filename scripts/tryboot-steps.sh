@@ -13,7 +13,7 @@ receive() { mosquitto_sub -h 127.0.0.1 -c -i away -q 1 -t 'queue/#' -W 120 "$@";
 conf=/etc/tidegate/tidegate.conf
 
 if [ ! -e $conf ]; then
-  dpkg -i /root/t.deb >/dev/null
+  dpkg -i /opt/t.deb >/dev/null
   await logged GW-READY
   pid=$(shown MainPID)
   expect "the install starts it as its user" "$(stat -c %U "/proc/$pid")" tidegate
@@ -36,7 +36,7 @@ fi
 await logged GW-READY
 say "ok: started at boot"
 pid=$(shown MainPID)
-dpkg -i /root/t.deb >/dev/null
+dpkg -i /opt/t.deb >/dev/null
 await replaced "$pid"
 say "ok: an upgrade restarts it"
 expect "500 acknowledged messages outlive reset and upgrade" "$(receive -C 500 | cksum)" "$(seq 500 | cksum)"

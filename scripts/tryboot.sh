@@ -22,10 +22,10 @@ fi
 
 work=$(mktemp -d -p "$base")
 trap 'rm -rf "$work"' EXIT
-cp -al "$seed" "$work/root"
-cp "$deb" "$work/root/root/t.deb"
-cp "$(dirname "$0")/tryboot-steps.sh" "$work/root/root/steps.sh"
-cat >"$work/root/etc/systemd/system/steps.service" <<'UNIT'
+cp -al "$seed" "$work/tree"
+cp "$deb" "$work/tree/opt/t.deb"
+cp "$(dirname "$0")/tryboot-steps.sh" "$work/tree/opt/steps.sh"
+cat >"$work/tree/etc/systemd/system/steps.service" <<'UNIT'
 [Unit]
 Requires=multi-user.target
 After=multi-user.target
@@ -33,11 +33,11 @@ SuccessAction=poweroff-force
 FailureAction=poweroff-force
 [Service]
 Type=oneshot
-ExecStart=/root/steps.sh
+ExecStart=/opt/steps.sh
 StandardOutput=tty
 TTYPath=/dev/ttyS0
 UNIT
-mkfs.ext4 -q -d "$work/root" "$work/disk" 1500M
+mkfs.ext4 -q -d "$work/tree" "$work/disk" 1500M
 
 timeout --foreground 1800 qemu-system-x86_64 -m 256 -nic none -display none -monitor none -serial stdio \
   -drive "file=$work/disk,format=raw,if=virtio" -kernel "$seed"/boot/vmlinuz-* -initrd "$seed"/boot/initrd.img-* \
