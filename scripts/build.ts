@@ -2,17 +2,7 @@
 // is imported on demand. Run by `make build`. Writes beside the old files first, so that a running gateway never sees
 // half a build. Sources: esbuild's documentation of code splitting; package.json `bin` and `exports`.
 import { spawnSync } from 'node:child_process';
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  readdirSync,
-  readFileSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from 'node:fs';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, type Plugin } from 'esbuild';
@@ -53,9 +43,11 @@ function sourcesOf(folder: string): string[] {
  * <folder>-worker.js.
  */
 function entryPoints(): Record<string, string> {
-  const entries: Record<string, string> = { main: path.join(root, 'src/main.ts') };
-  if (existsSync(path.join(root, 'src/index.ts'))) entries.index = path.join(root, 'src/index.ts');
-  if (existsSync(path.join(root, 'src/aedes.ts'))) entries.aedes = path.join(root, 'src/aedes.ts');
+  const entries: Record<string, string> = {
+    main: path.join(root, 'src/main.ts'),
+    index: path.join(root, 'src/library/library.ts'),
+    aedes: path.join(root, 'src/library/aedes/aedes.ts'),
+  };
   for (const file of sourcesOf(path.join(root, 'src'))) {
     if (path.basename(file) !== 'worker.ts') continue;
     const folder = path.basename(path.dirname(file));
@@ -103,7 +95,6 @@ async function bundled(entryPoints: Record<string, string>, plugins: Plugin[]): 
 
 /** Type declarations of the library entry, with the extensions a user of dist/ needs. */
 function declarations(): void {
-  if (!existsSync(path.join(root, 'src/index.ts'))) return;
   const types = path.join(fresh, 'types');
   const tsc = path.join(root, 'node_modules/.bin/tsc');
   const { status } = spawnSync(tsc, ['-p', 'tsconfig.build.json', '--outDir', types], { cwd: root, stdio: 'inherit' });

@@ -7,11 +7,11 @@ import { fileURLToPath } from 'node:url';
 import { ERRORS } from '../src/base/errors.ts';
 import { MESSAGES } from '../src/base/messages.ts';
 import { FOREIGN } from '../src/config/schema/foreign.ts';
-import { cliMarkdown } from './clireference.ts';
+import { cliMarkdown } from './cli-reference.ts';
 import { metricsMarkdown } from './metrics.ts';
 import { fromMosquitto, fromNanomq } from './moving.ts';
 import { referenceHocon, referenceMarkdown, referenceToml } from './reference.ts';
-import { restMarkdown } from './restreference.ts';
+import { restMarkdown } from './rest-reference.ts';
 import { sysMarkdown } from './sys.ts';
 
 const ROOT = join(dirname(fileURLToPath(import.meta.url)), '..');

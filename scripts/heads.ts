@@ -22,7 +22,7 @@ export interface HeadBreach {
 const CLAIM =
   /\b(?:[Cc]alled|[Uu]sed|[Mm]ade|[Bb]uilt|[Rr]ead|[Oo]pened|[Oo]wned|[Ll]oaded|[Ss]tarted)(?: (?:only|once|whole|at [a-z-]+))* by ([^.;:()]*?)(?=[;:()]|\. |\.$|$| with |,? (?:and )?\w+ by |, (?:which|who|loaded|not|never|when|and nothing|for|whose)\b)/g;
 /** A file or a folder with a slash at its end. */
-const NAME = /(?:[a-z0-9]+\/)*[a-z0-9]+~ts\b|(?:[a-z0-9]+\/)+(?![\w*])/g;
+const NAME = /(?:[a-z0-9-]+\/)*[a-z0-9-]+~ts\b|(?:[a-z0-9-]+\/)+(?![\w*])/g;
 
 /** The head without the map of a folder, which is made from other heads. */
 function headOf(source: string): { readonly line: number; readonly text: string }[] {
@@ -58,7 +58,7 @@ export function checkHeads(modules: readonly Headed[], others: ReadonlySet<strin
   for (const { file, source } of modules) {
     const head = headOf(source);
     for (const { line, text } of head) {
-      for (const [name] of text.matchAll(/(?<![\w./*-])(?:[a-z0-9]+\/)*[a-z0-9]+\.ts\b/g)) {
+      for (const [name] of text.matchAll(/(?<![\w./*-])(?:[a-z0-9-]+\/)*[a-z0-9-]+\.ts\b/g)) {
         if (fileNamed(name, file, files) === null && !others.has(name))
           found.push({ file, line, text: `names ${name}, which is not there` });
       }

@@ -9,6 +9,8 @@ import { parseAst } from 'rolldown/parseAst';
 import { checkHeads } from './heads.ts';
 
 interface Layer {
+  /** The top-level folder that contains this one, if any. */
+  readonly within?: string;
   /** Folders whose code may be used. */
   readonly values: readonly string[];
   /** Folders whose seam file (folder/folder.ts) may be used for its types. */
@@ -33,37 +35,38 @@ const BELOW = [
 export const LAYERS: Readonly<Record<string, Layer>> = {
   base: { values: [], seams: [] },
   mqtt: { values: ['base'], seams: [] },
-  codec: { values: ['base', 'mqtt'], seams: [] },
+  codec: { within: 'mqtt', values: ['base', 'mqtt'], seams: [] },
   config: { values: ['base'], seams: [] },
   transport: { values: ['base', 'mqtt'], seams: [] },
   store: { values: ['base', 'mqtt', 'codec'], seams: [] },
   auth: { values: ['base', 'mqtt'], seams: ['transport', 'config'] },
-  policy: { values: ['base', 'mqtt', 'config'], seams: ['auth'] },
-  delivery: { values: ['base', 'mqtt', 'codec'], seams: ['transport', 'store'] },
-  sp: { values: ['base', 'mqtt', 'codec'], seams: ['transport', 'store'] },
-  router: { values: ['base', 'mqtt'], seams: ['delivery', 'store'] },
-  session: { values: ['base', 'mqtt', 'codec'], seams: STAGES },
+  policy: { within: 'broker', values: ['base', 'mqtt', 'config'], seams: ['auth'] },
+  delivery: { within: 'broker', values: ['base', 'mqtt', 'codec'], seams: ['transport', 'store'] },
+  sp: { values: ['base', 'mqtt'], seams: ['transport', 'store'] },
+  router: { within: 'broker', values: ['base', 'mqtt'], seams: ['delivery', 'store'] },
+  session: { within: 'broker', values: ['base', 'mqtt', 'codec'], seams: STAGES },
   bridge: { values: ['base', 'mqtt', 'codec'], seams: [...STAGES, 'config'] },
   proxy: { values: ['base', 'mqtt', 'codec'], seams: [...STAGES, 'config'] },
-  rules: { values: ['base', 'mqtt', 'config'], seams: STAGES },
+  rules: { within: 'addons', values: ['base', 'mqtt', 'config'], seams: STAGES },
   broker: { values: ['base', 'mqtt', 'codec', 'session', 'router', 'delivery'], seams: BELOW },
-  archive: { values: ['base', 'mqtt', 'store'], seams: STAGES },
-  sparkplug: { values: ['base', 'mqtt'], seams: [...STAGES, 'config'] },
-  webhook: { values: ['base', 'mqtt'], seams: BELOW },
-  tracing: { values: ['base', 'mqtt'], seams: BELOW },
+  addons: { values: [], seams: [] },
+  archive: { within: 'addons', values: ['base', 'mqtt', 'store'], seams: STAGES },
+  sparkplug: { within: 'addons', values: ['base', 'mqtt'], seams: [...STAGES, 'config'] },
+  webhook: { within: 'addons', values: ['base', 'mqtt'], seams: BELOW },
+  tracing: { within: 'addons', values: ['base', 'mqtt'], seams: BELOW },
   console: { values: ['base', 'mqtt'], seams: [...BELOW, 'console'] },
   gateway: { values: [...BELOW, 'webhook', 'tracing', 'console'], seams: [] },
   cli: { values: [...BELOW, 'console', 'gateway'], seams: [] },
-  compat: { values: ['base', 'mqtt', 'auth'], seams: [] },
-  /** src/*.ts: main, index and the version. */
-  '': { values: [...BELOW, 'console', 'cli', 'gateway', 'compat'], seams: [] },
+  library: { values: [...BELOW, 'gateway'], seams: [] },
+  /** src/main.ts. */
+  '': { values: ['base', 'cli'], seams: [] },
 };
 
 /** Columns of a line. */
 const WIDTH = 120;
 const UNIDIOMATIC = /(?<= )(?:(?:is|are) told|whoever|anew|so many|has to be given)\b/i;
 /** Translation tables, whose keys are whole English paragraphs and cannot be wrapped. */
-const UNWRAPPED = /^console\/web\/lib\/chinesekeys/;
+const UNWRAPPED = /^console\/web\/chinese\/keys\//;
 /** Files that may depend on each other through types. */
 const TYPE_CYCLE_FILES = 3;
 
@@ -158,15 +161,15 @@ function read(file: string, source: string): Module {
   return { file, source, body: nodes(program.body), imports };
 }
 
-function folderOf(file: string): string {
-  const cut = file.indexOf('/');
-  return cut < 0 ? '' : file.slice(0, cut);
+/** The row of LAYERS that a file below src/ belongs to. */
+export function layerOf(file: string): string {
+  const [outer = '', inner = ''] = file.split('/').slice(0, -1);
+  return LAYERS[inner]?.within === outer ? inner : outer;
 }
 
-/** The wiring beside main.ts (gateway/gateway.ts and its like) is a layer of its own for those who start it. */
-function layerOf(file: string): string {
-  const folder = folderOf(file);
-  return folder === '' && file !== 'main.ts' && file !== 'index.ts' ? 'gateway' : folder;
+/** The path below src/ of a layer's seam file. */
+export function seamOf(layer: string): string {
+  return path.posix.join(LAYERS[layer]?.within ?? '', layer, `${layer}.ts`);
 }
 
 class Check {
@@ -240,7 +243,7 @@ class Check {
   }
 
   private layers(module: Module): void {
-    const from = folderOf(module.file);
+    const from = layerOf(module.file);
     const layer = LAYERS[from];
     if (layer === undefined) {
       this.add(module, 0, `folder ${from}/ has no row in the layer table`);
@@ -253,7 +256,7 @@ class Check {
       }
       const to = layerOf(target);
       if (to === from || layer.values.includes(to)) continue;
-      const seam = `${to}/${to}.ts`;
+      const seam = seamOf(to);
       if (typeOnly && layer.seams.includes(to)) {
         if (target !== seam)
           this.add(module, at, `takes types from ${target}; only the seam ${seam} is open to ${from}/`);
@@ -264,14 +267,14 @@ class Check {
   }
 
   private barrels(module: Module): void {
-    if (module.file === 'index.ts') return;
-    const folder = folderOf(module.file);
+    if (module.file === 'library/library.ts') return;
+    const folder = layerOf(module.file);
     for (const node of module.body) {
       if (node.type === 'ExportDefaultDeclaration') this.add(module, node.start, 'has a default export');
       const from = importOf(module.file, node);
       if (from === null || node.type === 'ImportDeclaration') continue;
       // A seam may name what of its own folder others may use; nothing else is passed on.
-      const seam = module.file === `${folder}/${folder}.ts` && folderOf(from.target) === folder;
+      const seam = module.file === seamOf(folder) && layerOf(from.target) === folder;
       if (node.type === 'ExportAllDeclaration' || !seam) {
         this.add(module, node.start, 're-exports another file; import from where a thing is made');
       }

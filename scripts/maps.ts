@@ -4,6 +4,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { LAYERS, layerOf, seamOf } from './layers.ts';
 
 const WIDTH = 120;
 const OPEN = '// Map (made by `make docs`):';
@@ -25,6 +26,7 @@ export function phraseOf(source: string, room: number): string {
   const text = paragraph
     .slice(0, blank < 0 ? paragraph.length : blank)
     .join(' ')
+    .replace(/^SEAM of \S+: (.)/, (_, first: string) => first.toUpperCase())
     .replace(/ ~?!?\[MQTT-[\d.]+-\d+\]/g, '');
   const sentence = text.match(/^.*?(?=\.(?:\s|$)|$)/)?.[0] ?? '';
   if (sentence === '') throw new Error('has no head');
@@ -43,11 +45,18 @@ export function phraseOf(source: string, room: number): string {
 
 /** `seam` with the map of `files` (path below the folder to source) at the end of its head. */
 export function withMap(seam: string, files: ReadonlyMap<string, string>): string {
-  const names = [...files.keys()].sort((a, b) => depth(a) - depth(b) || (a < b ? -1 : 1));
-  const column = Math.max(...names.map((name) => name.length)) + 2;
-  const rows = names.map((name) => {
+  const { dirname, basename } = path.posix;
+  const order = (name: string): string => `${dirname(name)} ${basename(name)}`;
+  const names = [...files.keys()].sort((a, b) => (order(a) < order(b) ? -1 : 1));
+  const rows = names.flatMap((name) => {
+    const siblings = names.filter((other) => dirname(other) === dirname(name));
+    const column = Math.max(...siblings.map((other) => basename(other).length)) + 2;
+    const heading = name === siblings[0] && name.includes('/') ? [`// ${dirname(name)}/`] : [];
     try {
-      return `//   ${name.padEnd(column)}${phraseOf(files.get(name) ?? '', WIDTH - 5 - column)}`;
+      return [
+        ...heading,
+        `//   ${basename(name).padEnd(column)}${phraseOf(files.get(name) ?? '', WIDTH - 5 - column)}`,
+      ];
     } catch (error) {
       throw new Error(`${name} ${(error as Error).message}`);
     }
@@ -62,10 +71,6 @@ export function withMap(seam: string, files: ReadonlyMap<string, string>): strin
   return [...head, ...(head.length > 0 ? ['//'] : []), OPEN, ...rows, ...lines.slice(end)].join('\n');
 }
 
-function depth(name: string): number {
-  return name.split('/').length;
-}
-
 function sourcesBelow(folder: string): string[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .map((name) => name.split(path.sep).join('/'))
@@ -75,18 +80,20 @@ function sourcesBelow(folder: string): string[] {
 
 function main(check: boolean): void {
   const src = path.join(path.dirname(path.dirname(fileURLToPath(import.meta.url))), 'src');
-  const folders = readdirSync(src, { withFileTypes: true })
-    .filter((entry) => entry.isDirectory())
-    .map((entry) => entry.name);
-  const seams = folders.map((name): [string, string] => [name, `${name}.ts`]);
-  seams.push(['console/web', 'main.tsx']);
-  for (const [folder, seam] of seams) {
+  const seams = Object.keys(LAYERS)
+    .filter((layer) => layer !== '')
+    .map(seamOf);
+  for (const { dir: folder, base: seam } of [...seams, 'console/web/main.tsx'].map(path.posix.parse)) {
+    // A layer inside this folder has its own map; only its seam is listed.
+    const listed = (file: string): boolean => layerOf(file) === layerOf(`${folder}/${seam}`) || seams.includes(file);
     const file = path.join(src, folder, seam);
     const where = `src/${folder}/${seam}`;
     try {
       const old = existsSync(file) ? readFileSync(file, 'utf8') : '';
       if (old === '') throw new Error('is missing: a folder opens with a file of its name');
-      const others = sourcesBelow(path.join(src, folder)).filter((name) => name !== seam);
+      const others = sourcesBelow(path.join(src, folder)).filter(
+        (name) => name !== seam && listed(`${folder}/${name}`),
+      );
       const fresh = withMap(
         old,
         new Map(others.map((name) => [name, readFileSync(path.join(src, folder, name), 'utf8')])),

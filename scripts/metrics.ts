@@ -1,17 +1,18 @@
 // docs/metrics.md: every metric with its type, unit, labels and meaning. Called by docs.ts.
 // A gateway with all features is started on loopback ports; what its registry holds is the page. Series that only come
 // with traffic or an engine that is loaded on demand are added from their tables.
+
+import { RULE_METRICS } from '../src/addons/rules/metrics.ts';
+import { SPARKPLUG_METRICS } from '../src/addons/sparkplug/metrics.ts';
+import { TRACING_METRICS } from '../src/addons/tracing/metrics.ts';
+import { WEBHOOK_METRICS } from '../src/addons/webhook/webhook.ts';
 import type { MetricSpec } from '../src/base/metrics.ts';
 import { BRIDGE_METRICS } from '../src/bridge/counters.ts';
 import { REDIS_METRICS } from '../src/broker/aedes/metrics.ts';
 import { CERTIFICATE_METRICS } from '../src/gateway/certificates.ts';
 import type { Gateway } from '../src/gateway/gateway.ts';
 import { PROXY_METRICS, UPSTREAM_METRICS } from '../src/proxy/metrics.ts';
-import { RULE_METRICS } from '../src/rules/metrics.ts';
-import { SPARKPLUG_METRICS } from '../src/sparkplug/metrics.ts';
-import { TRACING_METRICS } from '../src/tracing/metrics.ts';
-import { WEBHOOK_METRICS } from '../src/webhook/webhook.ts';
-import { withGateway } from './samplegateway.ts';
+import { withGateway } from './sample-gateway.ts';
 
 /** Labels of series that the gateway below has not made. */
 const LABELS: Readonly<Record<string, readonly string[]>> = {

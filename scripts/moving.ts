@@ -6,7 +6,7 @@ import { OPTIONS } from '../src/config/mosquitto/options.ts';
 import { NANOMQ_CHOICES } from '../src/config/nanomq/choices.ts';
 import type { Inside, Key } from '../src/config/schema/key.ts';
 import { ROOT } from '../src/config/schema/schema.ts';
-import { NANOMQ_KEYS } from './nanomqkeys.ts';
+import { NANOMQ_KEYS } from './nanomq-keys.ts';
 
 const SCOPES: readonly (readonly [string, (option: Option) => boolean])[] = [
   [

@@ -20,7 +20,7 @@ import { Eleventy } from '@11ty/eleventy';
 import { build } from 'esbuild';
 import MiniSearch from 'minisearch';
 import { INDEX_OPTIONS, type Section } from '../src/console/web/site/words.ts';
-import { writeList } from './pagelist.ts';
+import { writeList } from './page-list.ts';
 import { CHAPTERS } from './site/contents.ts';
 import { type Heading, markdownOf, titleOf } from './site/markdown.ts';
 import { type Place, pageHtml } from './site/shell.ts';

@@ -5,7 +5,7 @@ import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build } from 'vite';
-import { writeList } from './pagelist.ts';
+import { writeList } from './page-list.ts';
 
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 

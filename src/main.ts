@@ -21,7 +21,7 @@ const run = isStart ? (await import('./cli/run.ts')).runStart : (await import('.
 /** A closed pipe (`tidegate sub ... | head`) ends the command successfully; a full disk is an error. */
 async function onWritten(error: NodeJS.ErrnoException): Promise<void> {
   if (error.code === 'EPIPE') process.exit(0);
-  const { systemErrorText } = await import('./base/systemerror.ts');
+  const { systemErrorText } = await import('./base/system-error.ts');
   process.stderr.write(`tidegate: standard output: ${systemErrorText(error)}\n`, () => process.exit(1));
 }
 

@@ -1,8 +1,9 @@
 // Permissions of offline clients: restored sessions, stored wills, stored messages. Built by chain.ts. A client is
 // checked against the listener it connected through. If that listener is unknown or no longer configured, an action
 // must be allowed by every listener with the same users. Nothing is cached: the current configuration decides.
+
+import type { Action } from './acl/rules.ts';
 import type { Access, Authenticator, Authorizer, DenyAction, EnhancedMethod, Identity, Verdict } from './auth.ts';
-import type { Action } from './rules.ts';
 import { allOf } from './verdict.ts';
 
 const REFUSED = { accepted: false, reasonCode: 0x87, why: 'absent' } as const;

@@ -1,5 +1,5 @@
-// Matches a client's address against the addresses and networks in the auth settings. Used by rules.ts and limits.ts.
-// An invalid entry is an error rather than a non-match, so a faulty list cannot fail open.
+// Matches a client's address against the addresses and networks in the auth settings. Used by acl/rules.ts and
+// limits.ts. An invalid entry is an error rather than a non-match, so a faulty list cannot fail open.
 import { GatewayError } from '../base/errors.ts';
 import { type AddressTest, networkTest } from '../base/networks.ts';
 

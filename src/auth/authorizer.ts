@@ -4,11 +4,11 @@
 
 import type { Clock } from '../base/clock.ts';
 import type { AccountAction } from './accounts/judge.ts';
-import type { Explanation } from './aclfile.ts';
+import type { Explanation } from './acl/file.ts';
+import type { Action } from './acl/rules.ts';
+import { READ, WRITE } from './acl/tree.ts';
 import type { Authorizer, Identity, Verdict } from './auth.ts';
 import type { Realm } from './realm.ts';
-import type { Action } from './rules.ts';
-import { READ, WRITE } from './ruletree.ts';
 import { allOf } from './verdict.ts';
 
 const DOLLAR = 36;

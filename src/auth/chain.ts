@@ -25,7 +25,7 @@ import { FailureLimits } from './limits.ts';
 import type { AuthOptions } from './options.ts';
 import { couldKnow, type Realm, revoked, vouches } from './realm.ts';
 import { type AuthDeps, loadRealms, type RealmsState, type Tools } from './realms.ts';
-import { stableSecret } from './secret.ts';
+import { stableSecret } from './scram/secret.ts';
 import type { UserTable } from './users.ts';
 import { abandon } from './verdict.ts';
 

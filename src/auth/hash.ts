@@ -1,8 +1,8 @@
-// Creates and verifies mosquitto password hashes; base/passwordhash.ts parses them. Must never put a password or hash
+// Creates and verifies mosquitto password hashes; base/password-hash.ts parses them. Must never put a password or hash
 // in an error, or compute anything slow on the event loop.
 import { createHash, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
-import { DIGEST_BYTES, LONG_SALT_BYTES, type PasswordHash, SHORT_SALT_BYTES } from '../base/passwordhash.ts';
+import { DIGEST_BYTES, LONG_SALT_BYTES, type PasswordHash, SHORT_SALT_BYTES } from '../base/password-hash.ts';
 
 /** mosquitto 2.1 writes 1000; ten times that still checks in 5 ms. */
 export const DEFAULT_ITERATIONS = 10_000;

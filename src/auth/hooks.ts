@@ -1,12 +1,13 @@
 // Auth hooks of an embedding program, for CONNECT, PUBLISH and SUBSCRIBE. They run after the configured sources. Made
-// by gateway/hooks.ts only if hooks are given; otherwise none of this code runs. A hook may refuse what the sources
-// allow and accept users they do not know, but never overrides a denial. Fails closed: a hook that throws, rejects,
-// returns an invalid value or takes longer than 5 s refuses; this is counted and logged.
+// by gateway/plugins/hooks.ts only if hooks are given; otherwise none of this code runs. A hook may refuse what the
+// sources allow and accept users they do not know, but never overrides a denial. Fails closed: a hook that throws,
+// rejects, returns an invalid value or takes longer than 5 s refuses; this is counted and logged.
 import type { Clock } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../mqtt/reason.ts';
+import type { Action } from './acl/rules.ts';
 import type {
   Access,
   Authenticator,
@@ -20,7 +21,6 @@ import type {
   Identity,
   Verdict,
 } from './auth.ts';
-import type { Action } from './rules.ts';
 import type { SourceAnswer, UserSource } from './source.ts';
 
 /** The client passed to a hook. For an offline client, unknown fields are "". */

@@ -1,12 +1,13 @@
 // The options of auth/ as plain data. gateway/options.ts derives them from the configuration; chain.ts builds from
 // them. Secrets are in plain text here and are never shown.
+
+import type { RulesOptions } from './acl/rules.ts';
 import type { DenyAction } from './auth.ts';
 import type { CertificateField } from './certificate.ts';
-import type { HttpAuthOptions } from './http.ts';
-import type { JwtOptions } from './jwt.ts';
+import type { HttpAuthOptions } from './http/http.ts';
+import type { JwtOptions } from './jwt/jwt.ts';
 import type { LdapOptions } from './ldap/options.ts';
 import type { LimitOptions } from './limits.ts';
-import type { RulesOptions } from './rules.ts';
 
 /** Settings of one listener. Null or absent values fall back to the global ones. */
 export interface ListenerAuthOptions {

@@ -3,12 +3,12 @@
 
 import type { Via } from '../mqtt/message.ts';
 import type { Accounts } from './accounts/accounts.ts';
-import type { AclFile, Explanation } from './aclfile.ts';
+import type { AclFile, Explanation } from './acl/file.ts';
+import type { AclRules, Action } from './acl/rules.ts';
 import type { Credentials, DenyAction, EnhancedMethod, Identity, Verdict } from './auth.ts';
 import type { CertificateField } from './certificate.ts';
 import type { Hooks } from './hooks.ts';
 import type { Directory } from './ldap/directory.ts';
-import type { AclRules, Action } from './rules.ts';
 import type { UserSource } from './source.ts';
 import type { UserTable } from './users.ts';
 

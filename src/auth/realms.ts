@@ -9,22 +9,22 @@ import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import { Accounts, type Reading } from './accounts/accounts.ts';
 import { AccountUsers, withoutAccounts } from './accounts/users.ts';
-import { type AclFile, loadAclFile } from './aclfile.ts';
+import { type AclFile, loadAclFile } from './acl/file.ts';
+import { AclRules } from './acl/rules.ts';
 import type { Gate } from './gate.ts';
 import { type Argon2, loadArgon2 } from './hash.ts';
 import type { Hooks } from './hooks.ts';
-import type { HttpAuth } from './http.ts';
-import { JwtAuth, TOKEN_PERIOD_MS } from './jwt.ts';
+import type { HttpAuth } from './http/http.ts';
+import { JwtAuth, TOKEN_PERIOD_MS } from './jwt/jwt.ts';
+import { type FetchKeys, RemoteKeys } from './jwt/remote-keys.ts';
 import type { Directory, Memberships } from './ldap/directory.ts';
 import type { FailureLimits } from './limits.ts';
 import type { AuthOptions, ListenerAuthOptions } from './options.ts';
-import { loadPasswordFile, type PasswordFile } from './passwordfile.ts';
+import { loadPasswordFile, type PasswordFile } from './password-file.ts';
 import type { Realm, Rights } from './realm.ts';
-import { type FetchKeys, RemoteKeys } from './remotekeys.ts';
-import { AclRules } from './rules.ts';
-import { loadScramFile, type ScramKeys } from './scram.ts';
-import { ScramMethod } from './scramexchange.ts';
-import { lineError } from './textfile.ts';
+import { ScramMethod } from './scram/exchange.ts';
+import { loadScramFile, type ScramKeys } from './scram/scram.ts';
+import { lineError } from './text-file.ts';
 import { Users } from './users.ts';
 
 export interface AuthDeps {
@@ -228,7 +228,7 @@ async function httpFor(options: AuthOptions, tools: Tools): Promise<HttpAuth | n
   const { clock, log } = tools.deps;
   const key = JSON.stringify(options.http ?? null);
   // Import before comparing, so that two concurrent loads share one server.
-  const loaded = options.http ? await import('./http.ts') : null;
+  const loaded = options.http ? await import('./http/http.ts') : null;
   if (tools.http !== null && tools.http.key === key) return tools.http.server;
   const server = options.http && loaded !== null ? new loaded.HttpAuth(options.http, clock, log) : null;
   tools.http?.server.retire();

@@ -2,12 +2,12 @@
 // reload, queried at CONNECT. No timing leak: unknown names cost as much as known ones, and comparisons are
 // constant-time. Slow hashes run off the event loop, a few at a time; when their queue is full, the client is refused.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import type { PasswordHash } from '../base/passwordhash.ts';
+import type { PasswordHash } from '../base/password-hash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../mqtt/reason.ts';
 import type { Asker, Gate } from './gate.ts';
 import { type Argon2, verifyHash } from './hash.ts';
-import type { PasswordFile } from './passwordfile.ts';
-import { type ScramKeys, verifyScram } from './scram.ts';
+import type { PasswordFile } from './password-file.ts';
+import { type ScramKeys, verifyScram } from './scram/scram.ts';
 import type { SourceAnswer } from './source.ts';
 
 export type Secret =

@@ -2,42 +2,43 @@
 // folder. Each file stands for itself; import from where a thing is made.
 //
 // Map (made by `make docs`):
-//   accounts.ts       Data model of the users, groups and roles managed at run time
-//   accountsfile.ts   Reads and writes users, groups and roles in mosquitto's dynamic security JSON format
-//   base64.ts         Base64 decoding that refuses what Buffer.from() would silently skip
-//   brief.ts          Truncates untrusted text that is only stored or displayed
-//   brokerurl.ts      Parses MQTT broker URLs for configuration, REST and dialling
-//   ciphers.ts        Default cipher suites of the gateway's servers
-//   clock.ts          An injectable clock, so that tests control time
-//   errors.ts         The table of errors: stable code, exit code and message
-//   httpabort.ts      Ends the connection of an HTTP request together with the requests that were pipelined behind it
-//   inorder.ts        Releases responses in request order, each once it has settled
-//   json.ts           JSON with exact integers
-//   ledger.ts         Central accounting of the memory that peers make the gateway hold, by kind
-//   linearpattern.ts  A linear-engine regex with bounded run time
-//   linewriter.ts     Writes lines to a file descriptor without blocking
-//   log.ts            The logging interface: level, stable id, fields
-//   logger.ts         The pino-based Log: one JSON line per call, or coloured output on a terminal
-//   logtail.ts        Keeps recent log lines in memory for the console and the event stream
-//   messages.ts       All log messages, by stable id
-//   metrics.ts        The metrics registry behind /metrics, REST, the console and $SYS
-//   networks.ts       Matches peer addresses against configured addresses and networks
-//   passwordhash.ts   Parses mosquitto password hashes for password files, http_server and `tidegate passwd`
-//   pem.ts            Keys and certificates in the configuration: a path or inline PEM
-//   post.ts           Sends POST requests to an HTTP service over keep-alive connections
-//   queue.ts          A FIFO queue on a ring buffer: push and shift are O(1) and create no garbage
-//   regularfile.ts    Safely reads a whole file named in the configuration
-//   runfolder.ts      Locates the folders that hold the control sockets of local gateways
-//   service.ts        The lifecycle of long-lived objects
-//   sharedbytes.ts    Read-only bytes that several writers send without copying
-//   slab.ts           A slab allocator for small pieces that outlive their input chunk
-//   snakekeys.ts      Converts keys to the REST API's snake_case: `lastError` becomes `last_error`
-//   spurl.ts          Parses and validates SP URLs
-//   systemerror.ts    Readable messages for operating system errors
-//   systemtls.ts      The TLS client settings that apply when none are configured
-//   thread.ts         Starts a worker thread from its bundle, or from its TypeScript source in development and tests
-//   tlsfiles.ts       Reads and checks certificates, keys and CA folders, and builds the TLS context of a client
-//   tlsvariables.ts   Names of the TLS variables in templates, route conditions and access logs
-//   turn.ts           Batches output into one write per peer per turn
-//   words.ts          Fast copies of short pieces between reused buffers, eight bytes at a time
-//   writer.ts         The output buffer of one peer, sent in a few large writes at the end of a turn
+//   accounts-file.ts   Reads and writes users, groups and roles in mosquitto's dynamic security JSON format
+//   accounts.ts        Data model of the users, groups and roles managed at run time
+//   base64.ts          Base64 decoding that refuses what Buffer.from() would silently skip
+//   brief.ts           Truncates untrusted text that is only stored or displayed
+//   broker-url.ts      Parses MQTT broker URLs for configuration, REST and dialling
+//   ciphers.ts         Default cipher suites of the gateway's servers
+//   clock.ts           An injectable clock, so that tests control time
+//   errors.ts          The table of errors: stable code, exit code and message
+//   http-abort.ts      Ends the connection of an HTTP request together with the requests that were pipelined behind it
+//   in-order.ts        Releases responses in request order, each once it has settled
+//   json.ts            JSON with exact integers
+//   ledger.ts          Central accounting of the memory that peers make the gateway hold, by kind
+//   line-writer.ts     Writes lines to a file descriptor without blocking
+//   linear-pattern.ts  A linear-engine regex with bounded run time
+//   log-tail.ts        Keeps recent log lines in memory for the console and the event stream
+//   log.ts             The logging interface: level, stable id, fields
+//   logger.ts          The pino-based Log: one JSON line per call, or coloured output on a terminal
+//   messages.ts        All log messages, by stable id
+//   metrics.ts         The metrics registry behind /metrics, REST, the console and $SYS
+//   networks.ts        Matches peer addresses against configured addresses and networks
+//   password-hash.ts   Parses mosquitto password hashes for password files, http_server and `tidegate passwd`
+//   pem.ts             Keys and certificates in the configuration: a path or inline PEM
+//   post.ts            Sends POST requests to an HTTP service over keep-alive connections
+//   queue.ts           A FIFO queue on a ring buffer: push and shift are O(1) and create no garbage
+//   regular-file.ts    Safely reads a whole file named in the configuration
+//   run-folder.ts      Locates the folders that hold the control sockets of local gateways
+//   service.ts         The lifecycle of long-lived objects
+//   shared-bytes.ts    Read-only bytes that several writers send without copying
+//   slab.ts            A slab allocator for small pieces that outlive their input chunk
+//   snake-keys.ts      Converts keys to the REST API's snake_case: `lastError` becomes `last_error`
+//   sp-url.ts          Parses and validates SP URLs
+//   system-error.ts    Readable messages for operating system errors
+//   system-tls.ts      The TLS client settings that apply when none are configured
+//   thread.ts          Starts a worker thread from its bundle, or from its TypeScript source in development and tests
+//   tls-files.ts       Reads and checks certificates, keys and CA folders, and builds the TLS context of a client
+//   tls-variables.ts   Names of the TLS variables in templates, route conditions and access logs
+//   turn.ts            Batches output into one write per peer per turn
+//   version.ts         The version of this build, inlined from package.json by the bundler
+//   words.ts           Fast copies of short pieces between reused buffers, eight bytes at a time
+//   writer.ts          The output buffer of one peer, sent in a few large writes at the end of a turn

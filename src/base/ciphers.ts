@@ -1,5 +1,6 @@
 // Default cipher suites of the gateway's servers. Ephemeral key exchange and authenticated encryption only: no RSA key
-// exchange, no CBC. Used by transport/certificate.ts. Sources: RFC 9325 sections 4.1 and 4.2, RFC 8446 appendix B.4.
+// exchange, no CBC. Used by transport/tls/certificate.ts. Sources: RFC 9325 sections 4.1 and 4.2, RFC 8446 appendix
+// B.4.
 
 /** In OpenSSL notation. Includes ChaCha20 for embedded clients without hardware AES. */
 export const SERVER_CIPHERS: string = [

@@ -7,7 +7,7 @@ import path from 'node:path';
 import pino from 'pino';
 import { errorText } from './errors.ts';
 import { escapeControls } from './json.ts';
-import { LineWriter } from './linewriter.ts';
+import { LineWriter } from './line-writer.ts';
 import type { Fields, Level, Log } from './log.ts';
 import { ALWAYS, MESSAGES, type MsgId } from './messages.ts';
 

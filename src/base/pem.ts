@@ -1,5 +1,6 @@
-// Keys and certificates in the configuration: a path or inline PEM. Called by their readers (transport/certificate.ts,
-// webhook/webhook.ts) and by the schema, which never shows a private key. Source: RFC 7468.
+// Keys and certificates in the configuration: a path or inline PEM. Called by their readers
+// (transport/tls/certificate.ts, addons/webhook/webhook.ts) and by the schema, which never shows a private key. Source:
+// RFC 7468.
 
 /** Whether a value is inline PEM rather than a path. */
 export function isPemText(value: string): boolean {

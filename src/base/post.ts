@@ -1,12 +1,12 @@
-// Sends POST requests to an HTTP service over keep-alive connections. Used by webhook/webhook.ts and
-// tracing/exporter.ts. Limits time and response size. Never retries, and throws only for invalid TLS files. Independent
-// of events and spans.
+// Sends POST requests to an HTTP service over keep-alive connections. Used by addons/webhook/webhook.ts and
+// addons/tracing/exporter.ts. Limits time and response size. Never retries, and throws only for invalid TLS files.
+// Independent of events and spans.
 
 import { type ClientRequest, Agent as HttpAgent, request as httpRequest, type IncomingMessage } from 'node:http';
 import { Agent as HttpsAgent, request as httpsRequest } from 'node:https';
 import type { Clock } from './clock.ts';
 import { errorText, GatewayError } from './errors.ts';
-import { type ClientTls, httpsOptions } from './tlsfiles.ts';
+import { type ClientTls, httpsOptions } from './tls-files.ts';
 
 export interface PostOptions {
   readonly url: string;

@@ -1,7 +1,7 @@
 // A slab allocator for small pieces that outlive their input chunk. Each costs one view and no allocation. Used by
 // mqtt/message.ts for the payloads of kept messages. As with Node's buffer pool, a slab lives as long as any of its
 // pieces.
-import { SharedBytes, SpareBuffers } from './sharedbytes.ts';
+import { SharedBytes, SpareBuffers } from './shared-bytes.ts';
 import { copyWords, WordView } from './words.ts';
 
 /** Same size as Node's buffer pool; the most memory that one piece can pin. */

@@ -4,59 +4,61 @@
 // docs/mqtt-bridges.md, which say what users may rely on.
 //
 // Map (made by `make docs`):
-//   counters.ts          Bridge metric declarations and per-rule counters
-//   keeping.ts           One bridge's part of the journal: assigns sequence numbers, stores and deletes entries
-//   rate.ts              Token bucket for one rule: an average message rate, with a burst of one second's worth
-//   supervisor.ts        Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time
-//   trace.ts             Adds and strips the trace header that eKuiper and Neuron put before a payload
-//   mqtt/acks.ts         Acknowledges a remote broker's QoS 1 and 2 messages once they are accepted locally
-//   mqtt/bridge.ts       A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
-//   mqtt/bridges.ts      Creates MQTT bridge workers for the supervisor, loading their code on first use
-//   mqtt/condition.ts    Tracks and logs the state and last error of an MQTT bridge
-//   mqtt/connect.ts      Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
-//   mqtt/crowd.ts        Back-pressure on publishers: delays acknowledgements while a bridge's queue is full
-//   mqtt/doubt.ts        Briefly keeps QoS 1 messages that a pre-5.0 remote acknowledged amid QoS 2 exchanges
-//   mqtt/exchanges.ts    Tracks current and recent QoS 2 exchanges with one remote broker
-//   mqtt/fetch.ts        Remote to local: subscribes at the remote broker and republishes its messages locally
-//   mqtt/flights.ts      The messages sent to a remote broker, by packet id and in the order sent
-//   mqtt/guard.ts        Stops message loops on pre-5.0 bridges
-//   mqtt/inbox.ts        Handles a remote broker's messages from decoded PUBLISH to acknowledgement
-//   mqtt/loop.ts         Detects possible loops by sampling one forwarded message at a time and counting repeats
-//   mqtt/notice.ts       Publishes the bridge state (1 or 0) as a retained message, locally and remotely
-//   mqtt/options.ts      Options and dependencies of an MQTT bridge
-//   mqtt/outbox.ts       Bounded, ordered queue for one remote broker, plus messages awaiting PUBACK or PUBCOMP
-//   mqtt/outmessage.ts   The outbox's view of an outgoing message and of the connection to the remote broker
-//   mqtt/passing.ts      One reusable object for QoS 0 messages sent to a remote broker without queueing
-//   mqtt/probe.ts        Tests a bridge's settings against the remote broker over a separate connection
-//   mqtt/pulse.ts        Keep-alive for a remote broker connection: when to send PINGREQ and when to give up
-//   mqtt/records.ts      Journal records of one outbox: its messages and which QoS 2 ones the remote has received
-//   mqtt/remote.ts       One connection to a remote broker: the client side of MQTT over an open Connection
-//   mqtt/requests.ts     Pending SUBSCRIBE and UNSUBSCRIBE requests to a remote broker
-//   mqtt/rules.ts        MQTT bridge rules at run time: a receiver per forward, a mapper per subscription
-//   mqtt/servers.ts      Server selection, dialling and retry scheduling for an MQTT bridge
-//   mqtt/session.ts      Client-side state of a bridge's remote session: QoS 2 ids received but not yet released
-//   mqtt/spool.ts        Encodes and decodes spooled messages for a remote broker
-//   mqtt/tally.ts        A bridge's rule counters by rule index
-//   mqtt/topic.ts        Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix
-//   mqtt/transparent.ts  transparent = true: mirrors local clients' subscriptions at the remote broker
-//   mqtt/trial.ts        Tests whether a repeating message is looping, by holding its topic for a few seconds
-//   mqtt/via.ts          Loop prevention: a User Property lists the bridges a message has crossed
-//   mqtt/window.ts       The in-flight window for a remote broker, QoS 1 and 2 combined
-//   nng/answer.ts        Serves SP requests (req0) from local processes (type rep): read retained values or publish
-//   nng/ask.ts           Relays MQTT requests to a local process (type req)
-//   nng/backlog.ts       Ordered queue of one bridge's frames while its peers are offline or slow
-//   nng/bridge.ts        One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs
-//   nng/forward.ts       One `forwards` rule as a broker receiver: filters messages and turns them into frames
-//   nng/heads.ts         A cache from the head of a frame (topic part and delimiter) to its meaning
-//   nng/in.ts            The receiving half of an NNG bridge: parses frames and publishes them to MQTT
-//   nng/incoming.ts      Computes the topic and payload for a frame that matched a `subscription` rule
-//   nng/link.ts          The SP side of a bridge: its socket and endpoints, with their state, logs and metrics
-//   nng/out.ts           The sending half of an NNG bridge: sends MQTT messages to its socket as frames
-//   nng/outgoing.ts      Builds a frame's head and payload from a message under one `forwards` rule
-//   nng/rules.ts         NNG bridge rule semantics: from message to frame, and from frame to topic and payload
-//   nng/spool.ts         Frames that NNG bridges keep for offline peers, in memory and in the journal if durable
-//   nng/taps.ts          Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
-//   nng/transform.ts     Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS
+//   counters.ts    Bridge metric declarations and per-rule counters
+//   keeping.ts     One bridge's part of the journal: assigns sequence numbers, stores and deletes entries
+//   rate.ts        Token bucket for one rule: an average message rate, with a burst of one second's worth
+//   supervisor.ts  Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time
+//   trace.ts       Adds and strips the trace header that eKuiper and Neuron put before a payload
+// mqtt/
+//   acks.ts         Acknowledges a remote broker's QoS 1 and 2 messages once they are accepted locally
+//   bridge.ts       A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
+//   bridges.ts      Creates MQTT bridge workers for the supervisor, loading their code on first use
+//   condition.ts    Tracks and logs the state and last error of an MQTT bridge
+//   connect.ts      Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets
+//   crowd.ts        Back-pressure on publishers: delays acknowledgements while a bridge's queue is full
+//   doubt.ts        Briefly keeps QoS 1 messages that a pre-5.0 remote acknowledged amid QoS 2 exchanges
+//   exchanges.ts    Tracks current and recent QoS 2 exchanges with one remote broker
+//   fetch.ts        Remote to local: subscribes at the remote broker and republishes its messages locally
+//   flights.ts      The messages sent to a remote broker, by packet id and in the order sent
+//   guard.ts        Stops message loops on pre-5.0 bridges
+//   inbox.ts        Handles a remote broker's messages from decoded PUBLISH to acknowledgement
+//   loop.ts         Detects possible loops by sampling one forwarded message at a time and counting repeats
+//   notice.ts       Publishes the bridge state (1 or 0) as a retained message, locally and remotely
+//   options.ts      Options and dependencies of an MQTT bridge
+//   out-message.ts  The outbox's view of an outgoing message and of the connection to the remote broker
+//   outbox.ts       Bounded, ordered queue for one remote broker, plus messages awaiting PUBACK or PUBCOMP
+//   passing.ts      One reusable object for QoS 0 messages sent to a remote broker without queueing
+//   probe.ts        Tests a bridge's settings against the remote broker over a separate connection
+//   pulse.ts        Keep-alive for a remote broker connection: when to send PINGREQ and when to give up
+//   records.ts      Journal records of one outbox: its messages and which QoS 2 ones the remote has received
+//   remote.ts       One connection to a remote broker: the client side of MQTT over an open Connection
+//   requests.ts     Pending SUBSCRIBE and UNSUBSCRIBE requests to a remote broker
+//   rules.ts        MQTT bridge rules at run time: a receiver per forward, a mapper per subscription
+//   servers.ts      Server selection, dialling and retry scheduling for an MQTT bridge
+//   session.ts      Client-side state of a bridge's remote session: QoS 2 ids received but not yet released
+//   spool.ts        Encodes and decodes spooled messages for a remote broker
+//   tally.ts        A bridge's rule counters by rule index
+//   topic.ts        Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix
+//   transparent.ts  transparent = true: mirrors local clients' subscriptions at the remote broker
+//   trial.ts        Tests whether a repeating message is looping, by holding its topic for a few seconds
+//   via.ts          Loop prevention: a User Property lists the bridges a message has crossed
+//   window.ts       The in-flight window for a remote broker, QoS 1 and 2 combined
+// nng/
+//   answer.ts     Serves SP requests (req0) from local processes (type rep): read retained values or publish
+//   ask.ts        Relays MQTT requests to a local process (type req)
+//   backlog.ts    Ordered queue of one bridge's frames while its peers are offline or slow
+//   bridge.ts     One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs
+//   forward.ts    One `forwards` rule as a broker receiver: filters messages and turns them into frames
+//   heads.ts      A cache from the head of a frame (topic part and delimiter) to its meaning
+//   in.ts         The receiving half of an NNG bridge: parses frames and publishes them to MQTT
+//   incoming.ts   Computes the topic and payload for a frame that matched a `subscription` rule
+//   link.ts       The SP side of a bridge: its socket and endpoints, with their state, logs and metrics
+//   out.ts        The sending half of an NNG bridge: sends MQTT messages to its socket as frames
+//   outgoing.ts   Builds a frame's head and payload from a message under one `forwards` rule
+//   rules.ts      NNG bridge rule semantics: from message to frame, and from frame to topic and payload
+//   spool.ts      Frames that NNG bridges keep for offline peers, in memory and in the journal if durable
+//   taps.ts       Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
+//   transform.ts  Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS
 
 import type * as keys from '../config/config.ts';
 import type { PipeView } from '../sp/sp.ts';

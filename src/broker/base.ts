@@ -10,26 +10,9 @@ import type { Metrics } from '../base/metrics.ts';
 import { Slab } from '../base/slab.ts';
 import type { Turn } from '../base/turn.ts';
 import type { BlockPool } from '../base/writer.ts';
-import { type Alter, newDeliveryStats, type Sent } from '../delivery/delivery.ts';
-import { Outbox } from '../delivery/outbox.ts';
 import type { Message, Via } from '../mqtt/message.ts';
 import type { SubscriptionRequest } from '../mqtt/packet.ts';
 import { ADMINISTRATIVE_ACTION, NOT_AUTHORIZED } from '../mqtt/reason.ts';
-import type { Policies, Quotas } from '../policy/policy.ts';
-import { REFILL_MS } from '../router/lastvalues.ts';
-import type { LastMessage } from '../router/router.ts';
-import type { Routes } from '../router/routes.ts';
-import { COUNTED_TOPICS, WINDOW_MS } from '../router/topics.ts';
-import { Budget } from '../session/budget.ts';
-import { Caps } from '../session/caps.ts';
-import { Contests } from '../session/contest.ts';
-import { Delayed } from '../session/delayed.ts';
-import { Exclusives } from '../session/exclusive.ts';
-import { Held } from '../session/held.ts';
-import { IntakeBuffer } from '../session/intake.ts';
-import { Pace } from '../session/pace.ts';
-import { type Core, newSessionStats, type SessionLimits } from '../session/session.ts';
-import { connectionBytes, totalLimit } from '../session/weight.ts';
 import type { Journal } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
 import type {
@@ -41,9 +24,26 @@ import type {
   SubscriptionView,
   TopicTraffic,
 } from './broker.ts';
+import { type Alter, newDeliveryStats, type Sent } from './delivery/delivery.ts';
+import { Outbox } from './delivery/outbox.ts';
 import { NativeLocalClient } from './local.ts';
 import { declareBrokerMetrics } from './metrics.ts';
 import { Newcomers } from './newcomers.ts';
+import type { Policies, Quotas } from './policy/policy.ts';
+import { REFILL_MS } from './router/last-values.ts';
+import type { LastMessage } from './router/router.ts';
+import type { Routes } from './router/routes.ts';
+import { COUNTED_TOPICS, WINDOW_MS } from './router/topics.ts';
+import { Budget } from './session/budget.ts';
+import { Caps } from './session/caps.ts';
+import { Contests } from './session/connect/contest.ts';
+import { IntakeBuffer } from './session/intake.ts';
+import { Pace } from './session/pace.ts';
+import { Delayed } from './session/publish/delayed.ts';
+import { Held } from './session/publish/held.ts';
+import { type Core, newSessionStats, type SessionLimits } from './session/session.ts';
+import { Exclusives } from './session/subscribe/exclusive.ts';
+import { connectionBytes, totalLimit } from './session/weight.ts';
 import { type SysOptions, SysTree } from './sys.ts';
 
 /** Interval of the check for idle and stalled connections. */

@@ -1,6 +1,7 @@
 // Batches a local client's consecutive QoS 0 publishes that have the same receivers. The run of PUBLISH packets is
 // routed once and copied to each receiver in one piece, as for a network client that sends many at once
-// (session/publish.ts). Used by local.ts. Packet layout: codec/publish.ts, version 3.1.1, no packet identifier.
+// (session/publish/publish.ts). Used by local.ts. Packet layout: mqtt/codec/publish.ts, version 3.1.1, no packet
+// identifier.
 import { copyEight, putWords, WordView } from '../base/words.ts';
 import { copyBytes } from '../base/writer.ts';
 import { PUBLISH } from '../mqtt/packet.ts';

@@ -3,48 +3,58 @@
 // introspection). Both pass the same contract suite (test/contract/broker.ts).
 //
 // Map (made by `make docs`):
-//   base.ts              The base class of both engines
-//   batch.ts             Batches a local client's consecutive QoS 0 publishes that have the same receivers
-//   local.ts             Local (in-process) clients, for bridges and REST
-//   localtarget.ts       A local client's subscription as the router sees it
-//   metrics.ts           Exposes the counters of session/, router/ and delivery/ as metrics
-//   newcomers.ts         Limits on new connections: rate, number awaiting admission, and total memory
-//   sys.ts               The $SYS tree: mosquitto's topics, NanoMQ's client status events, and bridges
-//   aedes/elsewhere.ts   Lists a shared broker's sessions that are on other gateways or offline
-//   aedes/engine.ts      The aedes 1.x engine behind broker/broker.ts (MQTT 3.1 and 3.1.1)
-//   aedes/front.ts       The Duplex between a connection and aedes
-//   aedes/guard.ts       Tracks packet boundaries in a stream and rejects oversized packets by their header
-//   aedes/inbox.ts       Incoming QoS 1 and 2 messages of one connection to a shared broker
-//   aedes/incoming.ts    Incoming QoS 2 without Redis: stores a packet id only after its message is accepted
-//   aedes/instep.ts      Tracks whether this gateway is in sync with the others that share its broker
-//   aedes/metrics.ts     Metrics specific to the aedes engine with Redis
-//   aedes/outbox.ts      Outgoing QoS 1 and 2 messages for a stored session's connection to a shared broker
-//   aedes/overrides.ts   Overrides and event listeners for aedes and its persistence
-//   aedes/packets.ts     Converts messages to aedes packets, with publisher details for other gateways
-//   aedes/parts.ts       Types and lazy loading of the packages behind engine = aedes
-//   aedes/publishing.ts  Handles messages from aedes clients and from other gateways
-//   aedes/queues.ts      Session queues and open exchanges in Redis: typed wrappers for scripts.ts
-//   aedes/redis.ts       The three Redis connections through which gateways form one broker
-//   aedes/relay.ts       Relays QoS 1 and 2 messages, and messages for other gateways
-//   aedes/rights.ts      Authorization for the aedes engine
-//   aedes/router.ts      The aedes engine's router
-//   aedes/scripts.ts     Lua scripts that manage sessions in Redis
-//   aedes/session.ts     An aedes session as the router sees it: subscriptions, permissions and delivery
-//   aedes/sessions.ts    The aedes engine's sessions: admission, takeover, disconnect, resumption and expiry
-//   aedes/sharing.ts     Shares the broker with other gateways through Redis
-//   aedes/whose.ts       Identifies the publisher of a packet that carries its origin
-//   native/engine.ts     The native engine: wires session/, router/, delivery/ and store/ behind broker/broker.ts
+//   base.ts          The base class of both engines
+//   batch.ts         Batches a local client's consecutive QoS 0 publishes that have the same receivers
+//   local-target.ts  A local client's subscription as the router sees it
+//   local.ts         Local (in-process) clients, for bridges and REST
+//   metrics.ts       Exposes the counters of session/, router/ and delivery/ as metrics
+//   newcomers.ts     Limits on new connections: rate, number awaiting admission, and total memory
+//   sys.ts           The $SYS tree: mosquitto's topics, NanoMQ's client status events, and bridges
+// aedes/
+//   elsewhere.ts   Lists a shared broker's sessions that are on other gateways or offline
+//   engine.ts      The aedes 1.x engine behind broker/broker.ts (MQTT 3.1 and 3.1.1)
+//   front.ts       The Duplex between a connection and aedes
+//   guard.ts       Tracks packet boundaries in a stream and rejects oversized packets by their header
+//   in-step.ts     Tracks whether this gateway is in sync with the others that share its broker
+//   inbox.ts       Incoming QoS 1 and 2 messages of one connection to a shared broker
+//   incoming.ts    Incoming QoS 2 without Redis: stores a packet id only after its message is accepted
+//   metrics.ts     Metrics specific to the aedes engine with Redis
+//   outbox.ts      Outgoing QoS 1 and 2 messages for a stored session's connection to a shared broker
+//   overrides.ts   Overrides and event listeners for aedes and its persistence
+//   packets.ts     Converts messages to aedes packets, with publisher details for other gateways
+//   parts.ts       Types and lazy loading of the packages behind engine = aedes
+//   publishing.ts  Handles messages from aedes clients and from other gateways
+//   queues.ts      Session queues and open exchanges in Redis: typed wrappers for scripts.ts
+//   redis.ts       The three Redis connections through which gateways form one broker
+//   relay.ts       Relays QoS 1 and 2 messages, and messages for other gateways
+//   rights.ts      Authorization for the aedes engine
+//   router.ts      The aedes engine's router
+//   scripts.ts     Lua scripts that manage sessions in Redis
+//   session.ts     An aedes session as the router sees it: subscriptions, permissions and delivery
+//   sessions.ts    The aedes engine's sessions: admission, takeover, disconnect, resumption and expiry
+//   sharing.ts     Shares the broker with other gateways through Redis
+//   whose.ts       Identifies the publisher of a packet that carries its origin
+// delivery/
+//   delivery.ts  The outbound path
+// native/
+//   engine.ts  The native engine: wires session/, router/, delivery/ and store/ behind broker/broker.ts
+// policy/
+//   policy.ts  Configured rules for clients' topics and payloads, other than permissions
+// router/
+//   router.ts  Maps a topic to its receivers
+// session/
+//   session.ts  The inbound half
 
 import type { Access, Identity } from '../auth/auth.ts';
 import type { Service } from '../base/service.ts';
 import type { Hold, Message, Publication, Via } from '../mqtt/message.ts';
 import type { Qos, SubscriptionRequest, Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
-import type { Policies, Quotas, QuotaView } from '../policy/policy.ts';
-import type { LastMessage, TopicView } from '../router/router.ts';
-import type { SessionLimits } from '../session/limits.ts';
 import type { Journal, Restored } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
+import type { Policies, Quotas, QuotaView } from './policy/policy.ts';
+import type { LastMessage, TopicView } from './router/router.ts';
+import type { SessionLimits } from './session/limits.ts';
 
 /** Per-listener client rules, in addition to the global ones. */
 export interface ClientRules {

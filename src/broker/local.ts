@@ -10,13 +10,13 @@ import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import { QUOTA_EXCEEDED, SUCCESS } from '../mqtt/reason.ts';
 import { exceedsLevels, isTopicName } from '../mqtt/topic.ts';
-import type { Policies, TopicPlan } from '../policy/policy.ts';
-import type { Route } from '../router/router.ts';
-import { checkPayload, DROPPED } from '../session/payloads.ts';
-import type { Core } from '../session/session.ts';
 import { type EncodedTopic, PublishBatch } from './batch.ts';
 import type { LocalClient, LocalOptions, LocalSubscription, PublishOutcome, Source } from './broker.ts';
-import { LocalTarget } from './localtarget.ts';
+import { LocalTarget } from './local-target.ts';
+import type { Policies, TopicPlan } from './policy/policy.ts';
+import type { Route } from './router/router.ts';
+import { checkPayload, DROPPED } from './session/publish/payloads.ts';
+import type { Core } from './session/session.ts';
 
 /** Number of topics cached with their route and verdict. */
 const TOPICS = 4096;

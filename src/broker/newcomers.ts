@@ -2,8 +2,8 @@
 // connection. Closes nothing itself.
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
-import type { SessionLimits } from '../session/session.ts';
-import { connectionLimit } from '../session/weight.ts';
+import type { SessionLimits } from './session/session.ts';
+import { connectionLimit } from './session/weight.ts';
 
 export class Newcomers {
   private readonly clock: Clock;

@@ -5,8 +5,8 @@ import { getHeapStatistics } from 'node:v8';
 import type { Timer } from '../base/clock.ts';
 import { Publication } from '../mqtt/message.ts';
 import { isTopicName } from '../mqtt/topic.ts';
-import type { Core } from '../session/session.ts';
 import type { BrokerEvent } from './broker.ts';
+import type { Core } from './session/session.ts';
 
 export interface SysOptions {
   readonly version: string;

@@ -8,7 +8,7 @@ import { loadConfig } from '../config/load.ts';
 import { fileError, formatProblem, type Problem } from '../config/problem.ts';
 import { ROOT } from '../config/schema/schema.ts';
 import { withUnits } from '../config/schema/units.ts';
-import { bridgeRights } from '../gateway/bridgerights.ts';
+import { bridgeRights } from '../gateway/bridge-rights.ts';
 import { checkPolicies } from '../gateway/policies.ts';
 import { checkRules } from '../gateway/rules.ts';
 import type { Context, Io } from './cli.ts';

@@ -4,68 +4,75 @@
 // program; it must not call process.exit.
 //
 // Map (made by `make docs`):
-//   check.ts                 `tidegate check [-c FILE] [--set key=value] [--print]`: validates a configuration
-//   completion.ts            `tidegate completion bash|zsh|fish`: prints a shell completion script
-//   convert.ts               `tidegate convert FILE [--to toml|hocon] [-o FILE] [--accept-weaker]`: converts a config
-//   examples.ts              Examples for every command, shown at the end of its --help and on its manual page
-//   passwd.ts                `tidegate passwd`: edits a mosquitto-format password file or a SCRAM key file
-//   run.ts                   Bundle entry for `tidegate start`: imports everything that every start loads
-//   secret.ts                Reads a password: twice without echo from a terminal, or one line from a pipe
-//   start.ts                 `tidegate start`: reads the configuration, opens the log, runs a gateway until signalled
-//   usage.ts                 The error for an invalid command line
-//   bench/bench.ts           `tidegate bench`: a load generator for MQTT brokers and for the SP side of bridges
-//   bench/block.ts           A prebuilt buffer of equal-sized messages, resent with new times and sequence numbers
-//   bench/load.ts            Load generator options and the interfaces between run.ts and the MQTT and SP clients
-//   bench/meter.ts           Measurements of one run: a latency histogram, and per-publisher order at each receiver
-//   bench/mqttpublisher.ts   The load generator's MQTT publisher: sends prebuilt PUBLISH blocks, tracks their acks
-//   bench/mqttsubscriber.ts  The load generator's MQTT subscriber
-//   bench/payload.ts         The load generator's payload format, from which loss, order and latency are measured
-//   bench/run.ts             One load generator run: connects, sustains the window or rate, detects stalls, reports
-//   bench/spload.ts          The load generator's SP publisher (pub0 or pair0) and subscriber (sub0 or pair0)
-//   bench/wire.ts            One load generator connection: reads into its own buffer and writes blocks
-//   ctl/account.ts           `tidegate ctl mqtt`: manages MQTT users, groups and roles at run time
-//   ctl/bridge.ts            `tidegate ctl bridge`: adds, changes, shows, toggles and removes bridges at run time
-//   ctl/client.ts            The REST client of `tidegate ctl`: resolves address and credentials, makes the calls
-//   ctl/config.ts            `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions` and `access`
-//   ctl/ctl.ts               `tidegate ctl`: inspects and controls a running gateway through its REST API
-//   ctl/events.ts            `tidegate ctl events`: a gateway's event history across restarts
-//   ctl/local.ts             Finds local gateways by their control sockets, for `tidegate ctl` without an address
-//   ctl/probe.ts             `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document
-//   ctl/recording.ts         `tidegate ctl recording`: shows status; lists, exports and replays recorded messages
-//   ctl/rule.ts              `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time
-//   ctl/sparkplug.ts         `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications
-//   ctl/table.ts             Formats tables and values for human readers
-//   ctl/top.ts               `tidegate ctl top`: live counters from the gateway's event stream
-//   ctl/topics.ts            `tidegate ctl topics` and the busiest topics in `ctl top`: per-topic rates and totals
-//   ctl/user.ts              `tidegate ctl users` and `ctl user`: console and REST API users and their roles
-//   ctl/work.ts              Helpers shared by the `tidegate ctl` subcommands: queries, paging, rows and output
-//   doctor/doctor.ts         `tidegate doctor [-c FILE]`: checks that this machine can run a configuration
-//   doctor/files.ts          `tidegate doctor`, files: writable folders, readable files, permissions, disk speed
-//   doctor/finding.ts        A `tidegate doctor` finding: its severity, text and advice
-//   doctor/machine.ts        `tidegate doctor`, machine: file descriptors, memory, clock and service limits
-//   doctor/peers.ts          `tidegate doctor`, peers and certificates: bridge connectivity and certificate expiry
-//   doctor/ports.ts          `tidegate doctor`, ports: checks that each configured address can be bound
-//   init/drafts.ts           The commented configuration templates of `tidegate init`, with next steps
-//   init/init.ts             `tidegate init KIND [-o FILE]`: writes a commented starter configuration
-//   mqtt/client.ts           The connection of `tidegate pub` and `tidegate sub`, using the lazily loaded mqtt package
-//   mqtt/format.ts           Output of `tidegate sub`: payload, topic and payload (-v), or a %-code format (-F)
-//   mqtt/options.ts          Options shared by `tidegate pub` and `tidegate sub`, and the resulting client settings
-//   mqtt/property.ts         `-D command identifier value`: MQTT 5.0 properties in mosquitto_pub/mosquitto_sub syntax
-//   mqtt/pub.ts              `tidegate pub`: publishes messages, with the options of mosquitto_pub(1)
-//   mqtt/sub.ts              `tidegate sub`: subscribes and prints messages, with the options of mosquitto_sub(1)
-//   nng/body.ts              Parses and prints message bodies as text, hex or raw bytes
-//   nng/nng.ts               `tidegate nng pub`, `sub`, `push`, `pull`, `pair` and `bus`: command-line SP peers
-//   nng/options.ts           The options of the `tidegate nng` commands
-//   nng/request.ts           `tidegate nng req`, `rep`, `survey` and `respond`: sends and answers SP requests
-//   nng/station.ts           A station: one SP socket for the command line, with peer count, wake-ups and a timeout
-//   store/lines.ts           The JSON lines format of `tidegate store export` and `import`
-//   store/mosquittodb.ts     Reads a mosquitto 2.0 or 2.1 database (format 6) into a Restored
-//   store/store.ts           `tidegate store`: checks a stopped gateway's database, exports and imports JSON lines
+//   check.ts       `tidegate check [-c FILE] [--set key=value] [--print]`: validates a configuration
+//   completion.ts  `tidegate completion bash|zsh|fish`: prints a shell completion script
+//   convert.ts     `tidegate convert FILE [--to toml|hocon] [-o FILE] [--accept-weaker]`: converts a config
+//   examples.ts    Examples for every command, shown at the end of its --help and on its manual page
+//   passwd.ts      `tidegate passwd`: edits a mosquitto-format password file or a SCRAM key file
+//   run.ts         Bundle entry for `tidegate start`: imports everything that every start loads
+//   secret.ts      Reads a password: twice without echo from a terminal, or one line from a pipe
+//   start.ts       `tidegate start`: reads the configuration, opens the log, runs a gateway until signalled
+//   usage.ts       The error for an invalid command line
+// bench/
+//   bench.ts            `tidegate bench`: a load generator for MQTT brokers and for the SP side of bridges
+//   block.ts            A prebuilt buffer of equal-sized messages, resent with new times and sequence numbers
+//   load.ts             Load generator options and the interfaces between run.ts and the MQTT and SP clients
+//   meter.ts            Measurements of one run: a latency histogram, and per-publisher order at each receiver
+//   mqtt-publisher.ts   The load generator's MQTT publisher: sends prebuilt PUBLISH blocks, tracks their acks
+//   mqtt-subscriber.ts  The load generator's MQTT subscriber
+//   payload.ts          The load generator's payload format, from which loss, order and latency are measured
+//   run.ts              One load generator run: connects, sustains the window or rate, detects stalls, reports
+//   sp-load.ts          The load generator's SP publisher (pub0 or pair0) and subscriber (sub0 or pair0)
+//   wire.ts             One load generator connection: reads into its own buffer and writes blocks
+// ctl/
+//   account.ts    `tidegate ctl mqtt`: manages MQTT users, groups and roles at run time
+//   bridge.ts     `tidegate ctl bridge`: adds, changes, shows, toggles and removes bridges at run time
+//   client.ts     The REST client of `tidegate ctl`: resolves address and credentials, makes the calls
+//   config.ts     `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions` and `access`
+//   ctl.ts        `tidegate ctl`: inspects and controls a running gateway through its REST API
+//   events.ts     `tidegate ctl events`: a gateway's event history across restarts
+//   local.ts      Finds local gateways by their control sockets, for `tidegate ctl` without an address
+//   probe.ts      `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document
+//   recording.ts  `tidegate ctl recording`: shows status; lists, exports and replays recorded messages
+//   rule.ts       `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time
+//   sparkplug.ts  `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications
+//   table.ts      Formats tables and values for human readers
+//   top.ts        `tidegate ctl top`: live counters from the gateway's event stream
+//   topics.ts     `tidegate ctl topics` and the busiest topics in `ctl top`: per-topic rates and totals
+//   user.ts       `tidegate ctl users` and `ctl user`: console and REST API users and their roles
+//   work.ts       Helpers shared by the `tidegate ctl` subcommands: queries, paging, rows and output
+// doctor/
+//   doctor.ts   `tidegate doctor [-c FILE]`: checks that this machine can run a configuration
+//   files.ts    `tidegate doctor`, files: writable folders, readable files, permissions, disk speed
+//   finding.ts  A `tidegate doctor` finding: its severity, text and advice
+//   machine.ts  `tidegate doctor`, machine: file descriptors, memory, clock and service limits
+//   peers.ts    `tidegate doctor`, peers and certificates: bridge connectivity and certificate expiry
+//   ports.ts    `tidegate doctor`, ports: checks that each configured address can be bound
+// init/
+//   drafts.ts  The commented configuration templates of `tidegate init`, with next steps
+//   init.ts    `tidegate init KIND [-o FILE]`: writes a commented starter configuration
+// mqtt/
+//   client.ts    The connection of `tidegate pub` and `tidegate sub`, using the lazily loaded mqtt package
+//   format.ts    Output of `tidegate sub`: payload, topic and payload (-v), or a %-code format (-F)
+//   options.ts   Options shared by `tidegate pub` and `tidegate sub`, and the resulting client settings
+//   property.ts  `-D command identifier value`: MQTT 5.0 properties in mosquitto_pub/mosquitto_sub syntax
+//   pub.ts       `tidegate pub`: publishes messages, with the options of mosquitto_pub(1)
+//   sub.ts       `tidegate sub`: subscribes and prints messages, with the options of mosquitto_sub(1)
+// nng/
+//   body.ts     Parses and prints message bodies as text, hex or raw bytes
+//   nng.ts      `tidegate nng pub`, `sub`, `push`, `pull`, `pair` and `bus`: command-line SP peers
+//   options.ts  The options of the `tidegate nng` commands
+//   request.ts  `tidegate nng req`, `rep`, `survey` and `respond`: sends and answers SP requests
+//   station.ts  A station: one SP socket for the command line, with peer count, wake-ups and a timeout
+// store/
+//   lines.ts         The JSON lines format of `tidegate store export` and `import`
+//   mosquitto-db.ts  Reads a mosquitto 2.0 or 2.1 database (format 6) into a Restored
+//   store.ts         `tidegate store`: checks a stopped gateway's database, exports and imports JSON lines
 import { PassThrough, type Readable, type Writable } from 'node:stream';
 import { Command, CommanderError, Help } from 'commander';
 import { ERRORS, errorText, GatewayError } from '../base/errors.ts';
+import { version } from '../base/version.ts';
 import { ConfigError, formatProblem } from '../config/problem.ts';
-import { version } from '../version.ts';
 import { showExamples } from './examples.ts';
 
 /** The streams of a command. */

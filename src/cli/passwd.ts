@@ -7,11 +7,11 @@ import { type FileHandle, open, realpath, rename, stat, unlink } from 'node:fs/p
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_ITERATIONS, loadArgon2, makeArgon2, makePbkdf2 } from '../auth/hash.ts';
-import { DEFAULT_SCRAM_ITERATIONS, METHOD, makeScram } from '../auth/scram.ts';
-import { trim } from '../auth/textfile.ts';
+import { DEFAULT_SCRAM_ITERATIONS, METHOD, makeScram } from '../auth/scram/scram.ts';
+import { trim } from '../auth/text-file.ts';
 import { GatewayError } from '../base/errors.ts';
-import { looksHashed, MOST_ITERATIONS, parseHash } from '../base/passwordhash.ts';
-import { systemErrorText } from '../base/systemerror.ts';
+import { looksHashed, MOST_ITERATIONS, parseHash } from '../base/password-hash.ts';
+import { systemErrorText } from '../base/system-error.ts';
 import type { Context, Io } from './cli.ts';
 import { askPassword } from './secret.ts';
 import { usage } from './usage.ts';

@@ -7,102 +7,107 @@
 // key once; docs/reference-config.md is generated from them.
 //
 // Map (made by `make docs`):
-//   auth.ts                 Types of the effective auth configuration, as exported by config.ts
-//   bridges.ts              Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings
-//   converting.ts           The part of config/ behind `tidegate convert`
-//   counts.ts               Expands counted repetitions in a regular expression: `a{2,3}` becomes `a?aa`
-//   documents.ts            Reads bridges given as JSON documents at run time (REST, `ctl bridge add`)
-//   dropins.ts              tidegate.d: drop-in files next to the main file, read after it in name order
-//   engine.ts               Refuses settings that the aedes engine does not support, at their position
-//   foreign.ts              Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
-//   keep.ts                 tidegate.d/50-console.conf as a tree: computes what to write to persist a change
-//   listeners.ts            Types of the effective listener and TLS configuration, as exported by config.ts
-//   load.ts                 Loads a configuration: finds, parses and checks the files and builds the frozen Config
-//   loops.ts                Loop detection for NNG bridges
-//   nngbridges.ts           All NNG bridges of a configuration as one list, in the order in which they start
-//   overrides.ts            Overrides from the environment and the command line
-//   pattern.ts              Compiles user-supplied regular expressions for V8's linear engine
-//   problem.ts              Configuration problems, their positions, and the error that config/ throws
-//   proxy.ts                Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
-//   reload.ts               Diffs two configurations and determines what applying each change requires
-//   report.ts               The report of an import: settings changed, omitted, refused as less secure, or invalid
-//   rules.ts                Types of the effective rule configuration, as exported by config.ts
-//   sink.ts                 Collects configuration problems and tracks the source position of checked blocks
-//   topics.ts               Types of the effective configuration of topics, payload checks and quotas
-//   tree.ts                 The effective configuration as a tree of plain values, shown by `check --print` and REST
-//   values.ts               Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
-//   webusers.ts             Console and REST API users: http_server.username and http_server.users as one list
-//   build/auth.ts           Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access
-//   build/bridges.ts        Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks
-//   build/build.ts          Assembles the sections into a frozen Config and runs the cross-section checks
-//   build/core.ts           Builds the core sections from the checked tree, with cross-key checks
-//   build/listeners.ts      Builds the listeners from the checked tree, with cross-key checks
-//   build/proxy.ts          Builds ProxyConfig and UpstreamConfig from the checked tree, with cross-key checks
-//   build/rules.ts          Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike
-//   build/topics.ts         Builds topics, payload checks and quotas from the checked tree, with cross-key checks
-//   build/values.ts         Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs
-//   mosquitto/bridge.ts     The bridge options of mosquitto.conf
-//   mosquitto/broker.ts     Converts broker-wide settings: limits, sessions, persistence, the log
-//   mosquitto/choices.ts    Intentional differences between mosquitto and this gateway, regardless of configuration
-//   mosquitto/draft.ts      A mosquitto.conf with its lines grouped by scope: broker, listener, bridge, plugin
-//   mosquitto/dynsec.ts     Converts the JSON file of mosquitto_dynamic_security.so to that of auth.dynamic_security
-//   mosquitto/general.ts    The broker-wide, security and log options of mosquitto.conf
-//   mosquitto/lines.ts      The grammar of mosquitto.conf: splits a text into key-value lines and notes oddities
-//   mosquitto/listener.ts   The listener options of mosquitto.conf
-//   mosquitto/mosquitto.ts  SEAM of config/mosquitto/: imports a mosquitto.conf
-//   mosquitto/option.ts     A row of the mosquitto.conf option tables: scope, value type and how it is converted
-//   mosquitto/options.ts    All options of mosquitto.conf by name
-//   mosquitto/place.ts      Converts the listeners of a mosquitto.conf, with their addresses and TLS settings
-//   mosquitto/read.ts       Reads a mosquitto.conf and its included folders into a draft
-//   mosquitto/remote.ts     Converts the bridges of a mosquitto.conf to bridges.mqtt
-//   mosquitto/security.ts   Converts the authentication and authorization settings of a mosquitto.conf
-//   nanomq/choices.ts       Intentional differences between NanoMQ and this gateway, regardless of configuration
-//   nanomq/keyvalue.ts      Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments
-//   nanomq/nanomq.ts        SEAM of config/nanomq/: rewrites NanoMQ's notation before the schema reads the tree
-//   nanomq/tidy.ts          Normalises NanoMQ's notations for "not set" and its alternative names
-//   nanomq/v014.ts          Adapts the first HOCON format of nanomq.conf (0.14)
-//   schema/auth.ts          The keys of auth, with type, default and description
-//   schema/blocks.ts        Schema builders for container keys: lists, blocks, named blocks, string maps
-//   schema/bridgerule.ts    Keys shared by the rules of NNG and MQTT bridges: filters, QoS, frames, trace headers
-//   schema/bridges.ts       The bridges section and its kinds
-//   schema/broker.ts        The keys of broker (engine and memory profile), with type, default and description
-//   schema/effective.ts     Converts a checked block to its effective form: the same values under their code names
-//   schema/foreign.ts       NanoMQ sections that this gateway lacks
-//   schema/httpserver.ts    The keys of http_server (console and REST API), with type, default and description
-//   schema/key.ts           The interface of a schema key: parsing, default, display and reference documentation
-//   schema/keys.ts          Schema builders for scalar keys: flags, numbers, sizes, durations, strings, keywords
-//   schema/ldap.ts          The keys of auth.ldap, with type, default and description
-//   schema/listeners.ts     The keys of listeners and of all TLS blocks, with type, default and description
-//   schema/log.ts           The keys of log, with type, default and description
-//   schema/logformat.ts     The line format of a proxy's access log: text, json, a template, or a list of JSON keys
-//   schema/match.ts         Conditions of a proxy's routes, allow and deny, in block or text form
-//   schema/metrics.ts       The keys of metrics (Prometheus on a separate port), with type, default and description
-//   schema/mqtt.ts          The keys of mqtt (limits and features), with type, default and description
-//   schema/nng.ts           The keys of bridges.nng (Scalability Protocols peers), with type, default and description
-//   schema/persistence.ts   The keys of persistence, with type, default and description
-//   schema/preset.ts        Presets of NNG bridges: alternative defaults for known peers
-//   schema/proxy.ts         The keys of proxy, with type, default and description
-//   schema/quotas.ts        The keys of quotas.<name>, with type, default and description
-//   schema/record.ts        The keys of record (message recording), with type, default and description
-//   schema/remote.ts        The keys of bridges.mqtt (remote MQTT brokers), with type, default and description
-//   schema/rules.ts         The keys of rules.<name> and NanoMQ's `rules` blocks, with type, default and description
-//   schema/schema.ts        The whole schema: every key with its type, default, unit, description and restart flag
-//   schema/sparkplug.ts     The keys of sparkplug, with type, default and description
-//   schema/template.ts      The variables allowed in proxy templates
-//   schema/topics.ts        The keys of topics and validation.<name>, with type, default and description
-//   schema/tracing.ts       The keys of tracing: each once, with type, default and text
-//   schema/units.ts         Adds explicit units to the durations in a tree
-//   schema/upstreams.ts     The keys of upstreams (server pools for proxies), with type, default and description
-//   schema/webhook.ts       The keys of webhook, with type, default and description
-//   text/grow.ts            Helpers for building a tree: intermediate blocks, values as nodes
-//   text/hocon.ts           Parses HOCON text into an unresolved tree; resolve.ts does the rest
-//   text/node.ts            The parse tree shared by all dialects: scalars, lists and blocks with source positions
-//   text/raw.ts             Unresolved HOCON values, and how repeated assignments to a key are merged
-//   text/resolve.ts         Resolves references (${a.b}, ${?a.b}), concatenates values and merges blocks
-//   text/rulesql.ts         Translates NanoMQ's rule SQL into a rule
-//   text/scanner.ts         The HOCON scanner: position, whitespace, comments, quoted strings, located errors
-//   text/toml.ts            Parses TOML with @iarna/toml and adds source positions, which that package lacks
-//   text/write.ts           Writes a tree as HOCON or TOML text that reads back to the same tree
+//   auth.ts         Types of the effective auth configuration, as exported by config.ts
+//   bridges.ts      Types of the effective bridges.nng (SP peers) and bridges.mqtt (remote brokers) settings
+//   converting.ts   The part of config/ behind `tidegate convert`
+//   counts.ts       Expands counted repetitions in a regular expression: `a{2,3}` becomes `a?aa`
+//   documents.ts    Reads bridges given as JSON documents at run time (REST, `ctl bridge add`)
+//   drop-ins.ts     tidegate.d: drop-in files next to the main file, read after it in name order
+//   engine.ts       Refuses settings that the aedes engine does not support, at their position
+//   foreign.ts      Detects formats that only `tidegate convert` reads: mosquitto.conf, NanoMQ's old key=value
+//   keep.ts         tidegate.d/50-console.conf as a tree: computes what to write to persist a change
+//   listeners.ts    Types of the effective listener and TLS configuration, as exported by config.ts
+//   load.ts         Loads a configuration: finds, parses and checks the files and builds the frozen Config
+//   loops.ts        Loop detection for NNG bridges
+//   nng-bridges.ts  All NNG bridges of a configuration as one list, in the order in which they start
+//   overrides.ts    Overrides from the environment and the command line
+//   pattern.ts      Compiles user-supplied regular expressions for V8's linear engine
+//   problem.ts      Configuration problems, their positions, and the error that config/ throws
+//   proxy.ts        Types of the effective proxy configuration: proxy.<name>, routes, filters, upstreams.<name>
+//   reload.ts       Diffs two configurations and determines what applying each change requires
+//   report.ts       The report of an import: settings changed, omitted, refused as less secure, or invalid
+//   rules.ts        Types of the effective rule configuration, as exported by config.ts
+//   sink.ts         Collects configuration problems and tracks the source position of checked blocks
+//   topics.ts       Types of the effective configuration of topics, payload checks and quotas
+//   tree.ts         The effective configuration as a tree of plain values, shown by `check --print` and REST
+//   values.ts       Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
+//   web-users.ts    Console and REST API users: http_server.username and http_server.users as one list
+// build/
+//   auth.ts       Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access
+//   bridges.ts    Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks
+//   build.ts      Assembles the sections into a frozen Config and runs the cross-section checks
+//   core.ts       Builds the core sections from the checked tree, with cross-key checks
+//   listeners.ts  Builds the listeners from the checked tree, with cross-key checks
+//   proxy.ts      Builds ProxyConfig and UpstreamConfig from the checked tree, with cross-key checks
+//   rules.ts      Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike
+//   topics.ts     Builds topics, payload checks and quotas from the checked tree, with cross-key checks
+//   values.ts     Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs
+// mosquitto/
+//   bridge.ts     The bridge options of mosquitto.conf
+//   broker.ts     Converts broker-wide settings: limits, sessions, persistence, the log
+//   choices.ts    Intentional differences between mosquitto and this gateway, regardless of configuration
+//   draft.ts      A mosquitto.conf with its lines grouped by scope: broker, listener, bridge, plugin
+//   dynsec.ts     Converts the JSON file of mosquitto_dynamic_security.so to that of auth.dynamic_security
+//   general.ts    The broker-wide, security and log options of mosquitto.conf
+//   lines.ts      The grammar of mosquitto.conf: splits a text into key-value lines and notes oddities
+//   listener.ts   The listener options of mosquitto.conf
+//   mosquitto.ts  Imports a mosquitto.conf
+//   option.ts     A row of the mosquitto.conf option tables: scope, value type and how it is converted
+//   options.ts    All options of mosquitto.conf by name
+//   place.ts      Converts the listeners of a mosquitto.conf, with their addresses and TLS settings
+//   read.ts       Reads a mosquitto.conf and its included folders into a draft
+//   remote.ts     Converts the bridges of a mosquitto.conf to bridges.mqtt
+//   security.ts   Converts the authentication and authorization settings of a mosquitto.conf
+// nanomq/
+//   choices.ts   Intentional differences between NanoMQ and this gateway, regardless of configuration
+//   keyvalue.ts  Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments
+//   nanomq.ts    Rewrites NanoMQ's notation before the schema reads the tree
+//   tidy.ts      Normalises NanoMQ's notations for "not set" and its alternative names
+//   v014.ts      Adapts the first HOCON format of nanomq.conf (0.14)
+// schema/
+//   auth.ts         The keys of auth, with type, default and description
+//   blocks.ts       Schema builders for container keys: lists, blocks, named blocks, string maps
+//   bridge-rule.ts  Keys shared by the rules of NNG and MQTT bridges: filters, QoS, frames, trace headers
+//   bridges.ts      The bridges section and its kinds
+//   broker.ts       The keys of broker (engine and memory profile), with type, default and description
+//   effective.ts    Converts a checked block to its effective form: the same values under their code names
+//   foreign.ts      NanoMQ sections that this gateway lacks
+//   http-server.ts  The keys of http_server (console and REST API), with type, default and description
+//   key.ts          The interface of a schema key: parsing, default, display and reference documentation
+//   keys.ts         Schema builders for scalar keys: flags, numbers, sizes, durations, strings, keywords
+//   ldap.ts         The keys of auth.ldap, with type, default and description
+//   listeners.ts    The keys of listeners and of all TLS blocks, with type, default and description
+//   log-format.ts   The line format of a proxy's access log: text, json, a template, or a list of JSON keys
+//   log.ts          The keys of log, with type, default and description
+//   match.ts        Conditions of a proxy's routes, allow and deny, in block or text form
+//   metrics.ts      The keys of metrics (Prometheus on a separate port), with type, default and description
+//   mqtt.ts         The keys of mqtt (limits and features), with type, default and description
+//   nng.ts          The keys of bridges.nng (Scalability Protocols peers), with type, default and description
+//   persistence.ts  The keys of persistence, with type, default and description
+//   preset.ts       Presets of NNG bridges: alternative defaults for known peers
+//   proxy.ts        The keys of proxy, with type, default and description
+//   quotas.ts       The keys of quotas.<name>, with type, default and description
+//   record.ts       The keys of record (message recording), with type, default and description
+//   remote.ts       The keys of bridges.mqtt (remote MQTT brokers), with type, default and description
+//   rules.ts        The keys of rules.<name> and NanoMQ's `rules` blocks, with type, default and description
+//   schema.ts       The whole schema: every key with its type, default, unit, description and restart flag
+//   sparkplug.ts    The keys of sparkplug, with type, default and description
+//   template.ts     The variables allowed in proxy templates
+//   topics.ts       The keys of topics and validation.<name>, with type, default and description
+//   tracing.ts      The keys of tracing: each once, with type, default and text
+//   units.ts        Adds explicit units to the durations in a tree
+//   upstreams.ts    The keys of upstreams (server pools for proxies), with type, default and description
+//   webhook.ts      The keys of webhook, with type, default and description
+// text/
+//   grow.ts      Helpers for building a tree: intermediate blocks, values as nodes
+//   hocon.ts     Parses HOCON text into an unresolved tree; resolve.ts does the rest
+//   node.ts      The parse tree shared by all dialects: scalars, lists and blocks with source positions
+//   raw.ts       Unresolved HOCON values, and how repeated assignments to a key are merged
+//   resolve.ts   Resolves references (${a.b}, ${?a.b}), concatenates values and merges blocks
+//   rule-sql.ts  Translates NanoMQ's rule SQL into a rule
+//   scanner.ts   The HOCON scanner: position, whitespace, comments, quoted strings, located errors
+//   toml.ts      Parses TOML with @iarna/toml and adds source positions, which that package lacks
+//   write.ts     Writes a tree as HOCON or TOML text that reads back to the same tree
 import type { AuthConfig } from './auth.ts';
 import type { BridgesConfig } from './bridges.ts';
 import type { ListenerConfig, TlsClientConfig, TlsServerConfig } from './listeners.ts';
@@ -111,7 +116,7 @@ import type { ProxyConfig, UpstreamConfig } from './proxy.ts';
 import type { RuleConfig } from './rules.ts';
 import type { BROKER } from './schema/broker.ts';
 import type { Effective } from './schema/effective.ts';
-import type { HTTP_SERVER, WEB_USER } from './schema/httpserver.ts';
+import type { HTTP_SERVER, WEB_USER } from './schema/http-server.ts';
 import type { ValueOf } from './schema/key.ts';
 import type { LOG } from './schema/log.ts';
 import type { METRICS } from './schema/metrics.ts';

@@ -10,7 +10,7 @@ import type {
   SubscriptionRule,
 } from './bridges.ts';
 import { meetingPoint, ruleStart } from './build/bridges.ts';
-import { nngBridges } from './nngbridges.ts';
+import { nngBridges } from './nng-bridges.ts';
 import type { Sink } from './sink.ts';
 import { filtersMeet } from './values.ts';
 

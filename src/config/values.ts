@@ -3,7 +3,7 @@
 // echo a value, which might be a secret. Pure. Sources: MQTT 5.0 section 4.7 (filters); NanoMQ's units (1024, `m` is
 // minutes).
 import { networkTest } from '../base/networks.ts';
-import { parseSpUrl } from '../base/spurl.ts';
+import { parseSpUrl } from '../base/sp-url.ts';
 
 const SIZE = /^(\d{1,15}(?:\.\d{1,6})?)\s*(b|kb?|kib|mb?|mib|gb?|gib)?$/i;
 const DURATION = /^(\d{1,15}(?:\.\d{1,6})?)\s*(ms|s|m|h|d)?$/;

@@ -1,72 +1,80 @@
 // SEAM of console/: everything the HTTP side needs, handed in by gateway/console.ts; console/ reaches for nothing
-// itself. Built by gateway/console.ts, used by http.ts (http_server) and metricsserver.ts (metrics). Tests build it
-// from stand-ins. What comes back from here is shown to people: no secret may be in it, masked values read "***".
+// itself. Built by gateway/console.ts, used by http/server.ts (http_server) and metrics/server.ts (metrics). Tests
+// build it from stand-ins. What comes back from here is shown to people: no secret may be in it, masked values read
+// "***".
 //
 // Map (made by `make docs`):
-//   access.ts          Authenticates and authorizes HTTP callers
-//   accounts.ts        REST: managing MQTT users, groups and roles at run time (auth.dynamic_security)
-//   admin.ts           REST calls for operators, beyond NanoMQ's: permissions, store, certificates, log, audit
+//   bridge-control.ts  Run-time bridge control for REST and console: views, documents, trials, connection tests
+//   past-control.ts    History as REST and console query it: figures, events, recorded messages, replay
+// access/
+//   access.ts         Authenticates and authorizes HTTP callers
+//   audit.ts          Audit trail of the HTTP API: one log line per action, plus recent entries for the console
+//   jwt.ts            Verifies externally issued bearer tokens for http_server.auth_type = jwt with a public key
+//   limiter.ts        Locks out an address temporarily after repeated failed logins
+//   login.ts          Console login sessions: a random token in an HttpOnly cookie, stored here only as a hash
+//   passwords.ts      Verifies submitted passwords against the configured ones, plain or hashed
+//   stored-logins.ts  Persists console sessions across restarts: token hashes in a 0600 file next to the store
+// api/
+//   accounts.ts         REST: managing MQTT users, groups and roles at run time (auth.dynamic_security)
+//   admin.ts            REST calls for operators, beyond NanoMQ's: permissions, store, certificates, log, audit
+//   bridge-document.ts  Cleans up an incoming bridge document, so that GET output can be edited and sent back
+//   bridges.ts          REST: bridges of one kind at run time: list, create, read, change, remove, enable, disable
+//   clients.ts          REST: clients and subscriptions in NanoMQ's shapes, plus search, paging and kick
+//   configuration.ts    REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading
+//   delayed.ts          REST: listing and cancelling delayed messages ($delayed/<seconds>/<topic>)
+//   download.ts         Streams large results as JSON Lines or CSV downloads, page by page with back-pressure
+//   events.ts           Live gateway events for the console and `ctl top`, as server-sent events
+//   health.ts           /healthz and /readyz: liveness and readiness
+//   history.ts          REST: metric history and past events
+//   keeping.ts          `?keep=true`: whether a change is written to tidegate.d or lasts only until a restart
+//   messages.ts         Streams published messages to the console's message page as server-sent events
+//   mqtt-bridges.ts     REST: bridges to remote brokers: /mqtt/bridges as for NNG bridges
+//   nng-bridges.ts      REST: NNG bridges at run time (bridges.ts), by type, and rule dry runs
+//   paging.ts           Pagination: parses `page` and `limit`, and scans long lists without blocking the event loop
+//   probe.ts            REST: tests a bridge's connection, before or after it is added
+//   proxy.ts            REST: the proxy's upstream pools, and taking a server out of its pool for maintenance
+//   publish.ts          REST: POST /mqtt/publish and /mqtt/publish_batch, with NanoMQ's fields
+//   quotas.ts           REST: quotas with their limits, violation counts and usage per scope
+//   recordings.ts       REST: querying, downsampling, exporting and replaying recorded messages
+//   retained.ts         REST: retained messages: list, read, clear
+//   routes.ts           The single list of all HTTP routes
+//   rules.ts            REST: rules at run time: list, put, remove, and test on a sample or on live messages
+//   security.ts         REST: the authentication and authorization sources of each listener
+//   session.ts          REST: console login and logout
+//   settings.ts         REST: lists configuration keys with description and default; validates and sets keys
+//   sparkplug.ts        REST: Sparkplug B edge nodes, devices, metrics, host applications and message decoding
+//   status.ts           REST: NanoMQ's status calls: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus
+//   text.ts             Formats bytes and times for responses
+//   time-range.ts       Parses the `from` and `to` query parameters of history calls
+//   topics.ts           REST: per-topic traffic and rates
+//   users.ts            REST: listing, adding, changing and removing console and API users
+// http/
 //   answer.ts          Handler results and error codes
-//   api.ts             REST: NanoMQ's status calls: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus
 //   app.ts             The HTTP request pipeline: target, route, caller, query, body, handler, headers
-//   audit.ts           Audit trail of the HTTP API: one log line per action, plus recent entries for the console
 //   body.ts            Request bodies: bounded reading, JSON parsing, and time-limited draining of refused ones
-//   bridgeapi.ts       REST: bridges of one kind at run time: list, create, read, change, remove, enable, disable
-//   bridgecontrol.ts   Run-time bridge control for REST and console: views, documents, trials, connection tests
-//   bridgedocument.ts  Cleans up an incoming bridge document, so that GET output can be edited and sent back
-//   clients.ts         REST: clients and subscriptions in NanoMQ's shapes, plus search, paging and kick
-//   configuration.ts   REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading
-//   controlsocket.ts   The control socket: the REST API over a Unix socket, for a local `tidegate ctl`
-//   delayed.ts         REST: listing and cancelling delayed messages ($delayed/<seconds>/<topic>)
-//   download.ts        Streams large results as JSON Lines or CSV downloads, page by page with back-pressure
-//   events.ts          Live gateway events for the console and `ctl top`, as server-sent events
-//   health.ts          /healthz and /readyz: liveness and readiness
-//   heldbody.ts        Accounts for a request body's memory, from its first chunk to the response
-//   http.ts            The HTTP server of `http_server`: REST API, events, console pages
-//   jwt.ts             Verifies externally issued bearer tokens for http_server.auth_type = jwt with a public key
-//   keeping.ts         `?keep=true`: whether a change is written to tidegate.d or lasts only until a restart
-//   keptlogins.ts      Persists console sessions across restarts: token hashes in a 0600 file next to the store
-//   latency.ts         Gateway latency: the histogram of turn durations and its recent percentiles
-//   limiter.ts         Locks out an address temporarily after repeated failed logins
+//   control-socket.ts  The control socket: the REST API over a Unix socket, for a local `tidegate ctl`
+//   held-body.ts       Accounts for a request body's memory, from its first chunk to the response
 //   listening.ts       A bound node:http or node:https server: common limits, binding and shutdown
-//   login.ts           Console login sessions: a random token in an HttpOnly cookie, stored here only as a hash
-//   messages.ts        Streams published messages to the console's message page as server-sent events
-//   metrics.ts         The registry of base/metrics.ts as Prometheus text
-//   metricsserver.ts   The `metrics` server: one Prometheus page on its own address, using plain node:http
-//   mqttbridge.ts      REST: bridges to remote brokers: /mqtt/bridges as for NNG bridges
-//   nngapi.ts          REST: NNG bridges at run time (bridgeapi.ts), by type, and rule dry runs
-//   openapi.ts         The OpenAPI 3.1 description, generated from the route list so that the two always agree
-//   openstreams.ts     Ends long-lived responses (event streams) whose reader is no longer authorized
-//   page.ts            Pagination: parses `page` and `limit`, and scans long lists without blocking the event loop
+//   open-streams.ts    Ends long-lived responses (event streams) whose reader is no longer authorized
 //   pages.ts           The built console (dist/web) and documentation (dist/docs) as a PageSource
-//   passwords.ts       Verifies submitted passwords against the configured ones, plain or hashed
-//   pastapi.ts         REST: metric history and past events
-//   pastcontrol.ts     History as REST and console query it: figures, events, recorded messages, replay
 //   pipelining.ts      Pipelined HTTP requests (RFC 9112 section 9.3.2)
-//   probeapi.ts        REST: tests a bridge's connection, before or after it is added
-//   process.ts         Process metrics: memory, CPU time, event-loop lag, file descriptors, uptime
-//   proxyapi.ts        REST: the proxy's upstream pools, and taking a server out of its pool for maintenance
-//   publish.ts         REST: POST /mqtt/publish and /mqtt/publish_batch, with NanoMQ's fields
-//   quotas.ts          REST: quotas with their limits, violation counts and usage per scope
-//   recordingapi.ts    REST: querying, downsampling, exporting and replaying recorded messages
-//   retained.ts        REST: retained messages: list, read, clear
-//   rooms.ts           Concurrency slots for HTTP requests
 //   route.ts           A route: method, path, required role, inputs and handler
-//   routes.ts          The single list of all HTTP routes
-//   routeshapes.ts     Request and response shapes of the REST API by method and path, for openapi.ts
-//   ruleapi.ts         REST: rules at run time: list, put, remove, and test on a sample or on live messages
-//   security.ts        REST: the authentication and authorization sources of each listener
-//   session.ts         REST: console login and logout
-//   settings.ts        REST: lists configuration keys with description and default; validates and sets keys
-//   shape.ts           Builders for REST body shapes in JSON Schema 2020-12, as used by OpenAPI 3.1
-//   shapes.ts          Named shapes shared by REST calls: the components of the OpenAPI document
-//   sparkplugapi.ts    REST: Sparkplug B edge nodes, devices, metrics, host applications and message decoding
+//   server.ts          The HTTP server of `http_server`: REST API, events, console pages
+//   slots.ts           Concurrency slots for HTTP requests
 //   target.ts          Validates the request target before routing
-//   text.ts            Formats bytes and times for responses
-//   timerange.ts       Parses the `from` and `to` query parameters of history calls
-//   topics.ts          REST: per-topic traffic and rates
-//   users.ts           REST: listing, adding, changing and removing console and API users
+// metrics/
+//   latency.ts     Gateway latency: the histogram of turn durations and its recent percentiles
+//   process.ts     Process metrics: memory, CPU time, event-loop lag, file descriptors, uptime
+//   prometheus.ts  The registry of base/metrics.ts as Prometheus text
+//   server.ts      The `metrics` server: one Prometheus page on its own address, using plain node:http
+// openapi/
+//   components.ts    Named shapes shared by REST calls: the components of the OpenAPI document
+//   openapi.ts       The OpenAPI 3.1 description, generated from the route list so that the two always agree
+//   route-shapes.ts  Request and response shapes of the REST API by method and path, for openapi.ts
+//   shape.ts         Builders for REST body shapes in JSON Schema 2020-12, as used by OpenAPI 3.1
 
+import type { RuleSample, RuleStatus, RuleTrial } from '../addons/rules/rules.ts';
+import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
 import type { RealmView } from '../auth/auth.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
@@ -74,11 +82,9 @@ import type { Level, Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { AuthConfig, HttpServerConfig, ListenerConfig, MqttConfig, PersistenceConfig } from '../config/config.ts';
-import type { RuleSample, RuleStatus, RuleTrial } from '../rules/rules.ts';
-import type { SparkplugAccess } from '../sparkplug/sparkplug.ts';
 import type { CertificateFacts, HttpsContext, TlsServerOptions } from '../transport/transport.ts';
-import type { BridgeControl } from './bridgecontrol.ts';
-import type { PastControl } from './pastcontrol.ts';
+import type { BridgeControl } from './bridge-control.ts';
+import type { PastControl } from './past-control.ts';
 
 export type {
   BridgeControl,
@@ -90,8 +96,8 @@ export type {
   ProbeStep,
   Trial,
   TrialResult,
-} from './bridgecontrol.ts';
-export type { PastControl, RecordingControl } from './pastcontrol.ts';
+} from './bridge-control.ts';
+export type { PastControl, RecordingControl } from './past-control.ts';
 
 export type Json = null | boolean | number | string | readonly Json[] | JsonObject;
 export interface JsonObject {

@@ -8,7 +8,7 @@ import { shownAccount, shownGroup, shownRole } from '../auth/accounts/shown.ts';
 import { CONTROL_RESPONSE, CONTROL_TOPIC } from '../auth/authorizer.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { DEFAULTS, objectOf } from '../base/accounts.ts';
-import { BookError } from '../base/accountsfile.ts';
+import { BookError } from '../base/accounts-file.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Engine, LocalClient } from '../broker/broker.ts';
 import type { AccountsControl, AccountsOutcome, JsonObject } from '../console/console.ts';

@@ -1,12 +1,12 @@
-// Wires up the history: recorded messages, metrics and events. Loaded by ondemand.ts if recording or the console is
+// Wires up the history: recorded messages, metrics and events. Loaded by on-demand.ts if recording or the console is
 // configured. Without a configured file, the last hour and the last thousand events are kept in memory.
 
-import type { ReplayRequest, ReplayView } from '../archive/archive.ts';
-import type { Happenings } from '../archive/happenings.ts';
-import { Recorder } from '../archive/recorder.ts';
-import { Replay } from '../archive/replay.ts';
-import { FigureSampler, type FigureSource } from '../archive/sampler.ts';
-import { ArchiveThread } from '../archive/thread.ts';
+import type { ReplayRequest, ReplayView } from '../addons/archive/archive.ts';
+import type { Happenings } from '../addons/archive/happenings.ts';
+import { Recorder } from '../addons/archive/recorder.ts';
+import { Replay } from '../addons/archive/replay.ts';
+import { FigureSampler, type FigureSource } from '../addons/archive/sampler.ts';
+import { ArchiveThread } from '../addons/archive/thread.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';

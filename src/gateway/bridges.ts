@@ -1,7 +1,7 @@
 // Bridge management for REST, console and `ctl`: validates documents, returns masked views. Built by gateway.ts; serves
 // console/. An invalid change has no effect and reports where the document is wrong. A change to be kept is written to
 // tidegate.d (kept.ts) before it takes effect.
-import { snakeKeys } from '../base/snakekeys.ts';
+import { snakeKeys } from '../base/snake-keys.ts';
 import type { BridgeOptions, BridgeStatus, BridgeType } from '../bridge/bridge.ts';
 import { publishOf } from '../bridge/nng/incoming.ts';
 import { buildFrame } from '../bridge/nng/outgoing.ts';
@@ -281,8 +281,8 @@ async function probeBridge(
   running: BridgeStatus | null,
   publishTo: string | null,
 ): Promise<readonly ProbeStep[]> {
-  if (options.type === 'mqtt') return (await import('./probe.ts')).probeMqttBridge(options, publishTo);
-  return (await import('./nngprobe.ts')).probeNngBridge(options, running);
+  if (options.type === 'mqtt') return (await import('./probe/probe.ts')).probeMqttBridge(options, publishTo);
+  return (await import('./probe/nng.ts')).probeNngBridge(options, running);
 }
 
 /** @param base the configuration without the file being written */

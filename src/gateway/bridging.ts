@@ -11,7 +11,7 @@ import type { Taps } from '../bridge/nng/taps.ts';
 import { Supervisor } from '../bridge/supervisor.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config } from '../config/config.ts';
-import { nngBridges } from '../config/nngbridges.ts';
+import { nngBridges } from '../config/nng-bridges.ts';
 import type { SpDriver } from '../sp/sp.ts';
 import { bridgeOptions } from './options.ts';
 import { remoteDialing } from './transports.ts';

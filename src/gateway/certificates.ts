@@ -7,11 +7,11 @@ import type { Clock, Timer } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { MetricSpec, Metrics } from '../base/metrics.ts';
 import { isPemText } from '../base/pem.ts';
-import { readRegularFile } from '../base/regularfile.ts';
-import { systemErrorText } from '../base/systemerror.ts';
+import { readRegularFile } from '../base/regular-file.ts';
+import { systemErrorText } from '../base/system-error.ts';
 import type { Tree, TreeValue } from '../config/config.ts';
 import type { CertificateView } from '../console/console.ts';
-import { certificateFacts } from '../transport/examine.ts';
+import { certificateFacts } from '../transport/tls/examine.ts';
 
 /** Keys that hold the gateway's own certificates, and keys that hold CAs. */
 const OWN = new Set(['certfile', 'cert', 'jwks_certfile']);

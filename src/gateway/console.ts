@@ -2,20 +2,20 @@
 // configured. Adapts the running gateway to the seam of console/, which makes all authorization decisions.
 
 import { hostname } from 'node:os';
+import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
-import type { LogTail } from '../base/logtail.ts';
+import type { LogTail } from '../base/log-tail.ts';
 import type { Metrics } from '../base/metrics.ts';
-import { snakeKeys } from '../base/snakekeys.ts';
+import { snakeKeys } from '../base/snake-keys.ts';
 import type { Turn } from '../base/turn.ts';
+import { version } from '../base/version.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
 import type { CertificateView, JsonObject, LogTailView } from '../console/console.ts';
-import type { HttpServer } from '../console/http.ts';
-import type { ProcessMetrics } from '../console/process.ts';
+import type { HttpServer } from '../console/http/server.ts';
+import type { ProcessMetrics } from '../console/metrics/process.ts';
 import type { Proxies } from '../proxy/proxies.ts';
-import type { SparkplugAccess } from '../sparkplug/sparkplug.ts';
-import { version } from '../version.ts';
 import type { ArchiveWiring } from './archive.ts';
 import { explainer } from './explain.ts';
 import { httpSettings, loginsPath, metricsSettings, sessionLimits } from './options.ts';
@@ -80,17 +80,17 @@ export class Web {
   async start(config: Config): Promise<WebAddresses> {
     const { clock, log, metrics, turn, current, started } = this.parts;
     const addresses: { http?: string; metrics?: string } = {};
-    const { ProcessMetrics } = await import('../console/process.ts');
-    const { latencyHistogram } = await import('../console/latency.ts');
+    const { ProcessMetrics } = await import('../console/metrics/process.ts');
+    const { latencyHistogram } = await import('../console/metrics/latency.ts');
     turn.measure(clock, latencyHistogram(metrics));
     const processMetrics = new ProcessMetrics(metrics, clock, version);
     await processMetrics.start();
     started.push({ name: 'process metrics', stop: () => processMetrics.stop() });
-    const { matchesHash, requireHashes } = await import('./webhash.ts');
+    const { matchesHash, requireHashes } = await import('./web-hash.ts');
     await requireHashes(config.httpServer);
     if (config.httpServer !== null) addresses.http = await this.startConsole(config.httpServer, processMetrics);
     if (config.metrics !== null) {
-      const { MetricsServer } = await import('../console/metricsserver.ts');
+      const { MetricsServer } = await import('../console/metrics/server.ts');
       const first: MetricsConfig = config.metrics;
       const settings = () => metricsSettings(first, current.config.httpServer);
       const server = new MetricsServer({ clock, log, metrics, settings, matchesHash });
@@ -104,12 +104,12 @@ export class Web {
   private async startConsole(first: HttpServerConfig, processMetrics: ProcessMetrics): Promise<string> {
     const { clock, log, metrics, current, running, started, ready } = this.parts;
     const { broker, control, access, listeners } = running;
-    const { HttpServer } = await import('../console/http.ts');
-    const { loadPages } = await import('../console/pages.ts');
+    const { HttpServer } = await import('../console/http/server.ts');
+    const { loadPages } = await import('../console/http/pages.ts');
     const { configKeys } = await import('./keys.ts');
-    const { documentSchemas } = await import('./keyschema.ts');
-    const { storeView } = await import('./storeview.ts');
-    const { makeHash, matchesHash } = await import('./webhash.ts');
+    const { documentSchemas } = await import('./key-schema.ts');
+    const { storeView } = await import('./store-view.ts');
+    const { makeHash, matchesHash } = await import('./web-hash.ts');
     const server = new HttpServer(
       {
         version,
@@ -143,7 +143,7 @@ export class Web {
         certificates: this.parts.certificates,
         loginsFile: loginsPath(current.config),
         sparkplug: this.parts.sparkplug,
-        httpsContext: async (tls) => (await import('../transport/https.ts')).httpsContext(tls),
+        httpsContext: async (tls) => (await import('../transport/tls/https.ts')).httpsContext(tls),
         past: () => this.parts.past()?.control() ?? null,
         documents: documentSchemas,
         listening: () => listeners.openCount >= current.config.listeners.length,

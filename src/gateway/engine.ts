@@ -7,17 +7,17 @@ import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Turn } from '../base/turn.ts';
+import { version } from '../base/version.ts';
 import type { BlockPool } from '../base/writer.ts';
 import type { EngineOptions } from '../broker/base.ts';
 import type { Engine } from '../broker/broker.ts';
 import { NativeBroker } from '../broker/native/engine.ts';
+import type { Policies } from '../broker/policy/policy.ts';
 import type { Config } from '../config/config.ts';
-import type { Policies } from '../policy/policy.ts';
 import { memoryJournal } from '../store/memory.ts';
 import type { Journal } from '../store/store.ts';
-import { version } from '../version.ts';
-import type { ProgramHooks } from './hooks.ts';
 import { presets, sessionLimits } from './options.ts';
+import type { ProgramHooks } from './plugins/hooks.ts';
 import { buildQuotas } from './policies.ts';
 
 export interface EngineParts {

@@ -1,78 +1,81 @@
-// The wiring: builds and starts the stages in order, and stops them in reverse. Used by cli/start.ts and index.ts.
-// Knows only their dependencies, nothing about MQTT, SP or HTTP. Optional parts are loaded when configured.
+// The wiring: builds and starts the stages in order, and stops them in reverse. Used by cli/start.ts and
+// library/library.ts. Knows only their dependencies, nothing about MQTT, SP or HTTP. Optional parts are loaded when
+// configured.
 //
 // Map (made by `make docs`):
-//   accounts.ts          Wires run-time users, groups and roles into the gateway
-//   archive.ts           Wires up the history: recorded messages, metrics and events
-//   bridgerights.ts      Warns in advance about bridges that lack permission to publish their incoming messages
-//   bridges.ts           Bridge management for REST, console and `ctl`: validates documents, returns masked views
-//   bridging.ts          Wires up the bridge supervisor and its dependencies; reports bridges to $SYS and the log
-//   certificates.ts      Subjects and expiry dates of the configured certificates
-//   console.ts           Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics)
-//   engine.ts            Creates the configured broker engine and its journal
-//   explain.ts           Explains why a client's action is allowed or denied, for `ctl explain` and the console
-//   extensions.ts        Third-party code: merges the hooks of plugins and an embedding program
-//   fetchkeys.ts         Fetches token keys for auth/: one bounded GET over the transport layer
-//   hooks.ts             Hooks of an embedding program: validates them and dispatches events
-//   kept.ts              Persists run-time changes atomically to tidegate.d/50-console.conf, next to the main file
-//   keys.ts              The configuration schema as a flat list of keys, for the console
-//   keyschema.ts         JSON Schemas of bridge and rule documents, for the OpenAPI description
-//   listeners.ts         The gateway's MQTT listeners: opens them, updates them on reload, counts rejections
-//   nngprobe.ts          "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL
-//   ondemand.ts          Parts loaded on demand, at start or on reload: webhook, proxies, Sparkplug and history
-//   options.ts           Maps the configuration to each stage's options; the only place that knows both
-//   ownerror.ts          Attributes an uncaught error to a file by its top stack frame
-//   plugins.ts           Plugins (`plugins = ["./mine.mjs"]`): modules that export hooks
-//   plugintrust.ts       Verifies that only root and the process user can modify a plugin's code
-//   policies.ts          Builds the topic, payload and quota policies (policy/) from the configuration
-//   probe.ts             "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
-//   probewords.ts        Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
-//   programtransport.ts  Custom SP transports: program://name runs over streams from the embedding program
-//   rules.ts             Wires the rule engine to the broker, NNG bridges and the webhook
-//   running.ts           A running gateway's configuration, and how a new one is applied (SIGHUP, REST)
-//   storeview.ts         Store status for REST and the console: size, free disk space, whether it accepts writes
-//   tidy.ts              Releases memory after a load peak
-//   tracing.ts           Wires up traces and metrics for an OpenTelemetry collector
-//   transports.ts        Adapts the transports for the listeners, sp/, bridge/ and proxy/
-//   watchedfiles.ts      Server list files of the proxy: change detection, reading and parsing
-//   webhash.ts           Verifies hashed http_server passwords for console/, which knows no hash formats
-import { Happenings } from '../archive/happenings.ts';
+//   accounts.ts           Wires run-time users, groups and roles into the gateway
+//   archive.ts            Wires up the history: recorded messages, metrics and events
+//   bridge-rights.ts      Warns in advance about bridges that lack permission to publish their incoming messages
+//   bridges.ts            Bridge management for REST, console and `ctl`: validates documents, returns masked views
+//   bridging.ts           Wires up the bridge supervisor and its dependencies; reports bridges to $SYS and the log
+//   certificates.ts       Subjects and expiry dates of the configured certificates
+//   console.ts            Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics)
+//   engine.ts             Creates the configured broker engine and its journal
+//   explain.ts            Explains why a client's action is allowed or denied, for `ctl explain` and the console
+//   fetch-keys.ts         Fetches token keys for auth/: one bounded GET over the transport layer
+//   kept.ts               Persists run-time changes atomically to tidegate.d/50-console.conf, next to the main file
+//   key-schema.ts         JSON Schemas of bridge and rule documents, for the OpenAPI description
+//   keys.ts               The configuration schema as a flat list of keys, for the console
+//   listeners.ts          The gateway's MQTT listeners: opens them, updates them on reload, counts rejections
+//   on-demand.ts          Parts loaded on demand, at start or on reload: webhook, proxies, Sparkplug and history
+//   options.ts            Maps the configuration to each stage's options; the only place that knows both
+//   policies.ts           Builds the topic, payload and quota policies (policy/) from the configuration
+//   program-transport.ts  Custom SP transports: program://name runs over streams from the embedding program
+//   rules.ts              Wires the rule engine to the broker, NNG bridges and the webhook
+//   running.ts            A running gateway's configuration, and how a new one is applied (SIGHUP, REST)
+//   store-view.ts         Store status for REST and the console: size, free disk space, whether it accepts writes
+//   tidy.ts               Releases memory after a load peak
+//   tracing.ts            Wires up traces and metrics for an OpenTelemetry collector
+//   transports.ts         Adapts the transports for the listeners, sp/, bridge/ and proxy/
+//   watched-files.ts      Server list files of the proxy: change detection, reading and parsing
+//   web-hash.ts           Verifies hashed http_server passwords for console/, which knows no hash formats
+// plugins/
+//   extensions.ts  Third-party code: merges the hooks of plugins and an embedding program
+//   hooks.ts       Hooks of an embedding program: validates them and dispatches events
+//   own-error.ts   Attributes an uncaught error to a file by its top stack frame
+//   plugins.ts     Plugins (`plugins = ["./mine.mjs"]`): modules that export hooks
+//   trust.ts       Verifies that only root and the process user can modify a plugin's code
+// probe/
+//   nng.ts    "Test connection" for an NNG bridge: connect, TLS and peer greeting for each URL
+//   probe.ts  "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
+//   texts.ts  Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
+import { Happenings } from '../addons/archive/happenings.ts';
 import { AccessControl } from '../auth/chain.ts';
 import { type Clock, ResumedClock } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import { Ledger } from '../base/ledger.ts';
 import { budgetLog, type Log } from '../base/log.ts';
-import { LogTail } from '../base/logtail.ts';
+import { LogTail } from '../base/log-tail.ts';
 import { STRANGERS } from '../base/messages.ts';
 import { Metrics } from '../base/metrics.ts';
 import type { Service } from '../base/service.ts';
 import { Turn } from '../base/turn.ts';
+import { version } from '../base/version.ts';
 import { BlockPool } from '../base/writer.ts';
 import { Taps } from '../bridge/nng/taps.ts';
 import type { Supervisor } from '../bridge/supervisor.ts';
 import type { Engine } from '../broker/broker.ts';
+import type { Policies } from '../broker/policy/policy.ts';
 import type { Config, Loaded, LogConfig } from '../config/config.ts';
 import type { ChangeResult } from '../console/console.ts';
-import type { Policies } from '../policy/policy.ts';
 import { nativeDriver } from '../sp/native.ts';
 import type { SpDriver } from '../sp/sp.ts';
 import { MemoryNetwork } from '../transport/memory.ts';
 import type { Bound, Connection } from '../transport/transport.ts';
-import { version } from '../version.ts';
 import { AccountsService } from './accounts.ts';
 import { BridgesControl } from './bridges.ts';
 import { bridgeValues, makeBridges, namesByType } from './bridging.ts';
 import { CertificateWatch } from './certificates.ts';
 import type { Web, WebAddresses } from './console.ts';
 import { startEngine } from './engine.ts';
-import { Extensions } from './extensions.ts';
-import { fetchKeys } from './fetchkeys.ts';
-import type { GatewayHooks, ProgramHooks } from './hooks.ts';
+import { fetchKeys } from './fetch-keys.ts';
 import { Listeners } from './listeners.ts';
-import { OnDemand } from './ondemand.ts';
+import { OnDemand } from './on-demand.ts';
 import { authOptions, secretPath, sessionLimits } from './options.ts';
+import { Extensions } from './plugins/extensions.ts';
+import type { GatewayHooks, ProgramHooks } from './plugins/hooks.ts';
 import { buildPolicies } from './policies.ts';
-import type { ProgramTransports } from './programtransport.ts';
+import type { ProgramTransports } from './program-transport.ts';
 import { checkRules, RulesControl } from './rules.ts';
 import { type Part, type Running, RunningConfig } from './running.ts';
 import { startTracing } from './tracing.ts';

@@ -6,7 +6,7 @@ import path from 'node:path';
 import { errorText } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import type { Loaded } from '../config/config.ts';
-import { FOLDER, KEPT_NAME } from '../config/dropins.ts';
+import { FOLDER, KEPT_NAME } from '../config/drop-ins.ts';
 import { keptText, readKept } from '../config/keep.ts';
 import { ConfigError, formatProblem } from '../config/problem.ts';
 import type { BlockNode } from '../config/text/node.ts';

@@ -6,16 +6,16 @@ import { dirname, join, resolve } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import type { AuthOptions, ListenerAuthOptions } from '../auth/options.ts';
 import { GatewayError } from '../base/errors.ts';
-import { looksHashed } from '../base/passwordhash.ts';
+import { looksHashed } from '../base/password-hash.ts';
 import type { BridgeOptions, MqttBridgeOptions } from '../bridge/bridge.ts';
 import type { Preset } from '../broker/broker.ts';
+import type { SessionLimits } from '../broker/session/session.ts';
 import type { MqttBridgeConfig } from '../config/bridges.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
-import { nngBridges } from '../config/nngbridges.ts';
+import { nngBridges } from '../config/nng-bridges.ts';
 import type { HttpSettings, MetricsSettings, WebUser } from '../console/console.ts';
 import type { ProxiesOptions } from '../proxy/proxies.ts';
-import type { SessionLimits } from '../session/session.ts';
 
 /**
  * CONNECT size limit: it is buffered before authentication. Allows one field at MQTT's maximum (65,535 bytes) plus the

@@ -3,11 +3,11 @@
 // Returns null if none are configured, so that no policy/ code runs.
 import { errorText } from '../base/errors.ts';
 import { Metrics } from '../base/metrics.ts';
-import { readRegularFile } from '../base/regularfile.ts';
+import { readRegularFile } from '../base/regular-file.ts';
+import type { SchemaCheck } from '../broker/policy/payload.ts';
+import type { Policies, Quotas } from '../broker/policy/policy.ts';
 import type { Config, Problem, ValidationConfig } from '../config/config.ts';
 import { ConfigError } from '../config/problem.ts';
-import type { SchemaCheck } from '../policy/payload.ts';
-import type { Policies, Quotas } from '../policy/policy.ts';
 
 /** Throws ConfigError listing all schema problems in a configuration. */
 export async function checkPolicies(config: Config): Promise<void> {
@@ -21,7 +21,7 @@ export async function buildPolicies(config: Config, metrics: Metrics): Promise<P
   const mounted = config.listeners.some((one) => one.mountPoint !== '');
   const named = topics.rewrite.length + topics.autoSubscribe.length > 0 || topics.exclusiveSubscriptions;
   if (!mounted && !named && !topics.delayed.enable && validation.length === 0) return null;
-  const { TopicPolicies } = await import('../policy/topics.ts');
+  const { TopicPolicies } = await import('../broker/policy/topics.ts');
   const { enable, maxDelaySeconds, maxMessages, maxBytes, maxShare } = topics.delayed;
   return new TopicPolicies(
     {
@@ -40,12 +40,12 @@ export async function buildPolicies(config: Config, metrics: Metrics): Promise<P
 /** Returns null if no quotas are configured. */
 export async function buildQuotas({ quotas }: Config, metrics: Metrics): Promise<Quotas | null> {
   if (quotas.length === 0) return null;
-  const { QuotaSet } = await import('../policy/quota.ts');
+  const { QuotaSet } = await import('../broker/policy/quota.ts');
   return new QuotaSet(quotas, metrics);
 }
 
 async function payloadRules(validation: readonly ValidationConfig[], metrics: Metrics) {
-  const { PayloadRules } = await import('../policy/payload.ts');
+  const { PayloadRules } = await import('../broker/policy/payload.ts');
   const problems: Problem[] = [];
   const options = [];
   for (const rule of validation) {
@@ -63,7 +63,7 @@ async function payloadRules(validation: readonly ValidationConfig[], metrics: Me
 async function schemaOf(rule: ValidationConfig): Promise<SchemaCheck | string | null> {
   const { schema, schemaFile } = rule;
   if (schema === null && schemaFile === null) return null;
-  const { compileSchema, MAX_SCHEMA_BYTES } = await import('../policy/jsonschema.ts');
+  const { compileSchema, MAX_SCHEMA_BYTES } = await import('../broker/policy/json-schema.ts');
   if (schemaFile === null) return compileSchema(schema ?? '');
   try {
     return compileSchema(readRegularFile(schemaFile, MAX_SCHEMA_BYTES).toString());

@@ -1,6 +1,10 @@
 // Wires the rule engine to the broker, NNG bridges and the webhook. The engine is loaded with the first rule. Made by
 // gateway.ts; running.ts uses it to validate a configuration, REST and console to list and test rules.
 
+import type { RuleProblem } from '../addons/rules/compiler.ts';
+import type { Rules } from '../addons/rules/engine.ts';
+import type { PayloadDecoder, RuleOptions } from '../addons/rules/rules.ts';
+import type { Webhook } from '../addons/webhook/webhook.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
@@ -16,10 +20,6 @@ import { ConfigError, type Problem } from '../config/problem.ts';
 import type { RuleConfig } from '../config/rules.ts';
 import type { Tree } from '../config/tree.ts';
 import type { ChangeResult, JsonObject, RuleControl, RuleSampleTrial, RunningRuleView } from '../console/console.ts';
-import type { RuleProblem } from '../rules/compiler.ts';
-import type { Rules } from '../rules/engine.ts';
-import type { PayloadDecoder, RuleOptions } from '../rules/rules.ts';
-import type { Webhook } from '../webhook/webhook.ts';
 import type { ChangeWriter } from './bridges.ts';
 
 export interface RuleWiringParts {
@@ -54,7 +54,7 @@ export function problemsOf(engine: Pick<Rules, 'check'>, rules: readonly RuleCon
 /** Throws ConfigError listing all expression errors in a configuration. For `check`, and before anything runs. */
 export async function checkRules(config: Config): Promise<void> {
   if (config.rules.length === 0) return;
-  const { RuleChecker } = await import('../rules/engine.ts');
+  const { RuleChecker } = await import('../addons/rules/engine.ts');
   const problems = problemsOf(new RuleChecker(), config.rules);
   if (problems.length > 0) throw new ConfigError(problems);
 }
@@ -164,7 +164,7 @@ export class RulesControl implements RuleControl {
 
   private async load(): Promise<Rules> {
     if (this.engine !== null) return this.engine;
-    const { Rules: Engine } = await import('../rules/engine.ts');
+    const { Rules: Engine } = await import('../addons/rules/engine.ts');
     const { broker, clock, turn, log, metrics, ledger, bridges, taps, webhook, decoder } = this.parts;
     const targets: ConstructorParameters<typeof Engine>[0]['targets'] = {
       nng: (name, output) => bridges()?.inject(name, output, output.qos) ?? false,

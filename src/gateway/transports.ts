@@ -12,14 +12,14 @@ import { Backoff } from '../transport/backoff.ts';
 import { ACCEPT_RESERVE, Descriptors, DIAL_RESERVE } from '../transport/descriptors.ts';
 import { dial } from '../transport/dial.ts';
 import { listenMemory, type MemoryNetwork } from '../transport/memory.ts';
-import { encodeProxyHeader } from '../transport/proxyline.ts';
+import { encodeProxyHeader } from '../transport/proxy-line.ts';
 import { withPushback } from '../transport/pushback.ts';
-import { LargeBuffers } from '../transport/readbuffers.ts';
+import { LargeBuffers } from '../transport/read-buffers.ts';
 import { listenTcp } from '../transport/tcp.ts';
 import type { Bound, Listener, ListenerOptions, TlsServerOptions } from '../transport/transport.ts';
 import { listenUnix } from '../transport/unix.ts';
-import { dialProgram, ProgramListener, type ProgramTransports } from './programtransport.ts';
-import { watchedFiles } from './watchedfiles.ts';
+import { dialProgram, ProgramListener, type ProgramTransports } from './program-transport.ts';
+import { watchedFiles } from './watched-files.ts';
 
 /** A listener whose code is loaded when it starts. */
 class LazyListener implements Listener {
@@ -72,13 +72,13 @@ function spListener(
       return listenMemory({ ...options, network, name: target.name });
     case 'tls':
       return new LazyListener(async () => {
-        const { listenTls } = await import('../transport/tls.ts');
+        const { listenTls } = await import('../transport/tls/tls.ts');
         return listenTls({ ...options, host: target.host, port: target.port, tls: target.tls });
       });
     case 'ws':
     case 'wss':
       return new LazyListener(async () => {
-        const { listenWs } = await import('../transport/ws.ts');
+        const { listenWs } = await import('../transport/ws/listener.ts');
         const { host, port, path, subprotocol, maxMessage, tls } = target;
         return listenWs({
           ...options,
@@ -111,14 +111,14 @@ export function mqttListener(
       return listenUnix({ ...options, path, mode: octal(mode), group });
     case 'ssl':
       return new LazyListener(async () => {
-        const { listenTls } = await import('../transport/tls.ts');
+        const { listenTls } = await import('../transport/tls/tls.ts');
         if (tls === null) throw new Error(`listeners.${config.name} has no certificate`);
         return listenTls({ ...options, host, port, ipv6Only, tls, names: namesOf(tls, config.tlsNames) });
       });
     case 'ws':
     case 'wss':
       return new LazyListener(async () => {
-        const { listenWs, MQTT_SUBPROTOCOLS } = await import('../transport/ws.ts');
+        const { listenWs, MQTT_SUBPROTOCOLS } = await import('../transport/ws/listener.ts');
         const { origins, paths } = config;
         const at = { host, port, ipv6Only, path, paths, origins };
         const shared = { ...options, ...at, subprotocols: MQTT_SUBPROTOCOLS, maxMessageBytes };
@@ -165,8 +165,8 @@ export function proxyTransports(): ProxyTransports {
       mayOpen();
       return (await import('../transport/udp.ts')).connectUdp(address, port);
     },
-    query: async (name, type, options) => (await import('../transport/dnsquery.ts')).queryDns(name, type, options),
-    get: async (url, options) => (await import('../transport/httpget.ts')).httpGet(url, options),
+    query: async (name, type, options) => (await import('../transport/dns-query.ts')).queryDns(name, type, options),
+    get: async (url, options) => (await import('../transport/http-get.ts')).httpGet(url, options),
     files: watchedFiles,
     pushBack: withPushback,
     proxyHeader: (version, client) =>
@@ -180,14 +180,14 @@ function proxyListener(at: ListenAt, options: ListenerOptions): ProxyListener {
   const { host, port, tls, tlsNames, web } = at;
   if (web !== null) {
     return new LazyListener(async () => {
-      const { listenWs, MQTT_SUBPROTOCOLS } = await import('../transport/ws.ts');
+      const { listenWs, MQTT_SUBPROTOCOLS } = await import('../transport/ws/listener.ts');
       const shared = { ...options, host, port, path: '/mqtt', ...web, subprotocols: MQTT_SUBPROTOCOLS };
       return listenWs(tls === null ? shared : { ...shared, tls, names: namesOf(tls, tlsNames) });
     });
   }
   if (tls === null) return listenTcp({ ...options, host, port });
   return new LazyListener(async () => {
-    const { listenTls } = await import('../transport/tls.ts');
+    const { listenTls } = await import('../transport/tls/tls.ts');
     return listenTls({ ...options, host, port, tls, names: namesOf(tls, tlsNames) });
   });
 }

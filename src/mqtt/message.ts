@@ -2,7 +2,7 @@
 // bytes, valid until the handler returns. A Message is the copy that outlives them: in flight, queued, retained or
 // spooled. Made by session/ (from the wire) and by internal clients; read by router/, delivery/ and bridge/.
 import { textBytes } from '../base/ledger.ts';
-import { SHARE_BYTES, SharedBytes } from '../base/sharedbytes.ts';
+import { SHARE_BYTES, SharedBytes } from '../base/shared-bytes.ts';
 import type { Slab } from '../base/slab.ts';
 import type { Qos, Version } from './packet.ts';
 import { type Properties, propertiesMemory } from './property.ts';

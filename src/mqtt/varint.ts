@@ -1,6 +1,6 @@
 // The Variable Byte Integer (MQTT 5.0 section 1.5.5). Up to 4 bytes of 7 bits each, least significant first, with the
 // top bit set on all but the last. Called by codec/ and by code that inspects packets in place. Never throws. The hot
-// paths (codec/frame.ts, session/run.ts) inline the loop.
+// paths (codec/frame.ts, broker/session/publish/run.ts) inline the loop.
 
 /** Largest value of a Variable Byte Integer. */
 export const VARINT_MAX = 268_435_455;

@@ -4,15 +4,15 @@
 import type { Timer } from '../base/clock.ts';
 import type { Cell } from '../base/metrics.ts';
 import type { Bound, DatagramSocket } from '../transport/transport.ts';
-import type { AccessEntry, Status } from './accesslog.ts';
+import type { AccessEntry, Status } from './access-log.ts';
+import { addressFacts } from './connect/facts.ts';
 import type { EntranceContext } from './entrance.ts';
-import { addressFacts } from './facts.ts';
 import { ConnectionCount } from './limits.ts';
-import { compileLine, type LineOf } from './logformat.ts';
+import { compileLine, type LineOf } from './log-format.ts';
 import { PROXY_METRICS as M } from './metrics.ts';
-import type { UpstreamPeer } from './peer.ts';
-import type { Pool } from './pool.ts';
 import type { ProxyOptions } from './proxy.ts';
+import type { UpstreamPeer } from './upstream/peer.ts';
+import type { Pool } from './upstream/pool.ts';
 
 const SWEEP_MS = 500;
 /** Datagrams buffered per client while the server socket is being set up. */

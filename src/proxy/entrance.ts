@@ -2,18 +2,18 @@
 // rules for new clients only; the listener is reopened only if its own settings (address, TLS files, etc.) change.
 // Counts survive both.
 import { type Timer, within } from '../base/clock.ts';
-import { hintFor } from '../codec/hint.ts';
+import { hintFor } from '../mqtt/codec/hint.ts';
 import type { Bound, Connection } from '../transport/transport.ts';
-import { type AccessEntry, type AccessLog, FAULTS } from './accesslog.ts';
-import { addressFacts } from './facts.ts';
+import { type AccessEntry, type AccessLog, FAULTS } from './access-log.ts';
+import { addressFacts } from './connect/facts.ts';
 import type { ProxyCells, ProxyHome } from './home.ts';
 import { ConnectionCount, KeyedRate, Rate } from './limits.ts';
 import { PROXY_METRICS as M } from './metrics.ts';
-import type { Pool } from './pool.ts';
 import type { ProxyListener, ProxyOptions, ProxyParts } from './proxy.ts';
 import { Relay } from './relay.ts';
 import { makeRules, type ProxyRules } from './rules.ts';
 import { ProxyExchanges } from './topics/exchanges.ts';
+import type { Pool } from './upstream/pool.ts';
 
 /** Sweep interval, and thus the precision of idle timeouts. */
 const SWEEP_MS = 500;

@@ -1,11 +1,11 @@
 // What the sessions of a proxy need from it: pools, counters and shared state. Implemented by entrance.ts.
 
 import type { Cell } from '../base/metrics.ts';
-import type { InspectCells } from './inspect.ts';
-import type { Pool } from './pool.ts';
+import type { InspectCells } from './inspect/inspect.ts';
 import type { ProxyParts } from './proxy.ts';
 import type { TopicCells } from './topics/ends.ts';
 import type { ProxyExchanges } from './topics/exchanges.ts';
+import type { Pool } from './upstream/pool.ts';
 
 export interface ProxyCells {
   readonly accepted: Cell;

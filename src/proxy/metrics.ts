@@ -1,5 +1,5 @@
-// Definitions of the proxy's metrics: name, text, type, unit. Cells are made by proxies.ts, entrance.ts and pool.ts.
-// Labels are configured names and fixed words, never client input.
+// Definitions of the proxy's metrics: name, text, type, unit. Cells are made by proxies.ts, entrance.ts and
+// upstream/pool.ts. Labels are configured names and fixed words, never client input.
 import type { MetricSpec } from '../base/metrics.ts';
 
 function counter(name: string, text: string, unit: MetricSpec['unit']): MetricSpec {

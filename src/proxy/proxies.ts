@@ -1,14 +1,14 @@
-// All proxies and pools of a gateway: started, changed on reload and stopped together. Built by gateway/ondemand.ts.
+// All proxies and pools of a gateway: started, changed on reload and stopped together. Built by gateway/on-demand.ts.
 // A proxy finds its pool by name at every connection, so a reload of one does not touch the other.
 import { errorText, GatewayError } from '../base/errors.ts';
 import type { Service } from '../base/service.ts';
 import type { Bound } from '../transport/transport.ts';
-import { AccessLog } from './accesslog.ts';
+import { AccessLog } from './access-log.ts';
 import { DatagramEntrance } from './datagrams.ts';
 import { Entrance, type EntranceContext } from './entrance.ts';
 import { PROXY_METRICS } from './metrics.ts';
-import { Pool } from './pool.ts';
 import type { ProxyOptions, ProxyParts, UpstreamOptions, UpstreamView } from './proxy.ts';
+import { Pool } from './upstream/pool.ts';
 
 export interface ProxiesOptions {
   readonly proxies: readonly ProxyOptions[];

@@ -5,82 +5,87 @@
 // balancing.
 //
 // Map (made by `make docs`):
-//   accesslog.ts             The proxy's access log: one line per connection, NGINX-escaped or JSON
-//   balance.ts               Load balancing: NGINX's stream methods, making the same choices as NGINX
-//   clienthello.ts           Reads the server name from a TLS ClientHello, for SNI routing with TLS passthrough
-//   connack.ts               Inspects a server's CONNACK for the result and Server Keep Alive
-//   datagrams.ts             UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle
-//   dialing.ts               Dials the servers of a pool in turn until one accepts
-//   entrance.ts              One configured proxy: its listener, rules, limits and connected clients
-//   facts.ts                 Client attributes for routing: CONNECT fields, address and TLS details
-//   filter.ts                Topic permissions and topic prefix for clients of a proxy with `inspect`
-//   guard.ts                 Applies one client's filter to both directions and throttles the client to its rate
-//   health.ts                Active health checks: dials each peer once per interval
-//   home.ts                  What the sessions of a proxy need from it: pools, counters and shared state
-//   inspect.ts               Inspects every packet between a client and its server when `inspect` is on
-//   layout.ts                Field offsets of a CONNECT, so rewrite.ts can change three fields and keep all other bytes
-//   limits.ts                Proxy limits: concurrent connections per key, and event rates overall and per key
-//   logformat.ts             Access log formats: text, json, a template, or a JSON object with selected keys
-//   map.ts                   Upstream lookup tables: NGINX's map, with its precedence, and split_clients
-//   metrics.ts               Definitions of the proxy's metrics: name, text, type, unit
-//   ownfault.ts              Dial failures caused by this process (EMFILE, ENOBUFS, etc.)
-//   packetstream.ts          Splits an MQTT byte stream into packets to forward, replace or drop
-//   peer.ts                  One resolved address of a pool's server, with its balancing, failure and health state
-//   pool.ts                  A pool of servers (`upstreams.<name>`): peers, selection, dialing and failure tracking
-//   preread.ts               Peeks at a client's first packet to find a complete CONNECT
-//   proxies.ts               All proxies and pools of a gateway: started, changed on reload and stopped together
-//   publishhead.ts           Reads and rewrites the variable header of a PUBLISH before its payload has arrived
-//   relay.ts                 One proxy client, from accept to its line in the access log
-//   rewrite.ts               Rewrites client id, user name and password in a CONNECT, preserving all other bytes
-//   ring.ts                  The consistent hashing ring: 160 points per unit of server weight
-//   route.ts                 Picks a client's upstream: first matching route, then map, then split, then default
-//   rules.ts                 A compiled snapshot of a proxy's configuration, taken by each new connection
-//   session.ts               An open session between a client and a server
-//   splice.ts                Splices two connections: forwards bytes both ways until one side ends
-//   sticky.ts                Remembers each client's last server (`sticky` of a pool)
-//   tally.ts                 Sums one client's bytes in and out over the stages of its connection
-//   tap.ts                   Wraps a connection handed to the built-in broker, to count its bytes and report its close
-//   template.ts              Templates such as "ng-${clientid}": parsed once, filled in for each client
-//   tlsfacts.ts              A client's TLS details: protocol, cipher, names and certificate fields
-//   verdict.ts               Decides on a CONNECT: refuse it, or forward it to an upstream, rewritten if configured
-//   watermarks.ts            When a slow receiver pauses its sender, and when the sender resumes
-//   discovery/consul.ts      Discovery from Consul: the healthy instances of a service, watched with blocking queries
-//   discovery/discovery.ts   Service discovery: polls an external source and reports changes to a pool's servers
-//   discovery/dns.ts         Discovery from DNS: A and AAAA records, or SRV targets with their ports and weights
-//   discovery/file.ts        Discovery from a polled file: JSON, or TOML if its name ends in .toml
-//   discovery/found.ts       Discovered servers and their validation: address, weight, metadata and count
-//   discovery/http.ts        Discovery over HTTP: Prometheus http_sd, or the file format (listed.ts)
-//   discovery/listed.ts      Extracts servers from a parsed document: our own list format or Prometheus target groups
-//   topics/answers.ts        Merges the responses of several servers into one for the client
-//   topics/arrivals.ts       Forwards messages from an exchange's servers to its client, translating packet identifiers
-//   topics/attendance.ts     Reacts when a server of an exchange connects, reconnects, refuses the client or is lost
-//   topics/backlog.ts        One client's queued and unacknowledged packets for one server
-//   topics/clientpackets.ts  Dispatches a client's packets once its exchange is open
-//   topics/clientside.ts     The client side of an exchange: splits input into packets and keeps output in order
-//   topics/cutter.ts         Wraps codec/cutter.ts for one side of an exchange, adding deferral and memory accounting
-//   topics/deferred.ts       Messages of one server that wait for the client's Receive Maximum
-//   topics/deliveries.ts     Maps the packet identifiers of several servers into the client's single identifier space
-//   topics/dispatcher.ts     The parts of an exchange that packets are dispatched to
-//   topics/ends.ts           State shared by the parts of an exchange: servers, client output and counters
-//   topics/exchange.ts       Connects one client to several upstreams, routed by topic
-//   topics/exchanges.ts      State shared by the clients of a proxy with `topics`
-//   topics/greeting.ts       Builds the CONNECT for each server and merges their CONNACKs into one for the client
-//   topics/held.ts           Memory accounting for the clients of a proxy with `topics`
-//   topics/leg.ts            One client's session with one of its servers
-//   topics/legclient.ts      What a leg knows of the client it serves, and the events it reports
-//   topics/legs.ts           One client's server sessions: one per upstream in its table, created on demand
-//   topics/loan.ts           Tracks the reusable read buffers lent to an exchange
-//   topics/opening.ts        Opens an exchange: connects the initial sessions and merges their CONNACKs
-//   topics/outlet.ts         Ordered output with back-pressure for a connection that has several writers
-//   topics/owners.ts         Caches each topic's upstream by its bytes, to skip decoding and rule matching
-//   topics/pings.ts          Decides when to ping a server, since the client's packets may all go to other servers
-//   topics/publishes.ts      Routes a client's PUBLISH packets to the server that owns the topic, and tracks their acks
-//   topics/requests.ts       Fans a client's SUBSCRIBE, UNSUBSCRIBE and PUBREL out to its servers and answers once
-//   topics/retries.ts        Reconnect backoff for a lost server, and when to give up
-//   topics/run.ts            Merges adjacent unchanged packets for the same target into one write, without copying
-//   topics/serverpackets.ts  Dispatches the packets from an exchange's servers
-//   topics/silence.ts        Keep alive and idle timeouts for the client of an exchange
-//   topics/table.ts          Maps a topic to its upstream, and a Topic Filter to all upstreams it may match
+//   access-log.ts  The proxy's access log: one line per connection, NGINX-escaped or JSON
+//   datagrams.ts   UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle
+//   entrance.ts    One configured proxy: its listener, rules, limits and connected clients
+//   home.ts        What the sessions of a proxy need from it: pools, counters and shared state
+//   limits.ts      Proxy limits: concurrent connections per key, and event rates overall and per key
+//   log-format.ts  Access log formats: text, json, a template, or a JSON object with selected keys
+//   metrics.ts     Definitions of the proxy's metrics: name, text, type, unit
+//   proxies.ts     All proxies and pools of a gateway: started, changed on reload and stopped together
+//   relay.ts       One proxy client, from accept to its line in the access log
+//   rules.ts       A compiled snapshot of a proxy's configuration, taken by each new connection
+//   session.ts     An open session between a client and a server
+//   splice.ts      Splices two connections: forwards bytes both ways until one side ends
+//   tally.ts       Sums one client's bytes in and out over the stages of its connection
+//   tap.ts         Wraps a connection handed to the built-in broker, to count its bytes and report its close
+//   watermarks.ts  When a slow receiver pauses its sender, and when the sender resumes
+// connect/
+//   client-hello.ts  Reads the server name from a TLS ClientHello, for SNI routing with TLS passthrough
+//   connack.ts       Inspects a server's CONNACK for the result and Server Keep Alive
+//   facts.ts         Client attributes for routing: CONNECT fields, address and TLS details
+//   layout.ts        Field offsets of a CONNECT, so rewrite.ts can change three fields and keep all other bytes
+//   map.ts           Upstream lookup tables: NGINX's map, with its precedence, and split_clients
+//   preread.ts       Peeks at a client's first packet to find a complete CONNECT
+//   rewrite.ts       Rewrites client id, user name and password in a CONNECT, preserving all other bytes
+//   route.ts         Picks a client's upstream: first matching route, then map, then split, then default
+//   template.ts      Templates such as "ng-${clientid}": parsed once, filled in for each client
+//   tls-facts.ts     A client's TLS details: protocol, cipher, names and certificate fields
+//   verdict.ts       Decides on a CONNECT: refuse it, or forward it to an upstream, rewritten if configured
+// discovery/
+//   consul.ts     Discovery from Consul: the healthy instances of a service, watched with blocking queries
+//   discovery.ts  Service discovery: polls an external source and reports changes to a pool's servers
+//   dns.ts        Discovery from DNS: A and AAAA records, or SRV targets with their ports and weights
+//   file.ts       Discovery from a polled file: JSON, or TOML if its name ends in .toml
+//   found.ts      Discovered servers and their validation: address, weight, metadata and count
+//   http.ts       Discovery over HTTP: Prometheus http_sd, or the file format (listed.ts)
+//   listed.ts     Extracts servers from a parsed document: our own list format or Prometheus target groups
+// inspect/
+//   filter.ts         Topic permissions and topic prefix for clients of a proxy with `inspect`
+//   guard.ts          Applies one client's filter to both directions and throttles the client to its rate
+//   inspect.ts        Inspects every packet between a client and its server when `inspect` is on
+//   packet-stream.ts  Splits an MQTT byte stream into packets to forward, replace or drop
+//   publish-head.ts   Reads and rewrites the variable header of a PUBLISH before its payload has arrived
+// topics/
+//   answers.ts         Merges the responses of several servers into one for the client
+//   arrivals.ts        Forwards messages from an exchange's servers to its client, translating packet identifiers
+//   attendance.ts      Reacts when a server of an exchange connects, reconnects, refuses the client or is lost
+//   backlog.ts         One client's queued and unacknowledged packets for one server
+//   client-packets.ts  Dispatches a client's packets once its exchange is open
+//   client-side.ts     The client side of an exchange: splits input into packets and keeps output in order
+//   cutter.ts          Wraps mqtt/codec/cutter.ts for one side of an exchange, adding deferral and memory accounting
+//   deferred.ts        Messages of one server that wait for the client's Receive Maximum
+//   deliveries.ts      Maps the packet identifiers of several servers into the client's single identifier space
+//   dispatcher.ts      The parts of an exchange that packets are dispatched to
+//   ends.ts            State shared by the parts of an exchange: servers, client output and counters
+//   exchange.ts        Connects one client to several upstreams, routed by topic
+//   exchanges.ts       State shared by the clients of a proxy with `topics`
+//   greeting.ts        Builds the CONNECT for each server and merges their CONNACKs into one for the client
+//   held.ts            Memory accounting for the clients of a proxy with `topics`
+//   leg-client.ts      What a leg knows of the client it serves, and the events it reports
+//   leg.ts             One client's session with one of its servers
+//   legs.ts            One client's server sessions: one per upstream in its table, created on demand
+//   loan.ts            Tracks the reusable read buffers lent to an exchange
+//   opening.ts         Opens an exchange: connects the initial sessions and merges their CONNACKs
+//   outlet.ts          Ordered output with back-pressure for a connection that has several writers
+//   owners.ts          Caches each topic's upstream by its bytes, to skip decoding and rule matching
+//   pings.ts           Decides when to ping a server, since the client's packets may all go to other servers
+//   publishes.ts       Routes a client's PUBLISH packets to the server that owns the topic, and tracks their acks
+//   requests.ts        Fans a client's SUBSCRIBE, UNSUBSCRIBE and PUBREL out to its servers and answers once
+//   retries.ts         Reconnect backoff for a lost server, and when to give up
+//   run.ts             Merges adjacent unchanged packets for the same target into one write, without copying
+//   server-packets.ts  Dispatches the packets from an exchange's servers
+//   silence.ts         Keep alive and idle timeouts for the client of an exchange
+//   table.ts           Maps a topic to its upstream, and a Topic Filter to all upstreams it may match
+// upstream/
+//   balance.ts    Load balancing: NGINX's stream methods, making the same choices as NGINX
+//   dialing.ts    Dials the servers of a pool in turn until one accepts
+//   health.ts     Active health checks: dials each peer once per interval
+//   own-fault.ts  Dial failures caused by this process (EMFILE, ENOBUFS, etc.)
+//   peer.ts       One resolved address of a pool's server, with its balancing, failure and health state
+//   pool.ts       A pool of servers (`upstreams.<name>`): peers, selection, dialing and failure tracking
+//   ring.ts       The consistent hashing ring: 160 points per unit of server weight
+//   sticky.ts     Remembers each client's last server (`sticky` of a pool)
 import type { Clock } from '../base/clock.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';

@@ -10,21 +10,20 @@
 // (docs/proxy.md).
 import type { Timer } from '../base/clock.ts';
 import type { ProtocolError } from '../base/errors.ts';
-import { ConnectError, encodeConnack, encodeRefusal } from '../codec/connect.ts';
-import { encodeDisconnect } from '../codec/session.ts';
+import { ConnectError, encodeConnack, encodeRefusal } from '../mqtt/codec/connect.ts';
+import { encodeDisconnect } from '../mqtt/codec/session.ts';
 import { CONNACK, DISCONNECT, type Version } from '../mqtt/packet.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE, UNSUPPORTED_PROTOCOL_VERSION } from '../mqtt/reason.ts';
 import type { Connection } from '../transport/transport.ts';
-import type { AccessEntry, Status } from './accesslog.ts';
-import { helloName } from './clienthello.ts';
-import { Dialing } from './dialing.ts';
+import type { AccessEntry, Status } from './access-log.ts';
+import { helloName } from './connect/client-hello.ts';
+import { connectionFacts, type Facts, takeConnect } from './connect/facts.ts';
+import { type ConnectLayout, readLayout } from './connect/layout.ts';
+import { Preread, UNTAKEN } from './connect/preread.ts';
+import { Counted, judge, judgeForeign, type Passage } from './connect/verdict.ts';
 import type { Entrance } from './entrance.ts';
-import { connectionFacts, type Facts, takeConnect } from './facts.ts';
-import { FilterGuard } from './guard.ts';
-import { type ConnectLayout, readLayout } from './layout.ts';
-import type { Out } from './packetstream.ts';
-import type { Pool } from './pool.ts';
-import { Preread, UNTAKEN } from './preread.ts';
+import { FilterGuard } from './inspect/guard.ts';
+import type { Out } from './inspect/packet-stream.ts';
 import { LOCAL } from './proxy.ts';
 import type { ProxyRules } from './rules.ts';
 import { type Load, ProxySession } from './session.ts';
@@ -32,7 +31,8 @@ import { ByteTally } from './tally.ts';
 import { Tap } from './tap.ts';
 import { Exchange } from './topics/exchange.ts';
 import type { TopicRules } from './topics/table.ts';
-import { Counted, judge, judgeForeign, type Passage } from './verdict.ts';
+import { Dialing } from './upstream/dialing.ts';
+import type { Pool } from './upstream/pool.ts';
 
 const OUT_OF_DESCRIPTORS = 'out of file descriptors';
 

@@ -1,10 +1,11 @@
 // A compiled snapshot of a proxy's configuration, taken by each new connection. Made by entrance.ts.
-import { type CompiledFilter, compileFilter } from './filter.ts';
-import { compileLine, type LineOf } from './logformat.ts';
-import { compileMap, type LookupTable } from './map.ts';
+
+import { compileMap, type LookupTable } from './connect/map.ts';
+import { compileSet, type Replacements } from './connect/rewrite.ts';
+import { compileTemplate, type FactTemplate } from './connect/template.ts';
+import { type CompiledFilter, compileFilter } from './inspect/filter.ts';
+import { compileLine, type LineOf } from './log-format.ts';
 import type { ProxyOptions } from './proxy.ts';
-import { compileSet, type Replacements } from './rewrite.ts';
-import { compileTemplate, type FactTemplate } from './template.ts';
 import { TopicRules } from './topics/table.ts';
 
 export interface ProxyRules {

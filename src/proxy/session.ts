@@ -2,15 +2,15 @@
 // is a filter) and enforces the idle timeout. Made by relay.ts once a server is connected. Sources: MQTT 5.0 sections
 // 3.1.2.10, 3.2.2.3.14, 4.13.
 import type { Connection } from '../transport/transport.ts';
-import type { Status } from './accesslog.ts';
-import { ConnackWatch } from './connack.ts';
-import type { Facts } from './facts.ts';
-import type { FilterGuard } from './guard.ts';
+import type { Status } from './access-log.ts';
+import { ConnackWatch } from './connect/connack.ts';
+import type { Facts } from './connect/facts.ts';
+import type { Passage } from './connect/verdict.ts';
 import type { ProxyHome } from './home.ts';
-import type { Out } from './packetstream.ts';
+import type { FilterGuard } from './inspect/guard.ts';
+import type { Out } from './inspect/packet-stream.ts';
 import { Splice, type SpliceEnd } from './splice.ts';
 import type { Counts } from './tally.ts';
-import type { Passage } from './verdict.ts';
 
 /** Added to 1.5 x keep alive with `idle_timeout = auto`, so that the server times out first. */
 const IDLE_GRACE_MS = 10_000;

@@ -3,8 +3,8 @@
 // changed.
 
 import type { CloseReason, Connection, TlsInfo, TransportKind } from '../transport/transport.ts';
-import type { FilterGuard } from './guard.ts';
-import type { Out } from './packetstream.ts';
+import type { FilterGuard } from './inspect/guard.ts';
+import type { Out } from './inspect/packet-stream.ts';
 
 const NOTHING = Buffer.alloc(0);
 

@@ -3,8 +3,8 @@
 // reconnectMax, with jitter so that gateways do not reconnect in lockstep.
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
-import { type SpUrl, withPort } from '../base/spurl.ts';
-import { SYSTEM_TLS } from '../base/systemtls.ts';
+import { type SpUrl, withPort } from '../base/sp-url.ts';
+import { SYSTEM_TLS } from '../base/system-tls.ts';
 import type { Connection, DialTarget, Listener } from '../transport/transport.ts';
 import type { ProtocolRow } from './pattern.ts';
 import type { EndpointState, EndpointView, SpOptions } from './sp.ts';

@@ -1,9 +1,9 @@
 // Hot path for bursts of small messages: writes frames with one head into a pipe's output. Called by pipe.ts for runs.
 // Copies eight bytes at a time and may overrun by up to that much; the next frame overwrites the excess. Frame layout:
-// codec/sp.ts.
+// sp/wire.ts.
 import { copyEight } from '../base/words.ts';
 import { copyBytes, type Writer } from '../base/writer.ts';
-import { writeFrameHeader } from '../codec/sp.ts';
+import { writeFrameHeader } from './wire.ts';
 
 const SLACK_BYTES = 8;
 /** Bodies up to this size are copied word by word, larger ones natively. */

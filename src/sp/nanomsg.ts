@@ -6,7 +6,7 @@ import { chmodSync } from 'node:fs';
 import { isIP } from 'node:net';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
-import { parseSpUrl, type SpUrl } from '../base/spurl.ts';
+import { parseSpUrl, type SpUrl } from '../base/sp-url.ts';
 import type { Turn } from '../base/turn.ts';
 import { copyBytes } from '../base/writer.ts';
 import { SocketHandlers } from './handlers.ts';

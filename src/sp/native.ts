@@ -4,7 +4,7 @@
 // test/contract/sp.ts.
 import type { Clock } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
-import { parseSpUrl, SCHEMES, type SpUrl } from '../base/spurl.ts';
+import { parseSpUrl, SCHEMES, type SpUrl } from '../base/sp-url.ts';
 import type { Turn } from '../base/turn.ts';
 import { WordView } from '../base/words.ts';
 import type { BlockPool } from '../base/writer.ts';
@@ -13,7 +13,7 @@ import { DialEndpoint, type Endpoint, type EndpointContext, ListenEndpoint } fro
 import { SocketHandlers } from './handlers.ts';
 import type { Host, Pattern, ProtocolRow, SpPeer } from './pattern.ts';
 import { Pipe } from './pipe.ts';
-import type { Framing, PipeContext, PipeOwner } from './pipeowner.ts';
+import type { Framing, PipeContext, PipeOwner } from './pipe-owner.ts';
 import { PROTOCOLS } from './protocol.ts';
 import {
   type EndpointView,

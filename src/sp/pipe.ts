@@ -1,19 +1,19 @@
-// One peer of a native socket: reads frames (pipereader.ts), sends with a bounded queue. Made by native.ts for each
+// One peer of a native socket: reads frames (pipe-reader.ts), sends with a bounded queue. Made by native.ts for each
 // connection. Patterns (protocols/) are left to the socket. Fast path: a message goes straight into the writer's block.
 // Only while the writer is backed up do messages wait in the queue, where they can still be dropped; a stalled reader
 // therefore finds the newest `sendBuffer` bytes (or the oldest, by policy).
 import type { Flushable } from '../base/turn.ts';
 import { copyWords, WordView } from '../base/words.ts';
 import { copyBytes, Writer } from '../base/writer.ts';
-import { IPC_HEADER_BYTES, TCP_HEADER_BYTES, writeFrameHeader } from '../codec/sp.ts';
 import type { CloseReason, Connection } from '../transport/transport.ts';
-import { CountingSink } from './countingsink.ts';
-import { FrameQueue } from './framequeue.ts';
+import { CountingSink } from './counting-sink.ts';
+import { FrameQueue } from './frame-queue.ts';
 import { appendFrames } from './frames.ts';
-import { MessageWriter } from './messagewriter.ts';
+import { MessageWriter } from './message-writer.ts';
 import type { PipeView, Receipt, SpPeer } from './pattern.ts';
-import type { Framing, PipeContext } from './pipeowner.ts';
-import { PipeReader } from './pipereader.ts';
+import type { Framing, PipeContext } from './pipe-owner.ts';
+import { PipeReader } from './pipe-reader.ts';
+import { IPC_HEADER_BYTES, TCP_HEADER_BYTES, writeFrameHeader } from './wire.ts';
 
 /** Bytes buffered in writer and transport before queueing starts: enough to keep any link busy between turns. */
 const WINDOW_BYTES = 262_144;

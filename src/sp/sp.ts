@@ -5,37 +5,39 @@
 // 01 before each.
 //
 // Map (made by `make docs`):
-//   countingsink.ts          Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost
-//   endpoint.ts              Listeners and dialers of a native socket: they retry indefinitely and report their state
-//   framequeue.ts            FIFO queue of wire frames for one slow pipe, stored in pooled blocks
-//   frames.ts                Hot path for bursts of small messages: writes frames with one head into a pipe's output
-//   handlers.ts              The callbacks that the owner of an SP socket registers
-//   libnanomsg.ts            Types and loader for the libnanomsg bindings of the npm package nanomsg
-//   messagewriter.ts         Pipe output for message-based transports (WebSocket): one write per message, no header
-//   nanomsg.ts               The SP driver `nanomsg`: the C library, through the optional npm package of that name
-//   native.ts                The native SP driver: TypeScript sockets over the gateway's own transports
-//   pattern.ts               The interface of a Scalability Protocol: a row of constants and a pattern
-//   pipe.ts                  One peer of a native socket: reads frames (pipereader.ts), sends with a bounded queue
-//   pipeowner.ts             The interface between a pipe and its socket: context and callbacks
-//   pipereader.ts            The receiving half of a pipe: reads the greeting, then turns frames into messages
-//   prefixes.ts              The subscribed prefixes of a sub0 socket; an empty set matches nothing
-//   protocol.ts              The table of Scalability Protocols by name
-//   transports.ts            The transport interface that SP sockets depend on
-//   protocols/answers.ts     The answering side of requests and surveys
-//   protocols/backtrace.ts   The backtrace header of requests and surveys: the return path as big-endian 32-bit words
-//   protocols/bus.ts         bus0: sends to and receives from every peer; never relays between peers
-//   protocols/fanout.ts      Fan-out sending for pub0, bus0 and surveys: one copy per peer
-//   protocols/pair.ts        pair0 and pair1: bidirectional, with one peer
-//   protocols/pub.ts         pub0: a copy of each message for every subscriber
-//   protocols/pull.ts        pull0: receives from all connected pushers
-//   protocols/push.ts        push0: sends each message to one puller, round-robin
-//   protocols/rep.ts         rep0: answers requests
-//   protocols/req.ts         req0: sends a request to one peer and receives one reply
-//   protocols/respondent.ts  respondent0: answers each survey once, within the surveyor's deadline
-//   protocols/rotation.ts    Round-robin sending for push0 and pair: one peer per message
-//   protocols/silent.ts      Base for receive-only sockets: sends are discarded
-//   protocols/sub.ts         sub0: receives messages that start with a subscribed prefix
-//   protocols/surveyor.ts    surveyor0: sends a survey to all peers and collects responses until the deadline
+//   counting-sink.ts   Wraps a pipe's transport for its writer, counting bytes accepted and bytes lost
+//   endpoint.ts        Listeners and dialers of a native socket: they retry indefinitely and report their state
+//   frame-queue.ts     FIFO queue of wire frames for one slow pipe, stored in pooled blocks
+//   frames.ts          Hot path for bursts of small messages: writes frames with one head into a pipe's output
+//   handlers.ts        The callbacks that the owner of an SP socket registers: the common base of both drivers' sockets
+//   libnanomsg.ts      Types and loader for the libnanomsg bindings of the npm package nanomsg
+//   message-writer.ts  Pipe output for message-based transports (WebSocket): one write per message, no header
+//   nanomsg.ts         The SP driver `nanomsg`: the C library, through the optional npm package of that name
+//   native.ts          The native SP driver: TypeScript sockets over the gateway's own transports
+//   pattern.ts         The interface of a Scalability Protocol: a row of constants and a pattern
+//   pipe-owner.ts      The interface between a pipe and its socket: context and callbacks
+//   pipe-reader.ts     The receiving half of a pipe: reads the greeting, then turns frames into messages
+//   pipe.ts            One peer of a native socket: reads frames (pipe-reader.ts), sends with a bounded queue
+//   prefixes.ts        The subscribed prefixes of a sub0 socket; an empty set matches nothing
+//   protocol.ts        The table of Scalability Protocols by name
+//   transports.ts      The transport interface that SP sockets depend on
+//   wire.ts            Wire format of the Scalability Protocols: the greeting, and tcp and ipc frames
+// protocols/
+//   answers.ts     The answering side of requests and surveys
+//   backtrace.ts   The backtrace header of requests and surveys: the return path as big-endian 32-bit words
+//   bus.ts         bus0: sends to and receives from every peer; never relays between peers
+//   fanout.ts      Fan-out sending for pub0, bus0 and surveys: one copy per peer
+//   pair.ts        pair0 and pair1: bidirectional, with one peer
+//   pub.ts         pub0: a copy of each message for every subscriber
+//   pull.ts        pull0: receives from all connected pushers
+//   push.ts        push0: sends each message to one puller, round-robin
+//   rep.ts         rep0: answers requests
+//   req.ts         req0: sends a request to one peer and receives one reply
+//   respondent.ts  respondent0: answers each survey once, within the surveyor's deadline
+//   rotation.ts    Round-robin sending for push0 and pair: one peer per message
+//   silent.ts      Base for receive-only sockets: sends are discarded
+//   sub.ts         sub0: receives messages that start with a subscribed prefix
+//   surveyor.ts    surveyor0: sends a survey to all peers and collects responses until the deadline
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';
 import type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler } from './pattern.ts';
 import type { PROTOCOLS } from './protocol.ts';

@@ -13,7 +13,7 @@ import {
   statSync,
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
-import { systemErrorText } from '../base/systemerror.ts';
+import { systemErrorText } from '../base/system-error.ts';
 import {
   closeAfterError,
   type Database,

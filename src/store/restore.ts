@@ -1,8 +1,9 @@
 // Loads a whole store: rows to packs (writer thread), packs to a Restored (main thread). Called by worker.ts and
 // opening.ts at start, and by `tidegate store export`. Writes only to delete expired and orphaned rows. A pack holds
 // rows of one table: each value is a tag byte (0 null, 1 number, 2 text, 3 bytes) and f64, or u32 length + bytes.
-import { unpackProperties } from '../codec/property.ts';
+
 import { unpackArrival } from '../mqtt/arrival.ts';
+import { unpackProperties } from '../mqtt/codec/property.ts';
 import { type Arrival, Message, type Origin } from '../mqtt/message.ts';
 import type { Qos, Version } from '../mqtt/packet.ts';
 import { LOOSE_PUBLISHERS, NEVER } from './apply.ts';

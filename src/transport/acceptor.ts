@@ -1,13 +1,13 @@
-// Binds a listener's addresses, and accepts, counts and limits incoming sockets. Used by tcp.ts, tls.ts, ws.ts and
-// unix.ts, which wrap the sockets in Connections. Must not read from a socket, except for a PROXY protocol header. One
-// peer's error never affects another.
+// Binds a listener's addresses, and accepts, counts and limits incoming sockets. Used by tcp.ts, tls/tls.ts,
+// ws/listener.ts and unix.ts, which wrap the sockets in Connections. Must not read from a socket, except for a PROXY
+// protocol header. One peer's error never affects another.
 import type { LookupAddress } from 'node:dns';
 import { lookup } from 'node:dns/promises';
 import type { AddressInfo, ListenOptions, Server, Socket } from 'node:net';
 import { createServer, isIP } from 'node:net';
 import { GatewayError } from '../base/errors.ts';
 import { type AddressTest, networkTest } from '../base/networks.ts';
-import { listenErrorText } from '../base/systemerror.ts';
+import { listenErrorText } from '../base/system-error.ts';
 import { formatHostPort } from './address.ts';
 import { ACCEPT_RESERVE, Descriptors } from './descriptors.ts';
 import { Handshake } from './handshake.ts';

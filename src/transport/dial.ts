@@ -6,8 +6,8 @@ import { connect, isIP } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
-import { systemErrorText } from '../base/systemerror.ts';
-import { SYSTEM_TLS } from '../base/systemtls.ts';
+import { systemErrorText } from '../base/system-error.ts';
+import { SYSTEM_TLS } from '../base/system-tls.ts';
 import { formatHostPort } from './address.ts';
 import type { MemoryNetwork } from './memory.ts';
 import { type PeerAddress, peerOf, StreamConnection } from './stream.ts';
@@ -109,7 +109,7 @@ interface Secured {
 
 async function dialTls(target: Omit<TlsTarget, 'kind'>, attempt: Attempt, options: DialOptions): Promise<Secured> {
   const { host, tls, alpn } = target;
-  const { secure } = await import('./tls.ts');
+  const { secure } = await import('./tls/tls.ts');
   const socket = await dialSocket(tcpPlace(target), attempt);
   const peer = peerOf(socket);
   // The raw socket has no other error listener; errors surface on the TLS socket.
@@ -121,7 +121,7 @@ async function dialTls(target: Omit<TlsTarget, 'kind'>, attempt: Attempt, option
 
 async function dialWs(target: WsTarget, attempt: Attempt, options: DialOptions): Promise<Connection> {
   const url = parseUrl(target);
-  const { openWebSocket } = await import('./wsdial.ts');
+  const { openWebSocket } = await import('./ws/dial.ts');
   const { maxMessageBytes = 0, framed = false } = options;
   const client = { url: url.href, subprotocol: target.subprotocol, maxMessageBytes, framed };
   const named = url.hostname.startsWith('[') ? url.hostname.slice(1, -1) : url.hostname;

@@ -1,6 +1,6 @@
-// A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker. Made by index.ts. Like
-// stream.ts, but limited to what every Duplex supports; addresses come only from the program. A write completes when
-// the stream calls back.
+// A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker. Made by
+// library/library.ts. Like stream.ts, but limited to what every Duplex supports; addresses come only from the program.
+// A write completes when the stream calls back.
 import type { Duplex } from 'node:stream';
 import { systemClock, type Timer } from '../base/clock.ts';
 import { errorName, GRACE_MS } from './stream.ts';

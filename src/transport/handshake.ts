@@ -1,11 +1,11 @@
 // A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket. Made by acceptor.ts if the
-// listener needs one; tls.ts and ws.ts finish it. One deadline covers all stages, and a failure is reported once, with
-// a stable reason. Reads only the PROXY header and pushes back what follows.
+// listener needs one; tls/tls.ts and ws/listener.ts finish it. One deadline covers all stages, and a failure is
+// reported once, with a stable reason. Reads only the PROXY header and pushes back what follows.
 import type { Socket } from 'node:net';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
 import { formatHostPort } from './address.ts';
-import { PROXY_HEADER_LONGEST, parseProxyHeader } from './proxyline.ts';
+import { PROXY_HEADER_LONGEST, parseProxyHeader } from './proxy-line.ts';
 import type { PeerAddress } from './stream.ts';
 import type { ProxyTls, Reject } from './transport.ts';
 

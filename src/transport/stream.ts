@@ -6,8 +6,8 @@ import type { Socket } from 'node:net';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
 import { formatHostPort, plainAddress } from './address.ts';
-import { ReadBuffer, readInto } from './readbuffers.ts';
-import { FULL_READ_BYTES, ReadShare } from './readshare.ts';
+import { ReadBuffer, readInto } from './read-buffers.ts';
+import { FULL_READ_BYTES, ReadShare } from './read-share.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TlsInfo, TransportKind } from './transport.ts';
 
 /** The addresses of a connection, formatted for display. */

@@ -11,43 +11,45 @@
 //  - pause() stops onData soon (a chunk already read may still come); resume() goes on.
 //
 // Map (made by `make docs`):
-//   abstract.ts        Abstract Unix sockets with byte-exact names
-//   acceptor.ts        Binds a listener's addresses, and accepts, counts and limits incoming sockets
-//   address.ts         Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses
-//   backoff.ts         Exponential backoff with a limit and jitter
-//   certificate.ts     TLS contexts and peer certificates
-//   der.ts             A minimal ASN.1 DER reader for revocation lists: one-byte tags and definite lengths
-//   descriptors.ts     Tracks how close this process is to its file descriptor limit
-//   dial.ts            Outgoing connections of every kind
-//   dnsquery.ts        A DNS query that returns the TTLs that Node's resolver hides
-//   duplex.ts          A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker
-//   examine.ts         Inspects a TLS server's certificate: names, validity and whether it would be trusted
-//   handshake.ts       A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket
-//   handshaketurns.ts  TLS handshakes take turns
-//   httpget.ts         One HTTP GET with a timeout and a size limit
-//   https.ts           TLS for the console's HTTPS server, with the same rules as listeners
-//   layer.ts           The base of a connection that runs on top of another
-//   memory.ts          In-process connections: a pair for tests, and named endpoints for inproc:// and memory
-//   proxyline.ts       The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
-//   psk.ts             TLS pre-shared keys: parses a listener's identity file and hexadecimal keys
-//   pushback.ts        Wraps a partly read connection so that a new reader sees it from the start
-//   readbuffers.ts     Reusable read buffers, for readers that are done with a chunk when they return
-//   readshare.ts       One socket's share of the event loop
-//   revocations.ts     Checks client certificates against revocation lists
-//   staple.ts          OCSP stapling from a file
-//   stream.ts          A Connection over a Node socket; tcp, tls and unix differ only in their kind
-//   tcp.ts             The TCP listener
-//   tls.ts             TLS: the listener, its reload, and the client side for dial.ts
-//   tlsreason.ts       Maps OpenSSL and Node handshake errors to stable reasons for metrics and logs
-//   udp.ts             Datagram sockets for the proxy's `protocol = udp`
-//   unix.ts            Unix socket listeners: files and, on Linux, abstract names
-//   websocket.ts       A Connection over an open WebSocket, client or server
-//   ws.ts              The WebSocket listener, with and without TLS
-//   wsdial.ts          The client side of a WebSocket handshake, on a socket that dial.ts has connected
-//   wsframes.ts        A streaming WebSocket frame codec
+//   abstract.ts      Abstract Unix sockets with byte-exact names
+//   acceptor.ts      Binds a listener's addresses, and accepts, counts and limits incoming sockets
+//   address.ts       Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses
+//   backoff.ts       Exponential backoff with a limit and jitter
+//   descriptors.ts   Tracks how close this process is to its file descriptor limit
+//   dial.ts          Outgoing connections of every kind
+//   dns-query.ts     A DNS query that returns the TTLs that Node's resolver hides
+//   duplex.ts        A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker
+//   handshake.ts     A socket between accept and becoming a Connection: PROXY protocol header, TLS, WebSocket
+//   http-get.ts      One HTTP GET with a timeout and a size limit
+//   layer.ts         The base of a connection that runs on top of another
+//   memory.ts        In-process connections: a pair for tests, and named endpoints for inproc:// and memory
+//   proxy-line.ts    The PROXY protocol header, versions 1 and 2: read from clients, written to upstreams
+//   pushback.ts      Wraps a partly read connection so that a new reader sees it from the start
+//   read-buffers.ts  Reusable read buffers, for readers that are done with a chunk when they return
+//   read-share.ts    One socket's share of the event loop
+//   stream.ts        A Connection over a Node socket; tcp, tls and unix differ only in their kind
+//   tcp.ts           The TCP listener
+//   udp.ts           Datagram sockets for the proxy's `protocol = udp`
+//   unix.ts          Unix socket listeners: files and, on Linux, abstract names
+// tls/
+//   certificate.ts      TLS contexts and peer certificates
+//   der.ts              A minimal ASN.1 DER reader for revocation lists: one-byte tags and definite lengths
+//   examine.ts          Inspects a TLS server's certificate: names, validity and whether it would be trusted
+//   handshake-turns.ts  TLS handshakes take turns
+//   https.ts            TLS for the console's HTTPS server, with the same rules as listeners
+//   psk.ts              TLS pre-shared keys: parses a listener's identity file and hexadecimal keys
+//   reason.ts           Maps OpenSSL and Node handshake errors to stable reasons for metrics and logs
+//   revocations.ts      Checks client certificates against revocation lists
+//   staple.ts           OCSP stapling from a file
+//   tls.ts              TLS: the listener, its reload, and the client side for dial.ts
+// ws/
+//   connection.ts  A Connection over an open WebSocket, client or server
+//   dial.ts        The client side of a WebSocket handshake, on a socket that transport/dial.ts has connected
+//   frames.ts      A streaming WebSocket frame codec
+//   listener.ts    The WebSocket listener, with and without TLS
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { ByteSink } from '../base/writer.ts';
-import type { Stapler } from './staple.ts';
+import type { Stapler } from './tls/staple.ts';
 
 export type TransportKind = 'tcp' | 'tls' | 'ws' | 'wss' | 'unix' | 'memory';
 
@@ -83,7 +85,7 @@ export interface CloseReason {
   readonly error?: string;
 }
 
-/** Large buffers that connections share for reading: readbuffers.ts. */
+/** Large buffers that connections share for reading: read-buffers.ts. */
 export interface ReadBuffers {
   /** Many are lent out, so connections with little traffic should return theirs. */
   readonly scarce: boolean;
@@ -297,7 +299,7 @@ export interface DnsQuery {
   readonly signal: AbortSignal;
 }
 
-/** The TLS setup of an HTTPS server (https.ts). */
+/** The TLS setup of an HTTPS server (tls/https.ts). */
 export interface HttpsContext {
   readonly options: TlsOptions;
   /** Whether to accept a peer after its handshake. */

@@ -2,13 +2,13 @@
 import { createSecretKey } from 'node:crypto';
 import { createServer, type Server } from 'node:http';
 import { SignJWT } from 'jose';
+import type { AclRuleOptions } from '../../src/auth/acl/rules.ts';
 import { loadArgon2, makeArgon2, makePbkdf2 } from '../../src/auth/hash.ts';
-import type { HttpAuthOptions } from '../../src/auth/http.ts';
-import type { AclRuleOptions } from '../../src/auth/rules.ts';
-import { makeScram } from '../../src/auth/scram.ts';
+import type { HttpAuthOptions } from '../../src/auth/http/http.ts';
+import { makeScram } from '../../src/auth/scram/scram.ts';
 import { authenticatorContract } from '../contract/authenticator.ts';
 import { authorizerContract } from '../contract/authorizer.ts';
-import { JWT_DEFAULTS } from '../harness/jwtdefaults.ts';
+import { JWT_DEFAULTS } from '../harness/jwt-defaults.ts';
 import { build, credentials, Folder, identity, line6, line7 } from './support.ts';
 
 const PASSWORD = 'right one, ünd lóng';

@@ -7,7 +7,7 @@ import type { AuthResult, Credentials, Identity } from '../../src/auth/auth.ts';
 import { AccessControl } from '../../src/auth/chain.ts';
 import type { AuthOptions } from '../../src/auth/options.ts';
 import type { AuthDeps } from '../../src/auth/realms.ts';
-import { type TextFile, textFile } from '../../src/auth/textfile.ts';
+import { type TextFile, textFile } from '../../src/auth/text-file.ts';
 import { systemClock } from '../../src/base/clock.ts';
 import { nullLog } from '../../src/base/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';

@@ -6,14 +6,14 @@
 // it and such a loop in C is the runtime. `chained`, for one publisher and one subscriber: PUBACK waits for that of the
 // subscriber, as it must where a message for a durable session is to be acknowledged without a commit.
 import net from 'node:net';
-import { SHARE_BYTES } from '../../src/base/sharedbytes.ts';
+import { SHARE_BYTES } from '../../src/base/shared-bytes.ts';
 import { Slab } from '../../src/base/slab.ts';
 import { Turn } from '../../src/base/turn.ts';
 import { BlockPool, Writer } from '../../src/base/writer.ts';
-import { Assembler } from '../../src/codec/assembler.ts';
-import { newFrame } from '../../src/codec/codec.ts';
-import { readFrame } from '../../src/codec/frame.ts';
-import { IntakeBuffer, LARGE_BYTES } from '../../src/session/intake.ts';
+import { IntakeBuffer, LARGE_BYTES } from '../../src/broker/session/intake.ts';
+import { Assembler } from '../../src/mqtt/codec/assembler.ts';
+import { newFrame } from '../../src/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import { peerOf, StreamConnection } from '../../src/transport/stream.ts';
 
 const turn = new Turn();

@@ -1,7 +1,7 @@
 // `make bench`, the rows of many connections: memory of each, processor time at rest, storms of connects and of retained
 // messages; the gateway beside mosquitto, a fresh process for each row. Called by run.ts (--only crowds).
 import { setTimeout as pause } from 'node:timers/promises';
-import { encodePublish } from '../../src/codec/publish.ts';
+import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import type { DialTarget } from '../../src/transport/transport.ts';
 import { clientTls } from '../harness/certificates.ts';
 import { Device, devices, local } from './device.ts';

@@ -1,10 +1,10 @@
 // An MQTT 3.1.1 client light enough to be there fourteen thousand times: it counts the packets that it gets. Used by
 // crowds.ts, variants.ts and rest.ts.
 import { Wire } from '../../src/cli/bench/wire.ts';
-import { newFrame } from '../../src/codec/codec.ts';
-import { encodeConnect } from '../../src/codec/connect.ts';
-import { readFrame } from '../../src/codec/frame.ts';
-import { encodeSubscribe } from '../../src/codec/subscribe.ts';
+import { newFrame } from '../../src/mqtt/codec/codec.ts';
+import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
+import { readFrame } from '../../src/mqtt/codec/frame.ts';
+import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
 import { CONNACK, CONNECT, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet.ts';
 import type { DialTarget } from '../../src/transport/transport.ts';
 

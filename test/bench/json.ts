@@ -4,9 +4,9 @@
 // Closed loop. Results have one length each, so they are counted by their bytes; the first of each read is looked at.
 import net from 'node:net';
 import type { LoadResult } from '../../src/cli/bench/run.ts';
-import { encodeConnect } from '../../src/codec/connect.ts';
-import { encodePublish } from '../../src/codec/publish.ts';
-import { encodeSubscribe } from '../../src/codec/subscribe.ts';
+import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
+import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
 import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet.ts';
 
 const TOPICS = 1000;

@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import net from 'node:net';
 import { connectAsync, type IClientOptions } from 'mqtt';
-import { encodeConnect } from '../../src/codec/connect.ts';
-import { encodePublish } from '../../src/codec/publish.ts';
-import { encodeSubscribe } from '../../src/codec/subscribe.ts';
+import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
+import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
 import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet.ts';
 import type { Server } from './server.ts';
 

@@ -6,8 +6,8 @@ import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { encodePacket } from '../../src/codec/packet.ts';
-import { encodePublish } from '../../src/codec/publish.ts';
+import { encodePacket } from '../../src/mqtt/codec/packet.ts';
+import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import { CONNECT, type ConnectPacket, SUBSCRIBE } from '../../src/mqtt/packet.ts';
 import { Server } from './server.ts';
 

@@ -3,8 +3,8 @@ import { createServer, type Server } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { Supervisor } from '../../src/bridge/supervisor.ts';
 import { BridgeBench, forward, pubBridge, subBridge, taking } from '../harness/bridges.ts';
-import { MqttBench, mqttOptions } from '../harness/mqttremote.ts';
-import { sendText } from '../harness/spsockets.ts';
+import { MqttBench, mqttOptions } from '../harness/mqtt-remote.ts';
+import { sendText } from '../harness/sp-sockets.ts';
 
 let bench: BridgeBench;
 afterEach(() => bench.stop());

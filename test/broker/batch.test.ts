@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { wordsOf } from '../../src/base/words.ts';
 import { type EncodedTopic, PublishBatch } from '../../src/broker/batch.ts';
-import { encodePublish } from '../../src/codec/publish.ts';
+import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 
 const encoded = (topic: string): EncodedTopic => ({ utf8: Buffer.from(topic), words: wordsOf(Buffer.from(topic)) });
 const packetOf = (topic: string, payload: Uint8Array): Buffer =>

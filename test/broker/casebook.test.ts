@@ -1,8 +1,8 @@
 // Faults that were reported of brokers in the field, each with the smallest input that shows it: what a broker has to do instead.
-// Bytes are those of the reports. Flows of whole sessions are in test/session.
+// Bytes are those of the reports. Flows of whole sessions are in test/broker/session.
 import { afterEach, describe, expect, it } from 'vitest';
 import { run } from '../harness/conversation.ts';
-import { type TalkLimits, talkPlace } from '../harness/talkplace.ts';
+import { type TalkLimits, talkPlace } from '../harness/talk-place.ts';
 
 const C4 = 'A > 10 0d 00 04 4d 51 54 54 04 02 00 00 00 01 61';
 const OK4 = 'A < 20 02 00 00';

@@ -1,9 +1,9 @@
 // What peers may do to a broker and must not: memory, floods, readers that stop, topics of the server. And what operators need to see.
 // The tags B0nn and B1nn are rows of the casebook. Sizes are those of the reports where a test can hold them.
 import { afterEach, describe, expect, it } from 'vitest';
-import { newFrame } from '../../src/codec/codec.ts';
-import { decodeConnack } from '../../src/codec/connect.ts';
-import { readFrame } from '../../src/codec/frame.ts';
+import { newFrame } from '../../src/mqtt/codec/codec.ts';
+import { decodeConnack } from '../../src/mqtt/codec/connect.ts';
+import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import { DISCONNECT, PINGREQ, PINGRESP, PUBACK, PUBLISH, PUBREC } from '../../src/mqtt/packet.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { openRoom, type Room, type RoomOptions, settled } from './room.ts';

@@ -1,5 +1,5 @@
 // A native broker with clients that speak packets: connections inside the process, a clock that stands still, a journal at hand.
-// Used by test/broker, test/session, test/delivery. Everything a test does not name is as a plain broker has it.
+// Used by test/broker, test/broker/session, test/broker/delivery. Everything a test does not name is as a plain broker has it.
 import type { Absentees, Access, Authenticator, Authorizer, Identity } from '../../src/auth/auth.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
 import type { Fields, Level } from '../../src/base/log.ts';
@@ -9,10 +9,12 @@ import { Turn } from '../../src/base/turn.ts';
 import { BlockPool } from '../../src/base/writer.ts';
 import type { EngineOptions } from '../../src/broker/base.ts';
 import { NativeBroker } from '../../src/broker/native/engine.ts';
-import { newFrame } from '../../src/codec/codec.ts';
-import { readFrame } from '../../src/codec/frame.ts';
-import { decodePacket, encodePacket } from '../../src/codec/packet.ts';
-import { decodePublish, encodePublish, newScan } from '../../src/codec/publish.ts';
+import type { Policies, Quotas } from '../../src/broker/policy/policy.ts';
+import type { SessionLimits } from '../../src/broker/session/session.ts';
+import { newFrame } from '../../src/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/mqtt/codec/frame.ts';
+import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
+import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
 import { Publication } from '../../src/mqtt/message.ts';
 import {
   type AckPacket,
@@ -37,8 +39,6 @@ import {
   type Version,
 } from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
-import type { Policies, Quotas } from '../../src/policy/policy.ts';
-import type { SessionLimits } from '../../src/session/session.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import type { Journal } from '../../src/store/store.ts';
 import { memoryPair } from '../../src/transport/memory.ts';

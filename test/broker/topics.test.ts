@@ -1,7 +1,7 @@
 // What the native engine tells of topics: what was accepted is counted once, whoever published it, by payload bytes.
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
-import type { TopicView } from '../../src/router/router.ts';
+import type { TopicView } from '../../src/broker/router/router.ts';
 import { openRoom, type Room, type RoomOptions, settled } from './room.ts';
 
 let room: Room;

@@ -5,8 +5,8 @@
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Chaos, type ChaosOptions, FAULTS, type Outcome } from '../harness/chaos.ts';
-import { REDIS_FAULTS, RedisChaos } from '../harness/chaosredis.ts';
-import { gatewayProgram } from '../harness/killgateway.ts';
+import { REDIS_FAULTS, RedisChaos } from '../harness/chaos-redis.ts';
+import { gatewayProgram } from '../harness/kill-gateway.ts';
 
 const { values } = parseArgs({
   options: {

@@ -1,6 +1,6 @@
 // The soak test in its short form: after a crowd of all kinds has gone, nothing of a connection can be reached.
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { gatewayProgram, type Program } from '../harness/killgateway.ts';
+import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { Random } from '../harness/random.ts';
 import { Churn, type ChurnReport } from './churn.ts';
 import type { Sample } from './sample.ts';

@@ -3,10 +3,10 @@
 import { once } from 'node:events';
 import http from 'node:http';
 import { connect, createServer, type Socket } from 'node:net';
-import { PacketCutter } from '../../src/codec/cutter.ts';
+import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
 import { PUBLISH } from '../../src/mqtt/packet.ts';
 import { freePort } from '../harness/port.ts';
-import { frameHex, HELLO } from '../harness/rawsp.ts';
+import { frameHex, HELLO } from '../harness/raw-sp.ts';
 
 const PORTS = ['remote', 'console', 'hook', 'pub', 'sub'] as const;
 /** Calls that the pages of the console make, one for each turn. */

@@ -2,7 +2,7 @@
 // With --hours N, that many hours pass meanwhile on the gateway's clocks (libfaketime).
 // Ends with exit code 1 when something keeps growing or a connection that is gone can still be reached.
 import { parseArgs } from 'node:util';
-import { gatewayProgram } from '../harness/killgateway.ts';
+import { gatewayProgram } from '../harness/kill-gateway.ts';
 import { Random } from '../harness/random.ts';
 import { Churn, type ChurnReport } from './churn.ts';
 import { lowest, type Sample, WINDOW_SAMPLES, WINDOWS } from './sample.ts';

@@ -2,8 +2,8 @@
 import { describe, expect, test } from 'vitest';
 import type { Tree } from '../../src/config/config.ts';
 import { readForward, readMqttBridge, readNngPub, readNngSub, readSubscription } from '../../src/config/documents.ts';
-import { BROKER_URLS } from '../harness/brokerurls.ts';
-import { config, load, problems, warnings } from '../harness/configfiles.ts';
+import { BROKER_URLS } from '../harness/broker-urls.ts';
+import { config, load, problems, warnings } from '../harness/config-files.ts';
 
 const pub = (rules: string, more = '') =>
   `bridges.nng.pub.p { enable = true, pub_url = "tcp://127.0.0.1:9900", ${more}\n forwards = [ ${rules} ] }`;

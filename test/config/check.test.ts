@@ -3,7 +3,7 @@ import { Writable } from 'node:stream';
 import { describe, expect, test } from 'vitest';
 import { type CheckOptions, check } from '../../src/cli/check.ts';
 import { ConfigError } from '../../src/config/problem.ts';
-import { folder } from '../harness/configfiles.ts';
+import { folder } from '../harness/config-files.ts';
 
 class Sink extends Writable {
   text = '';

@@ -9,7 +9,7 @@ import { treeOf } from '../../src/config/load.ts';
 import { ConfigError } from '../../src/config/problem.ts';
 import { blockNode, type Node } from '../../src/config/text/node.ts';
 import { writeHocon, writeToml } from '../../src/config/text/write.ts';
-import { folder, load } from '../harness/configfiles.ts';
+import { folder, load } from '../harness/config-files.ts';
 import { caught } from '../harness/thrown.ts';
 
 class Sink extends Writable {

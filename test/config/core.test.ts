@@ -1,6 +1,6 @@
 // From file to Config: listeners, auth, mqtt, persistence, http_server, metrics, log, webhook, broker; what is refused or doubted.
 import { describe, expect, test } from 'vitest';
-import { config, load, problems, warnings } from '../harness/configfiles.ts';
+import { config, load, problems, warnings } from '../harness/config-files.ts';
 
 const CERT = 'keyfile = "k.pem", certfile = "c.pem"';
 const MUTUAL = 'verify_peer = true, cacertfile = "a.pem"';

@@ -5,7 +5,7 @@ import { describe, expect, test } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { formatProblem } from '../../src/config/problem.ts';
-import { config, folder, load, problems, warnings } from '../harness/configfiles.ts';
+import { config, folder, load, problems, warnings } from '../harness/config-files.ts';
 import { caught } from '../harness/thrown.ts';
 
 describe('loadConfig', () => {

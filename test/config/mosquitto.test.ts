@@ -1,12 +1,12 @@
 // Imports of mosquitto.conf: what its lines become, what is told, what is refused. Expected values are those of mosquitto 2.0.11 on the wire
-// (test/e2e/movein.test.ts compares with the broker itself where it is installed).
+// (test/e2e/move-in.test.ts compares with the broker itself where it is installed).
 import { describe, expect, test } from 'vitest';
 import type { Config } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { OPTIONS } from '../../src/config/mosquitto/options.ts';
 import { includedNames } from '../../src/config/mosquitto/read.ts';
 import { ConfigError } from '../../src/config/problem.ts';
-import { folder } from '../harness/configfiles.ts';
+import { folder } from '../harness/config-files.ts';
 import { converted } from '../harness/converting.ts';
 import { caught } from '../harness/thrown.ts';
 

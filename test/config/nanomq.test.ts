@@ -1,6 +1,6 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is HOCON here
 import { describe, expect, test } from 'vitest';
-import { config, load, problems, warnings } from '../harness/configfiles.ts';
+import { config, load, problems, warnings } from '../harness/config-files.ts';
 
 /** As people keep it: blocks of everything, includes for users and rights. */
 const FILE = `

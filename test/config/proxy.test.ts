@@ -1,6 +1,6 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
 import { describe, expect, test } from 'vitest';
-import { config, problems, warnings } from '../harness/configfiles.ts';
+import { config, problems, warnings } from '../harness/config-files.ts';
 
 const POOLS =
   'upstreams.a { servers = [ { addr = "10.0.0.1:1883", weight = 5 }, { addr = "unix:/run/b.sock", backup = true } ] }\nupstreams.b { servers = [ { addr = "[::1]:1" } ] }\n';

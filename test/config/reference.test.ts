@@ -6,7 +6,7 @@ import { diffConfig } from '../../src/config/reload.ts';
 import { FOREIGN } from '../../src/config/schema/foreign.ts';
 import type { BlockKeys, Key } from '../../src/config/schema/key.ts';
 import { SECTIONS } from '../../src/config/schema/schema.ts';
-import { config, load, warnings } from '../harness/configfiles.ts';
+import { config, load, warnings } from '../harness/config-files.ts';
 
 /** Takes the "#" before keys away, again and again; "##" stays. */
 function switchedOn(text: string): string {

@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is HOCON here
 import { describe, expect, test } from 'vitest';
 import { diffConfig } from '../../src/config/reload.ts';
-import { load } from '../harness/configfiles.ts';
+import { load } from '../harness/config-files.ts';
 
 const BASE = 'listeners.tcp { bind = "127.0.0.1:1" }\nlisteners.tcp.b { bind = "127.0.0.1:2" }\n';
 const bridge = (name: string, topic: string) =>

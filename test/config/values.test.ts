@@ -1,7 +1,7 @@
 // The small texts of a configuration: sizes, durations, addresses, URLs, topic filters, words, patterns.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { LinearPattern } from '../../src/base/linearpattern.ts';
+import { LinearPattern } from '../../src/base/linear-pattern.ts';
 import { compilePattern } from '../../src/config/pattern.ts';
 import {
   checkNngUrl,

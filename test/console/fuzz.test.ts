@@ -4,10 +4,10 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import { strictBase64 } from '../../src/base/base64.ts';
 import { ownerOf } from '../../src/base/networks.ts';
 import { printable } from '../../src/cli/ctl/table.ts';
-import { parseJson } from '../../src/console/body.ts';
-import { readQuery, readTarget } from '../../src/console/target.ts';
+import { parseJson } from '../../src/console/http/body.ts';
+import { readQuery, readTarget } from '../../src/console/http/target.ts';
 import { ask, raw } from './request.ts';
-import { ConsoleStage } from './standins.ts';
+import { ConsoleStage } from './stand-ins.ts';
 
 let stage: ConsoleStage;
 beforeAll(async () => {

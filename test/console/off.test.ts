@@ -30,10 +30,10 @@ test('the gateway and its command load nothing of the console', () => {
   for (const start of ['gateway/gateway.ts', 'cli/start.ts']) {
     const loaded = [...closure(start)];
     expect(loaded).toContain('base/errors.ts');
-    expect(loaded.filter((file) => /^console\/|^hono|^@hono|^jose|^gateway\/(?:keys|webhash)/.test(file))).toEqual([]);
+    expect(loaded.filter((file) => /^console\/|^hono|^@hono|^jose|^gateway\/(?:keys|web-hash)/.test(file))).toEqual([]);
   }
 });
 
 test('the console is found by the same search', () => {
-  expect([...closure('console/http.ts')]).toContain('console/access.ts');
+  expect([...closure('console/http/server.ts')]).toContain('console/access/access.ts');
 });

@@ -2,7 +2,7 @@
 import { type IncomingHttpHeaders, request } from 'node:http';
 import { connect } from 'node:net';
 import type { WebUser } from '../../src/console/console.ts';
-import { ADMIN } from './standins.ts';
+import { ADMIN } from './stand-ins.ts';
 
 export interface Reply {
   readonly status: number;

@@ -4,7 +4,10 @@ import path from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { buildFrame } from '../../src/bridge/nng/outgoing.ts';
-import { CODES } from '../../src/console/answer.ts';
+import { CODES } from '../../src/console/http/answer.ts';
+import { ANSWERS } from '../../src/console/web/chinese/answers.ts';
+import { CHINESE } from '../../src/console/web/chinese/chinese.ts';
+import { KEY_TEXTS } from '../../src/console/web/chinese/keys/keys.ts';
 import { inChinese } from '../../src/console/web/lib/answers.ts';
 import { barsOf } from '../../src/console/web/lib/bars.ts';
 import {
@@ -16,16 +19,13 @@ import {
   fieldOf,
   ruleDocument,
   ruleForm,
-} from '../../src/console/web/lib/bridgedoc.ts';
+} from '../../src/console/web/lib/bridge-doc.ts';
 import { asText, fromBase64, fromHex, hexDump, prettyJson, toBase64 } from '../../src/console/web/lib/bytes.ts';
-import { CHINESE } from '../../src/console/web/lib/chinese.ts';
-import { ANSWERS } from '../../src/console/web/lib/chineseanswers.ts';
-import { KEY_TEXTS } from '../../src/console/web/lib/chinesekeys.ts';
 import { bytes, count, duration, percent, short } from '../../src/console/web/lib/format.ts';
 import { cut, cutPayload, indexOf, partAt } from '../../src/console/web/lib/frame.ts';
 import { SampleSeries } from '../../src/console/web/lib/rates.ts';
 import { KeyBook, type KeyInfo, settings } from '../../src/console/web/lib/settings.ts';
-import { isTopicFilter } from '../../src/console/web/lib/topicfilter.ts';
+import { isTopicFilter } from '../../src/console/web/lib/topic-filter.ts';
 import {
   addRetained,
   addSubscriber,
@@ -33,7 +33,7 @@ import {
   emptyTree,
   nodeOf,
   sorted,
-} from '../../src/console/web/lib/topictree.ts';
+} from '../../src/console/web/lib/topic-tree.ts';
 import { directionOf, tracksOf } from '../../src/console/web/lib/tracks.ts';
 import type { Bridge, BridgeActivity, Traffic } from '../../src/console/web/lib/types.ts';
 import { configKeys } from '../../src/gateway/keys.ts';

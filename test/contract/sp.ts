@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Protocol, SpDriver, SpOptions, SpSocket } from '../../src/sp/sp.ts';
-import { SP_DEFAULTS, sendText, Watch } from '../harness/spsockets.ts';
+import { SP_DEFAULTS, sendText, Watch } from '../harness/sp-sockets.ts';
 
 export type Ability = 'pair1' | 'abstract' | 'pipes' | 'burst';
 

@@ -3,7 +3,7 @@
 // in 2.1, spanning levels in 2.0). ACL_FILES sets how many files are compared, ACL_SEED the first one.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { programPath } from '../harness/mosquitto.ts';
-import { Comparison } from './aclmosquitto.ts';
+import { Comparison } from './acl-mosquitto.ts';
 
 const FILES = Number(process.env.ACL_FILES ?? 25);
 const SEED = Number(process.env.ACL_SEED ?? 1);

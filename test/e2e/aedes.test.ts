@@ -6,7 +6,7 @@ import mqtt from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { programPath } from '../harness/mosquitto.ts';
-import { boundOf, peerOf } from '../harness/nnggateway.ts';
+import { boundOf, peerOf } from '../harness/nng-gateway.ts';
 import { noRedis, startRedis } from '../harness/redis.ts';
 
 let undo: (() => unknown)[] = [];

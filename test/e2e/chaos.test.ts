@@ -2,8 +2,8 @@
 // A fault of its own each round: kill, orderly stop, flapping link, stalls on either side, reload, jumping clock, full store.
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Chaos, FAULTS } from '../harness/chaos.ts';
-import { REDIS_FAULTS, RedisChaos } from '../harness/chaosredis.ts';
-import { gatewayProgram, type Program } from '../harness/killgateway.ts';
+import { REDIS_FAULTS, RedisChaos } from '../harness/chaos-redis.ts';
+import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { noRedis } from '../harness/redis.ts';
 

@@ -5,11 +5,11 @@ import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { loadPages } from '../../src/console/pages.ts';
-import { ConsoleStage, VIEWER } from '../console/standins.ts';
+import { loadPages } from '../../src/console/http/pages.ts';
+import { ConsoleStage, VIEWER } from '../console/stand-ins.ts';
 import { buildPages, faults, launch, missing, type Opened, open, picture } from '../harness/browser.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
-import { HELLO, RawSp } from '../harness/rawsp.ts';
+import { HELLO, RawSp } from '../harness/raw-sp.ts';
 
 const CONF = `
 listeners.tcp { bind = "127.0.0.1:0" }

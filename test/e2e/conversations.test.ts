@@ -4,7 +4,7 @@ import { readdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { type Conversation, run } from '../harness/conversation.ts';
 import { loadVectors, type PacketVector, packetFiles } from '../harness/packets.ts';
-import { type TalkLimits, talkPlace } from '../harness/talkplace.ts';
+import { type TalkLimits, talkPlace } from '../harness/talk-place.ts';
 
 async function holds(conversation: Conversation, chunkBytes = 0): Promise<void> {
   const place = await talkPlace(conversation.limits as TalkLimits | undefined, chunkBytes);

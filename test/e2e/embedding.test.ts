@@ -6,8 +6,8 @@ import os from 'node:os';
 import path from 'node:path';
 import mqtt from 'mqtt';
 import { afterEach, describe, expect, it } from 'vitest';
-import { Aedes } from '../../src/aedes.ts';
-import { createGateway, type EmbeddedGateway, GatewayError } from '../../src/index.ts';
+import { Aedes } from '../../src/library/aedes/aedes.ts';
+import { createGateway, type EmbeddedGateway, GatewayError } from '../../src/library/library.ts';
 
 const page = readFileSync(new URL('../../docs/embedding.md', import.meta.url), 'utf8');
 const examples = [...page.matchAll(/```js\n([\s\S]*?)```/g)].map((match) => match[1]);

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, it } from 'vitest';
-import { createGateway, type EmbeddedGateway, type GatewayHooks } from '../../src/index.ts';
+import { createGateway, type EmbeddedGateway, type GatewayHooks } from '../../src/library/library.ts';
 
 let gateway: EmbeddedGateway | null = null;
 let clients: MqttClient[] = [];

@@ -2,9 +2,9 @@
 // KILL_ROUNDS=200 makes it the long run; KILL_SEED repeats one. The second test also loses every write that was not synchronised.
 import { appendFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { KillCrew } from '../harness/killcrew.ts';
-import { gatewayProgram, KillGateway, losingDisk, type Program, type Surroundings } from '../harness/killgateway.ts';
-import { KillRemote } from '../harness/killremote.ts';
+import { KillCrew } from '../harness/kill-crew.ts';
+import { gatewayProgram, KillGateway, losingDisk, type Program, type Surroundings } from '../harness/kill-gateway.ts';
+import { KillRemote } from '../harness/kill-remote.ts';
 import type { Tally } from '../harness/tally.ts';
 
 const ROUNDS = Number(process.env.KILL_ROUNDS ?? 6);

@@ -4,8 +4,8 @@ import { setTimeout } from 'node:timers/promises';
 import mqtt from 'mqtt';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { Firehose } from '../harness/firehose.ts';
-import { gatewayProgram, KillGateway, type Program } from '../harness/killgateway.ts';
-import { type NngPeer, NngPeers } from '../harness/nngpeer.ts';
+import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
+import { type NngPeer, NngPeers } from '../harness/nng-peer.ts';
 
 const peers = new NngPeers();
 let program: Program;

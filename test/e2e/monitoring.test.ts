@@ -5,7 +5,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { afterAll, expect, test } from 'vitest';
-import { renderMetrics } from '../../src/console/metrics.ts';
+import { renderMetrics } from '../../src/console/metrics/prometheus.ts';
 import { CERTIFICATE_METRICS } from '../../src/gateway/certificates.ts';
 import { testGateway } from '../harness/gateway.ts';
 

@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from 'vitest';
 import { Firehose } from '../harness/firehose.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
-import { HEAD, type Peer, peerOf } from '../harness/nnggateway.ts';
+import { HEAD, type Peer, peerOf } from '../harness/nng-gateway.ts';
 
 let gateway: TestGateway | null = null;
 const undo: (() => unknown)[] = [];

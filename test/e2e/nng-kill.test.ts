@@ -4,8 +4,8 @@ import { connect } from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
 import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
 import { Firehose } from '../harness/firehose.ts';
-import { gatewayProgram, KillGateway, type Program } from '../harness/killgateway.ts';
-import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/spsockets.ts';
+import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
+import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 let program: Program;
 let gateway: KillGateway;

@@ -5,7 +5,7 @@ import { connect } from 'node:net';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Firehose } from '../harness/firehose.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
-import { boundOf, HEAD, type Peer, peerOf, sendAll } from '../harness/nnggateway.ts';
+import { boundOf, HEAD, type Peer, peerOf, sendAll } from '../harness/nng-gateway.ts';
 
 const CYCLES = Number(process.env.CYCLES ?? 200);
 

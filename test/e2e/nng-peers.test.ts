@@ -8,7 +8,7 @@ import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { Authority, hasOpenssl, serverTls } from '../harness/certificates.ts';
 import { freePort } from '../harness/port.ts';
-import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/spsockets.ts';
+import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 const PROGRAMS = [
   { program: 'nngcat', debian: 'nng-utils' },

@@ -4,8 +4,8 @@ import mqtt, { type IClientPublishOptions, type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { OnRequest, SpSocket } from '../../src/sp/sp.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
-import { HEAD } from '../harness/nnggateway.ts';
-import { SP_DEFAULTS, testDriver, Watch } from '../harness/spsockets.ts';
+import { HEAD } from '../harness/nng-gateway.ts';
+import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 let gateway: TestGateway;
 const clients: MqttClient[] = [];

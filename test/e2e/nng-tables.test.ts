@@ -9,7 +9,7 @@ import type { LocalClient } from '../../src/broker/broker.ts';
 import type { SpSocket } from '../../src/sp/sp.ts';
 import { forward, pubBridge, subBridge, taking } from '../harness/bridges.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
-import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/spsockets.ts';
+import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 import extractTable from '../vectors/sp-extract.json' with { type: 'json' };
 import forwardTable from '../vectors/sp-forward.json' with { type: 'json' };
 

@@ -3,8 +3,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
-import { HEAD, type Peer, peerOf } from '../harness/nnggateway.ts';
-import { sendText } from '../harness/spsockets.ts';
+import { HEAD, type Peer, peerOf } from '../harness/nng-gateway.ts';
+import { sendText } from '../harness/sp-sockets.ts';
 
 let gateway: TestGateway;
 let peers: Peer[] = [];

@@ -2,10 +2,10 @@
 // The gateway is a process of its own, with an NNG pipeline, an NNG publisher and a remote broker that all work.
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
-import { KillClient } from '../harness/killclient.ts';
-import { gatewayProgram, KillGateway, type Program } from '../harness/killgateway.ts';
-import { KillRemote } from '../harness/killremote.ts';
-import { SP_DEFAULTS, testDriver, Watch } from '../harness/spsockets.ts';
+import { KillClient } from '../harness/kill-client.ts';
+import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
+import { KillRemote } from '../harness/kill-remote.ts';
+import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 let program: Program;
 let gateway: KillGateway;

@@ -5,8 +5,8 @@ import path from 'node:path';
 import { Duplex, duplexPair } from 'node:stream';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
-import { isOfFile } from '../../src/gateway/ownerror.ts';
-import { createGateway, type EmbeddedGateway, GatewayError, type GatewayHooks } from '../../src/index.ts';
+import { isOfFile } from '../../src/gateway/plugins/own-error.ts';
+import { createGateway, type EmbeddedGateway, GatewayError, type GatewayHooks } from '../../src/library/library.ts';
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {

@@ -2,7 +2,7 @@
 // one is `TOPIC_CLIENTS=200 TOPIC_KILLS=3 npx vitest run test/e2e/proxy-topics.test.ts`. TOPIC_SEED repeats a run. Skipped without mosquitto.
 import { describe, expect, it } from 'vitest';
 import { programPath } from '../harness/mosquitto.ts';
-import { topicCrowd } from '../harness/topiccrowd.ts';
+import { topicCrowd } from '../harness/topic-crowd.ts';
 
 const CLIENTS = Number(process.env.TOPIC_CLIENTS ?? 12);
 const KILLS = Number(process.env.TOPIC_KILLS ?? 1);

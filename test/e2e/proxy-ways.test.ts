@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { afterEach, describe, expect, it, vi } from 'vitest';
-import { encodeProxyHeader } from '../../src/transport/proxyline.ts';
+import { encodeProxyHeader } from '../../src/transport/proxy-line.ts';
 import type { TlsInfo } from '../../src/transport/transport.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';

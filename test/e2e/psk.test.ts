@@ -6,7 +6,7 @@ import path from 'node:path';
 import { createServer as createTlsServer, type Server } from 'node:tls';
 import { promisify } from 'node:util';
 import { afterEach, describe, expect, it } from 'vitest';
-import { pskBytes, readPskFile } from '../../src/transport/psk.ts';
+import { pskBytes, readPskFile } from '../../src/transport/tls/psk.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { dial } from '../harness/dynsec.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';

@@ -6,9 +6,9 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
-import { createGateway, type EmbeddedGateway } from '../../src/index.ts';
+import { createGateway, type EmbeddedGateway } from '../../src/library/library.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
-import { NngPeers } from '../harness/nngpeer.ts';
+import { NngPeers } from '../harness/nng-peer.ts';
 
 const page = readFileSync(new URL('../../docs/local-analytics.md', import.meta.url), 'utf8');
 const block = (language: string, nth = 0): string =>

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connectAsync, type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { gatewayProgram, KillGateway, type Program } from '../harness/killgateway.ts';
+import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { freePort } from '../harness/port.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'recording-disk-'));

@@ -1,7 +1,7 @@
 // Recorded messages and what happened, over REST, across a kill and a restart of the gateway; a replay in its own time.
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { gatewayProgram, KillGateway, type Program } from '../harness/killgateway.ts';
+import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
 import { freePort } from '../harness/port.ts';
 
 let program: Program;

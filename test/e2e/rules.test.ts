@@ -10,8 +10,8 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { registerCtl } from '../../src/cli/ctl/ctl.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
-import { HEAD, peerOf } from '../harness/nnggateway.ts';
-import { sendText } from '../harness/spsockets.ts';
+import { HEAD, peerOf } from '../harness/nng-gateway.ts';
+import { sendText } from '../harness/sp-sockets.ts';
 
 let gateway: TestGateway;
 const clients: MqttClient[] = [];

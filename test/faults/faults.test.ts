@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { openDatabase } from '../../src/store/driver.ts';
-import { gatewayProgram, KillGateway, losingDisk, type Program, type Surroundings } from '../harness/killgateway.ts';
+import { gatewayProgram, KillGateway, losingDisk, type Program, type Surroundings } from '../harness/kill-gateway.ts';
 import { canShim, type Plan, Shim } from './shim.ts';
 import { Traffic } from './traffic.ts';
 

@@ -1,8 +1,8 @@
 // Clients that go on through any fault, and the check of what they were promised. Used by faults.test.ts.
 // Publishers speak 3.1.1, which has no refusal: each message is sent until it is acknowledged, so none may be missing.
 import { expect } from 'vitest';
-import { KillClient } from '../harness/killclient.ts';
-import type { KillGateway } from '../harness/killgateway.ts';
+import { KillClient } from '../harness/kill-client.ts';
+import type { KillGateway } from '../harness/kill-gateway.ts';
 
 const POLL = { interval: 20, timeout: 60_000 };
 

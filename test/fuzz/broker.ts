@@ -4,7 +4,7 @@ import type { Version } from '../../src/mqtt/packet.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
 import { bytes, loadVectors, type PacketVector, packetFiles } from '../harness/packets.ts';
 import type { Random } from '../harness/random.ts';
-import { type TalkPlace, talkPlace } from '../harness/talkplace.ts';
+import { type TalkPlace, talkPlace } from '../harness/talk-place.ts';
 
 const VECTORS = packetFiles().flatMap((file) => loadVectors<PacketVector>(file));
 const CONNECTS: Readonly<Record<Version, Buffer>> = {

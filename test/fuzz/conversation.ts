@@ -16,9 +16,9 @@ import {
   serverOptions,
   settled,
   upstreamOptions,
-} from '../harness/proxyparts.ts';
+} from '../harness/proxy-parts.ts';
 import type { Random } from '../harness/random.ts';
-import { type TalkPlace, talkPlace } from '../harness/talkplace.ts';
+import { type TalkPlace, talkPlace } from '../harness/talk-place.ts';
 import { clientPacket, FILLING, reader, someOf } from './mqtt.ts';
 
 const LIMITS = { maxAwaitingRel: 5, maxSubscriptions: 6, outbox: { inflight: 3, queueLength: 5, topicAliases: 2 } };

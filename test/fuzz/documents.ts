@@ -1,20 +1,20 @@
 // Fuzz targets for JSON: payloads, accounts, bodies of the REST API, lists of servers, exports of a store.
 // Each holds that nothing is thrown but the reader's own refusal, and what its comment says.
 import assert from 'node:assert/strict';
-import { numberIn } from '../../src/archive/number.ts';
+import { numberIn } from '../../src/addons/archive/number.ts';
+import { PayloadFieldReader } from '../../src/addons/rules/fields.ts';
 import { answerAll } from '../../src/auth/accounts/commands.ts';
 import { BookDraft } from '../../src/auth/accounts/draft.ts';
-import { BookError, bookText, parseBook } from '../../src/base/accountsfile.ts';
+import { BookError, bookText, parseBook } from '../../src/base/accounts-file.ts';
 import { parseJson } from '../../src/base/json.ts';
 import { decodePayload } from '../../src/bridge/nng/transform.ts';
+import { compileSchema } from '../../src/broker/policy/json-schema.ts';
 import { tellLine } from '../../src/cli/store/lines.ts';
 import { readMqttBridge, readNng, readRule } from '../../src/config/documents.ts';
-import { parseJson as parseBody } from '../../src/console/body.ts';
+import { parseJson as parseBody } from '../../src/console/http/body.ts';
 import { fillFromJson, parseTemplate } from '../../src/mqtt/template.ts';
-import { compileSchema } from '../../src/policy/jsonschema.ts';
 import { isRecord } from '../../src/proxy/discovery/found.ts';
 import { listedServers } from '../../src/proxy/discovery/listed.ts';
-import { PayloadFieldReader } from '../../src/rules/fields.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import { type ByteTarget, unless } from '../harness/fuzz.ts';
 

@@ -3,15 +3,15 @@
 // client that sends whole packets only whole packets arrive, payloads unchanged; the client gets CONNACK first.
 import assert from 'node:assert/strict';
 import { ProtocolError } from '../../src/base/errors.ts';
+import { parseDelayed } from '../../src/broker/policy/delayed-topic.ts';
 import { CONNACK, PUBLISH, SUBACK, SUBSCRIBE, type Version } from '../../src/mqtt/packet.ts';
 import { EXCLUSIVE_PREFIX, matches, parseShare } from '../../src/mqtt/topic.ts';
-import { parseDelayed } from '../../src/policy/delayedtopic.ts';
-import { ClientFilter, compileFilter } from '../../src/proxy/filter.ts';
-import { FilterGuard } from '../../src/proxy/guard.ts';
+import { ClientFilter, compileFilter } from '../../src/proxy/inspect/filter.ts';
+import { FilterGuard } from '../../src/proxy/inspect/guard.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { type FuzzTarget, pieces, unless } from '../harness/fuzz.ts';
 import { type AnyPacket, encodeAny } from '../harness/packets.ts';
-import { connectBytes, facts, OPEN_FILTER } from '../harness/proxyparts.ts';
+import { connectBytes, facts, OPEN_FILTER } from '../harness/proxy-parts.ts';
 import type { Random } from '../harness/random.ts';
 import { clientPacket, FILLING, publish, reader } from './mqtt.ts';
 

@@ -3,11 +3,13 @@
 // Each holds that nothing is thrown but the parser's own refusal, and what its comment says.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
-import { parseBrokerUrl } from '../../src/base/brokerurl.ts';
+import { Expressions } from '../../src/addons/rules/expression.ts';
+import { parseBrokerUrl } from '../../src/base/broker-url.ts';
 import { GatewayError } from '../../src/base/errors.ts';
 import { networkTest } from '../../src/base/networks.ts';
-import { parseHash } from '../../src/base/passwordhash.ts';
-import { parseSpUrl } from '../../src/base/spurl.ts';
+import { parseHash } from '../../src/base/password-hash.ts';
+import { parseSpUrl } from '../../src/base/sp-url.ts';
+import { parseDelayed } from '../../src/broker/policy/delayed-topic.ts';
 import { effective, parseText } from '../../src/config/converting.ts';
 import { checkTree, loadConfig } from '../../src/config/load.ts';
 import { importMosquitto } from '../../src/config/mosquitto/mosquitto.ts';
@@ -17,21 +19,19 @@ import { compilePattern } from '../../src/config/pattern.ts';
 import { Report } from '../../src/config/report.ts';
 import { checkTemplate } from '../../src/config/schema/template.ts';
 import { Sink } from '../../src/config/sink.ts';
-import { readSql } from '../../src/config/text/rulesql.ts';
+import { readSql } from '../../src/config/text/rule-sql.ts';
 import { writeHocon } from '../../src/config/text/write.ts';
 import * as values from '../../src/config/values.ts';
-import { readQuery, readTarget } from '../../src/console/target.ts';
-import { readMoment } from '../../src/console/timerange.ts';
+import { readMoment } from '../../src/console/api/time-range.ts';
+import { readQuery, readTarget } from '../../src/console/http/target.ts';
 import { fillTemplate, parseTemplate } from '../../src/mqtt/template.ts';
 import { isTopicFilter, isTopicName } from '../../src/mqtt/topic.ts';
 import { parseTraceparent } from '../../src/mqtt/traceparent.ts';
-import { parseDelayed } from '../../src/policy/delayedtopic.ts';
-import { compileTemplate } from '../../src/proxy/template.ts';
-import { Expressions } from '../../src/rules/expression.ts';
+import { compileTemplate } from '../../src/proxy/connect/template.ts';
 import { formatHostPort, parseHostPort } from '../../src/transport/address.ts';
-import { pskBytes } from '../../src/transport/psk.ts';
+import { pskBytes } from '../../src/transport/tls/psk.ts';
 import { type ByteTarget, unless } from '../harness/fuzz.ts';
-import { facts } from '../harness/proxyparts.ts';
+import { facts } from '../harness/proxy-parts.ts';
 
 /** The files with this ending in a folder of the project. */
 function textsOf(folder: string, ending: string): string[] {

@@ -1,7 +1,7 @@
 // Well-formed MQTT packets over few topics and packet ids, so that they meet each other, and a strict reader of
 // streams. Used by the targets that hold conversations.
-import type { SendingSide } from '../../src/codec/codec.ts';
-import { PacketCutter } from '../../src/codec/cutter.ts';
+import type { SendingSide } from '../../src/mqtt/codec/codec.ts';
+import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
 import * as types from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { type AnyPacket, decodeFrame, type PublishPacket } from '../harness/packets.ts';

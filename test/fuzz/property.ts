@@ -1,7 +1,7 @@
 // Fuzz target: property blocks for every packet type. Holds: only ProtocolError, bounds, and what is decoded is encoded to as many
 // bytes as it says and decoded again to the same.
 import { ProtocolError } from '../../src/base/errors.ts';
-import { decodeProperties, encodeProperties, propertiesBytes } from '../../src/codec/property.ts';
+import { decodeProperties, encodeProperties, propertiesBytes } from '../../src/mqtt/codec/property.ts';
 import { PROPERTIES } from '../../src/mqtt/property.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
 import type { Random } from '../harness/random.ts';

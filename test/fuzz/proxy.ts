@@ -1,18 +1,18 @@
 // Fuzz target: the first bytes of a client at the proxy. CONNECT packets, damaged or not, in chunks: what is taken has to decode, and what is
 // rewritten has to decode to the same packet with the other fields. ClientHello and packet streams must not throw but ProtocolError.
 import { ProtocolError } from '../../src/base/errors.ts';
-import { newFrame } from '../../src/codec/codec.ts';
-import { ConnectError, decodeConnect, encodeConnect } from '../../src/codec/connect.ts';
-import { readFrame } from '../../src/codec/frame.ts';
-import { helloName } from '../../src/proxy/clienthello.ts';
-import { takeConnect } from '../../src/proxy/facts.ts';
-import { ClientFilter, compileFilter } from '../../src/proxy/filter.ts';
-import { Inspector } from '../../src/proxy/inspect.ts';
-import { readLayout } from '../../src/proxy/layout.ts';
-import { Preread } from '../../src/proxy/preread.ts';
-import { compileSet, rewriteConnect } from '../../src/proxy/rewrite.ts';
+import { newFrame } from '../../src/mqtt/codec/codec.ts';
+import { ConnectError, decodeConnect, encodeConnect } from '../../src/mqtt/codec/connect.ts';
+import { readFrame } from '../../src/mqtt/codec/frame.ts';
+import { helloName } from '../../src/proxy/connect/client-hello.ts';
+import { takeConnect } from '../../src/proxy/connect/facts.ts';
+import { readLayout } from '../../src/proxy/connect/layout.ts';
+import { Preread } from '../../src/proxy/connect/preread.ts';
+import { compileSet, rewriteConnect } from '../../src/proxy/connect/rewrite.ts';
+import { ClientFilter, compileFilter } from '../../src/proxy/inspect/filter.ts';
+import { Inspector } from '../../src/proxy/inspect/inspect.ts';
 import { type FuzzTarget, unless } from '../harness/fuzz.ts';
-import { connectBytes, connectPacket, facts, OPEN_FILTER } from '../harness/proxyparts.ts';
+import { connectBytes, connectPacket, facts, OPEN_FILTER } from '../harness/proxy-parts.ts';
 import type { Random } from '../harness/random.ts';
 
 const SET = { clientId: 'new', username: 'u', password: 'p' };

@@ -16,9 +16,9 @@ import {
 } from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
-import { MqttBench, mqttForward, mqttSubscription, type Received, type RemoteCall } from '../harness/mqttremote.ts';
+import { MqttBench, mqttForward, mqttSubscription, type Received, type RemoteCall } from '../harness/mqtt-remote.ts';
 import { encodeAny } from '../harness/packets.ts';
-import { settled } from '../harness/proxyparts.ts';
+import { settled } from '../harness/proxy-parts.ts';
 import type { Random } from '../harness/random.ts';
 import { ACKS, publish, someOf } from './mqtt.ts';
 

@@ -1,8 +1,8 @@
 // Fuzz target: a stream of packets cut into chunks anywhere. Holds: the reader finds the same packets, or the same refusal at the same
 // place, however the stream was cut; frames never reach past the bytes that are there.
 import { ProtocolError } from '../../src/base/errors.ts';
-import { newFrame } from '../../src/codec/codec.ts';
-import { readFrame } from '../../src/codec/frame.ts';
+import { newFrame } from '../../src/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
 import { bytes, loadVectors, type PacketVector, packetFiles } from '../harness/packets.ts';
 import type { Random } from '../harness/random.ts';

@@ -2,18 +2,18 @@
 import type { Target } from './engine/input.ts';
 
 export const TARGETS: Readonly<Record<string, () => Promise<Target>>> = {
-  aclfile: async () => (await import('./aclfile.ts')).target,
+  aclfile: async () => (await import('./acl-file.ts')).target,
   broker: async () => (await import('./broker.ts')).target,
   config: async () => (await import('./config.ts')).target,
   filter: async () => (await import('./filter.ts')).target,
   inspect: async () => (await import('./inspect.ts')).target,
   packet: async () => (await import('./packet.ts')).target,
-  passwordfile: async () => (await import('./passwordfile.ts')).target,
+  passwordfile: async () => (await import('./password-file.ts')).target,
   property: async () => (await import('./property.ts')).target,
   proxy: async () => (await import('./proxy.ts')).target,
   remote: async () => (await import('./remote.ts')).target,
-  spframe: async () => (await import('./spframe.ts')).target,
-  spsocket: async () => (await import('./spsocket.ts')).target,
+  spframe: async () => (await import('./sp-frame.ts')).target,
+  spsocket: async () => (await import('./sp-socket.ts')).target,
   stream: async () => (await import('./stream.ts')).target,
   text: async () => (await import('./text.ts')).target,
   topic: async () => (await import('./topic.ts')).target,
@@ -36,5 +36,5 @@ export const TARGETS: Readonly<Record<string, () => Promise<Target>>> = {
   storelines: async () => (await import('./documents.ts')).storelines,
   ldap: async () => (await import('./ldap.ts')).target,
   sparkplug: async () => (await import('./sparkplug.ts')).target,
-  wsframe: async () => (await import('./wsframe.ts')).target,
+  wsframe: async () => (await import('./ws-frame.ts')).target,
 };

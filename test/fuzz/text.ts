@@ -1,6 +1,6 @@
 // Fuzz target: strings. Holds: readText takes exactly what the platform's strict decoder takes, without U+0000.
 import { ProtocolError } from '../../src/base/errors.ts';
-import { readText } from '../../src/codec/text.ts';
+import { readText } from '../../src/mqtt/codec/text.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
 import type { Random } from '../harness/random.ts';
 

@@ -10,7 +10,7 @@ import mqtt, { type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
-import { KillRemote } from '../harness/killremote.ts';
+import { KillRemote } from '../harness/kill-remote.ts';
 
 let gateway: TestGateway | null = null;
 let clients: MqttClient[] = [];

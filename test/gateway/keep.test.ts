@@ -7,7 +7,7 @@ import { systemClock } from '../../src/base/clock.ts';
 import type { Loaded } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { createGateway, type Gateway } from '../../src/gateway/gateway.ts';
-import { folder } from '../harness/configfiles.ts';
+import { folder } from '../harness/config-files.ts';
 
 const MAIN = `# mine
 listeners.tcp { bind = "127.0.0.1:0" }

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
-import { encodeConnect } from '../../src/codec/connect.ts';
+import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
 import { CONNECT } from '../../src/mqtt/packet.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 

@@ -38,7 +38,7 @@ export const topicFilter = fc
   .map(([parts, open, share]) => `${share ? '$share/g/' : ''}${(open ? [...parts, '#'] : parts).join('/')}`)
   .filter((one) => one !== '');
 
-/** Client ids hold no control characters (codec/connect.ts says why). */
+/** Client ids hold no control characters (mqtt/codec/connect.ts says why). */
 // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is taken out.
 const clientId = text.map((one) => one.replace(/[\u0000-\u001f\u007f-\u009f]/g, '-'));
 

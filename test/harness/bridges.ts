@@ -14,8 +14,8 @@ import type {
 import { Spools } from '../../src/bridge/nng/spool.ts';
 import { Supervisor } from '../../src/bridge/supervisor.ts';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
-import { SP_DEFAULTS, testDriver, Watch } from './spsockets.ts';
-import { StubBroker } from './stubbroker.ts';
+import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
+import { StubBroker } from './stub-broker.ts';
 
 export function forward(
   localTopic: string,

@@ -1,10 +1,10 @@
 // A gateway with all its paths under mixed traffic, and what can go wrong with it, round after round: what it has promised is checked every
 // few rounds. Called by test/e2e/chaos.test.ts (a few rounds) and test/chaos/run.ts (as many as asked for). The seed decides which faults come.
-import { ChaosFar } from './chaosfar.ts';
-import { KillCrew } from './killcrew.ts';
-import { KillGateway, type Program, type Surroundings } from './killgateway.ts';
-import { KillRemote } from './killremote.ts';
-import { type Rewritten, rewrittenClock } from './rewrittenclock.ts';
+import { ChaosFar } from './chaos-far.ts';
+import { KillCrew } from './kill-crew.ts';
+import { KillGateway, type Program, type Surroundings } from './kill-gateway.ts';
+import { KillRemote } from './kill-remote.ts';
+import { type Rewritten, rewrittenClock } from './rewritten-clock.ts';
 import type { Tally } from './tally.ts';
 
 export const FAULTS = ['kill', 'stop', 'flap', 'stall', 'remote stall', 'reload', 'clock', 'full'] as const;

@@ -3,7 +3,7 @@ import { Writable } from 'node:stream';
 import { type ConvertOptions, convert } from '../../src/cli/convert.ts';
 import type { Loaded } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
-import { folder } from './configfiles.ts';
+import { folder } from './config-files.ts';
 
 class Sink extends Writable {
   text = '';

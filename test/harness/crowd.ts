@@ -1,8 +1,8 @@
 // Very many MQTT clients at once on real sockets, each with next to no memory of its own: they connect, send one message to themselves, and
 // are gone. Used by test/proxy/crowd.test.ts.
 import { connect, type Socket } from 'node:net';
-import { encodePublish } from '../../src/codec/publish.ts';
-import { connectBytes } from './proxyparts.ts';
+import { encodePublish } from '../../src/mqtt/codec/publish.ts';
+import { connectBytes } from './proxy-parts.ts';
 
 /** Connections that are opened side by side; more only wait in the kernel. */
 const SIDE_BY_SIDE = 200;

@@ -47,15 +47,15 @@ export function writerBundle(): URL {
   return bundled;
 }
 
-/** A writer whose commits fail on demand (failingdriver.ts). */
+/** A writer whose commits fail on demand (failing-driver.ts). */
 export async function faultyWriter(): Promise<URL> {
   const driver = {
     name: 'failing-driver',
     setup: (b: PluginBuild): void => {
       b.onResolve({ filter: /\/driver\.ts$/ }, (args) =>
-        args.importer.endsWith('failingdriver.ts')
+        args.importer.endsWith('failing-driver.ts')
           ? undefined
-          : { path: resolve(import.meta.dirname, 'failingdriver.ts') },
+          : { path: resolve(import.meta.dirname, 'failing-driver.ts') },
       );
     },
   };

@@ -1,4 +1,4 @@
-/* A disk that loses what was not synchronised, as a library in front of the C library. Built and used by killgateway.ts.
+/* A disk that loses what was not synchronised, as a library in front of the C library. Built and used by kill-gateway.ts.
  * Before each write to a file whose name ends with one of $LOSE_SUFFIXES, what it replaces is appended to $LOSE_UNDO.<name>;
  * fsync and fdatasync of the file empty that list. After a kill, undoing the list gives what a power cut would have left.
  *

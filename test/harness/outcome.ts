@@ -1,6 +1,6 @@
 // What a decoder makes of bytes that may be anything: for property tests and fuzzing.
 import { ProtocolError } from '../../src/base/errors.ts';
-import type { SendingSide } from '../../src/codec/codec.ts';
+import type { SendingSide } from '../../src/mqtt/codec/codec.ts';
 import type { Version } from '../../src/mqtt/packet.ts';
 import { decodeAny, shown } from './packets.ts';
 

@@ -1,11 +1,11 @@
 // The packet table that drives the codec tests: test/vectors/mqtt/*.json read and typed, packets in the form they have there
 // (type by name, bytes as hex, defaults left out), and one decode/encode pair for every packet type.
-// Used by test/codec, test/fuzz and test/e2e. The expectations come from the specifications, not from the code.
+// Used by test/mqtt/codec, test/fuzz and test/e2e. The expectations come from the specifications, not from the code.
 import { readdirSync, readFileSync } from 'node:fs';
-import { type Frame, newFrame, type SendingSide } from '../../src/codec/codec.ts';
-import { readFrame } from '../../src/codec/frame.ts';
-import { checkFrame, decodePacket, encodePacket } from '../../src/codec/packet.ts';
-import { decodePublish, encodePublish, newScan } from '../../src/codec/publish.ts';
+import { type Frame, newFrame, type SendingSide } from '../../src/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/mqtt/codec/frame.ts';
+import { checkFrame, decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
+import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
 import { type Origin, Publication } from '../../src/mqtt/message.ts';
 import * as types from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';

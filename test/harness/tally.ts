@@ -1,5 +1,5 @@
-// What was promised and what arrived, counted. Used by killcrew.ts and chaosredis.ts.
-import type { KillClient } from './killclient.ts';
+// What was promised and what arrived, counted. Used by kill-crew.ts and chaos-redis.ts.
+import type { KillClient } from './kill-client.ts';
 
 export interface Tally {
   rounds: number;

@@ -1,8 +1,8 @@
 // Stands between a proxy and its servers and notes what a faultless MQTT peer would have made of the bytes, so that a
-// server's own copies and disorder can be told from the proxy's. Used by topiccrowd.ts: payloads are numbers.
+// server's own copies and disorder can be told from the proxy's. Used by topic-crowd.ts: payloads are numbers.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { PacketCutter } from '../../src/codec/cutter.ts';
+import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
 import { CONNECT, PUBLISH, PUBREL, type Version } from '../../src/mqtt/packet.ts';
 import { decodeFrame } from './packets.ts';
 

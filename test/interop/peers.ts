@@ -3,7 +3,7 @@
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
 import { type Authority, clientTls, type KeyPair, serverTls } from '../harness/certificates.ts';
-import { SP_DEFAULTS, testDriver, Watch } from '../harness/spsockets.ts';
+import { SP_DEFAULTS, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 export type Scheme = 'tcp' | 'ipc' | 'abstract' | 'ws' | 'tls+tcp';
 export type Pattern = 'pub' | 'push';

@@ -2,9 +2,9 @@
 // work that takes turns. In one process, on packets; the models of memory and time are beside it.
 import { expect, test } from 'vitest';
 import { ProtocolError } from '../../src/base/errors.ts';
+import { Pace } from '../../src/broker/session/pace.ts';
+import { inSlices } from '../../src/broker/session/slices.ts';
 import { CONNACK, DISCONNECT, PUBACK, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet.ts';
-import { Pace } from '../../src/session/pace.ts';
-import { inSlices } from '../../src/session/slices.ts';
 import { Room, type RoomClient, type RoomOptions } from '../broker/room.ts';
 
 const MB = 1 << 20;

@@ -9,7 +9,7 @@ import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createWebSocketStream, WebSocket } from 'ws';
 import { makePbkdf2 } from '../../src/auth/hash.ts';
-import { BINARY, encodeFrame, PING, PONG } from '../../src/transport/wsframes.ts';
+import { BINARY, encodeFrame, PING, PONG } from '../../src/transport/ws/frames.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { freePort } from '../harness/port.ts';
 import { withstands } from './attack.ts';

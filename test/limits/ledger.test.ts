@@ -4,12 +4,12 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { Ledger } from '../../src/base/ledger.ts';
-import type { Target } from '../../src/delivery/delivery.ts';
-import { newDeliveryStats } from '../../src/delivery/delivery.ts';
-import { Outbox } from '../../src/delivery/outbox.ts';
+import type { Target } from '../../src/broker/delivery/delivery.ts';
+import { newDeliveryStats } from '../../src/broker/delivery/delivery.ts';
+import { Outbox } from '../../src/broker/delivery/outbox.ts';
+import { Routes } from '../../src/broker/router/routes.ts';
 import { type Origin, Publication } from '../../src/mqtt/message.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
-import { Routes } from '../../src/router/routes.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import { FakeClock } from '../harness/clock.ts';
 

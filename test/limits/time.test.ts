@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import { deflateSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { decodePayload } from '../../src/sparkplug/payload.ts';
+import { decodePayload } from '../../src/addons/sparkplug/payload.ts';
 import { type Attack, withstands } from './attack.ts';
 import { bytesOf, overlapping, repeated, WatchedGateway, Wire } from './watch.ts';
 

@@ -3,7 +3,7 @@
 import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { threadCpuMs } from '../harness/threadtime.ts';
+import { threadCpuMs } from '../harness/thread-time.ts';
 import { type Delays, Wire } from './watch.ts';
 
 /** Shorter spans are not kept. */

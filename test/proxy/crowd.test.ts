@@ -5,7 +5,7 @@ import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Crowd } from '../harness/crowd.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
-import { ProxyProcess } from '../harness/proxyprocess.ts';
+import { ProxyProcess } from '../harness/proxy-process.ts';
 
 const able = programPath('mosquitto') !== null && process.platform === 'linux';
 const LIMIT = able ? Number(execFileSync('sh', ['-c', 'ulimit -Hn'], { encoding: 'utf8' })) || 65_536 : 0;

@@ -3,7 +3,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { Proxies } from '../../src/proxy/proxies.ts';
 import type { ProxyOptions } from '../../src/proxy/proxy.ts';
 import type { DatagramSocket } from '../../src/transport/transport.ts';
-import { memoryParts, proxyOptions, serverOptions, settled, upstreamOptions } from '../harness/proxyparts.ts';
+import { memoryParts, proxyOptions, serverOptions, settled, upstreamOptions } from '../harness/proxy-parts.ts';
 
 class SocketStandIn implements DatagramSocket {
   readonly local = '127.0.0.1:1';

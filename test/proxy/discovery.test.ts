@@ -1,12 +1,12 @@
 // Pools whose servers are found while they run: from the DNS, a file, a web server, Consul. What changes arrives, what fails or is empty
 // keeps the servers there are, and what is malformed is not half used.
 import { describe, expect, it } from 'vitest';
+import { addressFacts } from '../../src/proxy/connect/facts.ts';
 import { foundServer, MAX_SERVERS, splitAddress } from '../../src/proxy/discovery/found.ts';
-import { addressFacts } from '../../src/proxy/facts.ts';
-import { Pool } from '../../src/proxy/pool.ts';
 import type { DiscoveryOptions, HttpAnswer } from '../../src/proxy/proxy.ts';
+import { Pool } from '../../src/proxy/upstream/pool.ts';
 import type { DnsRecord } from '../../src/transport/transport.ts';
-import { discoveryOptions, memoryParts, serverOptions, settled, upstreamOptions } from '../harness/proxyparts.ts';
+import { discoveryOptions, memoryParts, serverOptions, settled, upstreamOptions } from '../harness/proxy-parts.ts';
 
 function make(discover: Partial<DiscoveryOptions>, own: readonly string[] = []) {
   const memory = memoryParts();

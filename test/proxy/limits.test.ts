@@ -2,7 +2,7 @@
 import { serialize } from 'node:v8';
 import { describe, expect, it } from 'vitest';
 import { ConnectionCount, KeyedRate, Rate } from '../../src/proxy/limits.ts';
-import { StickyTable } from '../../src/proxy/sticky.ts';
+import { StickyTable } from '../../src/proxy/upstream/sticky.ts';
 
 describe('a connection count', () => {
   it('lets in as many as allowed, and others when some have left', () => {

@@ -10,7 +10,7 @@ import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { programPath } from '../harness/mosquitto.ts';
 import { freePort } from '../harness/port.ts';
-import { connectBytes } from '../harness/proxyparts.ts';
+import { connectBytes } from '../harness/proxy-parts.ts';
 
 const BASE = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
 const CONNACK = Buffer.from('20020000', 'hex');

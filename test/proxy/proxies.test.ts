@@ -2,8 +2,8 @@
 // Clients through a proxy, from their first byte to their line in the metrics, on connections without sockets and with a clock of our own.
 import { afterEach, describe, expect, it } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
-import { encodeConnack } from '../../src/codec/connect.ts';
-import { encodePublish } from '../../src/codec/publish.ts';
+import { encodeConnack } from '../../src/mqtt/codec/connect.ts';
+import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import { CONNACK } from '../../src/mqtt/packet.ts';
 import { Proxies } from '../../src/proxy/proxies.ts';
 import type { ProxyOptions, UpstreamOptions } from '../../src/proxy/proxy.ts';
@@ -18,7 +18,7 @@ import {
   serverOptions,
   settled,
   upstreamOptions,
-} from '../harness/proxyparts.ts';
+} from '../harness/proxy-parts.ts';
 
 const A = serverOptions('10.0.0.1:1');
 const B = serverOptions('10.0.0.2:1');

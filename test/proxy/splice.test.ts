@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { Splice, type SpliceEnd } from '../../src/proxy/splice.ts';
 import { memoryPair } from '../../src/transport/memory.ts';
 import { Catch, pattern } from '../contract/transport.ts';
-import { settled } from '../harness/proxyparts.ts';
+import { settled } from '../harness/proxy-parts.ts';
 
 function joined(halfClose = false) {
   const [user, client] = memoryPair();

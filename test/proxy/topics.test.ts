@@ -2,8 +2,8 @@
 // One client and the servers of several upstreams, by topic: packets in and out of a proxy without sockets, with a clock of our own.
 import { readFileSync } from 'node:fs';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
-import { newFrame } from '../../src/codec/codec.ts';
-import { readFrame } from '../../src/codec/frame.ts';
+import { newFrame } from '../../src/mqtt/codec/codec.ts';
+import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import * as types from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { matches } from '../../src/mqtt/topic.ts';
@@ -22,7 +22,7 @@ import {
   serverOptions,
   settled,
   upstreamOptions,
-} from '../harness/proxyparts.ts';
+} from '../harness/proxy-parts.ts';
 import { Random } from '../harness/random.ts';
 
 const RULES = [

@@ -21,54 +21,52 @@ describe('layers', () => {
       breaches({
         'base/a.ts': FN,
         'mqtt/b.ts': FN,
-        'codec/c.ts':
+        'store/c.ts':
           "import { f } from '../base/a.ts';\nimport { f as g } from '../mqtt/b.ts';\nexport const h = () => f() + g();\n",
       }),
     ).toEqual([]);
   });
 
   it('refuse an import upwards, with file and line', () => {
-    expect(one({ 'base/a.ts': "// top\n\nimport { f } from '../codec/c.ts';\nexport const g = () => f();\n" })).toMatch(
-      /^base\/a\.ts:3 base\/ may not depend on codec\//,
-    );
+    expect(
+      one({ 'base/a.ts': "// top\n\nimport { f } from '../mqtt/codec/c.ts';\nexport const g = () => f();\n" }),
+    ).toMatch(/^base\/a\.ts:3 base\/ may not depend on codec\//);
   });
 
   it('refuse types upwards as well', () => {
-    expect(one({ 'mqtt/a.ts': "import type { F } from '../router/router.ts';\nexport type G = F;\n" })).toContain(
-      'mqtt/ may not depend on router/',
-    );
+    expect(
+      one({ 'mqtt/a.ts': "import type { F } from '../broker/router/router.ts';\nexport type G = F;\n" }),
+    ).toContain('mqtt/ may not depend on router/');
   });
 
   it('allow types of a seam and refuse its values', () => {
-    expect(breaches({ 'delivery/a.ts': "import type { S } from '../store/store.ts';\nexport type T = S;\n" })).toEqual(
-      [],
-    );
-    expect(one({ 'delivery/a.ts': "import { s } from '../store/store.ts';\nexport const t = () => s;\n" })).toContain(
+    expect(breaches({ 'sp/a.ts': "import type { S } from '../store/store.ts';\nexport type T = S;\n" })).toEqual([]);
+    expect(one({ 'sp/a.ts': "import { s } from '../store/store.ts';\nexport const t = () => s;\n" })).toContain(
       'may use types of store/store.ts only',
     );
   });
 
   it('take inline type specifiers for types', () => {
-    expect(breaches({ 'delivery/a.ts': "import { type S } from '../store/store.ts';\nexport type T = S;\n" })).toEqual(
-      [],
-    );
+    expect(breaches({ 'sp/a.ts': "import { type S } from '../store/store.ts';\nexport type T = S;\n" })).toEqual([]);
     expect(
       breaches({
-        'delivery/a.ts': "import { type S, s } from '../store/store.ts';\nexport const t = (x: S) => s(x);\n",
+        'sp/a.ts': "import { type S, s } from '../store/store.ts';\nexport const t = (x: S) => s(x);\n",
       }),
     ).toHaveLength(1);
   });
 
   it('refuse types from behind a seam', () => {
-    expect(one({ 'delivery/a.ts': "import type { S } from '../store/sqlite.ts';\nexport type T = S;\n" })).toContain(
+    expect(one({ 'sp/a.ts': "import type { S } from '../store/sqlite.ts';\nexport type T = S;\n" })).toContain(
       'only the seam store/store.ts is open',
     );
   });
 
   it('see lazy imports, import types and re-exports', () => {
-    expect(one({ 'router/a.ts': "export const f = async () => import('../session/x.ts');\n" })).toContain('session');
-    expect(one({ 'router/a.ts': "export type T = import('../session/session.ts').S;\n" })).toContain('session');
-    expect(breaches({ 'router/a.ts': "export { f } from '../session/x.ts';\n" })).toHaveLength(2);
+    expect(one({ 'broker/router/a.ts': "export const f = async () => import('../session/x.ts');\n" })).toContain(
+      'session',
+    );
+    expect(one({ 'broker/router/a.ts': "export type T = import('../session/session.ts').S;\n" })).toContain('session');
+    expect(breaches({ 'broker/router/a.ts': "export { f } from '../session/x.ts';\n" })).toHaveLength(2);
   });
 
   it('refuse files outside src and folders without a row', () => {
@@ -78,9 +76,16 @@ describe('layers', () => {
     expect(one({ 'stuff/a.ts': FN })).toContain('no row');
   });
 
+  it('treat a layer inside another folder as a layer of its own', () => {
+    const uses = (from: string) => `import { f } from '${from}';\nexport const g = () => f();\n`;
+    expect(one({ 'mqtt/a.ts': uses('./codec/c.ts') })).toContain('mqtt/ may not depend on codec/');
+    expect(one({ 'addons/rules/a.ts': uses('../webhook/b.ts') })).toContain('rules/ may not depend on webhook/');
+    expect(breaches({ 'cli/store/a.ts': uses('../cli.ts'), 'broker/a.ts': uses('./router/b.ts') })).toEqual([]);
+  });
+
   it('let only the top use the gateway', () => {
-    expect(breaches({ 'cli/a.ts': "export const f = async () => import('../gateway.ts');\n" })).toEqual([]);
-    expect(one({ 'broker/a.ts': "import type { G } from '../gateway.ts';\nexport type H = G;\n" })).toContain(
+    expect(breaches({ 'cli/a.ts': "export const f = async () => import('../gateway/gateway.ts');\n" })).toEqual([]);
+    expect(one({ 'broker/a.ts': "import type { G } from '../gateway/gateway.ts';\nexport type H = G;\n" })).toContain(
       'may not depend on gateway/',
     );
   });
@@ -158,7 +163,7 @@ it('a line wider than 120 columns is refused, except in the tables that translat
   const wide = `export const a = '${'x'.repeat(101)}';\n`;
   expect(one({ 'base/a.ts': `// top\n/** ${'x'.repeat(120)} */\n` })).toMatch(/^base\/a\.ts:2 a line of 127 columns/);
   expect(one({ 'console/web/a.tsx': wide })).toContain('121 columns');
-  expect(breaches({ 'base/a.ts': wide.replace('xx', 'x'), 'console/web/lib/chinesekeys.ts': wide })).toEqual([]);
+  expect(breaches({ 'base/a.ts': wide.replace('xx', 'x'), 'console/web/chinese/keys/keys.ts': wide })).toEqual([]);
 });
 
 it('phrases that do not read as plain technical English are refused', () => {

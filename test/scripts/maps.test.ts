@@ -26,6 +26,8 @@ it('the map stands at the end of the head, files before folders, and is made aga
     ['y.ts', '// Y.\n'],
   ]);
   const once = withMap("// SEAM.\nimport './y.ts';\n", files);
-  expect(once).toBe("// SEAM.\n//\n// Map (made by `make docs`):\n//   y.ts    Y\n//   b/z.ts  Z\nimport './y.ts';\n");
+  expect(once).toBe(
+    "// SEAM.\n//\n// Map (made by `make docs`):\n//   y.ts  Y\n// b/\n//   z.ts  Z\nimport './y.ts';\n",
+  );
   expect(withMap(once, files)).toBe(once);
 });

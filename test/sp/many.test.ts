@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, expect, test } from 'vitest';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
-import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/spsockets.ts';
+import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 let sockets: SpSocket[] = [];
 const folder = mkdtempSync(join(tmpdir(), 'many-'));

@@ -7,7 +7,7 @@ import { nanomsgDriver } from '../../src/sp/nanomsg.ts';
 import type { SpDriver } from '../../src/sp/sp.ts';
 import { spContract } from '../contract/sp.ts';
 import { freePort } from '../harness/port.ts';
-import { SP_DEFAULTS } from '../harness/spsockets.ts';
+import { SP_DEFAULTS } from '../harness/sp-sockets.ts';
 
 const load = (): Promise<SpDriver> => nanomsgDriver({ clock: systemClock, turn: new Turn() });
 const missing = await load().then(

@@ -6,8 +6,8 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { type SpContract, spContract } from '../contract/sp.ts';
-import { frameHex, HELLO, RawSp } from '../harness/rawsp.ts';
-import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/spsockets.ts';
+import { frameHex, HELLO, RawSp } from '../harness/raw-sp.ts';
+import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 let names = 0;
 const contract: SpContract = {

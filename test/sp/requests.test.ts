@@ -2,9 +2,9 @@
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
 import type { Protocol, SendReply, SpOptions, SpSocket } from '../../src/sp/sp.ts';
-import { NngPeers } from '../harness/nngpeer.ts';
-import { frameHex, RawSp } from '../harness/rawsp.ts';
-import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/spsockets.ts';
+import { NngPeers } from '../harness/nng-peer.ts';
+import { frameHex, RawSp } from '../harness/raw-sp.ts';
+import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 const driver = testDriver();
 const peers = new NngPeers();

@@ -1,8 +1,8 @@
-// Native sockets over TLS and WebSocket: src/sp/ with the transports of src/transport/tls.ts and ws.ts.
+// Native sockets over TLS and WebSocket: src/sp/ with the transports of src/transport/tls/tls.ts and ws/listener.ts.
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { Authority, clientTls, hasOpenssl, serverTls } from '../harness/certificates.ts';
-import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/spsockets.ts';
+import { SP_DEFAULTS, sendText, testDriver, Watch } from '../harness/sp-sockets.ts';
 
 const able = hasOpenssl();
 let sockets: SpSocket[] = [];

@@ -104,7 +104,7 @@ test(`nothing acknowledged is lost and order is kept over ${ROUNDS} kills`, {
   timeout: 30_000 + ROUNDS * 5000,
 }, async () => {
   let path = storePath();
-  const program = programBundle('storecrash');
+  const program = programBundle('store-crash');
   let said = new Said();
   let acknowledged = 0;
   for (let round = 1; round <= ROUNDS; round++) {

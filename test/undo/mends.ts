@@ -12,78 +12,78 @@ export interface Mend {
 }
 
 const LEDGER = ['test/limits/ledger.test.ts'];
-const RANDOM_BRIDGES = ['test/e2e/moveinbridge.test.ts', '-t', 'random bridges'];
+const RANDOM_BRIDGES = ['test/e2e/move-in-bridge.test.ts', '-t', 'random bridges'];
 
 export const MENDS: readonly Mend[] = [
   {
     fault: 'a will is judged without its listener after a restart',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'const identity: Identity = { ...arrival, clientId,',
     before: "const identity: Identity = { ...arrival, listener: '', clientId,",
   },
   {
     fault: 'a retained message is judged without the listener of its publisher',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'if (arrival) return { ...arrival, clientId,',
     before: "if (arrival) return { ...arrival, listener: '', clientId,",
   },
   {
     fault: 'the same name in another password file continues a session',
-    folder: 'session',
+    folder: 'broker/session',
     now: " && realm !== null && realm === (identity.realm ?? '')",
     before: '',
   },
   {
     fault: 'another user destroys a stored session',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'known === undefined ? null : foreignOwner(core, known, identity)',
     before: 'null',
   },
   {
     fault: 'the will of a removed user is sent',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'access.vouches(identity) && access.authorizer.publish(identity, topic, will',
     before: 'access.authorizer.publish(identity, topic, will',
   },
   {
     fault: 'an acknowledgement of the wrong kind is accepted',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'if (!fitting)',
     before: 'if (false)',
   },
   {
     fault: 'a malformed filter in SUBSCRIBE leaves the connection open',
-    folder: 'session',
+    folder: 'broker/session',
     now: '(!isTopicFilter(asked.topicFilter)) throw malformed(asked.topicFilter)',
     before: '(!isTopicFilter(asked.topicFilter)) return TOPIC_FILTER_INVALID',
   },
   {
     fault: 'a malformed filter in UNSUBSCRIBE leaves the connection open',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'if (!valid) throw malformed(topicFilter);',
     before: '',
   },
   {
     fault: 'a session that DISCONNECT has ended is back after a kill',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'told || (outbox.durable && will !== null)',
     before: 'outbox.durable && will !== null',
   },
   {
     fault: 'a shared message that is too large for one member is lost',
-    folder: 'delivery',
+    folder: 'broker/delivery',
     now: 'share === null || !this.redeliver(share, message)',
     before: 'true',
   },
   {
     fault: 'QoS 2 that a full store refuses reaches some subscribers',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'unable || ((!journal.accepting || publication.retain) && router.refuses(publication, route))',
     before: 'false',
   },
   {
     fault: 'QoS 2 is refused after a failed write although it was passed on',
-    folder: 'session',
+    folder: 'broker/session',
     now: '!refused && this.mustComeAgain(type, reasonCode)',
     before: 'false',
   },
@@ -101,19 +101,19 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'each restart renews the grace period of a will',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'if (connected) this.core.journal.willPut(session.clientId, { message, dueAt });',
     before: '',
   },
   {
     fault: 'a session keeps the read rights of its former listener',
-    folder: 'session',
+    folder: 'broker/session',
     now: 'known.subscriptions.size > 0 && !sameArrival(known.identity, identity)',
     before: 'false',
   },
   {
     fault: 'a retained QoS 2 message arrives twice',
-    folder: 'session',
+    folder: 'broker/session',
     now: '(filter, subscription.qos === 2)',
     before: '(filter)',
   },
@@ -126,14 +126,14 @@ export const MENDS: readonly Mend[] = [
   },
   {
     fault: 'the tree of retained topics is not counted as memory',
-    folder: 'router',
+    folder: 'broker/router',
     now: 'this.store.bytes + this.store.treeBytes',
     before: 'this.store.bytes',
     tests: LEDGER,
   },
   {
     fault: 'the tree of filters is not counted as memory',
-    folder: 'router',
+    folder: 'broker/router',
     now: 'this.subscribedBytes + this.trie.bytes',
     before: 'this.subscribedBytes',
     tests: LEDGER,

@@ -5,9 +5,9 @@ import path from 'node:path';
 import mqtt from 'mqtt';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { FORMAT_VERSION } from '../../src/store/schema.ts';
-import { gatewayProgram, KillGateway, type Program } from '../harness/killgateway.ts';
-import { KillRemote } from '../harness/killremote.ts';
-import { frameHex, HELLO, RawSp } from '../harness/rawsp.ts';
+import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
+import { KillRemote } from '../harness/kill-remote.ts';
+import { frameHex, HELLO, RawSp } from '../harness/raw-sp.ts';
 import { login, PROPERTIES, restoreData, sceneConf } from './scene.ts';
 
 /** Of user_version in the header of an SQLite file. */

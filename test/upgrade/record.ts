@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { FORMAT_VERSION } from '../../src/store/schema.ts';
-import { gatewayProgram, KillGateway } from '../harness/killgateway.ts';
+import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
 import { dataOf, play, saveData, sceneConf } from './scene.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');

@@ -4,7 +4,7 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
-import type { KillGateway } from '../harness/killgateway.ts';
+import type { KillGateway } from '../harness/kill-gateway.ts';
 
 export const PROPERTIES = { contentType: 'text/plain', userProperties: { k: 'v' } };
 

@@ -4,17 +4,17 @@
 // nothing changes.
 
 import { type Account, type Book, EMPTY_BOOK, objectOf } from '../../base/accounts.ts';
-import { BookError, bookText, parseBook } from '../../base/accountsfile.ts';
+import { BookError, bookText, parseBook } from '../../base/accounts-file.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
-import { parseHash } from '../../base/passwordhash.ts';
-import type { Explanation } from '../aclfile.ts';
+import { parseHash } from '../../base/password-hash.ts';
+import type { Explanation } from '../acl/file.ts';
 import type { Gate } from '../gate.ts';
 import { DEFAULT_ITERATIONS, makePbkdf2 } from '../hash.ts';
 import { answerAll, type CommandResult } from './commands.ts';
 import { BookDraft } from './draft.ts';
 import { type AccountAction, type ClientNames, Judge } from './judge.ts';
-import { KeptText, type ReadText } from './kepttext.ts';
+import { KeptText, type ReadText } from './kept-text.ts';
 import type { Hashed } from './request.ts';
 
 /** Limits on commands per request and on queued requests. */

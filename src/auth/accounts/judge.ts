@@ -3,8 +3,8 @@
 // groups, higher priority first; within a role, literal filters before patterns.
 import type { Account, AccountRole, Book, DefaultKind, RightKind, Use } from '../../base/accounts.ts';
 import { levels } from '../../mqtt/topic.ts';
-import type { Explanation } from '../aclfile.ts';
-import { covers, sharedFilter } from '../filter.ts';
+import type { Explanation } from '../acl/file.ts';
+import { covers, sharedFilter } from '../acl/filter.ts';
 
 export type AccountAction = 'publish' | 'deliver' | 'subscribe' | 'unsubscribe';
 

@@ -2,7 +2,7 @@
 // CONNECT. If a name has an account, that account alone decides. No timing leak: an unknown name costs as much as a
 // known one.
 import { randomBytes } from 'node:crypto';
-import { DIGEST_BYTES, type PasswordHash, SHORT_SALT_BYTES } from '../../base/passwordhash.ts';
+import { DIGEST_BYTES, type PasswordHash, SHORT_SALT_BYTES } from '../../base/password-hash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';
 import type { Credentials, EnhancedExchange, EnhancedMethod, EnhancedStep } from '../auth.ts';
 import type { Asker, Gate } from '../gate.ts';

@@ -1,8 +1,8 @@
 // Acknowledges a remote broker's QoS 1 and 2 messages once they are accepted locally. Keeps arrival order
 // [MQTT-4.6.0-2] [MQTT-4.6.0-3]. Used by remote.ts. Pauses reading while too many are pending.
-import { InOrder, type Settled } from '../../base/inorder.ts';
+import { InOrder, type Settled } from '../../base/in-order.ts';
 import type { Writer } from '../../base/writer.ts';
-import { ACK_BYTES, encodeAck, writeAck } from '../../codec/ack.ts';
+import { ACK_BYTES, encodeAck, writeAck } from '../../mqtt/codec/ack.ts';
 import type { Hold } from '../../mqtt/message.ts';
 import type { AckPacket, Version } from '../../mqtt/packet.ts';
 

@@ -2,7 +2,7 @@
 // session state across its restarts. Built by gateway/bridging.ts. Deletes a bridge's journal data when the bridge is
 // removed.
 
-import { BRIDGE_SESSION } from '../../mqtt/clientid.ts';
+import { BRIDGE_SESSION } from '../../mqtt/client-id.ts';
 import type { Restored, RestoredSession, SpoolEntry } from '../../store/store.ts';
 import type { BridgeWorker, MqttBridgeOptions } from '../bridge.ts';
 import type { MqttWorkers } from '../nng/link.ts';

@@ -1,7 +1,7 @@
 // Builds an MQTT bridge's dial target and its CONNECT and SUBSCRIBE packets. Pure: options in, packets out. Called by
 // bridge.ts and remote.ts. Sources: MQTT 5.0 and 3.1.1 sections 3.1, 3.8; the bridge bit 0x80 of the Protocol Level.
-import { parseBrokerUrl } from '../../base/brokerurl.ts';
-import { SYSTEM_TLS } from '../../base/systemtls.ts';
+import { parseBrokerUrl } from '../../base/broker-url.ts';
+import { SYSTEM_TLS } from '../../base/system-tls.ts';
 import type { ConnackPacket, ConnectPacket, SubscribePacket, SubscriptionRequest, Will } from '../../mqtt/packet.ts';
 import { CONNECT, SUBSCRIBE } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';

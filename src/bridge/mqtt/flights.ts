@@ -1,6 +1,6 @@
 // The messages sent to a remote broker, by packet id and in the order sent. Owned by outbox.ts.
 import { Fifo } from '../../base/queue.ts';
-import { type OutMessage, PUBLISH_IDS, packetIdOf } from './outmessage.ts';
+import { type OutMessage, PUBLISH_IDS, packetIdOf } from './out-message.ts';
 
 export class Flights {
   /** In the order sent; a message that is done stays until all before it are done. */

@@ -4,7 +4,7 @@
 import type { LocalClient } from '../../broker/broker.ts';
 import type { Will } from '../../mqtt/packet.ts';
 import type { MqttBridgeOptions } from './options.ts';
-import type { PublishContent } from './outmessage.ts';
+import type { PublishContent } from './out-message.ts';
 
 const UP = Buffer.from('1');
 const DOWN = Buffer.from('0');

@@ -20,7 +20,7 @@ import { Crowd } from './crowd.ts';
 import { Doubts } from './doubt.ts';
 import { RemoteExchanges } from './exchanges.ts';
 import { Flights } from './flights.ts';
-import { isOpen, type OutLink, type OutMessage, outMessage, packetIdOf, restoredMessages } from './outmessage.ts';
+import { isOpen, type OutLink, type OutMessage, outMessage, packetIdOf, restoredMessages } from './out-message.ts';
 import { Passing } from './passing.ts';
 import { Records, type RecordsOptions } from './records.ts';
 import { encodeSpooled } from './spool.ts';

@@ -1,7 +1,7 @@
 // One reusable object for QoS 0 messages sent to a remote broker without queueing. Made by outbox.ts.
 import type { Publication } from '../../mqtt/message.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import type { PublishContent } from './outmessage.ts';
+import type { PublishContent } from './out-message.ts';
 
 export class Passing implements PublishContent {
   topic = '';

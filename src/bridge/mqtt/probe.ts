@@ -1,14 +1,14 @@
 // Tests a bridge's settings against the remote broker over a separate connection. Collects CONNACK, SUBACK for each
-// filter and, optionally, PUBACK for one message. Called by gateway/probe.ts. Uses its own client id, so a running
-// bridge keeps its session; leaves no state behind. Must not acknowledge messages, since it discards them. Sources:
-// MQTT 5.0 sections 3.2, 3.9, 3.4; 3.1.1 section 3.2.2.3.
+// filter and, optionally, PUBACK for one message. Called by gateway/probe/probe.ts. Uses its own client id, so a
+// running bridge keeps its session; leaves no state behind. Must not acknowledge messages, since it discards them.
+// Sources: MQTT 5.0 sections 3.2, 3.9, 3.4; 3.1.1 section 3.2.2.3.
 import { randomBytes } from 'node:crypto';
-import { encodeConnect } from '../../codec/connect.ts';
-import { PacketCutter } from '../../codec/cutter.ts';
-import { decodePacket } from '../../codec/packet.ts';
-import { encodePublish } from '../../codec/publish.ts';
-import { encodeDisconnect } from '../../codec/session.ts';
-import { encodeSubscribe } from '../../codec/subscribe.ts';
+import { encodeConnect } from '../../mqtt/codec/connect.ts';
+import { PacketCutter } from '../../mqtt/codec/cutter.ts';
+import { decodePacket } from '../../mqtt/codec/packet.ts';
+import { encodePublish } from '../../mqtt/codec/publish.ts';
+import { encodeDisconnect } from '../../mqtt/codec/session.ts';
+import { encodeSubscribe } from '../../mqtt/codec/subscribe.ts';
 import {
   type AckPacket,
   CONNACK,

@@ -5,9 +5,9 @@
 import type { Timer } from '../../base/clock.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import { Writer } from '../../base/writer.ts';
-import { PacketCutter } from '../../codec/cutter.ts';
-import { checkFrame, decodePacket, encodePacket } from '../../codec/packet.ts';
-import { encodedPropertiesBytes } from '../../codec/property.ts';
+import { PacketCutter } from '../../mqtt/codec/cutter.ts';
+import { checkFrame, decodePacket, encodePacket } from '../../mqtt/codec/packet.ts';
+import { encodedPropertiesBytes } from '../../mqtt/codec/property.ts';
 import {
   decodePublish,
   newParts,
@@ -15,7 +15,7 @@ import {
   type PublishParts,
   publishBytes,
   writePublish,
-} from '../../codec/publish.ts';
+} from '../../mqtt/codec/publish.ts';
 import { Publication } from '../../mqtt/message.ts';
 import {
   type AckPacket,
@@ -44,7 +44,7 @@ import { RemoteAcks } from './acks.ts';
 import { connackText, subscribePacket } from './connect.ts';
 import { type Receiving, RemoteInbox } from './inbox.ts';
 import type { MqttBridgeOptions, MqttParts } from './options.ts';
-import { type OutLink, PUBLISH_IDS, type PublishContent } from './outmessage.ts';
+import { type OutLink, PUBLISH_IDS, type PublishContent } from './out-message.ts';
 import { Pulse } from './pulse.ts';
 import { Requests } from './requests.ts';
 import type { RemoteSession } from './session.ts';

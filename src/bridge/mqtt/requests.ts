@@ -2,7 +2,7 @@
 // excess requests. Used by remote.ts. Ids are above PUBLISH_IDS, so they never collide with those of messages
 // [MQTT-2.2.1-3].
 import { Fifo } from '../../base/queue.ts';
-import { PUBLISH_IDS } from './outmessage.ts';
+import { PUBLISH_IDS } from './out-message.ts';
 
 const LAST_ID = 65_535;
 /** Limit on outstanding requests; 535 packet ids are available. */

@@ -5,9 +5,9 @@
 //   bytes 1-8    wall-clock milliseconds when the message expires, float64 big-endian, 0 = never
 //   bytes 9-10   rule (position in `forwards`), for counting
 //   rest         MQTT 5.0 PUBLISH packet with the remote topic
-import { newFrame } from '../../codec/codec.ts';
-import { readFrame } from '../../codec/frame.ts';
-import { decodePublish, encodePublish, newScan } from '../../codec/publish.ts';
+import { newFrame } from '../../mqtt/codec/codec.ts';
+import { readFrame } from '../../mqtt/codec/frame.ts';
+import { decodePublish, encodePublish, newScan } from '../../mqtt/codec/publish.ts';
 import { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { PUBLISH } from '../../mqtt/packet.ts';

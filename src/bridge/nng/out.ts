@@ -18,7 +18,7 @@ import { Spool, spoolCost } from './spool.ts';
 
 /**
  * Minimum backlog limit for QoS 1 and 2 frames; beyond it publishers get "quota exceeded". Clients are paused long
- * before that, by their pending acknowledgements (session/held.ts).
+ * before that, by their pending acknowledgements (broker/session/publish/held.ts).
  */
 const HELD_BYTES = 256 << 20;
 const HELD_FACTOR = 4;

@@ -1,8 +1,8 @@
 // Tracks packet boundaries in a stream and rejects oversized packets by their header. Used by front.ts ahead of a
 // parser that has no size limit. Buffers no packet data. Source: fixed header, MQTT 3.1.1 section 2.2.
 import { ProtocolError } from '../../base/errors.ts';
-import { newFrame } from '../../codec/codec.ts';
-import { readFrame } from '../../codec/frame.ts';
+import { newFrame } from '../../mqtt/codec/codec.ts';
+import { readFrame } from '../../mqtt/codec/frame.ts';
 import { CONNECT } from '../../mqtt/packet.ts';
 import { PROTOCOL_ERROR } from '../../mqtt/reason.ts';
 import { VARINT_MAX } from '../../mqtt/varint.ts';

@@ -2,10 +2,10 @@
 // source, so order is preserved across gateways. A packet id is stored before PUBLISH is sent, and PUBREC before PUBREL
 // [MQTT-4.3.3-1]. Made by sessions.ts. Any failure closes the connection; the next one resumes from Redis.
 import { errorText } from '../../base/errors.ts';
-import { encodePacket } from '../../codec/packet.ts';
-import { encodePublish } from '../../codec/publish.ts';
+import { encodePacket } from '../../mqtt/codec/packet.ts';
+import { encodePublish } from '../../mqtt/codec/publish.ts';
 import { PUBREL } from '../../mqtt/packet.ts';
-import type { Core } from '../../session/session.ts';
+import type { Core } from '../session/session.ts';
 import type { Front } from './front.ts';
 import { asBuffer } from './packets.ts';
 import type { Owner, Queues, SentMessage } from './queues.ts';

@@ -3,9 +3,9 @@
 import { Readable } from 'node:stream';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
-import { sourceMayWrite } from '../../session/origin.ts';
-import type { Core } from '../../session/session.ts';
 import type { BrokerEvent } from '../broker.ts';
+import { sourceMayWrite } from '../session/origin.ts';
+import type { Core } from '../session/session.ts';
 import type { Front } from './front.ts';
 import { asBuffer } from './packets.ts';
 import type { AedesInstance, EngineClient, EnginePacket, Persistence } from './parts.ts';

@@ -3,7 +3,7 @@
 // which passes it to the message sources.
 import { errorText } from '../../base/errors.ts';
 import { type Origin, Publication } from '../../mqtt/message.ts';
-import type { Core } from '../../session/session.ts';
+import type { Core } from '../session/session.ts';
 import type { Front } from './front.ts';
 import type { IncomingQos2 } from './incoming.ts';
 import { asBuffer, type Packets, tell } from './packets.ts';

@@ -3,10 +3,10 @@
 // queue limits, since aedes's persistence has none.
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
-import type { DeliveryStats, OutboxLimits } from '../../delivery/delivery.ts';
 import type { Hold, Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { IMPLEMENTATION_SPECIFIC_ERROR } from '../../mqtt/reason.ts';
+import type { DeliveryStats, OutboxLimits } from '../delivery/delivery.ts';
 import { broadcast } from './packets.ts';
 import type { AedesInstance, EnginePacket, EngineSubscription } from './parts.ts';
 import type { Published } from './queues.ts';

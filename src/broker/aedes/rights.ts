@@ -2,7 +2,7 @@
 // engine.ts. Fails closed: packets wait, in order, for their verdict, and refusals are counted. Also checks topics and
 // limits, which aedes does not.
 import { exceedsLevels, hasWildcard, isShared, isTopicFilter, isTopicName } from '../../mqtt/topic.ts';
-import type { Core } from '../../session/session.ts';
+import type { Core } from '../session/session.ts';
 import type { Front } from './front.ts';
 import type { Callback, EngineClient, EnginePacket, EngineSubscription } from './parts.ts';
 import type { AedesSession } from './session.ts';

@@ -1,12 +1,12 @@
 // An aedes session as the router sees it: subscriptions, permissions and delivery. aedes enforces no limits, so a slow
 // reader's backlog is counted and dropped here. Built by engine.ts.
 import type { Identity } from '../../auth/auth.ts';
-import type { DeliveryStats, OutboxLimits, Receiver, Target } from '../../delivery/delivery.ts';
 import type { Origin, Publication } from '../../mqtt/message.ts';
 import type { Qos, SubscriptionRequest, Version } from '../../mqtt/packet.ts';
 import { matches } from '../../mqtt/topic.ts';
-import { originOf, sameArrival } from '../../session/origin.ts';
 import type { ClientView } from '../broker.ts';
+import type { DeliveryStats, OutboxLimits, Receiver, Target } from '../delivery/delivery.ts';
+import { originOf, sameArrival } from '../session/origin.ts';
 import type { Front } from './front.ts';
 import type { EngineClient, EnginePacket } from './parts.ts';
 

@@ -7,7 +7,7 @@ import type { Metrics } from '../../base/metrics.ts';
 import { exceedsLevels, isTopicName } from '../../mqtt/topic.ts';
 import type { ClientView } from '../broker.ts';
 import { Elsewhere } from './elsewhere.ts';
-import { IN_STEP, InStep } from './instep.ts';
+import { IN_STEP, InStep } from './in-step.ts';
 import { REDIS_METRICS } from './metrics.ts';
 import { tell } from './packets.ts';
 import { type AedesInstance, type EnginePacket, MOST_LEVELS } from './parts.ts';

@@ -4,7 +4,7 @@
 import type { Absentees, Identity } from '../../auth/auth.ts';
 import { packArrival, unpackArrival } from '../../mqtt/arrival.ts';
 import type { Origin } from '../../mqtt/message.ts';
-import { publisherOf } from '../../session/origin.ts';
+import { publisherOf } from '../session/origin.ts';
 import type { EnginePacket } from './parts.ts';
 
 /** The fields with which a will is stored for other gateways. */

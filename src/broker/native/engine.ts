@@ -2,24 +2,24 @@
 // The MQTT protocol logic is in session/ and delivery/. Restores the journal's state on start.
 import type { Identity } from '../../auth/auth.ts';
 import { within } from '../../base/clock.ts';
-import { BRIDGE_SESSION, DELAYED_SESSION } from '../../mqtt/clientid.ts';
+import { BRIDGE_SESSION, DELAYED_SESSION } from '../../mqtt/client-id.ts';
 import { Hold, type Origin, Publication } from '../../mqtt/message.ts';
 import { ADMINISTRATIVE_ACTION, QUOTA_EXCEEDED, SERVER_SHUTTING_DOWN } from '../../mqtt/reason.ts';
 import { EXCLUSIVE_PREFIX, isShared, matches } from '../../mqtt/topic.ts';
-import type { Policies, Quotas, QuotaView, Usage } from '../../policy/policy.ts';
-import type { Subscription } from '../../router/router.ts';
-import { Routes } from '../../router/routes.ts';
-import { Client, type ClientEvents } from '../../session/client.ts';
-import { enterScopes } from '../../session/quotas.ts';
-import { Registry } from '../../session/registry.ts';
-import type { SessionLimits } from '../../session/session.ts';
-import { inSlices } from '../../session/slices.ts';
-import type { Session } from '../../session/state.ts';
-import { judgedBy, remove } from '../../session/subscriptions.ts';
 import type { Restored, RestoredSession } from '../../store/store.ts';
 import type { Connection } from '../../transport/transport.ts';
 import { EngineBase, type EngineOptions } from '../base.ts';
 import type { ClientView, DelayedView, Engine, ListenerContext, Preset } from '../broker.ts';
+import type { Policies, Quotas, QuotaView, Usage } from '../policy/policy.ts';
+import type { Subscription } from '../router/router.ts';
+import { Routes } from '../router/routes.ts';
+import { Client, type ClientEvents } from '../session/client.ts';
+import { enterScopes } from '../session/quotas.ts';
+import { Registry } from '../session/registry.ts';
+import type { SessionLimits } from '../session/session.ts';
+import { inSlices } from '../session/slices.ts';
+import type { Session } from '../session/state.ts';
+import { judgedBy, remove } from '../session/subscribe/subscriptions.ts';
 
 /** The origin of the gateway's own responses. */
 const SERVER: Origin = { kind: 'server', clientId: '', username: null, bridge: null };

@@ -5,10 +5,10 @@ import { randomBytes } from 'node:crypto';
 import { GatewayError } from '../../base/errors.ts';
 import type { LoadEvents, LoadPublisher, Subscriber, WorkloadOptions } from './load.ts';
 import { LatencyHistogram } from './meter.ts';
-import { MqttPublisher } from './mqttpublisher.ts';
-import { MqttSubscriber } from './mqttsubscriber.ts';
+import { MqttPublisher } from './mqtt-publisher.ts';
+import { MqttSubscriber } from './mqtt-subscriber.ts';
 import { nowUs } from './payload.ts';
-import { SpPublisher, SpSubscriber } from './spload.ts';
+import { SpPublisher, SpSubscriber } from './sp-load.ts';
 
 const CONNECT_MS = 10_000;
 const WATCH_MS = 100;

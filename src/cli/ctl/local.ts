@@ -4,7 +4,7 @@
 import { lstatSync, readdirSync } from 'node:fs';
 import { connect } from 'node:net';
 import { join } from 'node:path';
-import { runFolders, SERVICE_FOLDER, SOCKET_NAME } from '../../base/runfolder.ts';
+import { runFolders, SERVICE_FOLDER, SOCKET_NAME } from '../../base/run-folder.ts';
 
 export interface LocalGateway {
   readonly pid: number;

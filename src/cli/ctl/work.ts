@@ -4,7 +4,7 @@ import { readFile } from 'node:fs/promises';
 import { text as readText } from 'node:stream/consumers';
 import type { Command, OptionValues } from 'commander';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/systemerror.ts';
+import { systemErrorText } from '../../base/system-error.ts';
 import type { Io } from '../cli.ts';
 import type { CtlClient } from './client.ts';
 import { type Column, type TableRow, table } from './table.ts';

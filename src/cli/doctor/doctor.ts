@@ -4,7 +4,7 @@
 import type { Command } from 'commander';
 import { loadConfig } from '../../config/load.ts';
 import { formatProblem } from '../../config/problem.ts';
-import { bridgeRights } from '../../gateway/bridgerights.ts';
+import { bridgeRights } from '../../gateway/bridge-rights.ts';
 import type { Context, Io } from '../cli.ts';
 import { localGateways } from '../ctl/local.ts';
 import { checkSets, configOptions } from '../start.ts';

@@ -3,9 +3,9 @@
 import type { Config, Loaded } from '../../config/config.ts';
 import type { ProbeStep } from '../../console/console.ts';
 import { certificatesOf, daysLeft, SOON_MS } from '../../gateway/certificates.ts';
-import { probeNngBridge } from '../../gateway/nngprobe.ts';
 import { bridgeOptions } from '../../gateway/options.ts';
-import { probeMqttBridge } from '../../gateway/probe.ts';
+import { probeNngBridge } from '../../gateway/probe/nng.ts';
+import { probeMqttBridge } from '../../gateway/probe/probe.ts';
 import { type Finding, Findings } from './finding.ts';
 
 /** Concurrent tests. */

@@ -2,10 +2,10 @@
 // owner of a port in use. Called by doctor.ts. Source: proc(5), /proc/net/tcp.
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { createServer, isIP } from 'node:net';
-import { parseSpUrl } from '../../base/spurl.ts';
-import { listenErrorText } from '../../base/systemerror.ts';
+import { parseSpUrl } from '../../base/sp-url.ts';
+import { listenErrorText } from '../../base/system-error.ts';
 import type { Config } from '../../config/config.ts';
-import { nngBridges } from '../../config/nngbridges.ts';
+import { nngBridges } from '../../config/nng-bridges.ts';
 import { type Finding, Findings } from './finding.ts';
 
 export interface WantedPort {

@@ -6,7 +6,7 @@ import type { Duplex } from 'node:stream';
 import tls from 'node:tls';
 import type { IClientOptions, MqttClient } from 'mqtt';
 import { GatewayError } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/systemerror.ts';
+import { systemErrorText } from '../../base/system-error.ts';
 import type { Io } from '../cli.ts';
 import type { ClientSettings } from './options.ts';
 

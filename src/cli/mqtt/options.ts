@@ -6,7 +6,7 @@ import path from 'node:path';
 import { rootCertificates, type SecureVersion } from 'node:tls';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/systemerror.ts';
+import { systemErrorText } from '../../base/system-error.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import { usage } from '../usage.ts';

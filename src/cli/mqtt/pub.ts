@@ -7,7 +7,7 @@ import { setTimeout as wait } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { IClientPublishOptions, MqttClient } from 'mqtt';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { systemErrorText } from '../../base/systemerror.ts';
+import { systemErrorText } from '../../base/system-error.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import type { Context, Io } from '../cli.ts';
 import { usage } from '../usage.ts';

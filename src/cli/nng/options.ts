@@ -2,7 +2,7 @@
 // docs/nng-bridges.md (command line).
 import type { Command } from 'commander';
 import { errorText } from '../../base/errors.ts';
-import { parseSpUrl } from '../../base/spurl.ts';
+import { parseSpUrl } from '../../base/sp-url.ts';
 import { parseDuration } from '../../config/values.ts';
 import { PROTOCOLS } from '../../sp/protocol.ts';
 import type { Protocol } from '../../sp/sp.ts';

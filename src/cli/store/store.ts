@@ -13,7 +13,7 @@ import { systemClock } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { nullLog } from '../../base/log.ts';
 import { Metrics } from '../../base/metrics.ts';
-import { systemErrorText } from '../../base/systemerror.ts';
+import { systemErrorText } from '../../base/system-error.ts';
 import { Hold } from '../../mqtt/message.ts';
 import { SqliteError } from '../../store/driver.ts';
 import { type Inspected, inspectStore } from '../../store/inspect.ts';
@@ -24,7 +24,7 @@ import { sqliteJournal } from '../../store/sqlite.ts';
 import type { Journal, Restored } from '../../store/store.ts';
 import type { Context } from '../cli.ts';
 import { linesOf, tellLine } from './lines.ts';
-import { MAGIC, readMosquittoDb } from './mosquittodb.ts';
+import { MAGIC, readMosquittoDb } from './mosquitto-db.ts';
 
 /** Lines imported before waiting for a commit. */
 const IMPORT_STEP = 1000;

@@ -1,8 +1,8 @@
 // Builds NngConfig and MqttBridgeConfig from the checked tree, with cross-key checks. Called by build.ts, and by the
 // REST API through config/documents.ts. Pure: problems go to the sink; loops are found by config/loops.ts. Sources: the
 // documented rules of NNG bridges (matching, frame format); NanoMQ's MQTT bridge keys.
-import { type BrokerUrl, parseBrokerUrl } from '../../base/brokerurl.ts';
-import { SYSTEM_TLS } from '../../base/systemtls.ts';
+import { type BrokerUrl, parseBrokerUrl } from '../../base/broker-url.ts';
+import { SYSTEM_TLS } from '../../base/system-tls.ts';
 import type {
   ForwardRuleConfig,
   MqttBridgeConfig,

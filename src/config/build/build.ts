@@ -6,7 +6,7 @@ import type { Config } from '../config.ts';
 import { checkEngine } from '../engine.ts';
 import type { ListenerConfig } from '../listeners.ts';
 import { warnLoops } from '../loops.ts';
-import { nngBridges } from '../nngbridges.ts';
+import { nngBridges } from '../nng-bridges.ts';
 import type { Position } from '../problem.ts';
 import type { ProxyConfig } from '../proxy.ts';
 import { effective } from '../schema/effective.ts';

@@ -16,7 +16,7 @@ import type {
 } from '../config.ts';
 import { BROKER } from '../schema/broker.ts';
 import { effective } from '../schema/effective.ts';
-import { HTTP_SERVER } from '../schema/httpserver.ts';
+import { HTTP_SERVER } from '../schema/http-server.ts';
 import { LOG } from '../schema/log.ts';
 import { MQTT } from '../schema/mqtt.ts';
 import { PERSISTENCE } from '../schema/persistence.ts';
@@ -26,7 +26,7 @@ import { TRACING } from '../schema/tracing.ts';
 import { WEBHOOK } from '../schema/webhook.ts';
 import type { Sink } from '../sink.ts';
 import { isLoopback } from '../values.ts';
-import { buildWebUsers } from '../webusers.ts';
+import { buildWebUsers } from '../web-users.ts';
 import { address, checkHttpUrl, qos, tlsClient, tlsServer } from './values.ts';
 
 export function buildMqtt({ mqtt }: CheckedRoot): MqttConfig {

@@ -1,7 +1,7 @@
 // Builds the rules from the checked tree: named rules and NanoMQ's repub rules alike. Called by build.ts, and by
 // config/documents.ts for rules added at run time. Pure: problems go to the sink. Expressions are parsed by the engine,
 // which is loaded only if there are rules; it reports their errors at `places`.
-import { parseBrokerUrl } from '../../base/brokerurl.ts';
+import { parseBrokerUrl } from '../../base/broker-url.ts';
 import { MOST_VALUES } from '../../base/json.ts';
 import type { RuleConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
@@ -9,7 +9,7 @@ import type { ValueOf } from '../schema/key.ts';
 import { type CheckedRules, RULE } from '../schema/rules.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
-import { readSql } from '../text/rulesql.ts';
+import { readSql } from '../text/rule-sql.ts';
 import { isLoopback } from '../values.ts';
 
 export function buildRules(root: CheckedRoot, sink: Sink): RuleConfig[] {

@@ -3,7 +3,7 @@
 // Sources: NanoMQ's bridge documentation, whose names, units and defaults are kept.
 import { checkNngUrl, checkTopicName } from '../values.ts';
 import { block, list, named, optional } from './blocks.ts';
-import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, QOS, TRACE } from './bridgerule.ts';
+import { checkRuleFilter, DELIMITER, FALLBACK, FRAME, QOS, TRACE } from './bridge-rule.ts';
 import { duration, flag, int, size, text, word } from './keys.ts';
 import { checkMode, TLS_CLIENT, TLS_SERVER } from './listeners.ts';
 import { withPreset } from './preset.ts';

@@ -6,7 +6,7 @@ import { block, list, named, optional, pairs } from './blocks.ts';
 import type { Key, Quantity } from './key.ts';
 import { duration, flag, int, size, special, text, word } from './keys.ts';
 import { CERTIFICATES, checkBind, ORIGINS, PROXY_FROM, TLS_SERVER, TLS_SESSIONS, WS_PATH } from './listeners.ts';
-import { LOG_FORMAT } from './logformat.ts';
+import { LOG_FORMAT } from './log-format.ts';
 import { MATCH } from './match.ts';
 import { checkTemplate } from './template.ts';
 

@@ -1,5 +1,5 @@
 // The keys of quotas.<name>, with type, default and description. Data for schema.ts; to add a key, add a row here and
-// its code name to policy/quota.ts, then run `make docs`.
+// its code name to broker/policy/quota.ts, then run `make docs`.
 import { block, named } from './blocks.ts';
 import { decimal, flag, int, size, text, word } from './keys.ts';
 

@@ -3,7 +3,7 @@
 // documentation, whose names, units and defaults are kept.
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { block, list, needless, optional, pairs } from './blocks.ts';
-import { checkRuleFilter, FALLBACK, QOS, TRACE } from './bridgerule.ts';
+import { checkRuleFilter, FALLBACK, QOS, TRACE } from './bridge-rule.ts';
 import { digit, duration, flag, int, seconds, size, text } from './keys.ts';
 import { TLS_CLIENT } from './listeners.ts';
 

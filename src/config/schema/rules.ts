@@ -1,6 +1,7 @@
 // The keys of rules.<name> and NanoMQ's `rules` blocks, with type, default and description. Data for schema.ts; to add
-// a key, add a row here and its code name to rules/rules.ts, then run `make docs`. Expressions are CEL:
-// rules/expression.ts parses them when the rules are activated. Source of the repub keys: NanoMQ's documentation.
+// a key, add a row here and its code name to addons/rules/rules.ts, then run `make docs`. Expressions are CEL:
+// addons/rules/expression.ts parses them when the rules are activated. Source of the repub keys: NanoMQ's
+// documentation.
 import { MOST_VALUES } from '../../base/json.ts';
 import { isNull, joinPath } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';

@@ -7,7 +7,7 @@ import { block, list } from './blocks.ts';
 import { BRIDGES } from './bridges.ts';
 import { BROKER } from './broker.ts';
 import { FOREIGN } from './foreign.ts';
-import { HTTP_SERVER } from './httpserver.ts';
+import { HTTP_SERVER } from './http-server.ts';
 import type { ValueOf } from './key.ts';
 import { text } from './keys.ts';
 import { LISTENERS } from './listeners.ts';

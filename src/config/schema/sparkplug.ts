@@ -1,5 +1,5 @@
 // The keys of sparkplug, with type, default and description. Data for schema.ts; to add a key, add a row here and its
-// code name to sparkplug/sparkplug.ts, then run `make docs`.
+// code name to addons/sparkplug/sparkplug.ts, then run `make docs`.
 import { block, list } from './blocks.ts';
 import { flag, int, size, text } from './keys.ts';
 

@@ -1,6 +1,6 @@
 // The keys of topics and validation.<name>, with type, default and description. Data for schema.ts; to add a key, add a
-// row here and its code name to policy/topics.ts or policy/payload.ts, then run `make docs`. Schemas are compiled by
-// gateway/policies.ts.
+// row here and its code name to broker/policy/topics.ts or broker/policy/payload.ts, then run `make docs`. Schemas are
+// compiled by gateway/policies.ts.
 import { MOST_VALUES } from '../../base/json.ts';
 import { checkTopicFilter, checkTopicName } from '../values.ts';
 import { block, list, named } from './blocks.ts';

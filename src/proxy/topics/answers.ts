@@ -1,8 +1,8 @@
 // Merges the responses of several servers into one for the client. Covers SUBACK, UNSUBACK, and PUBCOMP for an
 // identifier unknown to the proxy. Made by requests.ts for each SUBSCRIBE, UNSUBSCRIBE and such PUBREL. Pure. Sources:
 // MQTT 5.0 sections 3.9, 3.11, 3.7.
-import { encodeAck } from '../../codec/ack.ts';
-import { encodeSuback, encodeUnsuback } from '../../codec/subscribe.ts';
+import { encodeAck } from '../../mqtt/codec/ack.ts';
+import { encodeSuback, encodeUnsuback } from '../../mqtt/codec/subscribe.ts';
 import { PUBCOMP, PUBREL, SUBACK, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE, type Version } from '../../mqtt/packet.ts';
 import { NO_SUBSCRIPTION_EXISTED, PACKET_IDENTIFIER_NOT_FOUND, SUCCESS } from '../../mqtt/reason.ts';
 

@@ -3,9 +3,9 @@
 // other servers (a bridge between them, a moved topic) are acknowledged, dropped and counted. Sources: MQTT 5.0
 // sections 3.3.4 (Receive Maximum), 4.3.
 import { ProtocolError } from '../../base/errors.ts';
-import { ackPacketId, encodeAck } from '../../codec/ack.ts';
-import type { Frame } from '../../codec/codec.ts';
-import { newScan, scanPublish } from '../../codec/publish.ts';
+import { ackPacketId, encodeAck } from '../../mqtt/codec/ack.ts';
+import type { Frame } from '../../mqtt/codec/codec.ts';
+import { newScan, scanPublish } from '../../mqtt/codec/publish.ts';
 import { PUBACK, PUBCOMP, PUBREC } from '../../mqtt/packet.ts';
 import { PROTOCOL_ERROR } from '../../mqtt/reason.ts';
 import type { Ends } from './ends.ts';

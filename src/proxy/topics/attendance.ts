@@ -9,7 +9,7 @@ import {
   SERVER_UNAVAILABLE,
   UNSPECIFIED_ERROR,
 } from '../../mqtt/reason.ts';
-import type { Status } from '../accesslog.ts';
+import type { Status } from '../access-log.ts';
 import type { ProxyHome } from '../home.ts';
 import type { Ends } from './ends.ts';
 import type { Leg } from './leg.ts';

@@ -1,7 +1,7 @@
 // One client's queued and unacknowledged packets for one server. Made by leg.ts, which does the sending. Order is
 // preserved; bytes count against the client's memory. Sources: MQTT 5.0 sections 4.3 (exchanges), 4.4 (retransmission),
 // 4.9 (Receive Maximum).
-import { encodeAck } from '../../codec/ack.ts';
+import { encodeAck } from '../../mqtt/codec/ack.ts';
 import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, type Version } from '../../mqtt/packet.ts';
 import type { ClientMemory } from './held.ts';
 

@@ -1,9 +1,10 @@
-// Wraps codec/cutter.ts for one side of an exchange, adding deferral and memory accounting. A deferred packet blocks
-// everything after it, and buffered bytes count against the client's memory. Used by clientside.ts and by leg.ts for
-// each server. Throws ProtocolError on an invalid length or when out of memory. Source: MQTT 5.0 section 2.1.
+// Wraps mqtt/codec/cutter.ts for one side of an exchange, adding deferral and memory accounting. A deferred packet
+// blocks everything after it, and buffered bytes count against the client's memory. Used by client-side.ts and by
+// leg.ts for each server. Throws ProtocolError on an invalid length or when out of memory. Source: MQTT 5.0 section
+// 2.1.
 import { ProtocolError } from '../../base/errors.ts';
-import type { Frame } from '../../codec/codec.ts';
-import { PacketCutter } from '../../codec/cutter.ts';
+import type { Frame } from '../../mqtt/codec/codec.ts';
+import { PacketCutter } from '../../mqtt/codec/cutter.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import type { ClientMemory } from './held.ts';
 

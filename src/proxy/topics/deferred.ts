@@ -1,14 +1,14 @@
 // Messages of one server that wait for the client's Receive Maximum. Made by leg.ts. They keep their order, while
 // other packets overtake them: the PUBREL that frees a slot may be behind them. Source: MQTT 5.0 sections 3.3.4, 4.9.
 import { ProtocolError } from '../../base/errors.ts';
-import { type Frame, newFrame } from '../../codec/codec.ts';
-import { readFrame } from '../../codec/frame.ts';
+import { type Frame, newFrame } from '../../mqtt/codec/codec.ts';
+import { readFrame } from '../../mqtt/codec/frame.ts';
 import { PUBLISH } from '../../mqtt/packet.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import { copyOf } from './cutter.ts';
 import type { ClientMemory } from './held.ts';
 import type { Leg } from './leg.ts';
-import type { LegOwner } from './legclient.ts';
+import type { LegOwner } from './leg-client.ts';
 
 /** Above this the server is paused, unless a PUBREL is expected from it. */
 const PAUSE_BYTES = 32 * 1024;

@@ -1,19 +1,19 @@
 // Connects one client to several upstreams, routed by topic. Dispatches packets from the client and the servers until
 // one side ends. Made by relay.ts if the proxy has `topics`.
 //
-//   PUBLISH:  client --> clientside.ts --> clientpackets.ts --> publishes.ts --> leg.ts --> server
-//             server --> leg.ts --> serverpackets.ts --> arrivals.ts --> clientside.ts --> client
+//   PUBLISH:  client --> client-side.ts --> client-packets.ts --> publishes.ts --> leg.ts --> server
+//             server --> leg.ts --> server-packets.ts --> arrivals.ts --> client-side.ts --> client
 //
 //   connecting --CONNACK from all initial servers (opening.ts)--> open --> over
 //
 // Sources: MQTT 5.0 sections 3.1, 3.2, 3.14, 4.8, 4.13; docs/proxy.md states the guarantees.
 import { boundedKey } from '../../base/brief.ts';
 import { ProtocolError } from '../../base/errors.ts';
-import { type Frame, newFrame } from '../../codec/codec.ts';
-import { decodeConnect, encodeConnack } from '../../codec/connect.ts';
-import { readFrame } from '../../codec/frame.ts';
-import { checkFrame } from '../../codec/packet.ts';
-import { encodeDisconnect } from '../../codec/session.ts';
+import { type Frame, newFrame } from '../../mqtt/codec/codec.ts';
+import { decodeConnect, encodeConnack } from '../../mqtt/codec/connect.ts';
+import { readFrame } from '../../mqtt/codec/frame.ts';
+import { checkFrame } from '../../mqtt/codec/packet.ts';
+import { encodeDisconnect } from '../../mqtt/codec/session.ts';
 import { AUTH, CONNACK, CONNECT, type ConnackPacket, type ConnectPacket, DISCONNECT } from '../../mqtt/packet.ts';
 import {
   BAD_USER_NAME_OR_PASSWORD,
@@ -27,31 +27,31 @@ import {
   UNSPECIFIED_ERROR,
 } from '../../mqtt/reason.ts';
 import type { Connection } from '../../transport/transport.ts';
-import type { Status } from '../accesslog.ts';
-import type { Facts } from '../facts.ts';
-import type { FilterGuard } from '../guard.ts';
+import type { Status } from '../access-log.ts';
+import type { Facts } from '../connect/facts.ts';
 import type { ProxyHome } from '../home.ts';
-import type { Out } from '../packetstream.ts';
+import type { FilterGuard } from '../inspect/guard.ts';
+import type { Out } from '../inspect/packet-stream.ts';
 import type { ProxyRules } from '../rules.ts';
 import type { Counts } from '../tally.ts';
 import { Arrivals } from './arrivals.ts';
 import { Attendance } from './attendance.ts';
-import { ClientPackets } from './clientpackets.ts';
-import { ClientSide } from './clientside.ts';
+import { ClientPackets } from './client-packets.ts';
+import { ClientSide } from './client-side.ts';
 import { copyOf } from './cutter.ts';
 import { Deliveries } from './deliveries.ts';
 import type { Ends, TopicCells } from './ends.ts';
 import { outlives } from './greeting.ts';
 import { ClientMemory } from './held.ts';
 import type { Leg } from './leg.ts';
-import type { LegOwner } from './legclient.ts';
+import type { LegOwner } from './leg-client.ts';
 import { Legs } from './legs.ts';
 import { Loan } from './loan.ts';
 import { ExchangeOpening } from './opening.ts';
 import { Publishes } from './publishes.ts';
 import { JointRequests } from './requests.ts';
 import { PacketRun } from './run.ts';
-import { ServerPackets } from './serverpackets.ts';
+import { ServerPackets } from './server-packets.ts';
 import type { TopicRules, UpstreamTable } from './table.ts';
 
 export interface ExchangeParts {

@@ -3,7 +3,7 @@
 import type { ProxyHome } from '../home.ts';
 import { connectFor } from './greeting.ts';
 import { Leg } from './leg.ts';
-import type { LegClient } from './legclient.ts';
+import type { LegClient } from './leg-client.ts';
 import type { TopicRules, UpstreamTable } from './table.ts';
 
 export interface LegsParts extends LegClient {

@@ -1,5 +1,5 @@
-// Ordered output with back-pressure for a connection that has several writers. Used by clientside.ts for the client and
-// by leg.ts for a server. Not MQTT-aware.
+// Ordered output with back-pressure for a connection that has several writers. Used by client-side.ts for the client
+// and by leg.ts for a server. Not MQTT-aware.
 import type { Connection } from '../../transport/transport.ts';
 import { hasDrained, isCongested } from '../watermarks.ts';
 import type { Loan } from './loan.ts';

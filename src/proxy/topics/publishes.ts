@@ -2,9 +2,9 @@
 // client's packet identifiers are forwarded unchanged, so each server sees a subset of them. Sources: MQTT 5.0 sections
 // 3.3, 3.3.2.3.4 (Topic Alias), 4.3; docs/proxy.md for what is refused.
 import { ProtocolError } from '../../base/errors.ts';
-import { encodeAck } from '../../codec/ack.ts';
-import type { Frame } from '../../codec/codec.ts';
-import { newScan, scanPublish } from '../../codec/publish.ts';
+import { encodeAck } from '../../mqtt/codec/ack.ts';
+import type { Frame } from '../../mqtt/codec/codec.ts';
+import { newScan, scanPublish } from '../../mqtt/codec/publish.ts';
 import { PUBACK, PUBREC, type Qos } from '../../mqtt/packet.ts';
 import {
   MALFORMED_PACKET,
@@ -15,7 +15,7 @@ import {
   UNSPECIFIED_ERROR,
 } from '../../mqtt/reason.ts';
 
-import { newHead, readHead } from '../publishhead.ts';
+import { newHead, readHead } from '../inspect/publish-head.ts';
 import { type Ends, refusalOf } from './ends.ts';
 import type { Leg } from './leg.ts';
 

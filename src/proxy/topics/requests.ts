@@ -1,8 +1,8 @@
 // Fans a client's SUBSCRIBE, UNSUBSCRIBE and PUBREL out to its servers and answers once. Made by exchange.ts. Sources:
 // MQTT 5.0 sections 3.8 to 3.11, 4.8.2 (shared subscriptions are routed by their inner filter).
 import { ProtocolError } from '../../base/errors.ts';
-import { ackPacketId } from '../../codec/ack.ts';
-import type { Frame } from '../../codec/codec.ts';
+import { ackPacketId } from '../../mqtt/codec/ack.ts';
+import type { Frame } from '../../mqtt/codec/codec.ts';
 import {
   decodeSuback,
   decodeSubscribe,
@@ -10,7 +10,7 @@ import {
   decodeUnsubscribe,
   encodeSubscribe,
   encodeUnsubscribe,
-} from '../../codec/subscribe.ts';
+} from '../../mqtt/codec/subscribe.ts';
 import {
   PUBREL,
   SUBACK,

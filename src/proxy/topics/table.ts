@@ -3,10 +3,10 @@
 // cache (owners.ts). Topics are compared bytewise: strings here are latin1, taken from packets without decoding.
 // Source: MQTT 5.0 section 4.7; docs/proxy.md states the guarantees.
 import { matches, parseShare } from '../../mqtt/topic.ts';
-import type { Facts } from '../facts.ts';
-import { covers, overlaps } from '../filter.ts';
+import type { Facts } from '../connect/facts.ts';
+import { compileTemplate, type FactTemplate } from '../connect/template.ts';
+import { covers, overlaps } from '../inspect/filter.ts';
 import type { TopicRuleOptions } from '../proxy.ts';
-import { compileTemplate, type FactTemplate } from '../template.ts';
 import { Owners } from './owners.ts';
 
 interface Row {

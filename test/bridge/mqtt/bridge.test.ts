@@ -8,8 +8,8 @@ import { encodeSpooled } from '../../../src/bridge/mqtt/spool.ts';
 import { Transparent } from '../../../src/bridge/mqtt/transparent.ts';
 import { LoopTrial } from '../../../src/bridge/mqtt/trial.ts';
 import type { SubscriptionView } from '../../../src/broker/broker.ts';
-import { encodePacket } from '../../../src/codec/packet.ts';
-import { encodePublish } from '../../../src/codec/publish.ts';
+import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
+import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import type { Hold } from '../../../src/mqtt/message.ts';
 import { DISCONNECT, PINGREQ, PUBREL, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE } from '../../../src/mqtt/packet.ts';
 import type { StoredSession } from '../../../src/store/store.ts';
@@ -24,7 +24,7 @@ import {
   PUBCOMP,
   PUBREC,
   type RemoteCall,
-} from '../../harness/mqttremote.ts';
+} from '../../harness/mqtt-remote.ts';
 
 let benches: MqttBench[] = [];
 afterEach(async () => {

@@ -9,9 +9,9 @@ import { encodeSpooled } from '../../../src/bridge/mqtt/spool.ts';
 import { Supervisor } from '../../../src/bridge/supervisor.ts';
 import type { SpoolEntry } from '../../../src/store/store.ts';
 import { Backoff } from '../../../src/transport/backoff.ts';
-import { mqttForward, mqttOptions } from '../../harness/mqttremote.ts';
-import { testDriver } from '../../harness/spsockets.ts';
-import { StubBroker } from '../../harness/stubbroker.ts';
+import { mqttForward, mqttOptions } from '../../harness/mqtt-remote.ts';
+import { testDriver } from '../../harness/sp-sockets.ts';
+import { StubBroker } from '../../harness/stub-broker.ts';
 
 class Place {
   readonly broker = new StubBroker();

@@ -2,10 +2,10 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
 import { Traced, traceHeader } from '../../../src/bridge/trace.ts';
-import { encodePublish } from '../../../src/codec/publish.ts';
+import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import type { Properties } from '../../../src/mqtt/property.ts';
-import { MqttBench, mqttForward, mqttSubscription, PUBACK, type RemoteCall } from '../../harness/mqttremote.ts';
-import { CLIENT } from '../../harness/stubbroker.ts';
+import { MqttBench, mqttForward, mqttSubscription, PUBACK, type RemoteCall } from '../../harness/mqtt-remote.ts';
+import { CLIENT } from '../../harness/stub-broker.ts';
 
 let benches: MqttBench[] = [];
 afterEach(async () => {

@@ -5,7 +5,7 @@ import type { ForwardOptions, SubscriptionOptions } from '../../../src/bridge/br
 import { publishOf } from '../../../src/bridge/nng/incoming.ts';
 import { buildFrame, type FrameSample } from '../../../src/bridge/nng/outgoing.ts';
 import { BridgeBench, forward, pairBridge, subBridge, taking } from '../../harness/bridges.ts';
-import { sendText } from '../../harness/spsockets.ts';
+import { sendText } from '../../harness/sp-sockets.ts';
 
 const TRACE = '0ace0102030405060708090a0b0c0d0e0f101112131415161718';
 const PARENT = '00-0102030405060708090a0b0c0d0e0f10-1112131415161718-01';

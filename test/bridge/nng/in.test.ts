@@ -3,7 +3,7 @@ import { afterEach, expect, test } from 'vitest';
 import type { SubBridgeOptions, SubscriptionOptions } from '../../../src/bridge/bridge.ts';
 import { escapeBytes } from '../../../src/bridge/nng/in.ts';
 import { BridgeBench, type Peer, subBridge, taking } from '../../harness/bridges.ts';
-import { sendText } from '../../harness/spsockets.ts';
+import { sendText } from '../../harness/sp-sockets.ts';
 
 let bench: BridgeBench;
 afterEach(() => bench.stop());

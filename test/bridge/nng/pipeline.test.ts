@@ -2,7 +2,7 @@
 import { afterEach, expect, test } from 'vitest';
 import type { PairBridgeOptions } from '../../../src/bridge/bridge.ts';
 import { BridgeBench, forward, pairBridge, pubBridge, subBridge, taking } from '../../harness/bridges.ts';
-import { sendText } from '../../harness/spsockets.ts';
+import { sendText } from '../../harness/sp-sockets.ts';
 
 let bench: BridgeBench;
 afterEach(() => bench.stop());

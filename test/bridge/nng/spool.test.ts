@@ -6,7 +6,7 @@ import type { PubBridgeOptions } from '../../../src/bridge/bridge.ts';
 import { Spool, Spools, spoolCost } from '../../../src/bridge/nng/spool.ts';
 import type { SpoolEntry } from '../../../src/store/store.ts';
 import { BridgeBench, forward, pubBridge } from '../../harness/bridges.ts';
-import { SpoolStub } from '../../harness/mqttremote.ts';
+import { SpoolStub } from '../../harness/mqtt-remote.ts';
 
 let bench: BridgeBench | null = null;
 afterEach(async () => {

@@ -12,7 +12,7 @@ import { LoadRun } from '../../../src/cli/bench/run.ts';
 import { runCli } from '../../../src/cli/cli.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
-import { boundOf, HEAD } from '../../harness/nnggateway.ts';
+import { boundOf, HEAD } from '../../harness/nng-gateway.ts';
 import { freePort } from '../../harness/port.ts';
 
 let broker: TestGateway;

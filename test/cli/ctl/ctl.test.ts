@@ -8,7 +8,7 @@ import type { Env } from '../../../src/cli/ctl/client.ts';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
 import { durationText, mqttVersion, printable, sizeText, table, uptimeText } from '../../../src/cli/ctl/table.ts';
 import type { ProxyControl } from '../../../src/console/console.ts';
-import { ADMIN, ConsoleStage } from '../../console/standins.ts';
+import { ADMIN, ConsoleStage } from '../../console/stand-ins.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { type FakeIo, fakeIo } from '../../harness/io.ts';
 

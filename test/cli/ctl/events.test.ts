@@ -3,7 +3,7 @@ import { Command } from 'commander';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
 import type { PastControl } from '../../../src/console/console.ts';
-import { ADMIN, ConsoleStage } from '../../console/standins.ts';
+import { ADMIN, ConsoleStage } from '../../console/stand-ins.ts';
 import { fakeIo } from '../../harness/io.ts';
 
 type Asked = Parameters<PastControl['events']>[0];

@@ -11,8 +11,8 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { runCli } from '../../../src/cli/cli.ts';
 import { lines } from '../../../src/cli/mqtt/pub.ts';
 import { type SubFlags, sub } from '../../../src/cli/mqtt/sub.ts';
-import { encodeAck } from '../../../src/codec/ack.ts';
-import { PacketCutter } from '../../../src/codec/cutter.ts';
+import { encodeAck } from '../../../src/mqtt/codec/ack.ts';
+import { PacketCutter } from '../../../src/mqtt/codec/cutter.ts';
 import { CONNECT, PUBACK, PUBLISH } from '../../../src/mqtt/packet.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';

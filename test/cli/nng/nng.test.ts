@@ -3,7 +3,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/cli.ts';
 import type { Protocol, SpSocket } from '../../../src/sp/sp.ts';
 import { type FakeIo, fakeIo } from '../../harness/io.ts';
-import { SP_DEFAULTS, sendText, testDriver, Watch } from '../../harness/spsockets.ts';
+import { SP_DEFAULTS, sendText, testDriver, Watch } from '../../harness/sp-sockets.ts';
 
 let sockets: SpSocket[] = [];
 afterEach(async () => {

@@ -7,7 +7,7 @@ import { ConfigError, type Problem } from '../../../src/config/problem.ts';
 import { type IncludeSource, parseHocon, parsePath } from '../../../src/config/text/hocon.ts';
 import type { Node } from '../../../src/config/text/node.ts';
 import { resolveTree } from '../../../src/config/text/resolve.ts';
-import { folder, problems, warnings } from '../../harness/configfiles.ts';
+import { folder, problems, warnings } from '../../harness/config-files.ts';
 import { caught } from '../../harness/thrown.ts';
 
 interface Vectors {

@@ -1,5 +1,5 @@
 // MQTT users, groups and roles: REST types, and conversion to and from name lists in forms. Pure; used by
-// pages/mqttusers.tsx and its dialogs.
+// pages/security/mqtt-users.tsx and its dialogs.
 
 export interface Uses {
   readonly rolename?: string;

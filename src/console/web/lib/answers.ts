@@ -2,8 +2,8 @@
 // matched by pattern. Called by words.ts for every REST response shown. Pure. Untranslated text is left unchanged: a
 // wrong translation would be worse.
 
-import { CHINESE } from './chinese.ts';
-import { ANSWERS } from './chineseanswers.ts';
+import { ANSWERS } from '../chinese/answers.ts';
+import { CHINESE } from '../chinese/chinese.ts';
 
 interface Pattern {
   readonly found: RegExp;

@@ -1,7 +1,8 @@
-// The language of the pages. Texts are written inline in English; chinese.ts has their translations. Used by every page
-// as t('Clients').
+// The language of the pages. Texts are written inline in English; chinese/chinese.ts has their translations. Used by
+// every page as t('Clients').
+
+import { CHINESE } from '../chinese/chinese.ts';
 import { inChinese } from './answers.ts';
-import { CHINESE } from './chinese.ts';
 import { createStore, remember, remembered } from './store.ts';
 
 export type Language = 'en' | 'zh';

@@ -8,7 +8,7 @@ import { useLoaded } from '../lib/live.ts';
 import { KeyBook, type KeyInfo, type Setting, settings } from '../lib/settings.ts';
 import { useStore } from '../lib/store.ts';
 import { answerText, language, t } from '../lib/words.ts';
-import { KeepCheck } from '../ui/keepcheck.tsx';
+import { KeepCheck } from '../ui/keep-check.tsx';
 import { Button, Check, Empty, Failed, IconButton, Panel, SearchBox } from '../ui/parts.tsx';
 import { tell } from '../ui/toast.tsx';
 
@@ -157,7 +157,7 @@ function StagedBar({ staged, onDone, onDrop }: { staged: Staged; onDone: () => v
 async function loadKeys(): Promise<readonly KeyInfo[]> {
   const rows = await fetchData<readonly KeyInfo[]>('/config/keys');
   if (language.get() !== 'zh') return rows;
-  const { KEY_TEXTS } = await import('../lib/chinesekeys.ts');
+  const { KEY_TEXTS } = await import('../chinese/keys/keys.ts');
   return rows.map((row) => ({ ...row, text: KEY_TEXTS[row.text] ?? row.text }));
 }
 

@@ -5,7 +5,7 @@ import { can } from '../lib/api.ts';
 import { asText, fromBase64 } from '../lib/bytes.ts';
 import { bytes, clock, count, short } from '../lib/format.ts';
 import { Stream, type StreamState } from '../lib/live.ts';
-import { isTopicFilter } from '../lib/topicfilter.ts';
+import { isTopicFilter } from '../lib/topic-filter.ts';
 import type { LiveMessage } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Check, Empty, Facts, IconButton, Panel, Scroll, TextField } from '../ui/parts.tsx';

@@ -12,7 +12,7 @@ import { t } from '../lib/words.ts';
 import { BYTE_STEPS, Chart, type ChartLine } from '../ui/chart.tsx';
 import { Histogram } from '../ui/histogram.tsx';
 import { Badge, Choice, Empty, Failed, Panel } from '../ui/parts.tsx';
-import { Certificates } from './certificates.tsx';
+import { Certificates } from './security/certificates.tsx';
 
 function Tile({ label, value, note, tone }: { label: string; value: string; note?: string; tone?: string }) {
   return (

@@ -5,7 +5,7 @@ import { call } from '../lib/api.ts';
 import { encodeText, fromBase64, fromHex, toBase64 } from '../lib/bytes.ts';
 import { type Binding, type Form, type Problems, useForm } from '../lib/form.ts';
 import { dropTemplate, keepTemplate, type PublishTemplate, templates } from '../lib/templates.ts';
-import { readUserProperties } from '../lib/userproperties.ts';
+import { readUserProperties } from '../lib/user-properties.ts';
 import { t } from '../lib/words.ts';
 import { QosField } from '../ui/form.tsx';
 import { Button, Check, Panel, SelectField, TextField } from '../ui/parts.tsx';

@@ -1,6 +1,6 @@
 // Sparkplug: edge nodes and devices with their state, the metrics of the chosen one by name, host applications.
 import { useState } from 'preact/hooks';
-import type { HostRow, NodeRow } from '../../../sparkplug/sparkplug.ts';
+import type { HostRow, NodeRow } from '../../../addons/sparkplug/sparkplug.ts';
 import { call, can, escaped, fetchData, query } from '../lib/api.ts';
 import { count, date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

@@ -1,6 +1,6 @@
 // A bridge's flow diagram with live rates: MQTT side, rules, and NNG peers or remote broker.
 import type { ComponentChildren } from 'preact';
-import { DEFAULT_DELIMITER } from '../lib/bridgedoc.ts';
+import { DEFAULT_DELIMITER } from '../lib/bridge-doc.ts';
 import { count } from '../lib/format.ts';
 import { flows } from '../lib/live.ts';
 import { trackKey, tracksOf, type Way } from '../lib/tracks.ts';

@@ -1,6 +1,6 @@
 // Sparkplug B metrics as a table, and one message decoded. The gateway decodes it, because only the gateway knows the
 // names that a birth gave its aliases.
-import type { MetricRow, Preview } from '../../../sparkplug/sparkplug.ts';
+import type { MetricRow, Preview } from '../../../addons/sparkplug/sparkplug.ts';
 import { call } from '../lib/api.ts';
 import { date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

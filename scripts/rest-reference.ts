@@ -1,0 +1,133 @@
+// docs/reference-rest.md: every call of the REST API with its role, parameters and bodies. Called by docs.ts.
+// Written from the OpenAPI document that a gateway serves, so page and API cannot differ.
+import { withGateway } from './sample-gateway.ts';
+import { anchorOf } from './site/markdown.ts';
+import { cell, table } from './table.ts';
+
+/** The part of JSON Schema that console/openapi/shape.ts and gateway/key-schema.ts use. */
+interface Schema {
+  readonly $ref?: string;
+  readonly type?: string | readonly string[];
+  readonly const?: unknown;
+  readonly enum?: readonly unknown[];
+  readonly description?: string;
+  readonly items?: Schema;
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly required?: readonly string[];
+  readonly additionalProperties?: Schema | boolean;
+  readonly anyOf?: readonly Schema[];
+  readonly oneOf?: readonly Schema[];
+  readonly allOf?: readonly Schema[];
+}
+interface Body {
+  readonly required?: boolean;
+  readonly content: Readonly<Record<string, { readonly schema: Schema }>>;
+}
+interface Operation {
+  readonly summary: string;
+  readonly 'x-role'?: string;
+  readonly parameters: readonly { name: string; in: string; description?: string; schema: Schema }[];
+  readonly requestBody?: Body;
+  readonly responses: Readonly<Record<string, Body>>;
+}
+interface OpenApi {
+  readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
+  readonly components: { readonly schemas: Readonly<Record<string, Schema>> };
+  readonly 'x-codes': readonly { code: number; status: number; text: string }[];
+}
+
+const link = (heading: string): string => `[${heading}](#${anchorOf(heading)})`;
+
+/** Name, type and description of each field of an object. */
+function fieldsOf({ properties = {}, required = [] }: Schema): string[][] {
+  return Object.entries(properties).map(([name, field]) => [
+    `\`${name}${required.includes(name) ? '' : '?'}\``,
+    typeOf(field),
+    cell(field.description ?? ''),
+  ]);
+}
+
+/** A schema as one line of Markdown; named schemas are links. */
+function typeOf(schema: Schema): string {
+  if (schema.$ref !== undefined) return link(schema.$ref.slice(schema.$ref.lastIndexOf('/') + 1));
+  const values = schema.const === undefined ? schema.enum : [schema.const];
+  if (values !== undefined) return values.map((value) => `\`${JSON.stringify(value)}\``).join(' or ');
+  const parts = schema.allOf ?? schema.anyOf ?? schema.oneOf;
+  if (parts !== undefined) return `(${parts.map(typeOf).join(schema.allOf === undefined ? ' or ' : ' and ')})`;
+  return [schema.type ?? 'any']
+    .flat()
+    .map((type) => oneType(type, schema))
+    .join(' or ');
+}
+
+function oneType(type: string, schema: Schema): string {
+  if (type === 'array') return `list of ${typeOf(schema.items ?? {})}`;
+  if (type !== 'object') return type;
+  if (schema.properties !== undefined)
+    return `{ ${fieldsOf(schema)
+      .map(([name, of]) => `${name}: ${of}`)
+      .join(', ')} }`;
+  return typeof schema.additionalProperties === 'object' ? `map of ${typeOf(schema.additionalProperties)}` : type;
+}
+
+function bodyOf({ content }: Body): string {
+  return Object.entries(content)
+    .map(([type, { schema }]) => (type === 'application/json' ? typeOf(schema) : `\`${type}\``))
+    .join(' or ');
+}
+
+function callSection(call: string, operation: Operation): string {
+  const { summary, parameters, requestBody: body, responses } = operation;
+  const statuses = Object.keys(responses);
+  const query = parameters.filter((one) => one.in === 'query');
+  return [
+    `### ${call}\n${cell(summary)}\n`,
+    `- Role: ${operation['x-role'] ?? 'none, no login required'}`,
+    ...query.map((one) => `- Query \`${one.name}\` (${typeOf(one.schema)}): ${cell(one.description ?? '')}`),
+    ...(body === undefined ? [] : [`- Body${body.required === true ? '' : ' (optional)'}: ${bodyOf(body)}`]),
+    ...statuses
+      .filter((status) => Number(status) < 400)
+      .map((status) => `- Response ${status}: ${bodyOf(responses[status])}`),
+    `- Errors: ${statuses.filter((status) => Number(status) >= 400).join(', ')}`,
+  ].join('\n');
+}
+
+function typeSection(name: string, schema: Schema): string {
+  const fields = fieldsOf(schema);
+  if (fields.length === 0) return `### ${name}\n${typeOf(schema)}`;
+  const heads = fields.some(([, , text]) => text !== '') ? ['field', 'type', 'description'] : ['field', 'type'];
+  return `### ${name}\n${table(
+    heads,
+    fields.map((row) => row.slice(0, heads.length)),
+  )}`;
+}
+
+/** The whole page. Throws if the gateway does not serve its description. */
+export async function restMarkdown(): Promise<string> {
+  const conf = 'listeners.tcp.bind = "127.0.0.1:0"\nhttp_server { ip_addr = "127.0.0.1", port = 0 }';
+  const api = await withGateway(conf, async (_, http) => {
+    const response = await fetch(`http://${http}/openapi.json`);
+    if (!response.ok) throw new Error(`/openapi.json: status ${response.status}`);
+    return (await response.json()) as OpenApi;
+  });
+  const calls = Object.keys(api.paths)
+    .sort()
+    .flatMap((path) =>
+      Object.entries(api.paths[path]).map(([method, one]) => callSection(`${method.toUpperCase()} ${path}`, one)),
+    );
+  return `${[
+    '# REST reference',
+    'Generated from `/openapi.json` by `make docs`. [REST API](rest-api.md) explains login, paging and events, and groups the calls by\n' +
+      'subject. A field whose name ends in `?` is optional. The role is the lowest that may make the call: viewer, operator or admin.',
+    ['Calls', 'Types', 'Error codes'].map(link).join(' · '),
+    '## Calls',
+    ...calls,
+    '## Types',
+    ...Object.entries(api.components.schemas).map(([name, schema]) => typeSection(name, schema)),
+    `## Error codes\nThe field \`code\` of an ${link('Error')}.`,
+    table(
+      ['code', 'HTTP status', 'meaning'],
+      api['x-codes'].map(({ code, status, text }) => [String(code), String(status), cell(text)]),
+    ),
+  ].join('\n\n')}\n`;
+}

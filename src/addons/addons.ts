@@ -1,0 +1,14 @@
+// Optional features that observe or transform messages, one folder each. gateway/ loads a feature when the
+// configuration enables it. They use the broker through its seam and do not depend on each other.
+//
+// Map (made by `make docs`):
+// archive/
+//   archive.ts  The gateway's history in its own file: messages, metrics and events
+// rules/
+//   rules.ts  Rules that filter, change and route messages inside the gateway
+// sparkplug/
+//   sparkplug.ts  What the gateway knows of Sparkplug B edge nodes
+// tracing/
+//   tracing.ts  Exports message traces and metrics to an OpenTelemetry collector
+// webhook/
+//   webhook.ts  Posts the configured events to an HTTP service, singly or in batches

@@ -1,0 +1,202 @@
+// The archive file: opens it, moves a damaged one aside, enforces its limits. Called by worker.ts, on the archive
+// thread. Knows the tables, not the meaning of the rows. Sources: https://www.sqlite.org/pragma.html, /wal.html.
+import { closeSync, existsSync, mkdirSync, openSync, renameSync, rmSync, statfsSync } from 'node:fs';
+import { dirname, resolve } from 'node:path';
+import { type Database, openDatabase, SQLITE_CORRUPT, SQLITE_NOTADB, SqliteError } from '../../store/driver.ts';
+import { BLOCK, countBlocks, NEWEST } from './blocks.ts';
+import type { ArchiveLimits } from './protocol.ts';
+
+/** 'TGar' as SQLite's application_id, so no other database is mistaken for an archive. */
+const APPLICATION_ID = 0x54476172;
+const FORMAT = 2;
+
+const TABLES = `
+CREATE TABLE topic (id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE);
+CREATE TABLE message (id INTEGER PRIMARY KEY, topic INTEGER NOT NULL, time INTEGER NOT NULL, flags INTEGER NOT NULL,
+  payload BLOB NOT NULL, extra TEXT NOT NULL);
+CREATE INDEX message_time ON message (time);
+CREATE TABLE figure (level INTEGER NOT NULL, time INTEGER NOT NULL, figures TEXT NOT NULL,
+  PRIMARY KEY (level, time)) WITHOUT ROWID;
+CREATE TABLE event (
+  id INTEGER PRIMARY KEY AUTOINCREMENT, time INTEGER NOT NULL, kind TEXT NOT NULL, level TEXT NOT NULL,
+  text TEXT NOT NULL, fields TEXT NOT NULL);
+CREATE INDEX event_time ON event (time);
+PRAGMA application_id = ${APPLICATION_ID};`;
+
+/** Added in format 2 (blocks.ts). */
+const BLOCKS = `
+DROP INDEX IF EXISTS message_topic;
+CREATE INDEX message_block ON message (${BLOCK}, topic, time);
+CREATE TABLE block (number INTEGER PRIMARY KEY, oldest INTEGER NOT NULL, newest INTEGER NOT NULL,
+  messages INTEGER NOT NULL);
+CREATE TRIGGER message_deleted AFTER DELETE ON message BEGIN
+  UPDATE block SET messages = messages - 1 WHERE number = old.${BLOCK};
+  DELETE FROM block WHERE number = old.${BLOCK} AND messages = 0;
+END;
+${countBlocks(0)}
+PRAGMA user_version = ${FORMAT};`;
+
+/** Messages deleted per batch; takes a few milliseconds. */
+const PRUNE_ROWS = 2000;
+/** Overhead per message beyond payload and publisher, indexes included. */
+const ROW_BYTES = 40;
+/** Free pages released per pass. */
+const VACUUM_PAGES = 500;
+const CHECKPOINT_PAGES = 1000;
+/** About 6 MB at the maximum field length. */
+const KEPT_EVENTS = 8000;
+/** Disk space left free (a quarter of a small disk): more than the store needs to accept messages. */
+const RESERVE_BYTES = 64 << 20;
+
+/** The file cannot be opened; the message is human-readable. */
+export class ArchiveRefused extends Error {}
+
+/** Opens or creates the file. A damaged one is renamed and replaced, as `note` reports. Throws ArchiveRefused. */
+export function openArchive(file: string, small: boolean): { db: Database; note: string } {
+  const path = resolve(file);
+  try {
+    mkdirSync(dirname(path), { recursive: true });
+    // Owner only: the file contains clients' messages.
+    closeSync(openSync(path, 'a', 0o600));
+    return { db: preparedTwice(path, small), note: '' };
+  } catch (error) {
+    if (!isDamage(error)) throw refused(path, error);
+  }
+  const aside = `${path}.damaged-${Date.now()}`;
+  try {
+    renameSync(path, aside);
+    for (const tail of ['-wal', '-shm']) if (existsSync(path + tail)) rmSync(path + tail);
+    closeSync(openSync(path, 'a', 0o600));
+    return { db: prepared(path, small), note: `it was damaged and is now ${aside}` };
+  } catch (error) {
+    throw refused(path, error);
+  }
+}
+
+/** SQLite reports a failed read (EIO) as corruption, so it counts only if a second attempt confirms it. */
+function preparedTwice(path: string, small: boolean): Database {
+  try {
+    return prepared(path, small);
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return prepared(path, small);
+  }
+}
+
+function isDamage(error: unknown): boolean {
+  return error instanceof SqliteError && (error.code === SQLITE_CORRUPT || error.code === SQLITE_NOTADB);
+}
+
+function refused(path: string, error: unknown): ArchiveRefused {
+  if (error instanceof ArchiveRefused) return error;
+  return new ArchiveRefused(`${path}: ${(error as Error).message}`, { cause: error });
+}
+
+function prepared(path: string, small: boolean): Database {
+  const db = openDatabase(path);
+  try {
+    const version = numberOf(db, 'PRAGMA user_version');
+    if (version > FORMAT) throw new ArchiveRefused(`${path}: written by a newer version (format ${version})`);
+    const tables = numberOf(db, 'SELECT count(*) FROM sqlite_schema');
+    if (tables > 0 && numberOf(db, 'PRAGMA application_id') !== APPLICATION_ID)
+      throw new ArchiveRefused(`${path}: is not a Tidegate archive`);
+    if (tables === 0) db.exec('PRAGMA auto_vacuum = INCREMENTAL');
+    db.exec('PRAGMA journal_mode = WAL');
+    // Commits survive a process crash; the last ones before a power cut may be lost.
+    db.exec('PRAGMA synchronous = NORMAL');
+    db.exec(`PRAGMA wal_autocheckpoint = ${CHECKPOINT_PAGES}`);
+    db.exec(`PRAGMA journal_size_limit = ${8 << 20}`);
+    db.exec(`PRAGMA cache_size = -${small ? 1024 : 8192}`);
+    if (tables === 0) db.exec(`BEGIN IMMEDIATE;${TABLES}${BLOCKS}COMMIT;`);
+    else if (db.prepare('PRAGMA quick_check(1)', true).get([])?.[0] !== 'ok')
+      throw new SqliteError(SQLITE_CORRUPT, 'the file is damaged');
+    else if (version < FORMAT) db.exec(`BEGIN IMMEDIATE;${BLOCKS}COMMIT;`);
+    return db;
+  } catch (error) {
+    db.close();
+    throw error;
+  }
+}
+
+function numberOf(db: Database, sql: string): number {
+  return Number(db.prepare(sql, true).get([])?.[0] ?? 0);
+}
+
+/** Free bytes on the disk of `file`, minus the reserve; may be negative. */
+export function diskRoom(file: string): number {
+  try {
+    const { bavail, blocks, bsize } = statfsSync(dirname(file));
+    return bavail * bsize - Math.min(RESERVE_BYTES, (blocks * bsize) / 4);
+  } catch {
+    // Not every file system reports it; then only a failing write shows a full disk.
+    return Number.POSITIVE_INFINITY;
+  }
+}
+
+/** Enforces the file's limits incrementally. */
+export class Bounds {
+  limits: ArchiveLimits;
+  private readonly db: Database;
+  /** Bytes in use when disk space ran low; null while there is enough. */
+  private ceiling: number | null = null;
+
+  constructor(db: Database, limits: ArchiveLimits) {
+    this.db = db;
+    this.limits = limits;
+  }
+
+  /** Bytes in use in the file. */
+  bytes(): number {
+    const { db } = this;
+    const pages = numberOf(db, 'PRAGMA page_count') - numberOf(db, 'PRAGMA freelist_count');
+    return pages * numberOf(db, 'PRAGMA page_size');
+  }
+
+  /**
+   * Runs `write` within the caller's transaction. While the disk is `short`, the file does not grow: new messages
+   * replace the oldest. Throws when there are not enough of those.
+   */
+  add(short: boolean, write: () => void): void {
+    this.ceiling = short ? (this.ceiling ?? this.bytes()) : null;
+    const lastId = short ? numberOf(this.db, 'SELECT max(id) FROM message') : 0;
+    write();
+    while (this.ceiling !== null && this.bytes() > this.ceiling)
+      if (!this.deleteOldest(this.bytes() - this.ceiling, lastId)) throw new Error('the disk is nearly full');
+  }
+
+  /** Deletes about `bytes` of the messages up to `lastId`, at most one batch. False if there are none. */
+  private deleteOldest(bytes: number, lastId: number): boolean {
+    const { db } = this;
+    const sizes = `SELECT id, time, length(payload) + length(extra) + ${ROW_BYTES} AS size FROM message
+      WHERE +id <= ${lastId} ORDER BY time LIMIT ${Math.min(PRUNE_ROWS, Math.ceil(bytes / ROW_BYTES))}`;
+    const sums = `SELECT id, sum(size) OVER (ORDER BY time, id) - size AS earlier FROM (${sizes})`;
+    db.exec(`DELETE FROM message WHERE id IN (SELECT id FROM (${sums}) WHERE earlier < ${bytes})`);
+    return numberOf(db, 'SELECT changes()') > 0;
+  }
+
+  /** Deletes at most one batch of data over the age or size limit. Returns true if more remains. */
+  prune(nowMs: number): boolean {
+    const { db } = this;
+    const { keepMs, maxBytes } = this.limits;
+    let more = false;
+    if (maxBytes > 0 && this.bytes() > maxBytes) {
+      this.deleteOldest(this.bytes() - maxBytes, Number.MAX_SAFE_INTEGER);
+      more = numberOf(db, 'SELECT EXISTS (SELECT 1 FROM message)') === 1 && this.bytes() > maxBytes;
+    } else if (keepMs > 0) {
+      const before = Math.floor(nowMs - keepMs);
+      const aged = `SELECT id FROM message WHERE time < ${before} ORDER BY time LIMIT ${PRUNE_ROWS}`;
+      if (numberOf(db, `SELECT EXISTS (${aged})`) === 1) {
+        db.exec(`DELETE FROM message WHERE id IN (${aged})`);
+        more = numberOf(db, `SELECT EXISTS (${aged})`) === 1;
+      }
+    }
+    db.exec(`DELETE FROM event WHERE id <= (SELECT max(id) FROM event) - ${KEPT_EVENTS}`);
+    db.exec(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`);
+    return more;
+  }
+
+  /** Deletes topic names that have no messages. */
+  sweepTopics(): void {
+    this.db.exec(`DELETE FROM topic WHERE ${NEWEST} IS NULL`);
+  }
+}

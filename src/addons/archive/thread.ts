@@ -1,0 +1,178 @@
+// The gateway's side of the archive: runs its thread and relays writes and queries. Restarts the thread if it exits.
+// Built by gateway/archive.ts. Never throws synchronously: promises reject.
+import type { Worker } from 'node:worker_threads';
+import { type Clock, sleep, type Timer } from '../../base/clock.ts';
+import { type Log, limitLog } from '../../base/log.ts';
+import { spawnThread } from '../../base/thread.ts';
+import type { Archive } from './archive.ts';
+import type { ArchiveLimits, FromThread, Questions, ThreadOptions, ToThread, Written } from './protocol.ts';
+
+const AGAIN_MS = 10_000;
+const WARN_MS = 60_000;
+/** Limit on pending queries; more are rejected. */
+const MOST_ASKED = 32;
+
+interface Waiting {
+  readonly isQuestion: boolean;
+  resolve(answer: unknown): void;
+  reject(error: Error): void;
+}
+
+function spawn(options: ThreadOptions): Worker {
+  const source = import.meta.url.endsWith('.ts');
+  const url = new URL(source ? './worker.ts' : './archive-worker.js', import.meta.url);
+  return spawnThread('tidegate-archive', url, options);
+}
+
+export class ArchiveThread implements Archive {
+  /** Why writes are failing; null = healthy. */
+  problem: string | null = null;
+  private options: ThreadOptions;
+  private readonly clock: Clock;
+  private readonly log: Log;
+  private readonly warn: Log;
+  private readonly hourly: Log;
+  /** The last message batch failed, so a small write that succeeds does not count as recovery. */
+  private refusing = false;
+  private worker: Worker | null = null;
+  private again: Timer | null = null;
+  private readonly waiting = new Map<number, Waiting>();
+  private asked = 0;
+  private lastId = 0;
+  private stopped = false;
+
+  constructor(options: ThreadOptions, clock: Clock, log: Log) {
+    this.options = options;
+    this.clock = clock;
+    this.log = log;
+    this.warn = limitLog(log, () => clock.mono(), WARN_MS);
+    this.hourly = limitLog(log, () => clock.mono(), 60 * WARN_MS);
+  }
+
+  start(): void {
+    this.spawn();
+  }
+
+  limit(limits: ArchiveLimits): void {
+    this.options = { ...this.options, ...limits };
+    this.post({ kind: 'limits', limits });
+  }
+
+  async write(written: Written, transfer: ArrayBuffer[] = []): Promise<void> {
+    try {
+      const short = await this.send(false, (id) => ({ kind: 'write', id, written }), transfer);
+      if (short === true) this.hourly('warn', 'ARC-SHORT', { file: this.options.path });
+      if (written.what === 'messages') this.refusing = false;
+      if (!this.refusing) this.recovered();
+    } catch (error) {
+      if (written.what === 'messages') this.refusing = true;
+      this.failed((error as Error).message);
+      throw error;
+    }
+  }
+
+  ask<N extends keyof Questions>(name: N, asked: Questions[N]['asked']): Promise<Questions[N]['answer']> {
+    if (this.asked >= MOST_ASKED) return Promise.reject(new Error('too many queries are pending'));
+    return this.send(true, (id) => ({ kind: 'ask', id, name, asked }), []) as Promise<Questions[N]['answer']>;
+  }
+
+  /** Waits for pending writes first. */
+  async stop(deadlineMs: number): Promise<void> {
+    this.stopped = true;
+    this.again?.cancel();
+    const end = sleep(this.clock, deadlineMs);
+    const writes = [...this.waiting.values()].length > 0 ? this.drained() : Promise.resolve();
+    await Promise.race([writes, end]);
+    const { worker } = this;
+    this.worker = null;
+    await worker?.terminate();
+    this.giveUp('the gateway is stopping');
+  }
+
+  // ---- inside
+
+  private drained(): Promise<void> {
+    const done = [...this.waiting.values()].map((one) => {
+      return new Promise<void>((resolve) => {
+        const { resolve: pass, reject } = one;
+        one.resolve = (answer) => {
+          pass(answer);
+          resolve();
+        };
+        one.reject = (error) => {
+          reject(error);
+          resolve();
+        };
+      });
+    });
+    return Promise.all(done).then(() => {});
+  }
+
+  private send(isQuestion: boolean, make: (id: number) => ToThread, transfer: ArrayBuffer[]): Promise<unknown> {
+    if (this.worker === null) return Promise.reject(new Error(this.problem ?? 'the archive is not open'));
+    const id = ++this.lastId;
+    return new Promise((resolve, reject) => {
+      this.waiting.set(id, { isQuestion, resolve, reject });
+      if (isQuestion) this.asked++;
+      this.post(make(id), transfer);
+    });
+  }
+
+  private post(message: ToThread, transfer: ArrayBuffer[] = []): void {
+    this.worker?.postMessage(message, transfer);
+  }
+
+  private spawn(): void {
+    const worker = spawn(this.options);
+    this.worker = worker;
+    let reason = 'its thread has ended';
+    worker.on('message', (message: FromThread) => this.message(message));
+    worker.on('error', (error) => {
+      reason = (error as Error).message;
+    });
+    worker.once('exit', () => {
+      if (this.worker !== worker) return;
+      this.worker = null;
+      this.failed(this.problem ?? reason);
+      this.giveUp(this.problem ?? reason);
+      if (!this.stopped) this.again = this.clock.after(AGAIN_MS, () => this.spawn());
+    });
+  }
+
+  private message(message: FromThread): void {
+    if (message.kind === 'opened') {
+      if (message.note !== '') this.log('error', 'ARC-DAMAGED', { file: this.options.path, note: message.note });
+      this.recovered();
+      return;
+    }
+    if (message.kind === 'refused') {
+      this.failed(message.text);
+      void this.worker?.terminate();
+      return;
+    }
+    const waiting = this.waiting.get(message.id);
+    if (waiting === undefined) return;
+    this.waiting.delete(message.id);
+    if (waiting.isQuestion) this.asked--;
+    if (message.kind === 'done') waiting.resolve(message.answer);
+    else waiting.reject(new Error(message.text));
+  }
+
+  private giveUp(reason: string): void {
+    for (const { reject } of this.waiting.values()) reject(new Error(reason));
+    this.waiting.clear();
+    this.asked = 0;
+  }
+
+  private failed(text: string): void {
+    if (this.stopped) return;
+    this.problem = text;
+    this.warn('error', 'ARC-FAILED', { file: this.options.path, error: text });
+  }
+
+  private recovered(): void {
+    if (this.problem === null) return;
+    this.problem = null;
+    this.log('error', 'ARC-RECOVERED', { file: this.options.path });
+  }
+}

@@ -1,0 +1,115 @@
+// The archive thread: owns the file and handles writes and queries in order. Prunes by age and size in between. Run by
+// thread.ts with ThreadOptions; speaks protocol.ts. SQLite errors are returned to the caller; the thread keeps running.
+import { parentPort, workerData } from 'node:worker_threads';
+import type { Database } from '../../store/driver.ts';
+import { ArchiveRefused, Bounds, diskRoom, openArchive } from './file.ts';
+import { Past } from './past.ts';
+import type { FromThread, Questions, ThreadOptions, ToThread, Written } from './protocol.ts';
+import { Recordings } from './recordings.ts';
+
+const PRUNE_MS = 5000;
+const SWEEP_MS = 3_600_000;
+
+class Thread {
+  private readonly db: Database;
+  private readonly bounds: Bounds;
+  private readonly recordings: Recordings;
+  private readonly past: Past;
+  private readonly path: string;
+
+  constructor(db: Database, options: ThreadOptions) {
+    this.db = db;
+    this.path = options.path;
+    this.bounds = new Bounds(db, options);
+    this.recordings = new Recordings(db);
+    this.past = new Past(db);
+    setInterval(() => this.prune(), PRUNE_MS);
+    setInterval(() => this.quietly(() => this.sweep()), SWEEP_MS);
+  }
+
+  receive(message: ToThread): FromThread | null {
+    if (message.kind === 'limits') {
+      this.bounds.limits = message.limits;
+      return null;
+    }
+    const { id } = message;
+    try {
+      const answer = message.kind === 'write' ? this.write(message.written) : this.answer(message.name, message.asked);
+      return { kind: 'done', id, answer };
+    } catch (error) {
+      return { kind: 'failed', id, text: (error as Error).message };
+    }
+  }
+
+  /** Returns true if messages were written while disk space was low. */
+  private write(written: Written): boolean {
+    const short = written.what === 'messages' && diskRoom(this.path) < written.batch.payloads.length;
+    this.db.exec('BEGIN IMMEDIATE');
+    try {
+      if (written.what === 'messages') this.bounds.add(short, () => this.recordings.write(written.batch));
+      else if (written.what === 'figures') this.past.writeFigures(written.rows);
+      else this.past.writeEvents(written.rows);
+      this.db.exec('COMMIT');
+    } catch (error) {
+      this.recordings.forget();
+      this.quietly(() => this.db.exec('ROLLBACK'));
+      throw error;
+    }
+    return short;
+  }
+
+  private answer(name: keyof Questions, asked: unknown): unknown {
+    const { recordings, past, bounds } = this;
+    const answers: { [N in keyof Questions]: (asked: Questions[N]['asked']) => Questions[N]['answer'] } = {
+      messages: (query) => recordings.messages(query),
+      topics: ({ filter, search, limit }) => recordings.topics(filter, search, limit),
+      series: (query) => recordings.series(query),
+      figures: ({ names, from, to, stepMs }) => past.figures(names, from, to, stepMs),
+      events: (query) => past.events(query),
+      sizes: () => recordings.sizes(bounds.bytes()),
+    };
+    return (answers[name] as (asked: unknown) => unknown)(asked);
+  }
+
+  private prune(): void {
+    this.quietly(() => {
+      // Continue after a short delay, so that queries can run in between.
+      if (this.bounds.prune(Date.now())) setTimeout(() => this.prune(), 50);
+    });
+  }
+
+  private sweep(): void {
+    this.bounds.sweepTopics();
+    this.recordings.forget();
+  }
+
+  /** Ignores errors of periodic work: it is retried next time, and writes report the cause (a full disk). */
+  private quietly(work: () => void): void {
+    try {
+      work();
+    } catch {
+      // As above.
+    }
+  }
+}
+
+function run(): void {
+  const port = parentPort;
+  if (port === null) return;
+  const send = (message: FromThread): void => port.postMessage(message);
+  const options = workerData as ThreadOptions;
+  try {
+    const { db, note } = openArchive(options.path, options.small);
+    const thread = new Thread(db, options);
+    port.on('message', (message: ToThread) => {
+      const answer = thread.receive(message);
+      if (answer !== null) send(answer);
+    });
+    send({ kind: 'opened', note });
+  } catch (error) {
+    if (!(error instanceof ArchiveRefused)) throw error;
+    send({ kind: 'refused', text: error.message });
+  }
+}
+
+run();

@@ -1,0 +1,126 @@
+// The rule engine: each rule subscribes to its filters and sends its output to its target. Topics without rules never
+// reach it. Loaded and made by gateway/ when the first rule is configured. transform.ts processes each message;
+// chain.ts stops loops.
+
+import type { Clock } from '../../base/clock.ts';
+import type { Ledger } from '../../base/ledger.ts';
+import { type Log, limitLog } from '../../base/log.ts';
+import type { Metrics } from '../../base/metrics.ts';
+import type { Turn } from '../../base/turn.ts';
+import type { Broker } from '../../broker/broker.ts';
+import { Chains } from './chain.ts';
+import { Compiler, type RuleProblem } from './compiler.ts';
+import { type RuleTargets, RunningRule } from './rule.ts';
+import type { PayloadDecoder, RuleOptions, RuleSample, RuleStatus, RuleTrial } from './rules.ts';
+import { tryRule, watchRule } from './trial.ts';
+
+const WARN_EVERY_MS = 1000;
+
+export interface RulesParts {
+  readonly broker: Pick<Broker, 'attach'>;
+  readonly clock: Clock;
+  readonly turn: Turn;
+  readonly log: Log;
+  readonly metrics: Metrics;
+  readonly ledger?: Ledger;
+  readonly targets: RuleTargets;
+  readonly decoder?: PayloadDecoder | null;
+}
+
+/** A problem with the name of its rule. */
+export interface NamedProblem extends RuleProblem {
+  readonly rule: string;
+}
+
+/** Validates rules without running them. */
+export class RuleChecker {
+  private readonly compiler = new Compiler();
+
+  check(rules: readonly RuleOptions[]): NamedProblem[] {
+    return problemsIn(this.compiler, rules);
+  }
+}
+
+function problemsIn(compiler: Compiler, rules: readonly RuleOptions[]): NamedProblem[] {
+  return rules.flatMap((options) => {
+    const compiled = compiler.compile(options);
+    return 'sources' in compiled ? [] : compiled.map((problem) => ({ rule: options.name, ...problem }));
+  });
+}
+
+export class Rules {
+  private readonly parts: RulesParts;
+  private readonly compiler: Compiler;
+  private readonly chains: Chains;
+  private readonly warn: Log;
+  private readonly running = new Map<string, RunningRule>();
+
+  constructor(parts: RulesParts) {
+    this.parts = parts;
+    this.compiler = new Compiler(parts.decoder);
+    parts.ledger?.watch('rules', () => [...this.running.values()].reduce((sum, rule) => sum + rule.bytes, 0));
+    this.chains = new Chains(parts.broker);
+    this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
+  }
+
+  /** Returns all problems of these rules, which need not be running. */
+  check(rules: readonly RuleOptions[]): NamedProblem[] {
+    return problemsIn(this.compiler, rules);
+  }
+
+  /** Replaces the rule set. Unchanged rules keep their state; invalid ones are skipped (see check()). */
+  apply(rules: readonly RuleOptions[]): void {
+    const wanted = new Map(rules.map((options) => [options.name, options]));
+    for (const [name, rule] of [...this.running]) {
+      if (JSON.stringify(wanted.get(name)) !== JSON.stringify(rule.options)) this.remove(name);
+    }
+    for (const options of rules) if (!this.running.has(options.name)) this.put(options);
+  }
+
+  /** Adds or replaces a rule. If it is invalid, returns its problems and changes nothing. */
+  put(options: RuleOptions): readonly RuleProblem[] {
+    const compiled = this.compiler.compile(options);
+    if (!('sources' in compiled)) return compiled;
+    this.remove(options.name);
+    const rule = new RunningRule(compiled, { ...this.parts, chains: this.chains, warn: this.warn });
+    this.running.set(options.name, rule);
+    if (options.enable) rule.start();
+    return [];
+  }
+
+  /** False when there is no such rule. */
+  remove(name: string): boolean {
+    const rule = this.running.get(name);
+    if (rule === undefined) return false;
+    this.running.delete(name);
+    rule.stop();
+    this.chains.forget(name);
+    return true;
+  }
+
+  list(): RuleStatus[] {
+    return [...this.running.values()].map((rule) => rule.status());
+  }
+
+  /** Dry-runs a rule on a sample with the real code; nothing is published. */
+  test(options: RuleOptions, sample: RuleSample): RuleTrial | readonly RuleProblem[] {
+    const compiled = this.compiler.compile(options);
+    return 'sources' in compiled ? tryRule(compiled, sample, () => this.parts.clock.now()) : compiled;
+  }
+
+  /** The options of an existing rule. */
+  options(name: string): RuleOptions | undefined {
+    return this.running.get(name)?.options;
+  }
+
+  /** Dry-runs a rule on up to `most` live messages within `ms`; nothing is published. */
+  watch(options: RuleOptions, ms: number, most: number): Promise<{ sample: RuleSample; result: RuleTrial }[]> {
+    const compiled = this.compiler.compile(options);
+    if (!('sources' in compiled)) return Promise.resolve([]);
+    return watchRule(compiled, this.parts, ms, most);
+  }
+
+  stop(): void {
+    for (const name of [...this.running.keys()]) this.remove(name);
+  }
+}

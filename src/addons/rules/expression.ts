@@ -1,0 +1,228 @@
+// Rule expressions in CEL (Common Expression Language): compiled once, run per message. Made by compiler.ts. Neither
+// messages nor expressions can run code: the library interprets a checked syntax tree. Extensions to CEL: mixed numeric
+// types (JSON has only one), a string form of `now`, and round(), millis() and json(). Limits: expression length and
+// size; nested comprehensions by the message's largest list; regular expressions run in linear time. Source: the
+// cel-spec language definition; docs/rules.md.
+import { Environment, type ParseResult } from '@marcbachmann/cel-js';
+import { MOST_VALUES, writeJson } from '../../base/json.ts';
+import { StepBudget } from '../../base/linear-pattern.ts';
+import { compilePattern } from '../../config/pattern.ts';
+import { boundReads, isNode, largestIn, loopReads, MACROS, type SyntaxNode } from './loop-cost.ts';
+import { LoopErrors } from './loop-errors.ts';
+
+const LONGEST_SOURCE = 4096;
+const LIMITS = { maxAstNodes: 1000, maxDepth: 48, maxListElements: 200, maxMapEntries: 200, maxCallArguments: 16 };
+/** Step limit for nested comprehensions per message: a few tens of milliseconds. */
+const MOST_STEPS = 200_000;
+
+/** The variables available to an expression. */
+export interface Scope {
+  topic: string;
+  payload: unknown;
+  qos: bigint;
+  retain: boolean;
+  clientId: string;
+  username: string;
+  properties: unknown;
+  now: Date;
+}
+
+export interface Expression {
+  readonly source: string;
+  /** Scope variables that it reads; the others need not be computed. */
+  readonly names: ReadonlySet<string>;
+  /** Payload fields that it reads; null = the whole payload. */
+  readonly fields: ReadonlySet<string> | null;
+  /** Nesting depth of comprehensions; 0 = none. */
+  readonly loops: number;
+  /** Returns the value; throws a one-line Error if evaluation fails for this message. */
+  evaluate(scope: Scope, maxValues?: number): unknown;
+}
+
+/** The result of inspecting a syntax tree. */
+interface Found {
+  readonly names: ReadonlySet<string>;
+  readonly fields: ReadonlySet<string> | null;
+  readonly loops: number;
+  readonly splits: boolean;
+}
+
+const PAYLOAD = 'payload';
+
+/** Replaces matches(), which in the library uses a backtracking engine. */
+const LINEAR = 'matchesInLinearTime';
+
+export class Expressions {
+  private readonly environment: Environment;
+  private readonly patterns = new Map<string, RegExp>();
+  private readonly errors = new LoopErrors();
+  private readonly steps = new StepBudget();
+
+  constructor() {
+    this.environment = new Environment({
+      homogeneousAggregateLiterals: false,
+      enableOptionalTypes: true,
+      limits: LIMITS,
+    });
+    const { environment } = this;
+    for (const name of ['topic', 'clientId', 'username']) environment.registerVariable(name, 'string');
+    environment.registerVariable('payload', 'dyn');
+    environment.registerVariable('qos', 'int');
+    environment.registerVariable('retain', 'bool');
+    environment.registerVariable('properties', 'map');
+    environment.registerVariable('now', 'google.protobuf.Timestamp');
+    registerNumbers(environment);
+    environment.registerFunction('string(google.protobuf.Timestamp): string', (time: Date) => time.toISOString());
+    environment.registerFunction('int(google.protobuf.Timestamp): int', (time: Date) =>
+      BigInt(Math.floor(time.getTime() / 1000)),
+    );
+    environment.registerFunction('millis(google.protobuf.Timestamp): int', (time: Date) => BigInt(time.getTime()));
+    environment.registerFunction('json(dyn): string', (value: unknown) => writeJson(value));
+    environment.registerFunction(`string.${LINEAR}(string): bool`, (text: string, source: string) =>
+      (this.patterns.get(source) ?? /$^/).test(text),
+    );
+  }
+
+  /** Returns the compiled expression, or a one-line error. */
+  compile(source: string): Expression | string {
+    if (source.length > LONGEST_SOURCE) return `longer than ${LONGEST_SOURCE} characters`;
+    try {
+      const parsed = this.environment.parse(source);
+      const found = this.inspect(parsed.ast as unknown as SyntaxNode);
+      if (typeof found === 'string') return found;
+      const checked = parsed.check();
+      if (!checked.valid) return firstLine(checked.error);
+      return expressionOf(source, parsed, found, this.errors, this.steps);
+    } catch (error) {
+      return firstLine(error);
+    }
+  }
+
+  /** Collects a tree's names and loop depth; returns an error string for forbidden constructs. */
+  private inspect(root: SyntaxNode): Found | string {
+    const names = new Set<string>();
+    const fields = new Set<string>();
+    let whole = false;
+    let splits = false;
+    let loops = 0;
+    let problem = '';
+    const visit = (node: unknown, depth: number): void => {
+      if (Array.isArray(node)) for (const one of node) visit(one, depth);
+      if (!isNode(node)) return;
+      const { op, args } = node;
+      const field = fieldOf(node);
+      if (field !== null) {
+        names.add(PAYLOAD);
+        fields.add(field);
+        return;
+      }
+      if (op === 'id') names.add(String(args));
+      if (op === 'id' && args === PAYLOAD) whole = true;
+      if (op === 'map' && hasPrototypeKey(args)) problem = '__proto__ is not allowed as a key of an object literal';
+      if (depth > 0 && (op === '||' || op === '&&')) this.errors.guard((args as SyntaxNode[])[0], false);
+      if (op !== 'rcall') {
+        visit(args, depth);
+        return;
+      }
+      const [name, receiver, given] = args as [string, unknown, unknown[]];
+      if (name === 'bind') problem = 'cel.bind is not supported';
+      if (name === 'split') splits = true;
+      if (name === 'matches') problem = this.linear(node, given) ?? problem;
+      if ((name === 'all' || name === 'exists') && isNode(given[1])) this.errors.guard(given[1], name === 'exists');
+      const inner = MACROS.has(name) ? depth + 1 : depth;
+      loops = Math.max(loops, inner);
+      visit(receiver, depth);
+      visit(given, inner);
+    };
+    visit(root, 0);
+    // The loop bound is computed from the whole message.
+    return problem === '' ? { names, fields: whole || loops > 1 || splits ? null : fields, loops, splits } : problem;
+  }
+
+  /** Rewrites a matches() call to use the linear engine. Returns an error for a bad pattern, or null. */
+  private linear(node: SyntaxNode, given: readonly unknown[]): string | null {
+    const [pattern] = given;
+    if (given.length !== 1 || !isNode(pattern) || pattern.op !== 'value' || typeof pattern.args !== 'string')
+      return 'matches() takes one literal pattern';
+    const compiled = compilePattern(pattern.args, false);
+    if (typeof compiled === 'string') return compiled;
+    this.patterns.set(pattern.args, this.steps.share(compiled));
+    (node.args as unknown[])[0] = LINEAR;
+    return null;
+  }
+}
+
+/** Whether an object literal has the key __proto__, which the library's objects cannot hold. */
+function hasPrototypeKey(entries: unknown): boolean {
+  if (!Array.isArray(entries)) return false;
+  return entries.some((entry) => Array.isArray(entry) && isNode(entry[0]) && entry[0].args === '__proto__');
+}
+
+/** The name in payload.name and payload["name"], else null. */
+function fieldOf({ op, args }: SyntaxNode): string | null {
+  if (op !== '.' && op !== '[]') return null;
+  const [left, right] = args as readonly unknown[];
+  if (!isNode(left) || left.op !== 'id' || left.args !== PAYLOAD) return null;
+  if (op === '.') return typeof right === 'string' ? right : null;
+  return isNode(right) && right.op === 'value' && typeof right.args === 'string' ? right.args : null;
+}
+
+function expressionOf(
+  source: string,
+  parsed: ParseResult,
+  found: Found,
+  errors: LoopErrors,
+  steps: StepBudget,
+): Expression {
+  const { names, fields, loops, splits } = found;
+  const reads = loopReads(parsed.ast);
+  const evaluate = (scope: Scope, maxValues = MOST_VALUES): unknown => {
+    if (loops > 1 || splits) bound(scope, loops, splits);
+    if (reads.length > 0) boundReads(scope, reads, splits);
+    try {
+      const variables = scope as unknown as Record<string, unknown>;
+      steps.renew(maxValues);
+      return loops === 0 ? parsed(variables) : errors.within(maxValues, () => parsed(variables));
+    } catch (error) {
+      throw new Error(firstLine(error));
+    }
+  };
+  return { source, names, fields, loops, evaluate };
+}
+
+/** Throws if nested loops could take too many steps for this message. */
+function bound(scope: Scope, loops: number, splits: boolean): void {
+  const largest = Math.max(largestIn(scope.payload, splits), largestIn(scope.properties, splits), 1);
+  if (largest ** Math.max(loops, 1) > MOST_STEPS) throw new Error('the message is too large for nested loops');
+}
+
+function registerNumbers(environment: Environment): void {
+  const operators: readonly (readonly [string, (a: number, b: number) => number])[] = [
+    ['+', (a, b) => a + b],
+    ['-', (a, b) => a - b],
+    ['*', (a, b) => a * b],
+    ['/', (a, b) => a / b],
+    ['%', (a, b) => a % b],
+  ];
+  const mixed = ['double int', 'int double', 'double uint', 'uint double'];
+  for (const [operator, compute] of operators) {
+    for (const pair of operator === '%' ? [...mixed, 'double double'] : mixed) {
+      const [left, right] = pair.split(' ');
+      const handler = (a: unknown, b: unknown): number => compute(Number(a), Number(b));
+      environment.registerOperator(`${left} ${operator} ${right}: double`, handler);
+    }
+  }
+  environment.registerOperator('double == int', (a: number, b: bigint) => a === Number(b));
+  environment.registerFunction('round(double): double', (value: number) => Math.round(value));
+  environment.registerFunction('round(double, int): double', (value: number, digits: bigint) => {
+    const factor = 10 ** Math.min(Math.max(Number(digits), 0), 15);
+    return Math.round(value * factor) / factor;
+  });
+  environment.registerFunction('round(int): int', (value: bigint) => value);
+}
+
+/** The library's errors quote the source after their first line. */
+function firstLine(error: unknown): string {
+  const text = error instanceof Error ? error.message : String(error);
+  return text.split('\n', 1)[0] ?? '';
+}

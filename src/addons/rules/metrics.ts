@@ -1,0 +1,23 @@
+// Rule metric declarations. Used by rule.ts.
+import type { MetricSpec } from '../../base/metrics.ts';
+
+export const RULE_METRICS = {
+  matched: {
+    name: 'tidegate_rule_matched_total',
+    text: 'Messages evaluated by a rule',
+    type: 'counter',
+    unit: 'messages',
+  },
+  passed: {
+    name: 'tidegate_rule_passed_total',
+    text: 'Messages forwarded by a rule',
+    type: 'counter',
+    unit: 'messages',
+  },
+  dropped: {
+    name: 'tidegate_rule_dropped_total',
+    text: 'Messages not forwarded by a rule, by reason',
+    type: 'counter',
+    unit: 'messages',
+  },
+} as const satisfies Record<string, MetricSpec>;

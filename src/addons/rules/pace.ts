@@ -1,0 +1,154 @@
+// Limits a rule's output per topic: on change only, or throttled to the latest message. Used by rule.ts for rules that
+// enable them. The topic count is bounded: the oldest is evicted, and its pending message is sent.
+import { createHash } from 'node:crypto';
+import type { Clock, Timer } from '../../base/clock.ts';
+
+/** Topics tracked per rule. */
+const MOST_TOPICS = 100_000;
+/** Bytes of the messages that one throttle holds; beyond that, the oldest are sent early. */
+const MOST_BYTES = 32 << 20;
+/** Memory of a remembered topic with texts of ordinary length. */
+const TOPIC_BYTES = 200;
+/** Longer topics and values are remembered by their hash. */
+const LONG_CHARACTERS = 128;
+
+/** The text, or its hash behind a NUL, which no topic and no JSON text contains. */
+function shortened(text: string): string {
+  return text.length <= LONG_CHARACTERS ? text : `\0${createHash('sha256').update(text).digest('base64')}`;
+}
+
+export interface ChangedValue {
+  readonly text: string;
+  /** NaN if the value is not a number. */
+  readonly number: number;
+}
+
+/** `changed` and `by`. */
+export class Changes {
+  private readonly by: number;
+  private readonly last = new Map<string, ChangedValue>();
+
+  constructor(by: number) {
+    this.by = by;
+  }
+
+  get bytes(): number {
+    return this.last.size * TOPIC_BYTES;
+  }
+
+  /** Whether a topic's value differs enough from the last one that passed. */
+  differs(topic: string, { text, number }: ChangedValue): boolean {
+    const key = shortened(topic);
+    const value = { text: shortened(text), number };
+    const before = this.last.get(key);
+    if (before !== undefined && !this.far(before, value)) return false;
+    if (before === undefined && this.last.size >= MOST_TOPICS) forgetOldest(this.last);
+    this.last.set(key, value);
+    return true;
+  }
+
+  /** Lets the next value of a topic pass: the last one did not reach its target. */
+  forget(topic: string): void {
+    this.last.delete(shortened(topic));
+  }
+
+  private far(before: ChangedValue, value: ChangedValue): boolean {
+    if (Number.isNaN(before.number) || Number.isNaN(value.number) || this.by <= 0) return before.text !== value.text;
+    // Allow for floating-point error, so that a decimal difference of exactly `by` counts.
+    return Math.abs(value.number - before.number) >= this.by * (1 - 1e-9);
+  }
+}
+
+/** `throttle`: sends a topic's first message immediately, then the latest one at the end of each interval. */
+export class TopicThrottle<T extends { readonly bytes: number }> {
+  private readonly ms: number;
+  private readonly clock: Clock;
+  private readonly send: (kept: T) => void;
+  /** By topic. All waits are equally long, so insertion order is due order. */
+  private readonly waits = new Map<string, { dueMs: number; kept: T | null }>();
+  private keptBytes = 0;
+  private timer: Timer | null = null;
+
+  constructor(ms: number, clock: Clock, send: (kept: T) => void) {
+    this.ms = ms;
+    this.clock = clock;
+    this.send = send;
+  }
+
+  get bytes(): number {
+    return this.waits.size * TOPIC_BYTES + this.keptBytes;
+  }
+
+  /** Whether a message on this topic may be sent now; if not, call keep() to send it later. */
+  allows(topic: string): boolean {
+    const key = shortened(topic);
+    if (this.waits.has(key)) return false;
+    if (this.waits.size >= MOST_TOPICS) this.release(this.waits.keys().next().value ?? '');
+    this.waits.set(key, { dueMs: this.clock.mono() + this.ms, kept: null });
+    this.arm();
+    return true;
+  }
+
+  /** Stores a throttled topic's latest message; returns true if it replaced another. */
+  keep(topic: string, message: T): boolean {
+    const wait = this.waits.get(shortened(topic));
+    if (wait === undefined) return false;
+    const replaced = wait.kept !== null;
+    this.keptBytes += message.bytes - (wait.kept?.bytes ?? 0);
+    wait.kept = message;
+    if (this.keptBytes > MOST_BYTES) this.makeRoom();
+    return replaced;
+  }
+
+  /** Sends all pending messages and clears the state. */
+  stop(): void {
+    this.timer?.cancel();
+    this.timer = null;
+    for (const topic of [...this.waits.keys()]) this.release(topic);
+  }
+
+  private makeRoom(): void {
+    for (const key of this.waits.keys()) {
+      if (this.keptBytes <= MOST_BYTES) return;
+      this.release(key);
+    }
+  }
+
+  private sendKept(kept: T): void {
+    this.keptBytes -= kept.bytes;
+    this.send(kept);
+  }
+
+  private release(topic: string): void {
+    const wait = this.waits.get(topic);
+    this.waits.delete(topic);
+    if (wait !== undefined && wait.kept !== null) this.sendKept(wait.kept);
+  }
+
+  private arm(): void {
+    if (this.timer !== null) return;
+    const first = this.waits.values().next();
+    if (first.done === true) return;
+    this.timer = this.clock.after(Math.max(0, first.value.dueMs - this.clock.mono()), () => this.due());
+  }
+
+  private due(): void {
+    this.timer = null;
+    const nowMs = this.clock.mono();
+    for (const [topic, wait] of this.waits) {
+      if (wait.dueMs > nowMs) break;
+      const { kept } = wait;
+      this.waits.delete(topic);
+      if (kept === null) continue;
+      // This send starts the next interval.
+      this.waits.set(topic, { dueMs: nowMs + this.ms, kept: null });
+      this.sendKept(kept);
+    }
+    this.arm();
+  }
+}
+
+function forgetOldest(map: Map<string, unknown>): void {
+  const oldest = map.keys().next();
+  if (oldest.done !== true) map.delete(oldest.value);
+}

@@ -1,0 +1,292 @@
+// Applies one rule to one message: parse, evaluate `where`, build the object, fill the topic. Pure except for the
+// injected clock. Called by rule.ts for each message and by trial.ts for samples. A bad message yields an outcome with
+// a reason, never an exception.
+import { isUtf8 } from 'node:buffer';
+import { hasMoreValues, mayHoldLongInteger, parseJson, writeJson } from '../../base/json.ts';
+import type { Qos } from '../../mqtt/packet.ts';
+import type { Properties } from '../../mqtt/property.ts';
+import { capturesOf, fillFromJson, fillTemplate } from '../../mqtt/template.ts';
+import { isTopicName } from '../../mqtt/topic.ts';
+import type { CompiledRule, RuleSource } from './compiler.ts';
+import type { Expression, Scope } from './expression.ts';
+import { PayloadFieldReader } from './fields.ts';
+
+/** A rule's view of a message. */
+export interface RuleInput {
+  readonly topic: string;
+  /** buffer[payloadStart, payloadEnd). */
+  readonly buffer: Uint8Array;
+  readonly payloadStart: number;
+  readonly payloadEnd: number;
+  readonly retain: boolean;
+  readonly properties: Properties | null;
+}
+
+/** Result of run(). `filtered`: by `where`; `error`: see the `error` field. */
+export type TransformOutcome = 'passed' | 'filtered' | 'not-json' | 'invalid-topic' | 'missing-field' | 'error';
+
+const EPOCH = new Date(0);
+const NOTHING = new Uint8Array(0);
+const QOS = [0n, 1n, 2n] as const;
+/** Output topics cached per source; the cache is cleared when full. */
+const REMEMBERED = 4096;
+/** Longer topics are not cached: thousands of 64 KB each would fill memory. */
+const LONG_CHARACTERS = 256;
+/** Results up to this size are written to a reused buffer. */
+const SCRATCH_BYTES = 16_384;
+/** Maximum UTF-8 bytes per UTF-16 code unit. */
+const MOST_BYTES_A_UNIT = 3;
+/** Payloads up to this size are scanned byte by byte. */
+const SHORT_BYTES = 1024;
+
+export class Transform {
+  /** Results of the last run() that passed: the payload is bytes[start, end), valid until the next run(). */
+  topic = '';
+  bytes: Uint8Array = NOTHING;
+  start = 0;
+  end = 0;
+  /** The message of the last run() that returned `error`. */
+  error = '';
+  private readonly rule: CompiledRule;
+  private readonly now: () => number;
+  private readonly scope: Scope = {
+    topic: '',
+    payload: null,
+    qos: 0n,
+    retain: false,
+    clientId: '',
+    username: '',
+    properties: {},
+    now: EPOCH,
+  };
+  private readonly keys: readonly string[];
+  /** Whether `set` has "*". Keys can then repeat, and the last value wins. */
+  private readonly spreads: boolean;
+  private readonly needs: { readonly payload: boolean; readonly properties: boolean; readonly now: boolean };
+  /** Set if the rule reads only individual payload fields. */
+  private readonly fields: PayloadFieldReader | null;
+  /** Whether results must outlive the next run(): a bridge sends directly from their bytes. */
+  private readonly keeps: boolean;
+  /** Allocated on first use. */
+  private scratch: Buffer | null = null;
+  /** Cached output topics, for sources whose target does not depend on the payload. */
+  private readonly filled = new Map<RuleSource, Map<string, string>>();
+
+  /** @param now wall-clock milliseconds */
+  constructor(rule: CompiledRule, now: () => number) {
+    this.rule = rule;
+    this.now = now;
+    this.keys = rule.set.map(([name]) => `${JSON.stringify(name)}:`);
+    this.spreads = rule.set.some(([name]) => name === '*');
+    const { names, options } = rule;
+    this.keeps = options.toNng !== '' || options.toWebhook;
+    const payload = names.has('payload') || options.payload === 'json';
+    const isJson = options.payload === 'auto' || options.payload === 'json';
+    this.fields = isJson && rule.fields !== null ? PayloadFieldReader.of(rule.fields) : null;
+    this.needs = { payload, properties: names.has('properties'), now: names.has('now') };
+  }
+
+  run(source: RuleSource, input: RuleInput, qos: Qos, clientId: string, username: string | null): TransformOutcome {
+    const { scope, needs, rule } = this;
+    scope.topic = input.topic;
+    scope.qos = QOS[qos];
+    scope.retain = input.retain;
+    scope.clientId = clientId;
+    scope.username = username ?? '';
+    if (needs.payload) {
+      const decoded = this.decode(input);
+      if (decoded === null || (decoded === undefined && this.isTooLarge(input))) return 'error';
+      scope.payload = decoded ?? this.readFields(input) ?? readPayload(rule.options.payload, input);
+      if (scope.payload === undefined) return 'not-json';
+    }
+    if (needs.properties) scope.properties = propertiesOf(input.properties);
+    if (needs.now) scope.now = new Date(this.now());
+    if (rule.where !== null) {
+      const passed = this.filter(rule.where);
+      if (passed !== 'passed') return passed;
+    }
+    const built = this.build(input);
+    return built === 'passed' ? this.fillTopic(source, input.topic) : built;
+  }
+
+  /** Returns undefined if the topic has no special format; null: see `error`. */
+  private decode({ topic, buffer, payloadStart, payloadEnd }: RuleInput): object | null | undefined {
+    try {
+      return this.rule.decoder?.values(topic, buffer.subarray(payloadStart, payloadEnd));
+    } catch (error) {
+      this.error = `payload: ${textOf(error)}`;
+      return null;
+    }
+  }
+
+  /** Whether the payload is JSON that would take too long to read; see `error`. */
+  private isTooLarge({ buffer, payloadStart, payloadEnd }: RuleInput): boolean {
+    const { payload, maxValues } = this.rule.options;
+    if (payloadEnd - payloadStart <= maxValues || payload === 'text' || payload === 'bytes') return false;
+    if (!hasMoreValues(buffer.subarray(payloadStart, payloadEnd), maxValues)) return false;
+    this.error = `payload: more than ${maxValues} JSON values (max_values)`;
+    return true;
+  }
+
+  /** Returns null if the whole payload must be parsed. */
+  private readFields({ buffer, payloadStart, payloadEnd }: RuleInput): unknown {
+    return this.fields === null ? null : this.fields.read(buffer, payloadStart, payloadEnd);
+  }
+
+  /** Evaluates `changed` for the last run(), as text and, if numeric, as a number; null: see `error`. */
+  changedValue(): { readonly text: string; readonly number: number } | null {
+    const { changed } = this.rule;
+    if (changed === null) return null;
+    try {
+      const value = changed.evaluate(this.scope, this.rule.options.maxValues);
+      const number = typeof value === 'number' || typeof value === 'bigint' ? Number(value) : Number.NaN;
+      return { text: writeJson(value), number };
+    } catch (error) {
+      this.error = `changed: ${textOf(error)}`;
+      return null;
+    }
+  }
+
+  private filter(where: Expression): TransformOutcome {
+    try {
+      const value = where.evaluate(this.scope, this.rule.options.maxValues);
+      if (value === true) return 'passed';
+      if (value === false) return 'filtered';
+      this.error = `where: the value must be a bool, not ${kindOf(value)}`;
+    } catch (error) {
+      if (this.rule.options.lenient) return 'filtered';
+      this.error = `where: ${textOf(error)}`;
+    }
+    return 'error';
+  }
+
+  private build(input: RuleInput): TransformOutcome {
+    const { rule, keys } = this;
+    this.bytes = input.buffer;
+    this.start = input.payloadStart;
+    this.end = input.payloadEnd;
+    if (rule.set.length === 0) return 'passed';
+    let json = '{';
+    const spread = this.spreads ? new Map<string, string>() : null;
+    for (let i = 0; i < rule.set.length; i++) {
+      const [name, expression] = rule.set[i];
+      try {
+        const value = expression.evaluate(this.scope, rule.options.maxValues);
+        if (spread === null) json += (json.length > 1 ? ',' : '') + keys[i] + writeJson(value);
+        else if (name === '*') spreadInto(spread, value);
+        else spread.set(name, writeJson(value));
+      } catch (error) {
+        if (rule.options.lenient) continue;
+        this.error = `set.${name}: ${textOf(error)}`;
+        return 'error';
+      }
+    }
+    if (spread !== null) json = joinSpread(spread);
+    this.write(`${json}}`);
+    return 'passed';
+  }
+
+  private write(json: string): void {
+    this.start = 0;
+    if (this.keeps || json.length * MOST_BYTES_A_UNIT > SCRATCH_BYTES) {
+      this.bytes = Buffer.from(json);
+      this.end = this.bytes.length;
+      return;
+    }
+    this.scratch ??= Buffer.allocUnsafeSlow(SCRATCH_BYTES);
+    this.bytes = this.scratch;
+    this.end = this.scratch.write(json);
+  }
+
+  private fillTopic(source: RuleSource, topic: string): TransformOutcome {
+    const { to } = source;
+    if (to.json) return this.takeTopic(fillFromJson(to, topic, '', captured(source, topic), this.scope.payload));
+    let filled = this.filled.get(source);
+    if (filled === undefined) {
+      filled = new Map();
+      this.filled.set(source, filled);
+    }
+    const known = filled.get(topic);
+    if (known !== undefined) {
+      this.topic = known;
+      return 'passed';
+    }
+    const outcome = this.takeTopic(
+      to.parts.length === 0 ? topic : fillTemplate(to, topic, '', captured(source, topic)),
+    );
+    if (outcome !== 'passed' || topic.length > LONG_CHARACTERS) return outcome;
+    if (filled.size >= REMEMBERED) filled.clear();
+    filled.set(topic, this.topic);
+    return outcome;
+  }
+
+  private takeTopic(filled: string | null): TransformOutcome {
+    const topic = filled ?? this.rule.options.fallbackTopic;
+    if (topic === '') return 'missing-field';
+    if (!isTopicName(topic)) return 'invalid-topic';
+    this.topic = topic;
+    return 'passed';
+  }
+}
+
+function captured(source: RuleSource, topic: string): readonly string[] {
+  return source.captures > 0 ? capturesOf(source.filter, topic) : [];
+}
+
+/** Returns undefined if JSON is required and the payload is not JSON. */
+function readPayload(form: 'auto' | 'json' | 'text' | 'bytes', input: RuleInput): unknown {
+  const { buffer, payloadStart: start, payloadEnd: end } = input;
+  if (form === 'bytes') return Uint8Array.from(buffer.subarray(start, end));
+  const bytes = Buffer.from(buffer.buffer, buffer.byteOffset + start, end - start);
+  const short = end - start <= SHORT_BYTES;
+  const ascii = short && isAscii(bytes);
+  // JSON must be UTF-8; checking first is cheaper than parsing text with replacement characters.
+  if (!ascii && !isUtf8(bytes))
+    return form === 'json' ? undefined : form === 'text' ? bytes.toString() : Uint8Array.from(bytes);
+  const text = ascii ? bytes.toString('latin1') : bytes.toString();
+  if (form === 'text') return text;
+  const value = parseJson(text, !short || mayHoldLongInteger(bytes));
+  return value === undefined && form === 'auto' ? text : value;
+}
+
+function isAscii(bytes: Uint8Array): boolean {
+  let all = 0;
+  for (let i = 0; i < bytes.length; i++) all |= bytes[i];
+  return all < 0x80;
+}
+
+function propertiesOf(properties: Properties | null): unknown {
+  if (properties === null) return {};
+  const { userProperties, ...rest } = properties;
+  const all: Record<string, unknown> = { ...rest };
+  // For duplicate names, the last value wins.
+  if (userProperties !== undefined) all.userProperties = new Map(userProperties.map(([key, value]) => [key, value]));
+  return all;
+}
+
+/** Adds an object's fields, serialized as JSON, to `before`. */
+function spreadInto(fields: Map<string, string>, value: unknown): void {
+  if (typeof value !== 'object' || value === null || Array.isArray(value) || value instanceof Uint8Array)
+    throw new Error(`the value must be an object, not ${kindOf(value)}`);
+  const entries: Iterable<readonly [unknown, unknown]> = value instanceof Map ? value : Object.entries(value);
+  for (const [key, item] of entries) fields.set(String(key), writeJson(item));
+}
+
+/** The JSON text of an object, without its closing brace. */
+function joinSpread(fields: ReadonlyMap<string, string>): string {
+  let all = '{';
+  for (const [key, text] of fields) all += `${all.length > 1 ? ',' : ''}${JSON.stringify(key)}:${text}`;
+  return all;
+}
+
+function kindOf(value: unknown): string {
+  if (value === null) return 'null';
+  if (Array.isArray(value)) return 'a list';
+  if (typeof value === 'bigint') return 'an int';
+  if (typeof value === 'number') return 'a double';
+  return typeof value === 'object' ? 'an object' : `a ${typeof value}`;
+}
+
+function textOf(error: unknown): string {
+  return error instanceof Error ? error.message : String(error);
+}

@@ -1,0 +1,97 @@
+// Webhook request bodies in NanoMQ's format. Called by webhook.ts. Pure. Source: NanoMQ's webhook; base62 as in EMQX:
+// six bits per character, A-Z a-z 0-8, with 9 as an escape for the remaining values.
+import type { BrokerEvent, ClientView } from '../../broker/broker.ts';
+import type { Publication } from '../../mqtt/message.ts';
+
+export type Encoding = 'plain' | 'base64' | 'base62';
+
+/** NanoMQ's placeholder for a missing user name. */
+const NOBODY = 'undefined';
+
+/** Length limit for reason strings, which the peer controls. */
+const REASON_CHARS = 512;
+
+function bytes(body: object): Buffer {
+  return Buffer.from(JSON.stringify(body));
+}
+
+export function connackBody({ version, keepAlive, username, clientId }: ClientView): Buffer {
+  return bytes({
+    proto_ver: version,
+    keepalive: keepAlive,
+    conn_ack: 'success',
+    username: username ?? NOBODY,
+    clientid: clientId,
+    action: 'client_connack',
+  });
+}
+
+export function refusedBody({ clientId, username, reason }: Extract<BrokerEvent, { kind: 'refused' }>): Buffer {
+  return bytes({
+    conn_ack: reason.slice(0, REASON_CHARS),
+    username: username ?? NOBODY,
+    clientid: clientId,
+    action: 'client_connack',
+  });
+}
+
+export function disconnectedBody(event: Extract<BrokerEvent, { kind: 'disconnected' }>): Buffer {
+  const { client, reason, reasonCode } = event;
+  return bytes({
+    reason: reasonCode === 0 ? 'normal' : reason.slice(0, REASON_CHARS),
+    username: client.username ?? NOBODY,
+    clientid: client.clientId,
+    action: 'client_disconnected',
+  });
+}
+
+/** @param nowMs wall-clock milliseconds */
+export function publishBody(publication: Publication, encoding: Encoding, nowMs: number): Buffer {
+  const { topic, retain, qos, origin } = publication;
+  return bytes({
+    ts: nowMs,
+    topic,
+    retain,
+    qos,
+    action: 'message_publish',
+    from_username: origin.username ?? NOBODY,
+    from_client_id: origin.clientId,
+    payload: encodePayload(publication.payload(), encoding),
+  });
+}
+
+/** `plain` turns invalid UTF-8 into replacement characters, so use base64 for binary payloads. */
+function encodePayload(payload: Uint8Array, encoding: Encoding): string | null {
+  const view = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
+  if (encoding === 'plain') return view.toString();
+  if (view.length === 0) return null;
+  return encoding === 'base64' ? view.toString('base64') : base62(view);
+}
+
+const DIGITS = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz012345678';
+const NINE = 0x39;
+
+function writeDigit(text: Buffer, at: number, bits: number): number {
+  if (bits >= DIGITS.length) text[at++] = NINE;
+  text[at] = DIGITS.charCodeAt(bits % DIGITS.length);
+  return at + 1;
+}
+
+/** The last character holds the 2 or 4 bits that are left, not shifted. */
+export function base62(payload: Uint8Array): string {
+  // Appending to a string would take 32 bytes of heap per character.
+  const text = Buffer.allocUnsafe(2 * Math.ceil((payload.length * 8) / 6));
+  let at = 0;
+  let bits = 0;
+  let count = 0;
+  for (const byte of payload) {
+    bits = (bits << 8) | byte;
+    count += 8;
+    while (count >= 6) {
+      count -= 6;
+      at = writeDigit(text, at, (bits >> count) & 63);
+    }
+    bits &= (1 << count) - 1;
+  }
+  return text.toString('latin1', 0, count > 0 ? writeDigit(text, at, bits) : at);
+}

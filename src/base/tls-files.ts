@@ -1,0 +1,123 @@
+// Reads and checks certificates, keys and CA folders, and builds the TLS context of a client.
+// Shared by transport/ and post.ts. Errors are TRANSPORT-TLS and name the file at fault. Source: RFC 7468.
+import { createPrivateKey, X509Certificate } from 'node:crypto';
+import { readdirSync, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { type ConnectionOptions, createSecureContext, type SecureContext, type SecureVersion } from 'node:tls';
+import { PSK_CIPHERS } from './ciphers.ts';
+import { errorText, GatewayError } from './errors.ts';
+import { isPemText } from './pem.ts';
+import { readRegularFile } from './regular-file.ts';
+
+/** TLS client settings; keys and certificates are paths or inline PEM. */
+export interface ClientTls {
+  readonly ca: string | null;
+  readonly cert: string | null;
+  readonly key: string | null;
+  readonly keyPassword: string | null;
+  readonly verify: boolean;
+  readonly serverName: string | null;
+  readonly verifyName?: boolean;
+  readonly minVersion?: SecureVersion | null;
+  readonly ciphers?: string | null;
+  readonly psk?: string | null;
+}
+
+const CERTIFICATE = '-----BEGIN CERTIFICATE-----';
+const CERTIFICATE_END = '-----END CERTIFICATE-----';
+
+/** Inline PEM may contain a private key, so it must never appear in an error. */
+export function failure(file: string, what: string, cause?: unknown): GatewayError {
+  return new GatewayError('TRANSPORT-TLS', `${nameOf(file)}: ${what}`, cause);
+}
+
+export function nameOf(file: string): string {
+  return isPemText(file) ? 'PEM text' : file;
+}
+
+export function readText(file: string, wanted: string, what: string): string {
+  let text: string;
+  try {
+    text = isPemText(file) ? file : readRegularFile(file).toString('latin1');
+  } catch (error) {
+    throw failure(file, errorText(error), error);
+  }
+  if (!text.includes(wanted)) throw failure(file, `holds no ${what}`);
+  return text;
+}
+
+/** Reads a PEM file and checks that each certificate parses. */
+export function readCertificates(file: string): string {
+  const text = readText(file, CERTIFICATE, 'certificate');
+  for (let at = text.indexOf(CERTIFICATE); at >= 0; at = text.indexOf(CERTIFICATE, at + 1)) {
+    const end = text.indexOf(CERTIFICATE_END, at);
+    if (end < 0) throw failure(file, 'a certificate is cut off');
+    try {
+      new X509Certificate(text.slice(at, end + CERTIFICATE_END.length));
+    } catch (error) {
+      throw failure(file, `a certificate cannot be read: ${errorText(error)}`, error);
+    }
+  }
+  return text;
+}
+
+/** OpenSSL's file names in a CA folder: the hash of the subject name. */
+const HASHED = /^[0-9a-f]{8}\.\d{1,4}$/;
+
+/** Reads CA certificates from a PEM file or a folder of hashed names. */
+export function readAuthorities(path: string): string {
+  if (isPemText(path)) return readCertificates(path);
+  let names: string[];
+  try {
+    if (!statSync(path).isDirectory()) return readCertificates(path);
+    names = readdirSync(path);
+  } catch (error) {
+    if (error instanceof GatewayError) throw error;
+    throw failure(path, errorText(error), error);
+  }
+  const hashed = names.filter((name) => HASHED.test(name)).sort();
+  if (hashed.length === 0) throw failure(path, 'holds no certificate under a hashed name; `openssl rehash` makes them');
+  return hashed.map((name) => readCertificates(join(path, name))).join('\n');
+}
+
+export function readKey(file: string, passphrase: string | null): string {
+  const text = readText(file, 'PRIVATE KEY-----', 'private key');
+  try {
+    createPrivateKey(passphrase === null ? { key: text } : { key: text, passphrase });
+  } catch (error) {
+    throw failure(file, `the private key cannot be read: ${errorText(error)}`, error);
+  }
+  return text;
+}
+
+/** A client's context; without a CA file, Node's default CAs are used. Throws TRANSPORT-TLS. */
+export function clientContext(options: ClientTls): SecureContext {
+  const ca = options.ca === null ? undefined : readAuthorities(options.ca);
+  if ((options.cert === null) !== (options.key === null))
+    throw failure(options.cert ?? options.key ?? '', 'a client certificate needs both cert and key');
+  const cert = options.cert === null ? undefined : readCertificates(options.cert);
+  const key = options.key === null ? undefined : readKey(options.key, options.keyPassword);
+  try {
+    return createSecureContext({
+      cert,
+      key,
+      ca,
+      passphrase: options.keyPassword ?? undefined,
+      minVersion: options.minVersion ?? 'TLSv1.2',
+      ciphers: options.ciphers ?? (options.psk ? PSK_CIPHERS : undefined),
+    });
+  } catch (error) {
+    throw failure(options.cert ?? options.ca ?? '', errorText(error), error);
+  }
+}
+
+/** Options of an HTTPS client for a tls block; null = the defaults of Node.js. */
+export function httpsOptions(tls: ClientTls | null): ConnectionOptions {
+  if (tls === null) return {};
+  const options = {
+    secureContext: clientContext(tls),
+    rejectUnauthorized: tls.verify,
+    servername: tls.serverName ?? undefined,
+  };
+  return tls.verifyName === false ? { ...options, checkServerIdentity: () => undefined } : options;
+}

@@ -1,0 +1,234 @@
+// SEAM of delivery/: the outbound path. router/ finds the Targets for a topic and passes each publication to their
+// Receivers; an Outbox (one per session) is the receiver that speaks MQTT. Independent of subscriptions, sockets and
+// files. Contract: deliver() and deliverRun() never block or throw, and receivers count what they drop. A publication's
+// bytes are valid only during the call. Order is preserved per topic and QoS [MQTT-4.6.0-6].
+//
+// Map (made by `make docs`):
+//   alias.ts            Outgoing topic aliases for one client (MQTT 5.0 section 3.3.2.3.4)
+//   altering-sender.ts  A Sender for clients with a mount point or a delivery hook
+//   backlogs.ts         Retained messages still to be sent to a session's new subscriptions
+//   entry.ts            An outgoing message that is queued, or in flight in a resumable session
+//   flight.ts           The sending side of a session's QoS 1 and 2 exchanges
+//   inflight.ts         Packet Identifiers and states of a session's outgoing QoS 1 and 2 messages
+//   outbox.ts           A session's outgoing messages: queue, flow control and, while connected, output bytes
+//   sender.ts           Encodes PUBLISH and PUBREL for one connected client
+//   tally.ts            Counts sent and dropped messages, per session and globally
+//   traced-sender.ts    A Sender that reports each message the first time it is written
+//   waiting.ts          A session's queue of unsent messages, with its size in bytes
+import type { Clock } from '../../base/clock.ts';
+import type { Writer } from '../../base/writer.ts';
+import type { Message, Publication } from '../../mqtt/message.ts';
+import type { Qos, Version } from '../../mqtt/packet.ts';
+import type { Properties } from '../../mqtt/property.ts';
+import type { Journal, StoredMessage } from '../../store/store.ts';
+
+/** All subscriptions of one receiver that match one topic, merged: one copy at the highest QoS [MQTT-3.3.5-1]. */
+export interface Target {
+  readonly receiver: Receiver;
+  readonly qos: Qos;
+  readonly retainAsPublished: boolean;
+  /** Every matching Subscription Identifier [MQTT-3.3.4-3], null = none. */
+  readonly subscriptionIdentifiers: readonly number[] | null;
+  /** The target for the receiver's own messages, excluding No Local subscriptions [MQTT-3.8.3-3]; null = none. */
+  own: Target | null;
+  /** The shared subscription through which it matched ($share/<name>/<filter>), if any. */
+  readonly share: string | null;
+  /** Rank of the earliest subscription: targets are served in this order. */
+  readonly order: number;
+}
+
+export interface Receiver {
+  readonly clientId: string;
+  readonly online: boolean;
+  /** False while a new message would have to wait here: shared groups prefer others. */
+  readonly ready: boolean;
+  /** Keeps messages of QoS 1 and 2 in the store, so it takes new ones only while the store does. */
+  readonly stores: boolean;
+  /** For a local client: its bridge ("nng:<name>") or client id. Absent for an MQTT session. */
+  readonly local?: string;
+  /** Handles commands: only such receivers get messages below $CONTROL/. */
+  readonly control?: boolean;
+  /** Decodes each payload: it gets short runs, so that their publisher can be interrupted between them. */
+  readonly costly?: boolean;
+  /** Whether the receiver may read this topic; routes leave it out otherwise. */
+  mayReceive(topic: string): boolean;
+  deliver(publication: Publication, target: Target): void;
+  /**
+   * Delivers `count` complete QoS 0 PUBLISH packets from publication.buffer[start, end), all in
+   * publication.wireVersion, without RETAIN or properties. They share one topic unless publication.names is set, in
+   * which case step() finds each topic. `longest` is the size of the largest packet.
+   */
+  deliverRun(
+    publication: Publication,
+    target: Target,
+    start: number,
+    end: number,
+    count: number,
+    longest: number,
+  ): void;
+}
+
+/** Counters for the whole outbound path, updated in place; broker/ exposes them as metrics. */
+export interface DeliveryStats {
+  sent: number;
+  sentBytes: number;
+  droppedQueueFull: number;
+  droppedSlow: number;
+  droppedOffline: number;
+  droppedTooLarge: number;
+  droppedExpired: number;
+  droppedForbidden: number;
+  /** Dropped by a plugin or a hook of the embedding program. */
+  droppedByHook: number;
+  /** Refused for a durable session because the store is full or failing. */
+  refusedStore: number;
+  /** Bytes of messages in queues and in flight, all sessions together. */
+  queuedBytes: number;
+  queuedMessages: number;
+  /** The total memory limit is reached, so nothing more is queued. */
+  full: boolean;
+}
+
+export function newDeliveryStats(): DeliveryStats {
+  return {
+    sent: 0,
+    sentBytes: 0,
+    droppedQueueFull: 0,
+    droppedSlow: 0,
+    droppedOffline: 0,
+    droppedTooLarge: 0,
+    droppedExpired: 0,
+    droppedForbidden: 0,
+    droppedByHook: 0,
+    refusedStore: 0,
+    queuedBytes: 0,
+    queuedMessages: 0,
+    full: false,
+  };
+}
+
+/** Limits of one outbox. 0 = no limit. */
+export interface OutboxLimits {
+  /** Unacknowledged QoS 1 and 2 messages at once (max_inflight_window); the client's Receive Maximum lowers it. */
+  readonly inflight: number;
+  /** Queued messages (max_mqueue_len) and their bytes (max_mqueue_bytes). */
+  readonly queueLength: number;
+  readonly queueBytes: number;
+  /** Limit on queued bytes across all sessions; absent = no limit. */
+  readonly totalBytes?: number;
+  /** Whether QoS 0 is queued for offline sessions (queue_qos0). */
+  readonly queueQos0: boolean;
+  /** Unsent bytes of a slow reader (max_client_write_buffer). */
+  readonly writeBuffer: number;
+  /** Outgoing topic aliases for a client that accepts them (max_topic_alias_out). */
+  readonly topicAliases: number;
+}
+
+/** Replacement content for a message to one client. */
+export interface Altered {
+  readonly payload: Uint8Array;
+  readonly properties: Properties | null;
+}
+
+/** Returns null to send the message unchanged, false to drop it. Must not throw or modify the publication. */
+export type Alter = (publication: Publication, qos: Qos, retain: boolean) => Altered | false | null;
+
+/** Called with each message as written to a client, excluding retransmissions. Must not throw. */
+export type Sent = (publication: Publication, qos: Qos, retain: boolean) => void;
+
+/** The connected client. */
+export interface Peer {
+  readonly writer: Writer;
+  readonly version: Version;
+  /** Receive Maximum of the client, 65,535 when it sent none. */
+  readonly receiveMaximum: number;
+  /** Maximum Packet Size of the client in bytes, Infinity when it sent none. */
+  readonly maximumPacketSize: number;
+  /** Topic Alias Maximum of the client. */
+  readonly topicAliasMaximum: number;
+  /** Prefix stripped from each topic; "" = none. */
+  readonly mount?: string;
+  /** Optional hook called before each message is written. */
+  readonly alter?: Alter | null;
+  /** Optional hook called after a message is first written. */
+  readonly sent?: Sent | null;
+}
+
+/** Retained messages still to be sent to a new subscription. Pulled on demand, so any number is cheap. */
+export interface Backlog {
+  /**
+   * Returns the next message, null at the end, or undefined if the search paused without a result. A returned promise
+   * never rejects.
+   */
+  next(): Message | null | undefined | Promise<Message | undefined>;
+  readonly target: Target;
+  /** The subscription's filter; a new backlog for the same filter replaces this one. */
+  readonly filter: string;
+}
+
+export interface OutboxOptions {
+  readonly clientId: string;
+  readonly clock: Clock;
+  readonly journal: Journal;
+  readonly limits: OutboxLimits;
+  readonly stats: DeliveryStats;
+  readonly owner: OutboxOwner;
+}
+
+/** The session, as its outbox sees it. */
+export interface OutboxOwner {
+  /** Whether the session's current user may read a topic. Rechecked for queued messages at delivery time. */
+  mayReceive(topic: string): boolean;
+  /**
+   * Hands an undeliverable message to another member of its shared subscription (MQTT 5.0 section 4.8.2). Returns true
+   * if it was journaled there.
+   */
+  redeliver(share: string, message: Message, except: Receiver): boolean;
+  /** Called when a full queue or slow reader causes a drop; at most once until the condition clears. */
+  trouble(reason: 'queue-full' | 'slow'): void;
+  /** Calls back on this session's next turn; paces large backlogs of retained messages. */
+  later(go: () => void): void;
+}
+
+/** Handles a client's acknowledgements (flight.ts). */
+export interface Acknowledgements {
+  /** PUBACK; false if none is expected for this identifier. */
+  acknowledge(packetId: number): boolean;
+  /** PUBREC; false if a different acknowledgement is expected. */
+  received(packetId: number, reasonCode: number): boolean;
+  /** PUBCOMP; false if none is expected for this identifier. */
+  complete(packetId: number): boolean;
+  /** Whether the identifier waits for an acknowledgement of any kind. */
+  waits(packetId: number): boolean;
+}
+
+/** The receiver of one session (outbox.ts), as session/ uses it. */
+export interface SessionOutbox extends Receiver {
+  /** Messages sent and dropped for this session. */
+  readonly sent: number;
+  readonly dropped: number;
+  readonly inflightCount: number;
+  readonly queuedCount: number;
+  readonly queuedBytes: number;
+  /** True if the session outlives its connection, so unacknowledged messages are kept. */
+  resumable: boolean;
+  /** True if changes are reported to the journal. */
+  durable: boolean;
+  limits: OutboxLimits;
+  readonly flight: Acknowledgements;
+  /** A client has connected: resends unacknowledged messages, then sends the queue. */
+  attach(peer: Peer): void;
+  /** The client has disconnected. */
+  detach(): void;
+  /** The session has ended. */
+  end(): void;
+  /** Restores a session's messages from the store. */
+  restore(messages: readonly StoredMessage[]): void;
+  /** Sends pending messages while there is room. */
+  pump(): void;
+  deliverBacklog(backlog: Backlog, now?: boolean): void;
+  /** Discards the pending retained messages of an unsubscribed filter. */
+  dropBacklog(filter: string): void;
+}
+
+export type MakeOutbox = (options: OutboxOptions, resumable: boolean) => SessionOutbox;

@@ -1,0 +1,185 @@
+// Retained messages and their expiry. They have their own trie, so a filter finds them without a full scan.
+// Used by routes.ts; messages found are pulled one at a time, so a hundred thousand of them do not stall the loop.
+// Sources: MQTT 5.0 section 3.3.1.3, message expiry in 3.3.2.3.3.
+import { ownText } from '../../base/brief.ts';
+import { entryBytes, MAP_BYTES, textBytes } from '../../base/ledger.ts';
+import type { Message } from '../../mqtt/message.ts';
+
+/** Nodes visited between pauses: about a tenth of a millisecond. */
+const PAUSE_STEPS = 1000;
+
+/** A node, without its children. */
+export const RETAINED_NODE_BYTES = 52;
+
+class Node {
+  children: Map<string, Node> | null = null;
+  message: Message | null = null;
+  /** Sequence number of the set() that stored the message. */
+  serial = 0;
+}
+
+/** Values below $SYS are the gateway's own. */
+function isOwn(topic: string): boolean {
+  return topic.startsWith('$SYS/');
+}
+
+export class RetainedStore {
+  /** Message count, excluding the gateway's own. */
+  count = 0;
+  /** Their memory. */
+  bytes = 0;
+  /** Memory of the tree, excluding the gateway's own values. */
+  treeBytes = 0;
+  /** Called when a message is stored (1) or removed (-1). */
+  onCount: ((message: Message, by: 1 | -1) => void) | null = null;
+  private serial = 0;
+  private readonly root = new Node();
+  /** Topics whose message will expire. */
+  private readonly expiring = new Map<string, number>();
+
+  constructor() {
+    this.root.children = new Map();
+  }
+
+  get(topic: string): Message | null {
+    let node: Node | undefined = this.root;
+    for (const level of topic.split('/')) {
+      node = node.children?.get(level);
+      if (node === undefined) return null;
+    }
+    return node.message;
+  }
+
+  /** Replaces the topic's retained message [MQTT-3.3.1-5]. */
+  set(message: Message): void {
+    let node = this.root;
+    const counted = !isOwn(message.topic);
+    for (const level of message.topic.split('/')) node = this.child(node, level, counted);
+    this.account(node.message, -1);
+    node.message = message;
+    node.serial = ++this.serial;
+    this.account(message, 1);
+    if (message.expiresAt > 0) this.expiring.set(message.topic, message.expiresAt);
+    else if (this.expiring.size > 0) this.expiring.delete(message.topic);
+  }
+
+  /** Removes the topic's retained message [MQTT-3.3.1-6]. Returns false if there was none. */
+  delete(topic: string): boolean {
+    const levels = topic.split('/');
+    const counted = !isOwn(topic);
+    const path: Node[] = [this.root];
+    for (const level of levels) {
+      const node = path[path.length - 1].children?.get(level);
+      if (node === undefined) return false;
+      path.push(node);
+    }
+    const node = path[path.length - 1];
+    if (node.message === null) return false;
+    this.account(node.message, -1);
+    node.message = null;
+    this.expiring.delete(topic);
+    for (let i = path.length - 1; i > 0; i--) {
+      if (path[i].message !== null || (path[i].children?.size ?? 0) > 0) break;
+      const siblings = path[i - 1].children;
+      siblings?.delete(levels[i - 1]);
+      if (!counted) continue;
+      const mapBytes = path[i].children === null ? 0 : MAP_BYTES;
+      this.treeBytes -= RETAINED_NODE_BYTES + mapBytes + textBytes(levels[i - 1]) + entryBytes(siblings?.size ?? 0);
+    }
+    return true;
+  }
+
+  private child(node: Node, level: string, counted: boolean): Node {
+    if (node.children === null) {
+      node.children = new Map();
+      if (counted) this.treeBytes += MAP_BYTES;
+    }
+    let child = node.children.get(level);
+    if (child === undefined) {
+      child = new Node();
+      if (counted) this.treeBytes += RETAINED_NODE_BYTES + textBytes(level) + entryBytes(node.children.size);
+      // Copy the slice: the node may outlive the topic string it came from.
+      node.children.set(ownText(level), child);
+    }
+    return child;
+  }
+
+  /** Removes messages that have expired by `now` (steady milliseconds); calls `gone` for each topic. */
+  sweep(now: number, gone: (topic: string) => void): void {
+    for (const [topic, at] of this.expiring) {
+      if (at > now) continue;
+      this.delete(topic);
+      gone(topic);
+    }
+  }
+
+  private account(message: Message | null, sign: 1 | -1): void {
+    if (message === null || message.origin.kind === 'server') return;
+    this.count += sign;
+    this.bytes += sign * message.bytes;
+    this.onCount?.(message, sign);
+  }
+
+  /**
+   * Iterates over messages that match the filter, in no particular order. Concurrent changes may or may not be seen.
+   * Yields null periodically during a long search, so the caller can yield to the event loop.
+   * @param once skips QoS 2 messages stored after this call
+   */
+  match(filter: string, once = false): Iterator<Message | null> {
+    return walk(this.root, filter, once ? this.serial : Number.POSITIVE_INFINITY);
+  }
+}
+
+/** Children still to visit, and the filter level they correspond to. */
+interface Frame {
+  readonly children: Iterator<[string, Node]>;
+  readonly at: number;
+  /** First-level wildcards do not match topics that begin with $ [MQTT-4.7.2-1]. */
+  readonly hideDollar: boolean;
+}
+
+/** Depth-first with an explicit stack, so that deep or wide trees are walked one step at a time. */
+function* walk(root: Node, filter: string, lastSerial: number): Generator<Message | null, undefined> {
+  const levels = filter.split('/');
+  const stack: Frame[] = [];
+  let steps = 0;
+  let node: Node | undefined = root;
+  let at = 0;
+  for (;;) {
+    if (++steps >= PAUSE_STEPS) {
+      steps = 0;
+      yield null;
+    }
+    // Follow plain levels down to the end of the filter or the next wildcard.
+    while (node !== undefined && at < levels.length && levels[at] !== '#' && levels[at] !== '+') {
+      node = node.children?.get(levels[at]);
+      at++;
+      steps++;
+    }
+    if (node !== undefined) {
+      const level = levels[at];
+      // # matches the parent level too (section 4.7.1.2), but there is no parent of the first level.
+      const message = level === undefined || (level === '#' && node !== root) ? node.message : null;
+      if (message !== null && (message.qos < 2 || node.serial <= lastSerial)) yield message;
+      if (level !== undefined && node.children !== null) {
+        stack.push({
+          children: node.children[Symbol.iterator](),
+          at: level === '#' ? at : at + 1,
+          hideDollar: node === root,
+        });
+      }
+    }
+    node = undefined;
+    while (stack.length > 0) {
+      const frame = stack[stack.length - 1];
+      const step = frame.children.next();
+      if (step.done === true) stack.pop();
+      else if (!frame.hideDollar || step.value[0].charCodeAt(0) !== 36) {
+        node = step.value[1];
+        at = frame.at;
+        break;
+      }
+    }
+    if (node === undefined) return undefined;
+  }
+}

@@ -1,0 +1,197 @@
+// SEAM of router/: maps a topic to its receivers. Used by session/ (subscribe, publish), broker/ (local clients,
+// introspection). A Route is the result for one topic, cached until any subscription changes; callers that keep one
+// must check its version. Contract: publish() serves targets in subscription order, stores retained messages, and never
+// throws.
+//
+// Map (made by `make docs`):
+//   known.ts          A cache of Topic Names, keyed by their bytes
+//   last-values.ts    The last message of each tracked topic, retained or not, for the console and REST API
+//   retained.ts       Retained messages and their expiry
+//   route-cache.ts    A cache of routes by topic
+//   routes.ts         The router: subscriptions, routes and retained messages
+//   shared.ts         Shared subscriptions (MQTT 5.0 section 4.8.2): each message goes to exactly one member of a group
+//   target-sets.ts    Builds and interns a topic's target list from its matching subscriptions
+//   topics.ts         Per-topic traffic counts for REST, the console and `ctl topics`
+//   traced-routes.ts  A router that traces sampled messages
+//   trie.ts           A trie of subscriptions by topic filter
+
+import type { Message, Origin, Publication, TopicNames } from '../../mqtt/message.ts';
+import type { Qos, SubscriptionRequest } from '../../mqtt/packet.ts';
+import type { Receiver, Target } from '../delivery/delivery.ts';
+
+/** One subscription as the router keeps it. */
+export interface Subscription extends SubscriptionRequest {
+  readonly receiver: Receiver;
+  /** The filter without $share/<name>/. */
+  readonly filter: string;
+  readonly shareName: string | null;
+  /** 0 = none. */
+  readonly subscriptionIdentifier: number;
+  /** Rank among all subscriptions; a replaced one keeps its rank. */
+  readonly order: number;
+}
+
+/** A shared subscription with the members that match a topic. */
+export interface GroupTargets {
+  pick(publication: Publication): Target | null;
+  /** The target that pick() would return next. */
+  peek(): Target | null;
+}
+
+/** A topic's traffic counters, updated in place for each message. */
+export interface TopicCount {
+  messages: number;
+  /** Payload bytes. */
+  bytes: number;
+  /** Whether to call keep(). */
+  readonly keeping: boolean;
+  /** Saves the message just counted, with payload buffer[start, end), as the topic's last value. */
+  keep(buffer: Uint8Array, start: number, end: number, origin: Origin, qos: Qos, retain: boolean): void;
+}
+
+/** The last message of a topic, retained or not. */
+export interface LastMessage {
+  /** Truncated if shorter than `bytes`. */
+  readonly payload: Uint8Array;
+  readonly bytes: number;
+  /** Wall-clock milliseconds. */
+  readonly time: number;
+  readonly qos: Qos;
+  readonly retain: boolean;
+  /** null if too long to keep. */
+  readonly clientId: string | null;
+  /** Messages that came after it; 0 except in a flood. */
+  readonly newer: number;
+}
+
+export interface Route {
+  readonly topic: string;
+  readonly version: number;
+  /** Topics with the same targets and version share this array, so their packets can be delivered together. */
+  readonly targets: readonly Target[];
+  readonly groups: readonly GroupTargets[];
+  /** Belongs to the topic and survives route changes. */
+  readonly count: TopicCount;
+}
+
+/** A cached Topic Name with its derived data. */
+export interface KnownTopic {
+  readonly name: string;
+  readonly utf8: Uint8Array;
+  readonly levels: number;
+  /** Unique per topic, so it can key other caches. */
+  readonly serial: number;
+  /** The last route found; check its version before use. */
+  route: Route | null;
+}
+
+/** Topic Names by their bytes; also resolves the names in a mixed-topic run (mqtt/message.ts). */
+export interface KnownTopics extends TopicNames {
+  /** Looks up the topic in buffer[start, end); null if not cached. `before` is the sender's previous topic. */
+  find(buffer: Uint8Array, start: number, end: number, before: KnownTopic | null): KnownTopic | null;
+  /** Adds a validated Topic Name that find() missed. Long names are returned but not cached. */
+  add(name: string, buffer: Uint8Array, start: number, end: number): KnownTopic;
+}
+
+/** A traced message being routed. */
+export interface TracedMessage {
+  /** Called before delivery to a receiver. */
+  handing(): void;
+  /** Called after the receiver has sent, queued or dropped it. */
+  handed(receiver: Receiver): void;
+  /** Called after the last receiver. */
+  routed(publication: Publication): void;
+}
+
+/** Samples messages for tracing (traced-routes.ts). */
+export interface RouteTracer {
+  /** Starts tracing a message; null if it is not sampled. May replace its properties. */
+  begin(publication: Publication): TracedMessage | null;
+  /** How many of the next `count` messages (without properties) precede the next sample; `count` if none is sampled. */
+  before(count: number): number;
+  /** Starts tracing the message that before() selected; null if its topic is not traced or a limit is reached. */
+  chosen(publication: Publication): TracedMessage | null;
+}
+
+/** Limits on retained messages; 0 = no limit. */
+export interface RetainedLimits {
+  readonly messages: number;
+  /** Memory. */
+  readonly bytes: number;
+}
+
+/** Counters, changed in place. */
+export interface RouterStats {
+  received: number;
+  noSubscribers: number;
+}
+
+export interface Router {
+  /** Incremented on every change to subscriptions or permissions. */
+  readonly version: number;
+  /** Adds or replaces [MQTT-3.8.4-3]; true when the same filter was subscribed before. */
+  subscribe(subscription: Omit<Subscription, 'order'>): boolean;
+  /** Whether the memory budget allows another subscription. */
+  hasRoomFor(topicFilter: string): boolean;
+  /** False when there was no such subscription. */
+  unsubscribe(receiver: Receiver, topicFilter: string): boolean;
+  /** Invalidates all routes after a permission change. */
+  invalidate(): void;
+  route(topic: string): Route;
+  /** Whether any filter matches the topic. Unlike route(), it caches nothing. */
+  isSubscribed(topic: string): boolean;
+  readonly known: KnownTopics;
+  /** Delivers along `route`, which must be current, and retains if requested. Returns the receiver count. */
+  publish(publication: Publication, route: Route): number;
+  /**
+   * Whether publish() would be refused by the retained store or by a receiver that needs the store. For QoS 2, where a
+   * refusal must have no side effects. O(receivers).
+   */
+  refuses(publication: Publication, route: Route): boolean;
+  /**
+   * Delivers a run of packets (delivery/delivery.ts, deliverRun) along `route`. The caller updates the topic counts. In
+   * a mixed-topic run (publication.names is set), all routes have the same targets and no groups.
+   */
+  publishRun(
+    publication: Publication,
+    route: Route,
+    start: number,
+    end: number,
+    count: number,
+    longest: number,
+  ): number;
+  /**
+   * A member of the shared subscription `topicFilter` could not finish this message: another one gets it (MQTT 5.0
+   * section 4.8.2).
+   */
+  redeliver(topicFilter: string, message: Message, except: Receiver): boolean;
+  /** Retained messages that match, lazily; the store may change meanwhile. */
+  retained(topicFilter: string): Iterator<Message>;
+  /**
+   * Like retained(), but yields null periodically during a long search.
+   * @param once skips QoS 2 messages retained after this call, which the subscription receives live
+   */
+  retainedInPieces(topicFilter: string, once?: boolean): Iterator<Message | null>;
+  readonly stats: RouterStats;
+  /** Running total of route lookup work, used to detect expensive topics. */
+  readonly searched: number;
+  readonly subscriptionCount: number;
+  readonly sharedCount: number;
+  /** Distinct topic filters; shared ones count by name and filter. */
+  readonly filterCount: number;
+  /** Retained messages of clients and bridges; the gateway's own $SYS values are not counted. */
+  readonly retainedCount: number;
+  readonly retainedBytes: number;
+}
+
+/** Traffic on one topic, across all publishers and receivers. */
+export interface TopicView {
+  readonly topic: string;
+  /** Since tracking of the topic began. */
+  readonly messages: number;
+  /** Of payloads. */
+  readonly bytes: number;
+  /** Per second, averaged over the window. */
+  readonly messageRate: number;
+  readonly byteRate: number;
+}

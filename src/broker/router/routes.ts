@@ -1,0 +1,399 @@
+// The router: subscriptions, routes and retained messages. One per broker. Called for every publication, so a topic's
+// route is cached until subscriptions or permissions change.
+import type { Clock } from '../../base/clock.ts';
+import { ENTRY_BYTES, Ledger, MAP_BYTES, OBJECT_BYTES, pathBytes, textBytes } from '../../base/ledger.ts';
+import type { Message, Origin, Publication } from '../../mqtt/message.ts';
+import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
+import { isShared, parseShare } from '../../mqtt/topic.ts';
+import type { Journal } from '../../store/store.ts';
+import type { Receiver, Target } from '../delivery/delivery.ts';
+import { TopicTable } from './known.ts';
+import { RETAINED_NODE_BYTES, RetainedStore } from './retained.ts';
+import { type FoundRoute, RouteCache } from './route-cache.ts';
+import type { GroupTargets, RetainedLimits, Route, Router, RouterStats, Subscription } from './router.ts';
+import { SharedGroup } from './shared.ts';
+import { TargetSets } from './target-sets.ts';
+import { COMMANDS, TopicCounts } from './topics.ts';
+import { NODE_BYTES, SubscriptionTrie } from './trie.ts';
+
+/** Memory of a subscription without its filter: the session's and the router's records and map entries. */
+const SUBSCRIPTION_BYTES = 2 * OBJECT_BYTES + 2 * ENTRY_BYTES;
+/** Extra memory of a shared subscription: its part of the group. */
+const SHARED_BYTES = 2 * (MAP_BYTES + OBJECT_BYTES);
+
+/** Called when too many of a receiver's filters match one topic; `excess` lists the newest, which are ignored. */
+export type OnCrowded = (receiver: Receiver, topic: string, excess: readonly Subscription[]) => void;
+
+export class Routes implements Router {
+  version = 1;
+  subscriptionCount = 0;
+  sharedCount = 0;
+  searched = 0;
+  readonly stats: RouterStats = { received: 0, noSubscribers: 0 };
+  readonly topics: TopicCounts;
+  retainedLimits: RetainedLimits = { messages: 0, bytes: 0 };
+  /** Called for each message that cannot be retained for lack of room. */
+  onRetainedRefused: (clientId: string, topic: string) => void = () => {};
+  /** Whether a client may retain another message; null = no quota. */
+  mayRetain: ((origin: Origin) => boolean) | null = null;
+  /** Filters of one receiver that may match one topic; 0 = no limit. */
+  maxMatching = 0;
+  onCrowded: OnCrowded = () => {};
+  private readonly trie = new SubscriptionTrie();
+  readonly known = new TopicTable();
+  private readonly routes = new RouteCache(() => this.known.forgetRoutes());
+  private readonly sets = new TargetSets();
+  private readonly store = new RetainedStore();
+  private readonly journal: Journal;
+  private readonly clock: Clock;
+  private readonly ledger: Ledger;
+  private nextOrder = 1;
+  /** Memory of subscriptions, excluding the tree. */
+  private subscribedBytes = 0;
+
+  constructor(journal: Journal, clock: Clock, ledger = new Ledger()) {
+    this.journal = journal;
+    this.clock = clock;
+    this.ledger = ledger;
+    ledger.watch('subscriptions', () => this.subscribedBytes + this.trie.bytes);
+    ledger.watch('retained', () => this.retainedBytes);
+    ledger.watch('caches', () => this.routes.bytes + this.sets.bytes + this.topics.bytes + this.known.bytes);
+    this.topics = new TopicCounts(clock);
+  }
+
+  get filterCount(): number {
+    return this.trie.filterCount;
+  }
+
+  get retainedCount(): number {
+    return this.store.count;
+  }
+
+  get retainedBytes(): number {
+    return this.store.bytes + this.store.treeBytes;
+  }
+
+  subscribe(request: Omit<Subscription, 'order'>): boolean {
+    this.version++;
+    if (request.shareName !== null) {
+      const { shareName, filter } = request;
+      const group = this.trie.group(shareName, filter, () => new SharedGroup(shareName, filter));
+      const before = group.members.get(request.receiver);
+      group.add(ranked(request, before?.order ?? this.nextOrder++));
+      if (before === undefined) {
+        this.sharedCount++;
+        this.subscribedBytes += subscriptionBytes(request.topicFilter);
+      }
+      return before !== undefined;
+    }
+    const subscription = ranked(request, this.nextOrder++);
+    const before = this.trie.add(subscription);
+    if (before === undefined) {
+      this.subscriptionCount++;
+      this.subscribedBytes += subscriptionBytes(request.topicFilter);
+    }
+    return before !== undefined;
+  }
+
+  hasRoomFor(topicFilter: string): boolean {
+    return this.ledger.hasRoom('subscriptions', subscriptionBytes(topicFilter) + pathBytes(topicFilter, NODE_BYTES));
+  }
+
+  unsubscribe(receiver: Receiver, topicFilter: string): boolean {
+    this.version++;
+    const share = parseShare(topicFilter);
+    if (share === null) {
+      const removed = this.trie.remove(receiver, topicFilter) !== undefined;
+      if (removed) {
+        this.subscriptionCount--;
+        this.subscribedBytes -= subscriptionBytes(topicFilter);
+      }
+      return removed;
+    }
+    const group = this.trie.findGroup(share.shareName, share.topicFilter);
+    const removed = group?.remove(receiver) ?? false;
+    if (removed) {
+      this.sharedCount--;
+      this.subscribedBytes -= subscriptionBytes(topicFilter);
+    }
+    if (group !== undefined && group.members.size === 0) this.trie.removeGroup(share.shareName, share.topicFilter);
+    return removed;
+  }
+
+  invalidate(): void {
+    this.version++;
+  }
+
+  route(topic: string): Route {
+    const known = this.routes.get(topic);
+    if (known !== undefined && known.version === this.version) return known;
+    const route = this.find(topic);
+    this.routes.set(topic, route);
+    return route;
+  }
+
+  isSubscribed(topic: string): boolean {
+    const { subscriptions, groups } = this.trie.match(topic);
+    return subscriptions.length + groups.length > 0;
+  }
+
+  publish(publication: Publication, route: Route): number {
+    this.stats.received++;
+    const { count } = route;
+    count.messages++;
+    count.bytes += publication.payloadEnd - publication.payloadStart;
+    if (count.keeping) {
+      const { buffer, payloadStart, payloadEnd, origin, qos, retain } = publication;
+      count.keep(buffer, payloadStart, payloadEnd, origin, qos, retain);
+    }
+    const targets = route.targets;
+    const many = targets.length + route.groups.length > 1;
+    const copied = (publication.retain || many) && publication.share();
+    if (publication.retain) this.retain(publication);
+    let receivers = 0;
+    for (let i = 0; i < targets.length; i++) {
+      const target = forPublisher(targets[i], publication);
+      if (target === null) continue;
+      target.receiver.deliver(publication, target);
+      receivers++;
+    }
+    const groups = route.groups;
+    for (let i = 0; i < groups.length; i++) {
+      const target = groups[i].pick(publication);
+      if (target === null) continue;
+      target.receiver.deliver(publication, target);
+      receivers++;
+    }
+    if (receivers === 0) this.stats.noSubscribers++;
+    if (copied) publication.shared?.handled();
+    return receivers;
+  }
+
+  refuses(publication: Publication, route: Route): boolean {
+    if (publication.retain && publication.payloadEnd > publication.payloadStart) {
+      if (!this.hasRoom(publication.message(), false)) {
+        this.onRetainedRefused(publication.origin.clientId, publication.topic);
+        return true;
+      }
+    }
+    const { journal } = this;
+    if (!journal.durable || journal.accepting) return false;
+    for (const target of route.targets) if (needsStore(forPublisher(target, publication), publication)) return true;
+    for (const group of route.groups) if (needsStore(group.peek(), publication)) return true;
+    return false;
+  }
+
+  publishRun(
+    publication: Publication,
+    route: Route,
+    start: number,
+    end: number,
+    count: number,
+    longest: number,
+  ): number {
+    this.stats.received += count;
+    const targets = route.targets;
+    const copied = targets.length > 1 && publication.shareRun(start, end);
+    if (copied) {
+      end -= start;
+      start = 0;
+    }
+    let receivers = 0;
+    for (let i = 0; i < targets.length; i++) {
+      const target = forPublisher(targets[i], publication);
+      if (target === null) continue;
+      target.receiver.deliverRun(publication, target, start, end, count, longest);
+      receivers++;
+    }
+    const groups = route.groups;
+    for (let i = 0; i < groups.length; i++) {
+      for (let at = start; at < end; ) {
+        at = publication.step(at);
+        const target = groups[i].pick(publication);
+        if (target === null) continue;
+        target.receiver.deliver(publication, target);
+        receivers++;
+      }
+    }
+    if (receivers === 0) this.stats.noSubscribers += count;
+    if (copied) publication.shared?.handled();
+    return receivers;
+  }
+
+  retained(topicFilter: string): Iterator<Message> {
+    return withoutPauses(this.store.match(topicFilter));
+  }
+
+  retainedInPieces(topicFilter: string, once = false): Iterator<Message | null> {
+    return this.store.match(topicFilter, once);
+  }
+
+  redeliver(topicFilter: string, message: Message, except: Receiver): boolean {
+    const share = parseShare(topicFilter);
+    if (share === null) return false;
+    return this.trie.findGroup(share.shareName, share.topicFilter)?.redeliver(message, except) ?? false;
+  }
+
+  /** Calls `onCount` for each existing retained message, then for every change. O(retained). */
+  countRetained(onCount: ((message: Message, by: 1 | -1) => void) | null): void {
+    this.store.onCount = onCount;
+    if (onCount === null) return;
+    const messages = this.retained('#');
+    for (let step = messages.next(); step.done !== true; step = messages.next())
+      if (step.value.origin.kind !== 'server') onCount(step.value, 1);
+  }
+
+  /** Stores messages found in the journal at start. */
+  restore(messages: readonly Message[]): void {
+    for (const message of messages) this.store.set(message);
+  }
+
+  /** Removes expired retained messages and stale routes, releasing their receivers. */
+  sweep(): void {
+    this.routes.sweep(this.version);
+    this.known.sweep(this.version);
+    this.sets.sweep(this.version);
+    this.store.sweep(this.clock.steady(), (topic) => {
+      if (this.journal.durable) this.journal.retainedDelete(topic);
+    });
+  }
+
+  /** Call once per topic count window. */
+  turnTopics(): void {
+    if (this.topics.turn()) this.version++;
+  }
+
+  /** Removes one retained message, as an empty retained publish would. */
+  forget(topic: string): boolean {
+    const removed = this.store.delete(topic);
+    if (removed && this.journal.durable) this.journal.retainedDelete(topic);
+    return removed;
+  }
+
+  private retain(publication: Publication): void {
+    if (publication.topic.startsWith(COMMANDS)) return;
+    if (publication.payloadEnd === publication.payloadStart) {
+      // Delete [MQTT-3.3.1-6] and store nothing [MQTT-3.3.1-7]; the acknowledgement still waits for the commit.
+      if (this.forget(publication.topic) && this.journal.durable) publication.stored = true;
+      return;
+    }
+    const message = publication.message();
+    if (!this.hasRoom(message, publication.promised)) {
+      this.refuse(publication);
+      return;
+    }
+    message.settle();
+    this.store.set(message);
+    // The gateway's own values are regenerated after a restart.
+    if (this.journal.durable && message.origin.kind !== 'server') {
+      this.journal.retainedPut(message);
+      publication.stored = true;
+    }
+  }
+
+  /** Whether a message may be retained: within the limits and, for a new topic, while the store is accepting. */
+  private hasRoom(message: Message, promised: boolean): boolean {
+    if (message.origin.kind === 'server') return true;
+    const { store, journal } = this;
+    const { messages } = this.retainedLimits;
+    const many = messages > 0 && store.count >= messages;
+    const closed = journal.durable && !journal.accepting && !promised;
+    const more = message.bytes + pathBytes(message.topic, RETAINED_NODE_BYTES);
+    const barred = this.mayRetain !== null && store.get(message.topic) === null && !this.mayRetain(message.origin);
+    if (!many && !closed && !barred && this.fits(more)) return true;
+    const before = store.get(message.topic);
+    return before !== null && this.fits(message.bytes - before.bytes);
+  }
+
+  /** Whether retained messages may grow by `bytes`. */
+  private fits(bytes: number): boolean {
+    const limit = this.retainedLimits.bytes;
+    return (
+      bytes <= 0 || ((limit === 0 || this.retainedBytes + bytes <= limit) && this.ledger.hasRoom('retained', bytes))
+    );
+  }
+
+  /**
+   * Refuses the publish. At QoS 0 the publisher cannot be notified, so the old value is removed rather than left stale
+   * (MQTT 5.0 section 3.3.1.3).
+   */
+  private refuse(publication: Publication): void {
+    this.onRetainedRefused(publication.origin.clientId, publication.topic);
+    if (publication.qos === 0) {
+      this.forget(publication.topic);
+      return;
+    }
+    const hold = publication.hold();
+    hold.add();
+    hold.done(QUOTA_EXCEEDED);
+  }
+
+  private find(topic: string): FoundRoute {
+    const { subscriptions, groups, visited } = this.trie.match(topic);
+    this.searched += subscriptions.length + visited;
+    const byReceiver = new Map<Receiver, Subscription[]>();
+    const isCommand = topic.startsWith(COMMANDS);
+    for (const subscription of subscriptions) {
+      // Commands contain passwords, so only control receivers get them.
+      if (isCommand && subscription.receiver.control !== true) continue;
+      const list = byReceiver.get(subscription.receiver);
+      if (list !== undefined) list.push(subscription);
+      else if (subscription.receiver.mayReceive(topic)) byReceiver.set(subscription.receiver, [subscription]);
+    }
+    if (this.maxMatching > 0) for (const [receiver, list] of byReceiver) this.bound(topic, receiver, list);
+    const targets = this.sets.of(byReceiver, this.version);
+    const picks: GroupTargets[] = [];
+    for (const group of isCommand ? [] : groups) {
+      const pick = group.targetsFor(topic);
+      if (pick !== null) picks.push(pick);
+    }
+    return { topic, version: this.version, targets, groups: picks, count: this.topics.of(topic) };
+  }
+
+  /** If too many of a receiver's filters match a topic, keeps only the oldest. */
+  private bound(topic: string, receiver: Receiver, list: Subscription[]): void {
+    const most = this.maxMatching;
+    if (list.length <= most) return;
+    list.sort((a, b) => a.order - b.order);
+    this.onCrowded(receiver, topic, list.splice(most));
+  }
+}
+
+function subscriptionBytes(topicFilter: string): number {
+  return SUBSCRIPTION_BYTES + textBytes(topicFilter) + (isShared(topicFilter) ? SHARED_BYTES : 0);
+}
+
+function* withoutPauses(messages: Iterator<Message | null>): Generator<Message, undefined> {
+  for (let step = messages.next(); step.done !== true; step = messages.next())
+    if (step.value !== null) yield step.value;
+}
+
+/** A client's own message goes only to its subscriptions without No Local [MQTT-3.8.3-3]. */
+function forPublisher(target: Target, publication: Publication): Target | null {
+  if (target.own === target) return target;
+  return publication.origin.kind === 'client' && publication.origin.clientId === target.receiver.clientId
+    ? target.own
+    : target;
+}
+
+function needsStore(target: Target | null, publication: Publication): boolean {
+  return target !== null && target.qos > 0 && publication.qos > 0 && target.receiver.stores;
+}
+
+/** Written out: a spread with one more field may give each subscription an object shape of its own. */
+function ranked(request: Omit<Subscription, 'order'>, order: number): Subscription {
+  const { topicFilter, filter, shareName, receiver, qos, noLocal, retainAsPublished, retainHandling } = request;
+  const { subscriptionIdentifier } = request;
+  return {
+    topicFilter,
+    filter,
+    shareName,
+    receiver,
+    qos,
+    noLocal,
+    retainAsPublished,
+    retainHandling,
+    subscriptionIdentifier,
+    order,
+  };
+}

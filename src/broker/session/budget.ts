@@ -1,0 +1,54 @@
+// The memory budget for all clients' unsent output and queues. When it is exceeded, sources are throttled to one chunk
+// every few milliseconds. They are never stopped entirely, because their acknowledgements may be what frees the memory.
+// Built by broker/; local clients check it, as does reader.ts after each chunk.
+import type { Clock, Timer } from '../../base/clock.ts';
+import { type Log, limitLog } from '../../base/log.ts';
+import type { Source } from '../broker.ts';
+
+/** While over budget, each paused source is read once per interval. */
+const DRIP_MS = 20;
+
+export class Budget {
+  /** Bytes; 0 = no limit. */
+  limit = 0;
+  private readonly used: () => number;
+  private readonly clock: Clock;
+  private readonly log: Log;
+  private readonly held = new Set<Source>();
+  private timer: Timer | null = null;
+
+  constructor(clock: Clock, log: Log, used: () => number) {
+    this.clock = clock;
+    this.used = used;
+    this.log = limitLog(log, () => clock.mono(), 10_000);
+  }
+
+  get exceeded(): boolean {
+    return this.limit > 0 && this.used() > this.limit;
+  }
+
+  /** Pauses a source for up to DRIP_MS. */
+  hold(source: Source): void {
+    source.pause();
+    this.held.add(source);
+    if (this.timer !== null) return;
+    this.log('warn', 'GW-BUDGET', { usedBytes: this.used(), limitBytes: this.limit });
+    this.arm();
+  }
+
+  /** The source has ended. */
+  release(source: Source): void {
+    this.held.delete(source);
+  }
+
+  private arm(): void {
+    this.timer = this.clock.after(DRIP_MS, () => {
+      this.timer = null;
+      const held = [...this.held];
+      this.held.clear();
+      for (const source of held) source.resume();
+      // If still over budget, a source calls hold() again after its next chunk.
+      if (this.held.size > 0 && this.timer === null) this.arm();
+    });
+  }
+}

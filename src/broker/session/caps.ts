@@ -1,0 +1,64 @@
+// Counts and logs refusals caused by global limits. These cover sessions, subscriptions, retained messages and the
+// store; each is logged at most every ten seconds. Used by subscribe/subscribe.ts; also serves CONNECT and, for
+// retained messages, router/. Enforces nothing itself.
+import { brief } from '../../base/brief.ts';
+import { type Log, limitLog } from '../../base/log.ts';
+
+/** The limit that caused a refusal. */
+export type Cap =
+  | 'sessions'
+  | 'subscriptions'
+  | 'retained'
+  | 'store'
+  | 'memory'
+  | 'matching'
+  | 'exclusive'
+  | 'delayed'
+  | 'quota';
+
+const TELL_MS = 10_000;
+/** Maximum length of a name in the log. */
+const SHOWN = 256;
+
+export class Caps {
+  /** Refusals so far, by limit. */
+  readonly counts: Record<Cap, number> = {
+    sessions: 0,
+    subscriptions: 0,
+    retained: 0,
+    store: 0,
+    memory: 0,
+    matching: 0,
+    exclusive: 0,
+    delayed: 0,
+    quota: 0,
+  };
+  private readonly logs: Record<Cap, Log>;
+
+  /** @param mono milliseconds, see Clock */
+  constructor(log: Log, mono: () => number) {
+    const limited = (): Log => limitLog(log, mono, TELL_MS);
+    this.logs = {
+      sessions: limited(),
+      subscriptions: limited(),
+      retained: limited(),
+      store: limited(),
+      memory: limited(),
+      matching: limited(),
+      exclusive: limited(),
+      delayed: limited(),
+      quota: limited(),
+    };
+  }
+
+  /** Records a refusal. */
+  refused(cap: Cap, clientId: string, topic: string | null = null): void {
+    this.counts[cap]++;
+    const named = { clientId: brief(clientId, SHOWN) };
+    this.logs[cap](
+      'warn',
+      'SES-LIMIT',
+      topic === null ? { limit: cap, ...named } : { limit: cap, ...named, topic: brief(topic, SHOWN) },
+    );
+  }
+}

@@ -1,0 +1,330 @@
+// One MQTT connection: dispatches each packet to its current phase. This is the only place that turns a ProtocolError
+// into a response. Made by broker/native/engine.ts for every accepted connection. reader.ts frames the packets;
+// Admission (connect/admission.ts) handles them until CONNACK, Served (served.ts) afterwards.
+import { errorText, ProtocolError } from '../../base/errors.ts';
+import { Writer } from '../../base/writer.ts';
+import type { Frame } from '../../mqtt/codec/codec.ts';
+import { ConnectError, encodeRefusal } from '../../mqtt/codec/connect.ts';
+import { hintFor } from '../../mqtt/codec/hint.ts';
+import { decodePacket } from '../../mqtt/codec/packet.ts';
+import { encodeDisconnect } from '../../mqtt/codec/session.ts';
+import { Hold } from '../../mqtt/message.ts';
+import { type ConnectPacket, DISCONNECT } from '../../mqtt/packet.ts';
+import {
+  IMPLEMENTATION_SPECIFIC_ERROR,
+  PROTOCOL_ERROR,
+  QUOTA_EXCEEDED,
+  SESSION_TAKEN_OVER,
+  UNSPECIFIED_ERROR,
+} from '../../mqtt/reason.ts';
+import type { CloseReason, Connection } from '../../transport/transport.ts';
+import type { ListenerContext } from '../broker.ts';
+import { Admission } from './connect/admission.ts';
+import type { Arriving, Opened, ServedPeer } from './peer.ts';
+import { type PacketHandler, Reader } from './reader.ts';
+import type { Registry } from './registry.ts';
+import { Served } from './served.ts';
+import type { Core } from './session.ts';
+import { Stall } from './stall.ts';
+import type { Session } from './state.ts';
+
+/** Reasons are truncated: they may quote a 64 KB topic, which alone fills an MQTT string. */
+const REASON_CHARACTERS = 200;
+
+/** The engine's callbacks, shared by all clients. */
+export interface ClientEvents {
+  /** The client has been admitted. */
+  opened(session: Session): void;
+  /** Called once for every admitted client. */
+  closed(session: Session, reason: string, reasonCode: number): void;
+  /** Once for every connection. */
+  gone(client: Client): void;
+}
+
+export class Client implements Arriving, ServedPeer, PacketHandler {
+  readonly connection: Connection;
+  readonly listener: ListenerContext;
+  readonly writer: Writer;
+  private state: 'connect' | 'open' | 'closed' = 'connect';
+  private readonly core: Core;
+  private readonly registry: Registry;
+  private readonly events: ClientEvents;
+  private readonly reader: Reader;
+  private readonly stall = new Stall();
+  private startedMs: number;
+  /** Between CONNECT and CONNACK. */
+  private admission: Admission | null = null;
+  /** From CONNACK on. */
+  private served: Served | null = null;
+  /** Publish the will on close, unless a DISCONNECT cancelled it. */
+  private withWill = true;
+  private takenOver = false;
+  private closeReason = 'closed by the peer';
+  private closeCode = UNSPECIFIED_ERROR;
+
+  constructor(core: Core, registry: Registry, connection: Connection, listener: ListenerContext, events: ClientEvents) {
+    this.core = core;
+    this.registry = registry;
+    this.connection = connection;
+    this.listener = listener;
+    this.events = events;
+    this.startedMs = core.clock.mono();
+    this.writer = new Writer(core.turn, core.pool, connection, () => this.roomCame());
+    this.reader = new Reader(core, connection, this);
+  }
+
+  start(): void {
+    this.connection.onClose((reason) => this.closed(reason));
+    this.reader.start();
+  }
+
+  isOpen(): boolean {
+    return this.state === 'open';
+  }
+
+  isClosed(): boolean {
+    return this.state === 'closed';
+  }
+
+  /** Stops reading. Resolves when everything read has been acknowledged, or the connection closes. */
+  lastAnswers(): Promise<void> {
+    this.reader.close();
+    this.connection.pause();
+    return this.served?.acks.emptied() ?? Promise.resolve();
+  }
+
+  /** Restarts all timeouts after the gateway itself has stalled. */
+  excuse(nowMs: number): void {
+    this.startedMs = nowMs;
+    this.reader.heardMs = nowMs;
+    this.stall.excuse();
+  }
+
+  /** Called periodically: closes the connection if it has been idle or stalled too long. */
+  check(nowMs: number): void {
+    if (this.served === null) {
+      const limitMs = this.listener.connectTimeoutMs;
+      if (limitMs > 0 && nowMs - this.startedMs > limitMs) this.refuse('no CONNECT in time');
+      return;
+    }
+    const due = this.served.due(this.reader.suspended ? 0 : nowMs - this.reader.heardMs);
+    if (due !== null) {
+      this.disconnect(due.reasonCode, due.why);
+      return;
+    }
+    const { outbox, sendTimeoutMs } = this.core.limits;
+    if (this.stall.lasts(nowMs, this.writer, this.connection, outbox.writeBuffer, sendTimeoutMs))
+      this.disconnect(QUOTA_EXCEEDED, 'the client does not read');
+  }
+
+  suspend<T>(promise: Promise<T>, then: (value: T) => void): void {
+    this.reader.suspend(promise, then);
+  }
+
+  /** Sends a packet; one that exceeds the client's maximum size disconnects it instead [MQTT-3.1.2-24]. */
+  send(packet: Buffer): void {
+    if (this.writer.closed) return;
+    if (packet.length <= this.maximumPacketSize) this.writer.append(packet, 0, packet.length);
+    else if (this.state === 'open')
+      this.disconnect(IMPLEMENTATION_SPECIFIC_ERROR, 'the answer is larger than the client accepts');
+  }
+
+  private get maximumPacketSize(): number {
+    return (this.served ?? this.admission)?.maximumPacketSize ?? Number.POSITIVE_INFINITY;
+  }
+
+  private roomCame(): void {
+    if (this.state === 'closed') return;
+    this.served?.session.outbox.pump();
+    this.stall.moved(this.writer, this.core.limits.outbox.writeBuffer);
+  }
+
+  // ---- from connect/admission.ts
+
+  opened({ session }: Opened, connack: Buffer): void {
+    const { admission, core } = this;
+    if (admission === null) return;
+    this.served = new Served(this, admission);
+    this.admission = null;
+    this.state = 'open';
+    this.send(connack);
+    core.stats.connects++;
+    core.stats.connected++;
+    this.reader.inbound = this.served.taker();
+    const { version, cleanStart } = admission.packet;
+    core.log('info', 'CLI-CONNECT', {
+      clientId: session.clientId,
+      username: session.identity.username,
+      remote: this.connection.remote,
+      listener: this.listener.name,
+      version,
+      cleanStart,
+      keepAlive: session.keepAlive,
+    });
+    this.events.opened(session);
+    this.served.attach(admission);
+  }
+
+  /** Applies changed quotas. */
+  meter(): void {
+    if (this.served !== null) this.reader.inbound = this.served.taker();
+  }
+
+  turnedAway(): void {
+    this.withWill = false;
+    this.finish();
+  }
+
+  // ---- ends
+
+  disconnect(reasonCode: number, why: string, withWill = true): void {
+    if (this.state === 'closed') return;
+    this.closeReason = why;
+    this.closeCode = reasonCode;
+    this.withWill = withWill;
+    if (this.served?.version === 5) {
+      // A reason string is always allowed in DISCONNECT (MQTT 5.0 section 3.1.2.11.7), where it fits [MQTT-3.14.2-3].
+      const properties = reasonCode >= 0x80 ? { reasonString: why.slice(0, REASON_CHARACTERS) } : null;
+      const told = encodeDisconnect(5, { type: DISCONNECT, reasonCode, properties });
+      const bare = encodeDisconnect(5, { type: DISCONNECT, reasonCode, properties: null });
+      const packet = told.length > this.maximumPacketSize ? bare : told;
+      if (packet.length <= this.maximumPacketSize) this.writer.append(packet, 0, packet.length);
+    }
+    this.finish();
+  }
+
+  takeOver(continued: boolean): void {
+    this.takenOver = continued;
+    this.disconnect(SESSION_TAKEN_OVER, 'another connection has the same client id');
+  }
+
+  leaves(reasonCode: number, withWill: boolean, afterCommit: boolean): void {
+    this.closeReason = 'disconnected';
+    this.closeCode = reasonCode;
+    this.withWill = withWill;
+    // Detach from the session now, so that a failure during the commit does not count as a lost connection.
+    this.finish(!afterCommit);
+    if (!afterCommit) return;
+    const hold = new Hold();
+    this.core.journal.barrierAll(hold);
+    hold.whenDone(() => this.connection.end());
+  }
+
+  private finish(endConnection = true): void {
+    const { served } = this;
+    const session = served?.session ?? this.admission?.session ?? null;
+    this.state = 'closed';
+    this.writer.flush();
+    this.writer.close();
+    served?.close();
+    this.reader.close();
+    if (endConnection) this.connection.end();
+    this.events.gone(this);
+    if (session === null || session.client !== this) return;
+    if (served === null) {
+      // Admitted, but closed before CONNACK. Any older will is no longer pending, so this one is due.
+      this.registry.close(session, this.withWill, this.takenOver);
+      return;
+    }
+    this.core.stats.connected--;
+    this.core.stats.disconnects++;
+    session.lastError = this.closeCode >= 0x80 ? this.closeReason : session.lastError;
+    this.core.log('info', 'CLI-DISCONNECT', {
+      clientId: session.clientId,
+      remote: this.connection.remote,
+      reason: this.closeReason,
+      reasonCode: this.closeCode,
+    });
+    this.registry.close(session, this.withWill, this.takenOver);
+    this.events.closed(session, this.closeReason, this.closeCode);
+  }
+
+  private closed(reason: CloseReason): void {
+    if (this.state === 'closed') return;
+    this.closeReason = reason.by === 'error' ? `connection lost: ${reason.error ?? 'unknown'}` : 'closed by the peer';
+    this.closeCode = UNSPECIFIED_ERROR;
+    this.core.turn.enter();
+    this.finish();
+    this.core.turn.leave();
+  }
+
+  /** Closes a connection that has not been admitted. */
+  private refuse(why: string): void {
+    this.core.stats.refused++;
+    this.core.log('info', 'CON-REFUSED', { remote: this.connection.remote, listener: this.listener.name, reason: why });
+    this.finish();
+  }
+
+  // ---- from reader.ts
+
+  /** Handles any packet before admission, and all but PUBLISH afterwards. */
+  packet(buffer: Buffer, frame: Frame): void {
+    const { served, admission } = this;
+    if (served !== null) served.packet(buffer, frame);
+    else if (admission !== null) admission.early(buffer, frame);
+    else this.connect(decodePacket(4, buffer, frame) as ConnectPacket);
+  }
+
+  moreAcks(buffer: Buffer, at: number, end: number): number {
+    return this.served === null ? at : this.served.moreAcks(buffer, at, end);
+  }
+
+  private connect(packet: ConnectPacket): void {
+    this.reader.fresh = false;
+    this.admission = new Admission(this.core, this.registry, this, packet);
+    this.admission.run();
+  }
+
+  maxBytes(): number {
+    const { maxPacketSize, maxConnectSize } = this.core.limits;
+    const packet = maxPacketSize === 0 ? Number.POSITIVE_INFINITY : maxPacketSize;
+    if (this.state === 'open') return packet;
+    return maxConnectSize === 0 ? packet : Math.min(packet, maxConnectSize);
+  }
+
+  notMqtt(buffer: Buffer, at: number, end: number): never {
+    const hint = hintFor(buffer, at, end);
+    this.core.log('warn', 'CON-NOT-MQTT', { remote: this.connection.remote, listener: this.listener.name, hint });
+    throw new ProtocolError(PROTOCOL_ERROR, `the first packet is not CONNECT: ${hint}`); // [MQTT-3.1.0-1]
+  }
+
+  /** Resolves when the client has read its pending output; null if that is within the limit. */
+  room(): Promise<void> | null {
+    return this.stall.room(this.writer, this.core.limits.outbox.writeBuffer);
+  }
+
+  held(ms: number): void {
+    this.core.stats.held++;
+    this.core.log('warn', 'CLI-HELD', {
+      clientId: this.served?.session.clientId,
+      remote: this.connection.remote,
+      ms: Math.round(ms),
+    });
+  }
+
+  fail(error: unknown): void {
+    if (this.state === 'closed') return;
+    if (!(error instanceof ProtocolError)) {
+      this.core.log('error', 'GW-INTERNAL', {
+        error: errorText(error),
+        stack: error instanceof Error ? error.stack : undefined,
+      });
+      this.disconnect(UNSPECIFIED_ERROR, 'internal error');
+      return;
+    }
+    this.core.stats.protocolErrors++;
+    if (this.served !== null) {
+      this.core.log('info', 'CLI-PROTOCOL', {
+        clientId: this.served.session.clientId,
+        remote: this.connection.remote,
+        reasonCode: error.reasonCode,
+        error: error.message,
+      });
+      this.disconnect(error.reasonCode, error.message);
+      return;
+    }
+    const answer = error instanceof ConnectError ? encodeRefusal(error) : null;
+    if (answer !== null) this.send(answer);
+    this.refuse(error.message);
+  }
+}

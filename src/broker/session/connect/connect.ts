@@ -1,0 +1,178 @@
+// CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom. Run by admission.ts for a connection's
+// first packet. A step returns null (continue), a refusal, a promise of either, or BY_AUTH to wait for an AUTH
+// exchange. A refused client has no side effects: authentication precedes takeover, and the will applies only after
+// CONNACK 0. Sources: MQTT 5.0 sections 3.1.4 and 4.12, 3.1.1 section 3.1.4.
+import { randomBytes } from 'node:crypto';
+import type { AuthResult, Credentials } from '../../../auth/auth.ts';
+import { Hold } from '../../../mqtt/message.ts';
+import type { ConnectPacket } from '../../../mqtt/packet.ts';
+import { NOT_AUTHORIZED, PACKET_TOO_LARGE } from '../../../mqtt/reason.ts';
+import type { Connection } from '../../../transport/transport.ts';
+import type { Refusal } from '../peer.ts';
+import { checkSessions, takeTurn } from '../quotas.ts';
+import type { Admission } from './admission.ts';
+import { checkLimits, checkOwner, checkPlace, checkPrefix, checkRoom, mostQos, notStored } from './checks.ts';
+import { encodeAccepted } from './connack.ts';
+import { openSession } from './opening.ts';
+
+/** Suspends admission until the AUTH exchange completes. */
+export const BY_AUTH = 'by AUTH packets';
+
+export type Outcome = Refusal | null;
+export type Step = (admission: Admission) => Outcome | Promise<Outcome> | typeof BY_AUTH;
+
+export const CONNECT_STEPS: readonly Step[] = [
+  keepLimits,
+  assignClientId,
+  matchPrefix,
+  takeTurnByPlace,
+  authenticate,
+  nameByUsername,
+  takeTurnByName,
+  refuseRevoked,
+  fitMountPoint,
+  ownClientId,
+  findRoom,
+  // This step closes any older connection with the same client id.
+  open,
+  encodeAnswer,
+  store,
+];
+
+/** Stateless limits on client id and will. */
+function keepLimits({ core, packet, listener }: Admission): Outcome {
+  return checkLimits(core.limits, packet, listener.rules);
+}
+
+/** A client that has no client id gets one: a prefix and 16 unguessable characters [MQTT-3.1.3-6]. */
+function assignClientId(admission: Admission): null {
+  const { packet, listener } = admission;
+  if (packet.clientId !== '') return null;
+  const prefix = listener.rules?.autoClientIdPrefix ?? 'auto-';
+  admission.assignedClientId = prefix + randomBytes(12).toString('base64url');
+  packet.clientId = admission.assignedClientId;
+  return null;
+}
+
+/** Runs before authentication, as in mosquitto. */
+function matchPrefix({ core, packet }: Admission): Outcome {
+  return checkPrefix(core.limits, packet.clientId);
+}
+
+/** Applies the connect rate limits of address and listener, before the expensive password check. */
+function takeTurnByPlace({ core, packet, listener, client }: Admission): ReturnType<Step> {
+  if (core.quotas === null) return null;
+  const { clientId, username } = packet;
+  const whose = { clientId, username, listener: listener.name, remoteAddress: client.connection.remoteAddress };
+  return takeTurn(core, core.quotas.ofPlace(whose, core.clock.mono()));
+}
+
+/** Applies the connect rate limits of client id and user, after authentication. */
+function takeTurnByName({ core, identity }: Admission): ReturnType<Step> {
+  return core.quotas === null ? null : takeTurn(core, core.quotas.ofName(identity, core.clock.mono()));
+}
+
+/** Authenticates by username and password, certificate, or AUTH exchange. */
+function authenticate(admission: Admission): ReturnType<Step> {
+  const { packet, listener, client } = admission;
+  const credentials = credentialsOf(packet, client.connection, listener.name, () => client.isClosed());
+  const isRevoked = listener.access().watchLogin?.(packet.username);
+  // An account is bound to the client id in CONNECT, which nameByUsername may replace.
+  const { clientId } = packet;
+  if (isRevoked !== undefined) admission.isRevoked = () => isRevoked({ ...admission.identity, clientId });
+  const method = packet.properties?.authenticationMethod;
+  if (method !== undefined) {
+    admission.exchangeAuth(method, credentials);
+    return BY_AUTH;
+  }
+  const result = listener.access().authenticator.authenticate(credentials);
+  return result instanceof Promise ? result.then((known) => judge(admission, known)) : judge(admission, result);
+}
+
+/** No step between this one and `open` may wait. */
+function refuseRevoked({ isRevoked }: Admission): Outcome {
+  return isRevoked?.() ? { reasonCode: NOT_AUTHORIZED, why: 'changed' } : null;
+}
+
+function judge(admission: Admission, result: AuthResult): Outcome {
+  if (!result.accepted) return { reasonCode: result.reasonCode, why: result.why };
+  admission.identity = result.identity;
+  return null;
+}
+
+/** The listener may make the username the client id. */
+function nameByUsername(admission: Admission): Outcome {
+  const { identity, packet, listener } = admission;
+  if (listener.rules?.useUsernameAsClientId !== true) return null;
+  const clientId = identity.username ?? '';
+  if (clientId === '') return { reasonCode: NOT_AUTHORIZED, why: 'no username for a client id' };
+  admission.identity = { ...identity, clientId };
+  // A 5.0 client is notified only if it sent no client id.
+  if (admission.assignedClientId !== null) admission.assignedClientId = clientId;
+  packet.clientId = clientId;
+  return null;
+}
+
+/** The client id and user name may become part of every topic. */
+function fitMountPoint({ core, identity }: Admission): Outcome {
+  return checkPlace(core, identity);
+}
+
+function ownClientId({ core, registry, identity }: Admission): Outcome {
+  return checkOwner(core, registry, identity);
+}
+
+function findRoom({ core, registry, packet, identity }: Admission): Outcome {
+  const known = registry.get(identity.clientId);
+  return checkSessions(core, known, identity) ?? checkRoom(core, registry, packet, identity);
+}
+
+/** Closes any older connection and finds or creates the session [MQTT-3.1.4-3]. */
+function open(admission: Admission): null {
+  const { core, registry, client, packet, identity } = admission;
+  admission.opened = openSession(core, registry, client, packet, identity);
+  return null;
+}
+
+function encodeAnswer(admission: Admission): Outcome {
+  const { core, packet, listener, opened } = admission;
+  admission.connack = encodeAccepted(core, {
+    packet,
+    maxQos: mostQos(core.limits, listener.rules),
+    assignedClientId: admission.assignedClientId,
+    sessionPresent: opened.present,
+    expiryInterval: opened.session.expiryInterval,
+    keepAlive: opened.session.keepAlive,
+    authenticationMethod: admission.enhanced?.method ?? null,
+    authenticationData: admission.authenticationData,
+  });
+  if (admission.connack.length <= admission.maximumPacketSize) return null;
+  const why = 'the CONNACK is larger than the client accepts'; // [MQTT-3.1.2-24]
+  return { reasonCode: PACKET_TOO_LARGE, why, silent: true };
+}
+
+/** CONNACK confirms a stored session, its will, or the end of an older one, so it waits for the commit. */
+function store(admission: Admission): null | Promise<Outcome> {
+  const { core, opened } = admission;
+  if (!opened.waits) return null;
+  const hold = new Hold();
+  core.journal.barrierAll(hold);
+  return new Promise<number>((resolve) => hold.whenDone(resolve)).then((code) => {
+    // An already stored session resumes anyway; its changes are written when the disk recovers.
+    if (code < 0x80 || !opened.fresh) return null;
+    admission.takeBack();
+    return notStored(core, opened.session.clientId);
+  });
+}
+
+/** @param gone whether the connection has closed, so the result is no longer needed */
+export function credentialsOf(
+  packet: ConnectPacket,
+  connection: Connection,
+  listener: string,
+  gone: () => boolean,
+): Credentials {
+  const { clientId, username, password, version } = packet;
+  const { remote, remoteAddress, tls } = connection;
+  return { clientId, username, password, remoteAddress, listener, tls, version, gone, connection: { remote } };
+}

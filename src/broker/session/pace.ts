@@ -1,0 +1,93 @@
+// Shares event loop time fairly: a client that has used its slice waits behind the others. One Pace per broker;
+// reader.ts checks it between packets, subscribe/subscribe.ts between filters. All deferred work together gets at most
+// ROUND_MS per loop iteration, so other sockets are read in between.
+import { Fifo } from '../../base/queue.ts';
+
+/** How long one client may run without yielding. */
+export const SLICE_MS = 4;
+/** Total time for deferred work before sockets are read again. */
+const ROUND_MS = 8;
+/** Reading the processor time is a system call: the watchdog does it at most this often. */
+const SAMPLE_MS = 10;
+
+export class Pace {
+  /** How often a client's work was deferred. */
+  putOff = 0;
+  private readonly waiting = new Fifo<() => void>();
+  private readonly mono: () => number;
+  private readonly cpuMs: () => number;
+  private beganCpuMs = 0;
+  private sampledMs = Number.NEGATIVE_INFINITY;
+  private sampledCpuMs = 0;
+  private scheduled = false;
+
+  /**
+   * @param mono milliseconds, see Clock
+   * @param cpuMs CPU time of this process, so that clients are not charged for other processes' time
+   */
+  constructor(mono: () => number, cpuMs: () => number = mono) {
+    this.mono = mono;
+    this.cpuMs = cpuMs;
+  }
+
+  /** Starts a slice and returns its earliest end. Slices run one at a time, uninterrupted. */
+  begin(): number {
+    this.beganCpuMs = this.cpuMs();
+    return this.mono() + SLICE_MS;
+  }
+
+  /** Whether the slice is used up. Costs more than a clock read, so check only after the time begin() returned. */
+  get spent(): boolean {
+    return this.cpuMs() - this.beganCpuMs >= SLICE_MS;
+  }
+
+  /** Work on a client's input begins at `nowMs`: see usedMs. */
+  watch(nowMs: number): void {
+    if (nowMs - this.sampledMs < SAMPLE_MS) return;
+    this.sampledMs = nowMs;
+    this.sampledCpuMs = this.cpuMs();
+  }
+
+  /** CPU time since the last watch(), plus up to SAMPLE_MS before it. */
+  get usedMs(): number {
+    return this.cpuMs() - this.sampledCpuMs;
+  }
+
+  isOver(endMs: number): boolean {
+    return this.mono() >= endMs && this.spent;
+  }
+
+  /** Resolves when it is this client's turn again. */
+  turn(): Promise<void> {
+    this.putOff++;
+    return new Promise((resolve) => {
+      this.waiting.push(resolve);
+      this.schedule();
+    });
+  }
+
+  /** As turn(), with a callback. */
+  later(go: () => void): void {
+    this.putOff++;
+    this.waiting.push(go);
+    this.schedule();
+  }
+
+  private schedule(): void {
+    if (this.scheduled) return;
+    this.scheduled = true;
+    setImmediate(() => void this.round());
+  }
+
+  private async round(): Promise<void> {
+    const endMs = this.mono() + ROUND_MS;
+    for (let left = this.waiting.length; left > 0 && this.mono() < endMs; left--) {
+      this.waiting.shift()?.();
+      // Let promise continuations run here, within the measured time.
+      await Promise.resolve();
+      await Promise.resolve();
+    }
+    this.scheduled = false;
+    if (this.waiting.length > 0) this.schedule();
+  }
+}

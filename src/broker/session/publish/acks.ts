@@ -1,0 +1,179 @@
+// Acknowledges a client's QoS 1 and 2 publishes. Acknowledgements are sent in arrival order [MQTT-4.6.0-2]
+// [MQTT-4.6.0-3], and only after the message is accepted: routed and, where required, durable or queued for a peer.
+// Used by publish.ts and served.ts.
+import { InOrder, type Settled } from '../../../base/in-order.ts';
+import type { Writer } from '../../../base/writer.ts';
+import { ACK_BYTES, encodeAck, writeAck } from '../../../mqtt/codec/ack.ts';
+import type { Hold } from '../../../mqtt/message.ts';
+import { type AckPacket, PUBACK, PUBCOMP, PUBREC, type Version } from '../../../mqtt/packet.ts';
+import { PACKET_IDENTIFIER_NOT_FOUND, reasonText, SUCCESS } from '../../../mqtt/reason.ts';
+import { CLIENT_HELD_BYTES, type Held } from './held.ts';
+
+interface Waiting extends Settled {
+  readonly type: AckPacket['type'];
+  readonly packetId: number;
+  readonly bytes: number;
+  reasonCode: number;
+  /** The failure is a refusal: the message was not accepted. */
+  refused: boolean;
+}
+
+/** Callbacks to the owner of the acknowledgements. */
+export interface AckUser {
+  /** The session outlives the connection, and the client resends unacknowledged messages. */
+  readonly resumable: boolean;
+  /** Called when the hold is released, even if the connection has closed. */
+  settled(type: AckPacket['type'], packetId: number, hold: Hold): void;
+  /** Called just before the acknowledgement is written. */
+  answered(type: AckPacket['type'], packetId: number, reasonCode: number): void;
+  /** Closes the connection for a failure that no acknowledgement can report. */
+  failed(packetId: number, reasonCode: number): void;
+}
+
+export class Acks {
+  private readonly waiting = new InOrder<Waiting>((entry) => this.leave(entry));
+  private pubacks = 0;
+  private bytes = 0;
+  private readonly held: Held;
+  private calm: (() => void) | null = null;
+  private calmCount = 0;
+  private readonly writer: Writer;
+  private readonly version: Version;
+  private readonly reasonStrings: boolean;
+  private readonly user: AckUser;
+
+  constructor(writer: Writer, version: Version, user: AckUser, reasonStrings: boolean, held: Held) {
+    this.held = held;
+    this.writer = writer;
+    this.version = version;
+    this.user = user;
+    this.reasonStrings = reasonStrings;
+  }
+
+  /** Number of pending acknowledgements. */
+  get pending(): number {
+    return this.waiting.length;
+  }
+
+  /** Number of unacknowledged QoS 1 publishes. */
+  get unacknowledged(): number {
+    return this.pubacks;
+  }
+
+  /**
+   * Whether reading should pause: `most` acknowledgements or too many bytes are pending, or any are while the global
+   * limit is exceeded.
+   */
+  crowded(most: number): boolean {
+    const count = this.waiting.length;
+    return count > 0 && (count >= most || this.bytes >= CLIENT_HELD_BYTES || this.held.exceeded);
+  }
+
+  /** Resolves when the backlog is down to half the limits of crowded(). */
+  calmed(most: number): Promise<void> {
+    this.calmCount = most >> 1;
+    return new Promise((resolve) => {
+      this.calm = resolve;
+    });
+  }
+
+  /** Resolves when nothing is pending, or on close(). */
+  emptied(): Promise<void> {
+    return this.waiting.length === 0 ? Promise.resolve() : this.calmed(0);
+  }
+
+  /**
+   * Acknowledges now, or once `hold` is done and all earlier acknowledgements are sent.
+   * @param bytes memory charged for the message while it is pending
+   */
+  answer(type: AckPacket['type'], packetId: number, reasonCode: number, hold: Hold | null, bytes = 0): void {
+    if (this.waiting.length === 0 && (hold === null || !hold.open)) {
+      // A completed hold may have failed.
+      const code = hold === null ? reasonCode : Math.max(reasonCode, hold.outcome);
+      this.write(type, packetId, code, hold === null || hold.refused);
+      return;
+    }
+    const entry: Waiting = { type, packetId, bytes, reasonCode, refused: true, settled: hold === null };
+    this.waiting.push(entry);
+    this.bytes += bytes;
+    if (type === PUBACK) this.pubacks++;
+    if (hold === null) return;
+    this.held.bytes += bytes;
+    hold.whenDone((held) => {
+      this.held.bytes -= bytes;
+      if (held > entry.reasonCode) entry.reasonCode = held;
+      entry.refused = hold.refused;
+      this.user.settled(type, packetId, hold);
+      this.waiting.settle(entry);
+      if (this.calm !== null) this.tellCalm();
+    });
+  }
+
+  /** Discards pending acknowledgements when the connection closes. */
+  close(): void {
+    this.waiting.clear();
+    const { calm } = this;
+    this.calm = null;
+    calm?.();
+  }
+
+  private leave(entry: Waiting): void {
+    this.bytes -= entry.bytes;
+    if (entry.type === PUBACK) this.pubacks--;
+    this.write(entry.type, entry.packetId, entry.reasonCode, entry.refused);
+  }
+
+  private tellCalm(): void {
+    const { calm, held } = this;
+    const count = this.waiting.length;
+    if (calm === null || count > this.calmCount || this.bytes > CLIENT_HELD_BYTES / 2) return;
+    if (count > 0 && held.exceeded) return;
+    this.calm = null;
+    calm();
+  }
+
+  /**
+   * A failing PUBREC would end the exchange although the message is already being delivered, so the client's retry
+   * would be a duplicate. A resumable client is instead made to resend the same packet, which is acknowledged once
+   * stored [MQTT-4.4.0-1].
+   */
+  private mustComeAgain(type: AckPacket['type'], reasonCode: number): boolean {
+    return type === PUBREC && reasonCode >= 0x80 && this.user.resumable;
+  }
+
+  private write(type: AckPacket['type'], packetId: number, reasonCode: number, refused: boolean): void {
+    const writer = this.writer;
+    if (writer.closed) return;
+    if (fatal(type, reasonCode, this.version) || (!refused && this.mustComeAgain(type, reasonCode))) {
+      this.user.failed(packetId, reasonCode);
+      return;
+    }
+    this.user.answered(type, packetId, reasonCode);
+    if (this.version === 5 && reasonCode !== SUCCESS) {
+      const explained = this.reasonStrings && reasonCode >= 0x80;
+      const packet = encodeAck(
+        5,
+        type,
+        packetId,
+        reasonCode,
+        explained ? { reasonString: reasonText(reasonCode) } : null,
+      );
+      writer.append(packet, 0, packet.length);
+      return;
+    }
+    writer.reserve(ACK_BYTES);
+    writeAck(writer.block, writer.at, type, packetId);
+    writer.advance(ACK_BYTES);
+  }
+}
+
+/** Whether a failure cannot be reported: none can before 5.0, and PUBCOMP only has "identifier not found". */
+function fatal(type: AckPacket['type'], reasonCode: number, version: Version): boolean {
+  if (reasonCode < 0x80 || (type === PUBCOMP && reasonCode === PACKET_IDENTIFIER_NOT_FOUND)) return false;
+  return type === PUBCOMP || version < 5;
+}
+
+/** Whether this acknowledgement frees a Receive Maximum slot (MQTT 5.0 section 4.9). */
+export function frees(type: AckPacket['type'], reasonCode: number): boolean {
+  return type !== PUBREC || reasonCode >= 0x80;
+}

@@ -1,0 +1,172 @@
+// SEAM of session/: the inbound half. broker/ builds a Core and hands connections to Client (client.ts); everything a
+// client may do is obeyed in this folder, one file a noun. A Connection is bytes, a Client adds MQTT, a Session
+// outlives both.
+//
+//   CONNECT -> authenticate -> [AUTH ...] -> open -> PUBLISH, SUBSCRIBE, ... -> DISCONNECT, loss -> session stays, ends
+//                 \-> refused: CONNACK, close       \-> ProtocolError: (5.0) DISCONNECT, will, close
+//
+// Map (made by `make docs`):
+//   budget.ts    The memory budget for all clients' unsent output and queues
+//   caps.ts      Counts and logs refusals caused by global limits
+//   client.ts    One MQTT connection: dispatches each packet to its current phase
+//   intake.ts    The read buffer shared by all connections of a broker
+//   limits.ts    The configured limits that sessions obey
+//   origin.ts    The client identity stored with messages and sessions, for offline authorization
+//   pace.ts      Shares event loop time fairly: a client that has used its slice waits behind the others
+//   peer.ts      The connection interfaces for the rest of session/
+//   quotas.ts    The quota scopes that a session counts towards (policy/policy.ts)
+//   reader.ts    Splits a connection's input into packets, in order
+//   registry.ts  A broker's sessions by client id: opening, disconnect handling and expiry
+//   served.ts    An admitted client's state: session, pending acknowledgements and packet handlers
+//   slices.ts    Runs a packet's many work steps in time slices, yielding to other clients in between
+//   special.ts   A per-client cache of topic policy results (policy/policy.ts)
+//   stall.ts     Handles a client that does not read its output
+//   state.ts     One session: the MQTT state of a client id, connected or not
+//   verdicts.ts  Per-client caches of authorizer verdicts, which replace rule evaluation with a lookup
+//   weight.ts    Memory estimates for sessions and connections, and their limits
+//   wills.ts     Wills from disconnect until published or cancelled: delay, authorization, persistence
+// connect/
+//   admission.ts     Admits a connecting client: runs the steps of connect.ts and sends any refusal
+//   checks.ts        CONNECT checks that run before any takeover; each returns a refusal or null
+//   connack.ts       Encodes CONNACK for accepted and refused clients
+//   connect.ts       CONNECT as an array of named steps: read CONNECT_STEPS from top to bottom
+//   contest.ts       Detects clients that share a client id and keep disconnecting each other
+//   enhanced.ts      Enhanced authentication of one client (MQTT 5.0 section 4.12)
+//   first-packet.ts  Reads a connection's first packet, for engines that parse the rest themselves
+//   opening.ts       Opens a client's session: takeover, lookup or creation, and expiry
+// publish/
+//   acks.ts        Acknowledges a client's QoS 1 and 2 publishes
+//   delayed.ts     Delayed messages ($delayed/<seconds>/<topic>)
+//   exchanges.ts   The receiving side of QoS 2: a session's packet ids that await PUBREL
+//   held.ts        Limits on publishes whose acknowledgements wait for a commit or a slow SP peer
+//   named.ts       Resolves and authorizes the topic of each PUBLISH on a connection, by bytes or alias
+//   payloads.ts    Applies a topic's payload checks: pass, refuse, silently drop or tag
+//   publish.ts     Handles a client's PUBLISH: topic, alias, permissions, quota, routing, acknowledgement
+//   run.ts         A run: consecutive QoS 0 PUBLISH packets with the same targets, delivered in one piece
+//   throttle.ts    Rate-limits one client's publishes according to its quotas
+//   unreleased.ts  Packet Identifiers of a session's incoming QoS 2 messages that await PUBREL
+// subscribe/
+//   automatic.ts      Automatic subscriptions on connect (topics.auto_subscribe)
+//   exclusive.ts      Exclusive subscriptions: $exclusive/<filter> is granted to one session at a time
+//   suback.ts         Sends SUBACK and UNSUBACK (MQTT 5.0 and 3.1.1 sections 3.9 and 3.11)
+//   subscribe.ts      SUBSCRIBE and UNSUBSCRIBE: grants filters and finds their retained messages
+//   subscriptions.ts  Adds and removes a session's subscriptions
+import type { Absentees, Identity } from '../../auth/auth.ts';
+import type { Clock } from '../../base/clock.ts';
+import type { Ledger } from '../../base/ledger.ts';
+import type { Log } from '../../base/log.ts';
+import type { Slab } from '../../base/slab.ts';
+import type { Turn } from '../../base/turn.ts';
+import type { BlockPool } from '../../base/writer.ts';
+import type { Journal } from '../../store/store.ts';
+import type { BrokerEvent } from '../broker.ts';
+import type { Alter, DeliveryStats, MakeOutbox, Sent } from '../delivery/delivery.ts';
+import type { Policies, Quotas } from '../policy/policy.ts';
+import type { Router } from '../router/router.ts';
+import type { Budget } from './budget.ts';
+import type { Caps } from './caps.ts';
+import type { Contests } from './connect/contest.ts';
+import type { IntakeBuffer } from './intake.ts';
+import type { SessionLimits } from './limits.ts';
+import type { Pace } from './pace.ts';
+import type { Delayed } from './publish/delayed.ts';
+import type { Held } from './publish/held.ts';
+import type { Exclusives } from './subscribe/exclusive.ts';
+
+export type { SessionLimits } from './limits.ts';
+
+/** Counters for the inbound path, updated in place; broker/ exposes them as metrics. */
+export interface SessionStats {
+  connects: number;
+  refused: number;
+  disconnects: number;
+  takeovers: number;
+  protocolErrors: number;
+  received: number;
+  receivedBytes: number;
+  bytesIn: number;
+  bytesOut: number;
+  deniedPublish: number;
+  tooLargePublish: number;
+  deniedSubscribe: number;
+  deniedWill: number;
+  rewrittenPublish: number;
+  rewrittenSubscribe: number;
+  /** Publishes discarded because a policy produced an invalid topic. */
+  misplacedPublish: number;
+  expiredSessions: number;
+  duplicatesQos2: number;
+  connected: number;
+  /** How often one client's input blocked the event loop for more than 50 ms. */
+  held: number;
+}
+
+export function newSessionStats(): SessionStats {
+  return {
+    connects: 0,
+    refused: 0,
+    disconnects: 0,
+    takeovers: 0,
+    protocolErrors: 0,
+    received: 0,
+    receivedBytes: 0,
+    bytesIn: 0,
+    bytesOut: 0,
+    deniedPublish: 0,
+    tooLargePublish: 0,
+    deniedSubscribe: 0,
+    deniedWill: 0,
+    rewrittenPublish: 0,
+    rewrittenSubscribe: 0,
+    misplacedPublish: 0,
+    expiredSessions: 0,
+    duplicatesQos2: 0,
+    connected: 0,
+    held: 0,
+  };
+}
+
+/** State shared by all clients of a broker. */
+export interface Core {
+  readonly clock: Clock;
+  readonly turn: Turn;
+  readonly pool: BlockPool;
+  /** The shared read buffer. */
+  readonly intake: IntakeBuffer;
+  /** Payloads of messages that are kept. */
+  readonly slab: Slab;
+  readonly log: Log;
+  readonly journal: Journal;
+  readonly router: Router;
+  /** Replaced on reload; do not cache. */
+  limits: SessionLimits;
+  readonly stats: SessionStats;
+  readonly delivery: DeliveryStats;
+  readonly makeOutbox: MakeOutbox;
+  readonly budget: Budget;
+  /** Authorization of offline clients. */
+  readonly absentees: Absentees;
+  /** Memory accounting. */
+  readonly ledger: Ledger;
+  /** Fair scheduling on the event loop. */
+  readonly pace: Pace;
+  /** Memory of publishes with pending acknowledgements. */
+  readonly held: Held;
+  /** Counts refusals caused by limits. */
+  readonly caps: Caps;
+  /** Client ids that several programs seem to use. */
+  readonly contests: Contests;
+  /** Topic and payload policies, or null. Replaced on reload. */
+  policies: Policies | null;
+  /** Client quotas, or null. Replaced on reload. */
+  quotas: Quotas | null;
+  /** Optional hook that alters each message sent to a client. */
+  readonly alterFor: ((identity: Identity) => Alter) | null;
+  /** Optional hook notified of each message written to a client. */
+  readonly sentFor: ((identity: Identity) => Sent) | null;
+  /** Pending delayed messages. */
+  readonly delayed: Delayed;
+  /** Holders of exclusive subscriptions. */
+  readonly exclusives: Exclusives;
+  readonly emit: (event: BrokerEvent) => void;
+}

@@ -1,0 +1,185 @@
+// Wills from disconnect until published or cancelled: delay, authorization, persistence. Made and called by
+// registry.ts; connect/opening.ts cancels them. A will is authorized with the permissions in force when it is due.
+// Sources: MQTT 5.0 sections 3.1.2.5, 3.1.3.2.2; 3.1.1 section 3.1.2.5.
+import type { Timer } from '../../base/clock.ts';
+import { Hold, Message, Publication } from '../../mqtt/message.ts';
+import type { Will } from '../../mqtt/packet.ts';
+import type { Properties } from '../../mqtt/property.ts';
+import { SUCCESS } from '../../mqtt/reason.ts';
+import type { StoredWill } from '../../store/store.ts';
+import type { TopicPlan } from '../policy/policy.ts';
+import { checkPayload } from './publish/payloads.ts';
+import type { Core } from './session.ts';
+import type { Session } from './state.ts';
+
+/** Authorization attempts per will, and the delay between them. */
+const WILL_ATTEMPTS = 12;
+const WILL_RETRY_MS = 5000;
+
+/** For clients without keep alive. */
+const UNKNOWN_GRACE_MS = 60_000;
+
+export class Wills {
+  /** Set when the gateway stops. */
+  stopping = false;
+  private readonly core: Core;
+  private readonly weigh: (session: Session) => void;
+  /** Timers of pending authorization retries. */
+  private readonly askAgain = new Set<Timer>();
+
+  /** `weigh` is called when a session's will changes. */
+  constructor(core: Core, weigh: (session: Session) => void) {
+    this.core = core;
+    this.weigh = weigh;
+  }
+
+  /** Persists a connected client's will. After a crash it is sent unless the client reconnects in time. */
+  keep(session: Session, will: Will): void {
+    this.core.journal.willPut(session.clientId, { message: this.message(session, will), dueAt: -graceMs(session) });
+  }
+
+  /** Sends any pending will because the session is ending [MQTT-3.1.2-8]. */
+  sendNow(session: Session): void {
+    const pending = session.pendingWill;
+    session.willTimer?.cancel();
+    session.willTimer = null;
+    session.pendingWill = null;
+    if (pending !== null) this.publish(session, pending);
+  }
+
+  /** Restores a stored will, for a session that ends at `expiresAt`. */
+  restore(session: Session, stored: StoredWill, now: number, expiresAt: number): void {
+    const { message } = stored;
+    const connected = stored.dueAt <= 0;
+    const dueAt = connected ? now - stored.dueAt : stored.dueAt;
+    // The grace period after a crash starts only once: further restarts do not renew it.
+    if (connected) this.core.journal.willPut(session.clientId, { message, dueAt });
+    const will: Will = {
+      topicName: message.topic,
+      payload: message.payload,
+      qos: message.qos,
+      retain: message.retain,
+      properties: message.properties,
+      delayInterval: 0,
+    };
+    const delayMs = Math.min(dueAt, expiresAt) - now;
+    this.arm(session, will, Math.max(0, delayMs));
+  }
+
+  /** Cancels pending retries. */
+  stop(): void {
+    for (const timer of this.askAgain) timer.cancel();
+    this.askAgain.clear();
+  }
+
+  /** Cancels a pending will because the session was resumed in time [MQTT-3.1.3-9]. */
+  cancel(session: Session): void {
+    if (session.willTimer === null) return;
+    session.willTimer.cancel();
+    session.willTimer = null;
+    session.pendingWill = null;
+    this.weigh(session);
+    this.forget(session);
+  }
+
+  /** Publishes it after its delay, unless the client is back by then. */
+  delay(session: Session, will: Will): void {
+    // If the session ends first, end() sends it [MQTT-3.1.2-8].
+    const delayMs = will.delayInterval * 1000;
+    this.arm(session, will, delayMs);
+    if (session.outbox.durable) {
+      const dueAt = this.core.clock.steady() + delayMs;
+      this.core.journal.willPut(session.clientId, { message: this.message(session, will), dueAt });
+    }
+  }
+
+  private arm(session: Session, will: Will, delayMs: number): void {
+    session.pendingWill = will;
+    this.weigh(session);
+    session.willTimer?.cancel();
+    session.willTimer = this.core.clock.after(delayMs, () => {
+      session.willTimer = null;
+      session.pendingWill = null;
+      this.weigh(session);
+      this.publish(session, will);
+    });
+  }
+
+  /** Deletes the will from the journal. */
+  forget(session: Session): void {
+    if (session.outbox.durable) this.core.journal.willDelete(session.clientId);
+  }
+
+  private message(session: Session, will: Will): Message {
+    const properties: Properties | null = will.properties;
+    const expiry = properties?.messageExpiryInterval;
+    const expiresAt = expiry === undefined ? 0 : this.core.clock.steady() + expiry * 1000;
+    return new Message(will.topicName, will.payload, will.qos, will.retain, properties, expiresAt, session.origin);
+  }
+
+  /** Publishes the will now, if authorized; the session may already have ended. */
+  publish(session: Session, will: Will, attempt = 1): void {
+    const { core } = this;
+    const { identity } = session;
+    const access = session.currentAccess ?? core.absentees.access(identity);
+    const plan = core.policies?.of(identity)?.plan(will.topicName) ?? null;
+    const topic = plan?.topic ?? will.topicName;
+    // The client may have been offline a long time: check that its user still exists and has permission.
+    const allowed = access.vouches(identity) && access.authorizer.publish(identity, topic, will.qos, will.retain);
+    const publish = (may: boolean): void => {
+      if (!may || (plan !== null && plan.refusal !== 0)) core.stats.deniedWill++;
+      else this.send(session, { ...will, topicName: topic }, plan);
+      this.settled(session);
+    };
+    if (typeof allowed === 'boolean') publish(allowed);
+    else void allowed.then(publish, () => this.publishLater(session, will, attempt, publish));
+  }
+
+  private send(session: Session, will: Will, plan: TopicPlan | null): void {
+    const { core } = this;
+    core.log('debug', 'SES-WILL', { clientId: session.clientId, topic: will.topicName });
+    const publication = new Publication(session.origin);
+    publication.load(this.message(session, will));
+    publication.promised = true;
+    if (plan !== null) {
+      if (plan.rewritten) core.stats.rewrittenPublish++;
+      if (checkPayload(plan, publication, core.router) !== SUCCESS) return;
+      if (plan.delaySeconds > 0) {
+        core.delayed.put(publication, plan.delaySeconds);
+        return;
+      }
+    }
+    core.turn.enter();
+    core.router.publish(publication, core.router.route(will.topicName));
+    core.turn.leave();
+  }
+
+  /** Retries a failed authorization, up to WILL_ATTEMPTS times. */
+  private publishLater(session: Session, will: Will, attempt: number, publish: (may: boolean) => void): void {
+    // During shutdown, leave a stored will to the next start.
+    if (this.stopping && session.outbox.durable) return;
+    if (attempt >= WILL_ATTEMPTS || this.stopping) {
+      publish(false);
+      return;
+    }
+    const timer = this.core.clock.after(WILL_RETRY_MS, () => {
+      this.askAgain.delete(timer);
+      this.publish(session, will, attempt + 1);
+    });
+    this.askAgain.add(timer);
+  }
+
+  /** Commits the will's deletion together with its deliveries, or a crash in between would lose it. */
+  private settled(session: Session): void {
+    // The client may have reconnected during authorization: keep its new will.
+    if (!session.outbox.durable || session.will !== null || session.pendingWill !== null) return;
+    this.forget(session);
+    this.core.journal.barrierAll(new Hold());
+  }
+}
+
+/** Time a client has to reconnect after a restart: its keep alive timeout or Will Delay, whichever is longer. */
+function graceMs(session: Session): number {
+  const keepAliveMs = session.keepAlive > 0 ? session.keepAlive * 1500 : UNKNOWN_GRACE_MS;
+  return Math.max(keepAliveMs, (session.will?.delayInterval ?? 0) * 1000);
+}

@@ -1,0 +1,48 @@
+// Console and REST API users: http_server.username and http_server.users as one list. Called by config/build/core.ts.
+// Pure: problems go to the sink and never echo a password. Only the format of a hash is checked here; auth/hash.ts
+// verifies it.
+import { looksHashed, parseHash } from '../base/password-hash.ts';
+import type { WebUserConfig } from './config.ts';
+import type { HTTP_SERVER } from './schema/http-server.ts';
+import type { ValueOf } from './schema/key.ts';
+import type { Sink } from './sink.ts';
+
+type HttpKeys = NonNullable<ValueOf<typeof HTTP_SERVER>>;
+
+/** Maximum characters in a name or password accepted by Basic credentials and the login page. */
+const LONGEST = 512;
+
+/** Rejects names that Basic credentials cannot carry (RFC 7617 section 2) or that cannot be typed. */
+function wrongName(name: string): string | null {
+  if (name === '' || name.length > LONGEST) return `a user name must have 1 to ${LONGEST} characters`;
+  if (name.includes(':')) return 'a user name must not contain a colon';
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
+  return /[\u0000-\u001f\u007f]/.test(name) ? 'a user name must not contain control characters' : null;
+}
+
+/** A malformed hash is never treated as a plain password. */
+function wrongPassword(password: string): string | null {
+  if (password === '') return 'an empty password is not allowed';
+  if (password.length > LONGEST) return `longer than ${LONGEST} characters`;
+  const hash = looksHashed(password) ? parseHash(password) : null;
+  return typeof hash === 'string' ? `this is not a complete hash: ${hash}` : null;
+}
+
+/** The users that may log in, http_server.username first. */
+export function buildWebUsers(http: HttpKeys, sink: Sink): WebUserConfig[] {
+  const users: WebUserConfig[] = [];
+  const { username, password } = http;
+  if (username !== null && password !== null) {
+    const wrong = password === '' ? null : wrongPassword(password);
+    if (wrong !== null) sink.refuse(http, 'password', wrong);
+    users.push({ username, password, role: 'admin' });
+  }
+  for (const [name, user] of http.users) {
+    const badName = name === username ? 'http_server.username already defines this user' : wrongName(name);
+    if (badName !== null) sink.refuse(user, 'role', badName);
+    const badPassword = wrongPassword(user.password);
+    if (badPassword !== null) sink.refuse(user, 'password', badPassword);
+    if (user.enable) users.push({ username: name, password: user.password, role: user.role });
+  }
+  return users;
+}

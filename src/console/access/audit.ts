@@ -1,0 +1,64 @@
+// Audit trail of the HTTP API: one log line per action, plus recent entries for the console. Made by http/server.ts;
+// http/app.ts reports each write, api/session.ts each login. Bodies are never recorded: they contain passwords and
+// payloads.
+import type { Clock } from '../../base/clock.ts';
+import type { Log } from '../../base/log.ts';
+import type { Json } from '../console.ts';
+
+/** Per kind, so that a script publishing through the API cannot evict configuration changes. */
+const KEPT = 500;
+/** Characters of a path that are kept. */
+const PATH_CHARACTERS = 300;
+
+export interface AuditEntry {
+  /** Wall-clock milliseconds. */
+  readonly time: number;
+  readonly user: string;
+  readonly remote: string;
+  readonly method: string;
+  readonly path: string;
+  readonly status: number;
+}
+
+/** setup: what admins change; use: messages, clients, switches, logins. */
+export type AuditKind = 'setup' | 'use';
+
+export class Audit {
+  private readonly clock: Clock;
+  private readonly log: Log;
+  private readonly entries: Record<AuditKind, AuditEntry[]> = { setup: [], use: [] };
+
+  constructor(clock: Clock, log: Log) {
+    this.clock = clock;
+    this.log = log;
+  }
+
+  note(kind: AuditKind, user: string, remote: string, method: string, path: string, status: number): void {
+    const entry = this.keep(kind, user, remote, method, path, status);
+    // Successful changes appear at the default log level; failed attempts and routine use only at info.
+    const level = kind === 'setup' && status < 400 ? 'warn' : 'info';
+    this.log(level, 'WEB-CHANGE', { user, remote, method, path: entry.path, status });
+  }
+
+  /** Records a login, which has its own log message. */
+  loggedIn(user: string, remote: string): void {
+    this.keep('use', user, remote, 'POST', '/api/v4/login', 200);
+    this.log('info', 'WEB-LOGIN', { user, remote });
+  }
+
+  /** Newest first. */
+  recent(): Json[] {
+    const { setup, use } = this.entries;
+    const all = [...setup, ...use].sort((a, b) => b.time - a.time);
+    return all.map((entry) => ({ ...entry }));
+  }
+
+  /** Stores an entry without logging it. */
+  keep(kind: AuditKind, user: string, remote: string, method: string, path: string, status: number) {
+    const entry = { time: this.clock.now(), user, remote, method, path: path.slice(0, PATH_CHARACTERS), status };
+    const list = this.entries[kind];
+    list.push(entry);
+    if (list.length > KEPT) list.shift();
+    return entry;
+  }
+}

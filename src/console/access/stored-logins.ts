@@ -1,0 +1,77 @@
+// Persists console sessions across restarts: token hashes in a 0600 file next to the store. Used by http/server.ts if
+// there is a store. A read or write failure only means that users must log in again.
+import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+import { errorText } from '../../base/errors.ts';
+import type { Log } from '../../base/log.ts';
+import type { KeptLogins } from './login.ts';
+
+/** More than 256 sessions with long names need. */
+const MOST_BYTES = 1 << 20;
+
+export class LoginFile {
+  private readonly file: string;
+  private readonly log: Log;
+  private written = '';
+  private writing: Promise<void> = Promise.resolve();
+
+  constructor(file: string, log: Log) {
+    this.file = file;
+    this.log = log;
+  }
+
+  /** null if the file is missing or unusable. */
+  async read(): Promise<KeptLogins | null> {
+    try {
+      const text = await readFile(this.file, 'utf8');
+      return text.length > MOST_BYTES ? null : asLogins(JSON.parse(text));
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT') this.failed(error);
+      return null;
+    }
+  }
+
+  /** Writes are serialized and skipped if nothing changed. Never rejects. */
+  write(logins: KeptLogins): Promise<void> {
+    const text = JSON.stringify(logins);
+    this.writing = this.writing.then(async () => {
+      if (text === this.written) return;
+      try {
+        // A file left by a crash may be readable by others.
+        await rm(`${this.file}.new`, { force: true });
+        await writeFile(`${this.file}.new`, text, { mode: 0o600, flag: 'wx' });
+        await rename(`${this.file}.new`, this.file);
+        this.written = text;
+      } catch (error) {
+        this.failed(error);
+      }
+    });
+    return this.writing;
+  }
+
+  private failed(error: unknown): void {
+    this.log('warn', 'WEB-NOT-KEPT', { file: this.file, error: errorText(error) });
+  }
+}
+
+function isTexts(value: unknown, names: readonly string[]): value is Record<string, string> {
+  return (
+    typeof value === 'object' && value !== null && names.every((name) => typeof Reflect.get(value, name) === 'string')
+  );
+}
+
+/** Accepts only the shape that write() produces. */
+function asLogins(value: unknown): KeptLogins | null {
+  if (!isTexts(value, ['pepper'])) return null;
+  const found: unknown = Reflect.get(value, 'sessions');
+  if (!Array.isArray(found)) return null;
+  const sessions: KeptLogins['sessions'][number][] = [];
+  for (const one of found as unknown[]) {
+    if (!isTexts(one, ['key', 'username', 'csrf', 'credentials', 'role'])) continue;
+    const { key, username, csrf, credentials, role } = one;
+    const [endsAt, usedAt]: unknown[] = [Reflect.get(one, 'endsAt'), Reflect.get(one, 'usedAt')];
+    if (typeof endsAt !== 'number' || typeof usedAt !== 'number') continue;
+    if (role !== 'viewer' && role !== 'operator' && role !== 'admin') continue;
+    sessions.push({ key, username, csrf, credentials, role, endsAt, usedAt });
+  }
+  return { pepper: value.pepper, sessions };
+}

@@ -1,0 +1,42 @@
+// The descriptions of the keys of LDAP and Sparkplug in Chinese, by their English text. Part of keys.ts.
+
+export const ADDON_KEYS: Readonly<Record<string, string>> = {
+  'The rule is for members of this LDAP group.': '规则适用于此 LDAP 组的成员。',
+  'Whether the directory is used.': '是否使用该目录。',
+  'Servers of the directory, ldap:// or ldaps://. If one fails, the next is tried.':
+    '目录服务器，ldap:// 或 ldaps://。一台失败时尝试下一台。',
+  'Require StartTLS on ldap://. With false, passwords are sent unencrypted.':
+    '对 ldap:// 强制使用 StartTLS。设为 false 时密码以明文发送。',
+  'CA certificates for the LDAP servers, PEM; absent = those of the system.':
+    'LDAP 服务器的 CA 证书（PEM）；未设置时使用系统证书。',
+  'Client certificate for the LDAP servers, PEM.': '向 LDAP 服务器出示的证书（PEM）。',
+  'File with the key of that certificate, PEM.': '该证书的私钥文件（PEM）。',
+  'Account that searches for users and groups. Absent = search anonymously.':
+    '用于查找用户和组的账号。未设置时匿名查找。',
+  'Password of bind_dn.': 'bind_dn 的密码。',
+  'Users are searched below this entry.': '在此条目下查找用户。',
+  'Attribute that holds the username; sAMAccountName in Active Directory.':
+    '保存用户名的属性；Active Directory 中为 sAMAccountName。',
+  'LDAP filter that the entry of a user must also match.': '用户条目还必须匹配的 LDAP 过滤器。',
+  'Groups are searched below this entry. Absent = users have no groups.':
+    '在此条目下查找组。未设置时用户不属于任何组。',
+  'LDAP filter for the groups of a user: %d is its DN, %u its username.':
+    '查找用户所属组的 LDAP 过滤器：%d 为用户的 DN，%u 为用户名。',
+  'Attribute that holds the name of a group.': '保存组名的属性。',
+  'Only members of one of these groups may connect. Empty = all users.': '仅允许这些组的成员连接。留空表示所有用户。',
+  'How often users with a session, and their groups, are looked up again. 0 = only at login.':
+    '重新查询已有会话的用户及其所属组的间隔。0 表示仅在登录时查询。',
+  'Track Sparkplug B edge nodes, devices and hosts, and decode their metrics for rules.':
+    '跟踪 Sparkplug B 边缘节点、设备和主机，并为规则解码其指标。',
+  'Act as a host application: publish STATE under this id. Absent = publish none.':
+    '作为主机应用，以此 ID 发布 STATE。未设置时不发布。',
+  'Ask an edge node for its births after a gap in seq, or data that no birth has declared.':
+    'seq 不连续或收到未声明的数据时，请求边缘节点重发上线消息。',
+  'Retain the latest births below $sparkplug/certificates/.': '在 $sparkplug/certificates/ 下保留最新的上线消息。',
+  'Sparkplug metrics whose values are exported to Prometheus; a trailing * matches any suffix.':
+    '导出到 Prometheus 的 Sparkplug 指标；末尾的 * 匹配名称的其余部分。',
+  'Maximum number of exported states, and of exported values. 0 = none.':
+    '导出的状态和数值各自的数量上限。0 表示不导出。',
+  'Memory for edge nodes, devices and their metrics.': '边缘节点、设备及其指标可用的内存。',
+  'Larger Sparkplug messages are delivered but not decoded.': '超过此大小的 Sparkplug 消息照常投递，但不解码。',
+};

@@ -1,0 +1,248 @@
+// "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses. Each step has a readable result
+// and points to the relevant key of the bridge document. Called by bridges.ts (REST, console, `ctl bridge connect`) and
+// by `tidegate doctor`. Aborts the MQTT exchange after PROBE_MS. Connects only where the bridge would and sends what it
+// would, but publishes only on request.
+import { lookup } from 'node:dns/promises';
+import { connect, isIP, type Socket } from 'node:net';
+import { errorText, GatewayError } from '../../base/errors.ts';
+import { systemErrorText } from '../../base/system-error.ts';
+import type { MqttBridgeOptions } from '../../bridge/bridge.ts';
+import { remoteTarget } from '../../bridge/mqtt/connect.ts';
+import { askBroker, type MqttAnswers } from '../../bridge/mqtt/probe.ts';
+import type { ProbeStep } from '../../console/console.ts';
+import { dial } from '../../transport/dial.ts';
+import { lookAtTls, type TlsLook } from '../../transport/tls/examine.ts';
+import type { DialTarget, TlsClientOptions } from '../../transport/transport.ts';
+import { connackText, filterText, type Keys, publishText, tlsTrouble } from './texts.ts';
+
+/** Overall timeout. */
+export const PROBE_MS = 15_000;
+/** Timeout per connection attempt. */
+const CONNECT_MS = 6000;
+
+export interface ProbeAddress {
+  readonly host: string;
+  readonly port: number;
+}
+
+/** Pointers to the server and TLS keys of an MQTT bridge document. */
+const MQTT_KEYS: Keys = { place: '/server', ca: '/ssl/cacertfile', cert: '/ssl/certfile', name: '/ssl/servername' };
+
+/** Collects steps; the first one that fails ends the test. */
+export class Steps {
+  readonly list: ProbeStep[] = [];
+
+  get failed(): boolean {
+    return this.list.some((step) => step.outcome === 'failed');
+  }
+
+  add(step: ProbeStep): void {
+    this.list.push(step);
+  }
+}
+
+/** Resolves a host. Returns false on failure. */
+export async function resolveStep({ host }: ProbeAddress, keys: Keys, steps: Steps): Promise<boolean> {
+  if (isIP(host) !== 0) return true;
+  const startedMs = performance.now();
+  try {
+    const found = await lookup(host, { all: true });
+    const text = found.map(({ address }) => address).join(', ');
+    steps.add({ step: 'resolve', outcome: 'ok', about: host, text, ms: since(startedMs) });
+    return true;
+  } catch (error) {
+    const text = systemErrorText(error);
+    steps.add({ step: 'resolve', outcome: 'failed', about: host, text, pointer: keys.place });
+    return false;
+  }
+}
+
+function since(startedMs: number): number {
+  return Math.round((performance.now() - startedMs) * 10) / 10;
+}
+
+/** Returns a connected socket, which the caller must destroy, or null on failure. */
+export async function connectStep(place: ProbeAddress, keys: Keys, steps: Steps): Promise<Socket | null> {
+  const startedMs = performance.now();
+  const about = place.host.includes(':') ? `[${place.host}]:${place.port}` : `${place.host}:${place.port}`;
+  try {
+    const socket = await connected(place);
+    const text = `${socket.remoteAddress ?? ''}:${socket.remotePort ?? ''}`;
+    steps.add({ step: 'connect', outcome: 'ok', about, text, ms: since(startedMs) });
+    return socket;
+  } catch (error) {
+    steps.add({ step: 'connect', outcome: 'failed', about, text: systemErrorText(error), pointer: keys.place });
+    return null;
+  }
+}
+
+function connected({ host, port }: ProbeAddress): Promise<Socket> {
+  return new Promise((resolve, reject) => {
+    const socket = connect({ host, port });
+    const timer = setTimeout(
+      () => socket.destroy(Object.assign(new Error('timeout'), { code: 'ETIMEDOUT' })),
+      CONNECT_MS,
+    );
+    socket.once('error', (error) => {
+      clearTimeout(timer);
+      reject(error);
+    });
+    socket.once('connect', () => {
+      clearTimeout(timer);
+      resolve(socket);
+    });
+  });
+}
+
+/** Checks the handshake and certificate. Returns false if the bridge would not trust the server. */
+export async function tlsStep(
+  socket: Socket,
+  tls: TlsClientOptions,
+  host: string,
+  alpn: readonly string[] | undefined,
+  keys: Keys,
+  steps: Steps,
+): Promise<boolean> {
+  // With a pre-shared key there is no certificate to inspect; dialling verifies the key.
+  if (tls.psk) {
+    socket.destroy();
+    return true;
+  }
+  const startedMs = performance.now();
+  const timer = setTimeout(() => socket.destroy(), CONNECT_MS);
+  try {
+    const look = await lookAtTls(socket, tls, host, alpn);
+    steps.add({ ...tlsFinding(look, tls, host, keys), ms: since(startedMs) });
+    return !steps.failed;
+  } catch (error) {
+    const own = error instanceof GatewayError && error.cause === undefined;
+    const pointer = own ? keys.ca : keys.place;
+    steps.add({ step: 'tls', outcome: 'failed', text: errorText(error), pointer });
+    return false;
+  } finally {
+    clearTimeout(timer);
+    socket.destroy();
+  }
+}
+
+function tlsFinding(look: TlsLook, tls: TlsClientOptions, host: string, keys: Keys): ProbeStep {
+  const { certificate, version, cipher, distrust } = look;
+  const facts = certificate === null ? {} : { certificate };
+  const base = { step: 'tls' as const, about: `${version} ${cipher}`, ...facts };
+  if (distrust === null && tls.verify) return { ...base, outcome: 'ok', text: 'trusted' };
+  if (!tls.verify) return { ...base, outcome: 'warning', text: 'not verified: verify_peer is off', pointer: keys.ca };
+  const { text, pointer } = tlsTrouble(distrust ?? '', certificate, tls.serverName ?? host, keys);
+  return { ...base, outcome: 'failed', text, pointer };
+}
+
+/** Runs all steps for an MQTT bridge, against its primary server only. */
+export async function probeMqttBridge(options: MqttBridgeOptions, publishTo: string | null): Promise<ProbeStep[]> {
+  const signal = AbortSignal.timeout(PROBE_MS);
+  const tried: ProbeStep[] = [];
+  const lastStartMs = performance.now() + PROBE_MS - CONNECT_MS;
+  for (const [index, server] of [options.server, ...options.hybridServers].entries()) {
+    const pointer = index === 0 ? MQTT_KEYS.place : `/hybrid_servers/${index - 1}`;
+    if (performance.now() > lastStartMs) {
+      tried.push({ step: 'connect', outcome: 'skipped', text: 'not tested: no time left', pointer });
+      continue;
+    }
+    const found = await probeServer(server, options, publishTo, signal);
+    const steps = found.map((one) => (one.pointer === MQTT_KEYS.place ? { ...one, pointer } : one));
+    if (steps.some(({ step, outcome }) => step === 'mqtt' && outcome === 'ok'))
+      return [...tried.map(asWarning), ...steps];
+    tried.push(...steps);
+  }
+  return tried;
+}
+
+/** A server that fails does not fail the bridge if a later one accepts it. */
+function asWarning(step: ProbeStep): ProbeStep {
+  return step.outcome === 'failed' ? { ...step, outcome: 'warning' } : step;
+}
+
+async function probeServer(
+  server: string,
+  options: MqttBridgeOptions,
+  publishTo: string | null,
+  signal: AbortSignal,
+): Promise<ProbeStep[]> {
+  const steps = new Steps();
+  const target = remoteTarget(server, options);
+  if (target === null) {
+    steps.add({ step: 'resolve', outcome: 'failed', text: 'not a valid server address', pointer: '/server' });
+    return steps.list;
+  }
+  const place = placeOf(target);
+  if (place === null) return steps.list;
+  if (!(await resolveStep(place, MQTT_KEYS, steps))) return steps.list;
+  const socket = await connectStep(place, MQTT_KEYS, steps);
+  if (socket === null) return steps.list;
+  if ('tls' in target && target.tls !== undefined) {
+    const alpn = target.kind === 'tls' ? target.alpn : ['http/1.1'];
+    if (!(await tlsStep(socket, target.tls, place.host, alpn, MQTT_KEYS, steps))) return steps.list;
+  } else socket.destroy();
+  await askStep(target, options, publishTo, signal, steps);
+  return steps.list;
+}
+
+/** Host and port of a target; null if it has none. */
+export function placeOf(target: DialTarget): ProbeAddress | null {
+  if (target.kind === 'tcp' || target.kind === 'tls') return { host: target.host, port: target.port };
+  if (target.kind !== 'ws' && target.kind !== 'wss') return null;
+  const { hostname, port } = new URL(target.url);
+  const host = hostname.startsWith('[') ? hostname.slice(1, -1) : hostname;
+  return { host, port: port === '' ? (target.kind === 'ws' ? 80 : 443) : Number(port) };
+}
+
+async function askStep(
+  target: DialTarget,
+  options: MqttBridgeOptions,
+  publishTo: string | null,
+  signal: AbortSignal,
+  steps: Steps,
+): Promise<void> {
+  const startedMs = performance.now();
+  try {
+    const connection = await dial(target, { timeoutMs: CONNECT_MS, signal });
+    const answers = await askBroker(connection, options, publishTo, signal);
+    tellAnswers(answers, options, publishTo, since(startedMs), steps);
+  } catch (error) {
+    const distrusted = error instanceof GatewayError && error.code === 'TRANSPORT-TLS';
+    const pointer = distrusted ? MQTT_KEYS.cert : MQTT_KEYS.place;
+    steps.add({ step: distrusted ? 'tls' : 'mqtt', outcome: 'failed', text: errorText(error), pointer });
+  }
+}
+
+function tellAnswers(
+  answers: MqttAnswers,
+  { protoVer, forwards }: MqttBridgeOptions,
+  publishTo: string | null,
+  ms: number,
+  steps: Steps,
+): void {
+  const { text, pointer } = connackText(answers.connack, protoVer);
+  const about = answers.clientId;
+  if (answers.connack !== 0) {
+    steps.add({ step: 'mqtt', outcome: 'failed', about, text, pointer, code: answers.connack });
+    return;
+  }
+  steps.add({ step: 'mqtt', outcome: 'ok', about, text, ms });
+  for (const { index, filter, code } of answers.filters) {
+    const pointer = `/subscription/${index}/remote_topic`;
+    if (code === 'shared') {
+      const text = 'not tested: a shared subscription would take messages from its other members';
+      steps.add({ step: 'subscribe', outcome: 'skipped', about: filter, text });
+    } else {
+      const outcome = code < 0x80 ? 'ok' : 'failed';
+      const more = outcome === 'ok' ? {} : { pointer, code };
+      steps.add({ step: 'subscribe', outcome, about: filter, text: filterText(code, protoVer), ...more });
+    }
+  }
+  if (publishTo !== null && answers.publish !== null) {
+    const { outcome, text } = publishText(answers.publish, protoVer);
+    steps.add({ step: 'publish', outcome, about: publishTo, text });
+  } else if (forwards.length > 0) {
+    const text = 'not tested: a test message must be sent for it';
+    steps.add({ step: 'publish', outcome: 'skipped', text });
+  }
+}

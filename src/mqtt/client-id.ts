@@ -1,0 +1,10 @@
+// Client Identifiers that no client can have. Used by broker/native/engine.ts, broker/session/publish/delayed.ts and
+// bridge/mqtt/bridges.ts to tell stored sessions apart.
+
+/**
+ * Prefix for bridges' sessions with remote brokers. Real client ids cannot contain control characters
+ * (codec/connect.ts).
+ */
+export const BRIDGE_SESSION = '\u0001';
+/** Prefix for pseudo-sessions that each hold one delayed message (broker/session/publish/delayed.ts). */
+export const DELAYED_SESSION = '\u0002delayed:';

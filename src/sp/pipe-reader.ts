@@ -1,0 +1,155 @@
+// The receiving half of a pipe: reads the greeting, then turns frames into messages. Made by pipe.ts. A peer that times
+// out or sends invalid data is refused. Sources: sp-tcp-mapping, sp-ipc-mapping.
+import type { Timer } from '../base/clock.ts';
+import type { Connection } from '../transport/transport.ts';
+import type { Pipe } from './pipe.ts';
+import type { Framing, PipeContext } from './pipe-owner.ts';
+import { encodeGreeting, type FrameFault, GreetingReader, SpFrameReader } from './wire.ts';
+
+/** Timeout for the peer's greeting; the same as nng's. */
+const GREETING_TIMEOUT_MS = 10_000;
+/** A peer that is silent for this long in the middle of a frame is closed. */
+const FRAME_TIMEOUT_MS = 30_000;
+/** Maximum hop count for pair1 (nng: NNG_OPT_MAXTTL is 8). */
+const MAX_HOPS = 8;
+
+const ignore = (): void => {};
+
+export class PipeReader {
+  private readonly pipe: Pipe;
+  private readonly framing: Framing;
+  private readonly context: PipeContext;
+  private readonly greeting: GreetingReader;
+  private readonly reader: SpFrameReader;
+  private greetingTimer: Timer | null = null;
+  /** Runs while a frame is incomplete. */
+  private frameTimer: Timer | null = null;
+  private chunks = 0;
+
+  constructor(pipe: Pipe, framing: Framing, context: PipeContext) {
+    this.pipe = pipe;
+    this.framing = framing;
+    this.context = context;
+    const { row } = context;
+    this.greeting = new GreetingReader(row.peer);
+    const { recvMaxSize } = context.options;
+    this.reader = new SpFrameReader(
+      framing === 'ipc',
+      recvMaxSize > 0 ? recvMaxSize + row.headerBytes : 0,
+      (bytes, start, end) => this.received(bytes, start, end),
+      // No runs with a hop header: it must be checked in each message.
+      row.hops ? null : (bytes, start, length, stride, count) => this.receivedRun(bytes, start, length, stride, count),
+      context.claim,
+    );
+  }
+
+  /** Sends the greeting and starts reading. */
+  start(connection: Connection): void {
+    const { context } = this;
+    if (this.framing === 'message') {
+      // sp-websocket-mapping has no greeting: the subprotocol identifies the protocol.
+      connection.onData((chunk) => this.whole(chunk));
+      this.up();
+      return;
+    }
+    const { place } = context;
+    const take = (buffer: Buffer, bytes: number): void => this.chunk(buffer.subarray(0, bytes));
+    if (connection.fill?.({ place: () => place, take }) !== true) connection.onData((chunk) => this.chunk(chunk));
+    this.greetingTimer = context.clock.after(GREETING_TIMEOUT_MS, () => this.pipe.refuse('greeting-timeout'));
+    connection.write(encodeGreeting(context.row.number), ignore);
+  }
+
+  close(): void {
+    this.greetingTimer?.cancel();
+    this.frameTimer?.cancel();
+    this.reader.close();
+  }
+
+  private up(): void {
+    this.greetingTimer?.cancel();
+    this.greetingTimer = null;
+    this.pipe.state = 'up';
+    this.context.owner.pipeUp(this.pipe);
+  }
+
+  private chunk(chunk: Buffer): void {
+    let at = 0;
+    if (this.pipe.state === 'greeting') {
+      const had = this.greeting.have;
+      const result = this.greeting.push(chunk, 0);
+      if (result === 'more') return;
+      if (result !== 'ok') {
+        this.pipe.refuse(result);
+        return;
+      }
+      at = this.greeting.have - had;
+      this.up();
+    }
+    if (!this.pipe.receiving) return;
+    const { turn } = this.context;
+    turn.enter();
+    const fault = this.reader.push(chunk, at);
+    turn.leave();
+    if (fault !== null) this.fault(fault);
+    else {
+      this.chunks++;
+      if (this.frameTimer === null && this.reader.midFrame) this.watchFrame();
+    }
+  }
+
+  /** Keeps a stalled frame from holding memory forever; paused pipes are exempt. */
+  private watchFrame(): void {
+    const seen = this.chunks;
+    this.frameTimer = this.context.clock.after(FRAME_TIMEOUT_MS, () => {
+      this.frameTimer = null;
+      if (this.pipe.state === 'closed' || !this.reader.midFrame) return;
+      if (this.chunks === seen && !this.pipe.paused) this.pipe.refuse('frame-timeout');
+      else this.watchFrame();
+    });
+  }
+
+  private whole(chunk: Buffer): void {
+    const { options, row, turn } = this.context;
+    if (!this.pipe.receiving) return;
+    if (options.recvMaxSize > 0 && chunk.length > options.recvMaxSize + row.headerBytes) {
+      this.pipe.refuse('too-large', chunk.length);
+      return;
+    }
+    turn.enter();
+    this.received(chunk, 0, chunk.length);
+    turn.leave();
+  }
+
+  private fault(fault: FrameFault): void {
+    if (fault === 'too-large') this.pipe.refuse(fault, this.reader.refusedBytes - this.context.row.headerBytes);
+    else this.pipe.refuse(fault);
+  }
+
+  private received(bytes: Uint8Array, start: number, end: number): boolean {
+    if (this.context.row.hops) {
+      // As in nng: close on a truncated header or non-zero upper bytes; drop on too many hops.
+      if (end - start < 4 || bytes[start] !== 0 || bytes[start + 1] !== 0 || bytes[start + 2] !== 0) {
+        this.pipe.refuse('bad-frame');
+        return false;
+      }
+      const hops = bytes[start + 3];
+      start += 4;
+      if (hops > MAX_HOPS) {
+        this.pipe.countDrops(1);
+        return true;
+      }
+    }
+    this.pipe.messagesReceived++;
+    this.context.owner.pipeMessage(this.pipe, bytes, start, end);
+    return this.pipe.receiving;
+  }
+
+  private receivedRun(bytes: Uint8Array, start: number, length: number, stride: number, count: number): boolean {
+    if (this.context.owner.pipeRun(this.pipe, bytes, start, length, stride, count)) {
+      this.pipe.messagesReceived += count;
+      return this.pipe.receiving;
+    }
+    for (let i = 0, at = start; i < count; i++, at += stride) if (!this.received(bytes, at, at + length)) return false;
+    return true;
+  }
+}

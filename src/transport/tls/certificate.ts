@@ -1,0 +1,143 @@
+// TLS contexts and peer certificates. Reads and validates keys and certificates (files or inline PEM), builds contexts
+// from them, and extracts a peer certificate's fields. Called by tls.ts for both sides. Fails closed: a file without
+// the expected certificate, key or CRL is an error, because TLS would silently take empty text to mean "none" or "the
+// system CAs". Source: RFC 2253 (subject), RFC 7468 (PEM), Node's tls.createSecureContext.
+
+import { constants, createHash, randomBytes, type X509Certificate } from 'node:crypto';
+import type { SecureContextOptions, TLSSocket } from 'node:tls';
+import { createSecureContext } from 'node:tls';
+import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/ciphers.ts';
+import { errorText } from '../../base/errors.ts';
+import { readRegularFile } from '../../base/regular-file.ts';
+import { failure, nameOf, readAuthorities, readCertificates, readKey, readText } from '../../base/tls-files.ts';
+import type { PeerCertificate, TlsInfo, TlsServerOptions } from '../transport.ts';
+import { PSK_OPTIONS } from './psk.ts';
+import { Revocations } from './revocations.ts';
+
+const LIST = '-----BEGIN X509 CRL-----';
+
+/** Reads a server's context options and checks that they work together. Throws TRANSPORT-TLS naming the file. */
+export function serverMaterial(options: TlsServerOptions): SecureContextOptions {
+  const { cacertfile, keyPassword, psk } = options;
+  const versions = { minVersion: options.minVersion ?? 'TLSv1.2' } as const;
+  if (psk)
+    return checked(psk.file, { ...versions, ciphers: options.ciphers ?? PSK_CIPHERS, secureOptions: PSK_OPTIONS });
+  const verify = verifiesPeers(options);
+  if (verify && cacertfile === null)
+    throw failure(options.certfile, 'verifying client certificates requires cacertfile');
+  const cert = readCertificates(options.certfile);
+  const key = readKey(options.keyfile, keyPassword);
+  const ca = cacertfile === null ? undefined : readAuthorities(cacertfile);
+  const material: SecureContextOptions = {
+    cert,
+    key,
+    ca,
+    passphrase: keyPassword ?? undefined,
+    ...versions,
+    ciphers: options.ciphers ?? SERVER_CIPHERS,
+    ...(options.curves ? { ecdhCurve: options.curves } : {}),
+    ...(options.sessionTickets === false ? { secureOptions: constants.SSL_OP_NO_TICKET } : {}),
+    ...(options.ticketKeys ? { ticketKeys: readTicketKeys(options.ticketKeys) } : {}),
+  };
+  return checked(options.certfile, material, ` (with ${nameOf(options.keyfile)})`);
+}
+
+const TICKET_KEYS_BYTES = 48;
+
+/** Reads the name, HMAC key and AES key for session tickets. Throws TRANSPORT-TLS on an invalid file. */
+function readTicketKeys(file: string): Buffer {
+  let keys: Buffer;
+  try {
+    keys = readRegularFile(file);
+  } catch (error) {
+    throw failure(file, errorText(error), error);
+  }
+  if (keys.length !== TICKET_KEYS_BYTES)
+    throw failure(
+      file,
+      `ticket keys are ${TICKET_KEYS_BYTES} bytes, as \`openssl rand ${TICKET_KEYS_BYTES}\` makes them`,
+    );
+  return keys;
+}
+
+/**
+ * The session id context; sessions from another context are not resumed. With ticket keys, it is stable until they or
+ * the verification settings change: a ticket must not bypass a new CRL.
+ */
+export function sessionContextOf(options: TlsServerOptions): string {
+  const { cacertfile, crlfile, ticketKeys, verifyPeer, failIfNoPeerCert } = options;
+  if (!ticketKeys) return randomBytes(16).toString('hex');
+  const hash = createHash('sha256').update(readTicketKeys(ticketKeys));
+  hash.update(JSON.stringify([verifyPeer, failIfNoPeerCert, cacertfile === null ? null : readAuthorities(cacertfile)]));
+  if (crlfile !== null) hash.update(readText(crlfile, LIST, 'certificate revocation list'));
+  return hash.digest('hex').slice(0, 32);
+}
+
+function checked(file: string, material: SecureContextOptions, more = ''): SecureContextOptions {
+  try {
+    createSecureContext(material);
+  } catch (error) {
+    throw failure(file, `${errorText(error)}${more}`, error);
+  }
+  return material;
+}
+
+/** The revocation lists of the options, or null without any. Throws TRANSPORT-TLS when they cannot be used. */
+export function revocationsOf(options: TlsServerOptions): Revocations | null {
+  const { cacertfile, crlfile } = options;
+  if (crlfile === null) return null;
+  const lists = readText(crlfile, LIST, 'certificate revocation list');
+  const authorities = cacertfile === null ? '' : readAuthorities(cacertfile);
+  try {
+    return new Revocations(lists, authorities);
+  } catch (error) {
+    throw failure(crlfile, errorText(error), error);
+  }
+}
+
+/** Requiring a certificate implies verifying it. */
+export function verifiesPeers(options: TlsServerOptions): boolean {
+  return options.verifyPeer || options.failIfNoPeerCert;
+}
+
+/** Details of a completed handshake. The peer certificate is included only if `verified`. */
+export function tlsInfo(socket: TLSSocket, serverName: string | null, verified: boolean): TlsInfo {
+  const certificate = verified ? socket.getPeerX509Certificate() : undefined;
+  return {
+    version: socket.getProtocol() ?? '',
+    cipher: socket.getCipher().name,
+    serverName,
+    // false and null both mean that none was negotiated.
+    alpn: socket.alpnProtocol || null,
+    peer: certificate === undefined ? null : peerCertificate(certificate),
+  };
+}
+
+function peerCertificate(certificate: X509Certificate): PeerCertificate {
+  return {
+    commonName: commonName(certificate),
+    subject: subjectOf(certificate),
+    fingerprint: certificate.fingerprint256.replaceAll(':', '').toLowerCase(),
+    pem: certificate.toString(),
+  };
+}
+
+/** OpenSSL already escapes values per RFC 2253 and writes one RDN per line, least specific first. */
+function subjectOf(certificate: X509Certificate): string {
+  // Absent for an empty subject, whatever the types say.
+  const subject: string | undefined = certificate.subject;
+  return (subject ?? '').split('\n').filter(notEmpty).reverse().join(',');
+}
+
+function notEmpty(text: string): boolean {
+  return text !== '';
+}
+
+/** The first common name; null if it is missing, empty, or contains a NUL (crafted to be ambiguous). */
+function commonName(certificate: X509Certificate): string | null {
+  const subject: unknown = certificate.toLegacyObject().subject;
+  if (typeof subject !== 'object' || subject === null) return null;
+  const names: unknown = Object.hasOwn(subject, 'CN') ? (subject as Record<string, unknown>).CN : undefined;
+  const name: unknown = Array.isArray(names) ? names[0] : names;
+  return typeof name === 'string' && name !== '' && !name.includes('\0') ? name : null;
+}

@@ -1,0 +1,27 @@
+// TLS for the console's HTTPS server, with the same rules as listeners. Validates files, checks chains against
+// revocation lists and staples OCSP. Loaded by gateway/console.ts when http_server has a tls block.
+import type { TLSSocket } from 'node:tls';
+import type { HttpsContext, TlsServerOptions } from '../transport.ts';
+import { revocationsOf, serverMaterial, sessionContextOf } from './certificate.ts';
+import { paceHandshakes } from './handshake-turns.ts';
+import { staplerOf } from './staple.ts';
+
+/** Reads all files. Throws TRANSPORT-TLS. */
+export function httpsContext(given: TlsServerOptions): HttpsContext {
+  const tls = { ...given, failIfNoPeerCert: given.verifyPeer && given.failIfNoPeerCert };
+  const revocations = revocationsOf(tls);
+  // A presented certificate must be valid, even if certificates are optional.
+  const admits = (socket: TLSSocket): boolean => {
+    const peer = socket.getPeerX509Certificate();
+    if (peer === undefined) return !tls.failIfNoPeerCert;
+    return socket.authorized && (revocations?.refusal(peer, socket.isSessionReused(), Date.now()) ?? null) === null;
+  };
+  const peers = { requestCert: tls.verifyPeer, rejectUnauthorized: tls.failIfNoPeerCert };
+  const options = { ...serverMaterial(tls), sessionIdContext: sessionContextOf(tls), ...peers };
+  return {
+    options,
+    admits,
+    paceHandshakes,
+    staple: staplerOf(tls) ?? ((_certificate, _issuer, done) => done(null, null)),
+  };
+}

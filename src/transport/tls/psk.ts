@@ -1,0 +1,48 @@
+// TLS pre-shared keys: parses a listener's identity file and hexadecimal keys. Called by tls.ts. Fails closed: an
+// unknown identity has no key, and any problem in the file is an error. Source: RFC 4279 (identities, keys),
+// mosquitto.conf(5) psk_file.
+import { constants } from 'node:crypto';
+import { errorText, GatewayError } from '../../base/errors.ts';
+import { readRegularFile } from '../../base/regular-file.ts';
+
+/** Both satisfy RFC 4279 section 5.3; OpenSSL accepts nothing longer. */
+const LONGEST_IDENTITY_BYTES = 128;
+const LONGEST_KEY_BYTES = 256;
+
+/** No tickets: a resumed session would not report its PSK identity. */
+export const PSK_OPTIONS = constants.SSL_OP_NO_TICKET;
+
+/** Decodes a hexadecimal key. Returns an error message if it is invalid. */
+export function pskBytes(text: string): Buffer | string {
+  if (!/^(?:[0-9a-f]{2})+$/i.test(text)) return 'a key of an even number of hexadecimal digits expected';
+  const key = Buffer.from(text, 'hex');
+  return key.length > LONGEST_KEY_BYTES ? `a key has at most ${LONGEST_KEY_BYTES} bytes` : key;
+}
+
+/** The keys of a file by identity: lines of `identity:key`, # begins a comment. Throws TRANSPORT-TLS with the line. */
+export function readPskFile(file: string): ReadonlyMap<string, Buffer> {
+  let text: string;
+  try {
+    text = new TextDecoder('utf-8', { fatal: true }).decode(readRegularFile(file));
+  } catch (error) {
+    throw new GatewayError('TRANSPORT-TLS', `${file}: ${errorText(error)}`, error);
+  }
+  const keys = new Map<string, Buffer>();
+  for (const [i, written] of text.split('\n').entries()) {
+    const line = written.trim();
+    if (line === '' || line.startsWith('#')) continue;
+    // Split at the last colon: a key contains none.
+    const at = line.lastIndexOf(':');
+    const identity = at < 0 ? '' : line.slice(0, at).trim();
+    const key = pskBytes(line.slice(at + 1).trim());
+    const wrong =
+      identity === '' || Buffer.byteLength(identity) > LONGEST_IDENTITY_BYTES
+        ? `an identity of 1 to ${LONGEST_IDENTITY_BYTES} bytes and a key expected, with a colon between them`
+        : keys.has(identity)
+          ? 'duplicate identity'
+          : key;
+    if (typeof wrong === 'string') throw new GatewayError('TRANSPORT-TLS', `${file}:${i + 1}: ${wrong}`);
+    keys.set(identity, wrong);
+  }
+  return keys;
+}

@@ -1,0 +1,90 @@
+// What a running rule remembers (src/addons/rules/rule.ts, pace.ts, chain.ts), over a stub broker.
+
+import { serialize } from 'node:v8';
+import { expect, test } from 'vitest';
+import { Chains } from '../../../src/addons/rules/chain.ts';
+import { Compiler } from '../../../src/addons/rules/compiler.ts';
+import { Changes } from '../../../src/addons/rules/pace.ts';
+import { type RuleTargets, RunningRule } from '../../../src/addons/rules/rule.ts';
+import type { RuleOptions } from '../../../src/addons/rules/rules.ts';
+import { nullLog } from '../../../src/base/log.ts';
+import { Metrics } from '../../../src/base/metrics.ts';
+import { Turn } from '../../../src/base/turn.ts';
+import { QUOTA_EXCEEDED } from '../../../src/mqtt/reason.ts';
+import { FakeClock } from '../../harness/clock.ts';
+import { StubBroker } from '../../harness/stub-broker.ts';
+import { RULE } from './support.ts';
+
+function start(options: Partial<RuleOptions>, nng: RuleTargets['nng'] = () => true) {
+  const compiled = new Compiler().compile({ ...RULE, from: ['in/#'], ...options });
+  if (!('sources' in compiled)) throw new Error(JSON.stringify(compiled));
+  const broker = new StubBroker();
+  const targets = { nng, webhook: () => true, tap: () => () => {} };
+  const rule = new RunningRule(compiled, {
+    broker,
+    clock: new FakeClock(),
+    turn: new Turn(),
+    metrics: new Metrics(),
+    targets,
+    chains: new Chains(broker),
+    warn: nullLog,
+  });
+  rule.start();
+  const publish = (topic = 'in/1', payload = '1'): void => {
+    broker.publish(topic, payload, 1);
+    rule.flush();
+  };
+  return { broker, rule, publish };
+}
+
+test('a change that the broker refused, at once or later, passes when it is sent again', () => {
+  const { broker, rule, publish } = start({ changed: 'payload' });
+  broker.denied.add('out');
+  publish();
+  broker.denied.clear();
+  broker.holds = [];
+  for (const reasonCode of [QUOTA_EXCEEDED, 0, 0]) {
+    publish();
+    broker.holds.pop()?.done(reasonCode);
+  }
+  expect(rule.status().dropped).toEqual({ denied: 1, unchanged: 1 });
+});
+
+test('a change that a missing or full bridge did not take passes when it is sent again', () => {
+  let calls = 0;
+  const { publish } = start({ changed: 'payload', toNng: 'b' }, (_name, output) => {
+    if (++calls === 1) return false;
+    output.hold().add();
+    output.hold().done(calls === 2 ? QUOTA_EXCEEDED : 0);
+    return true;
+  });
+  for (let i = 0; i < 4; i++) publish();
+  expect(calls).toBe(3);
+});
+
+test('changed tells long topics and values apart without keeping them', () => {
+  const changes = new Changes(0);
+  const long = 'x'.repeat(60_000);
+  const differs = ([topic, text]: string) => changes.differs(long + topic, { text: long + text, number: Number.NaN });
+  expect(['a1', 'a1', 'b1', 'a2'].map(differs)).toEqual([true, false, true, true]);
+  expect(serialize(changes).length).toBeLessThan(1000);
+});
+
+test('throttle sends the oldest messages early rather than hold more than 32 MB', () => {
+  const { rule, publish } = start({ throttleMs: 1000, toNng: 'b' });
+  const large = 'x'.repeat(5 << 20);
+  for (let i = 0; i < 8; i++) for (const payload of ['first', large, large]) publish(`in/${i}`, payload);
+  expect(rule.status().passed).toBe(8 + 2);
+  rule.stop();
+  expect(rule.status().passed).toBe(16);
+});
+
+test('chains keep distinct client ids after a rule is removed', () => {
+  const broker = new StubBroker();
+  const chains = new Chains(broker);
+  const [a, b] = ['a', 'b', 'other'].map((name) => chains.extend(null, name));
+  chains.extend(a, 'c');
+  chains.forget('other');
+  chains.extend(b, 'c');
+  expect(broker.attached.slice(3).map((origin) => chains.of(origin)?.names.join())).toEqual(['a,c', 'b,c']);
+});

@@ -1,0 +1,22 @@
+// What the tests of rules share.
+import type { RuleOptions } from '../../../src/addons/rules/rules.ts';
+
+export const RULE: RuleOptions = {
+  name: 'r',
+  enable: true,
+  from: ['#'],
+  where: '',
+  set: [],
+  payload: 'auto',
+  to: 'out',
+  fallbackTopic: '',
+  toNng: '',
+  toWebhook: false,
+  qos: null,
+  retain: false,
+  changed: '',
+  by: 0,
+  throttleMs: 0,
+  maxValues: 20_000,
+  lenient: false,
+};

@@ -1,0 +1,158 @@
+// Rules on messages: src/addons/rules/transform.ts by the vectors of test/vectors/rules.json, each with its exact
+// result, and what no rule may say.
+import { readFileSync } from 'node:fs';
+import { describe, expect, test } from 'vitest';
+import { type CompiledRule, Compiler } from '../../../src/addons/rules/compiler.ts';
+import type { RuleOptions } from '../../../src/addons/rules/rules.ts';
+import { Transform } from '../../../src/addons/rules/transform.ts';
+import { readSql } from '../../../src/config/text/rule-sql.ts';
+import type { Properties } from '../../../src/mqtt/property.ts';
+import { RULE } from './support.ts';
+
+const NOW_MS = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
+
+interface Vector {
+  readonly name: string;
+  readonly rule: Partial<Omit<RuleOptions, 'set'>> & { readonly set?: Record<string, string>; readonly sql?: string };
+  readonly from?: string;
+  readonly topic: string;
+  readonly payload: string | null;
+  readonly base64?: string;
+  /** Opening, how often, closing: nested that deep. */
+  readonly repeat?: [string, number, string];
+  /** Before, filling, how often, after. */
+  readonly fill?: [string, string, number, string];
+  readonly properties?: Properties;
+  readonly expect: { payload?: string; base64?: string; topic?: string; outcome?: string; error?: string };
+}
+const text = readFileSync(new URL('../../vectors/rules.json', import.meta.url), 'utf8');
+const vectors = JSON.parse(text) as Vector[];
+const compiler = new Compiler();
+
+function payloadOf({ payload, base64, repeat, fill }: Vector): Buffer {
+  if (base64 !== undefined) return Buffer.from(base64, 'base64');
+  if (repeat !== undefined) return Buffer.from(repeat[0].repeat(repeat[1]) + repeat[2].repeat(repeat[1]));
+  if (fill !== undefined) return Buffer.from(fill[0] + fill[1].repeat(fill[2]) + fill[3]);
+  return Buffer.from(payload ?? '');
+}
+/** The fields of an object in the order of its text, which an object with __proto__ would not have. */
+function compiled({ rule, from }: Pick<Vector, 'rule' | 'from'>): CompiledRule {
+  const { set = {}, sql, ...rest } = rule;
+  const read = sql === undefined ? {} : readSql(sql);
+  if (typeof read === 'string') throw new Error(read);
+  const lenient = sql !== undefined;
+  const options = { ...RULE, lenient, ...rest, set: Object.entries(set), ...read, from: [from ?? '#'] };
+  const result = compiler.compile(options);
+  if (!('sources' in result)) throw new Error(JSON.stringify(result));
+  return result;
+}
+
+describe('rule vectors', () => {
+  test.each(vectors.map((vector) => [vector.name, vector] as const))('%s', (_name, vector) => {
+    const rule = compiled(vector);
+    const transform = new Transform(rule, () => NOW_MS);
+    const buffer = Buffer.concat([Buffer.from('head'), payloadOf(vector), Buffer.from('tail')]);
+    const input = {
+      topic: vector.topic,
+      buffer,
+      payloadStart: 4,
+      payloadEnd: buffer.length - 4,
+      retain: false,
+      properties: vector.properties ?? null,
+    };
+    const before = process.cpuUsage();
+    const outcome = transform.run(rule.sources[0], input, 1, 'dev-1', 'ann');
+    // Whatever a message is, it takes a moment at most.
+    expect(process.cpuUsage(before).user / 1000).toBeLessThan(500);
+    const { payload, base64, topic, outcome: wanted = 'passed', error } = vector.expect;
+    expect([outcome, error === undefined ? '' : transform.error]).toEqual([wanted, error ?? '']);
+    if (wanted !== 'passed') return;
+    const made = Buffer.from(transform.bytes.subarray(transform.start, transform.end));
+    expect(transform.topic).toBe(topic);
+    expect(base64 === undefined ? made.toString() : made.toString('base64')).toBe(base64 ?? payload);
+  });
+  test('there are sixty of them at least', () => expect(vectors.length).toBeGreaterThanOrEqual(60));
+  test('no vector leaves a mark on objects', () => expect(Object.keys(Object.prototype)).toEqual([]));
+});
+
+describe('what no rule may say', () => {
+  test.each([
+    [{ where: 'payload.' }, 'where: Expected IDENTIFIER, got EOF'],
+    [{ where: 'unknown > 1' }, 'where: Unknown variable: unknown'],
+    [{ where: 'process.exit(1)' }, 'where: Unknown variable: process'],
+    [{ where: 'payload.constructor("return 1")()' }, "where: Unexpected character: '('"],
+    [{ where: 'topic + 1 == ""' }, 'where: no such overload: string + int'],
+    [{ where: 'payload.s.matches(payload.p)' }, 'where: matches() takes one literal pattern'],
+    [
+      { where: 'payload.s.matches("(a)\\\\1")' },
+      expect.stringContaining('where: this pattern could take unbounded time'),
+    ],
+    [{ where: 'cel.bind(a, payload + payload, a == a)' }, 'where: cel.bind is not supported'],
+    [{ where: 'x'.repeat(5000) }, 'where: longer than 4096 characters'],
+    [{ where: `${'('.repeat(60)}true${')'.repeat(60)}` }, 'where: Exceeded maxDepth (48)'],
+    [{ set: [['a', '{"__proto__": payload}']] }, 'set.a: __proto__ is not allowed as a key of an object literal'],
+    [{ changed: '1 +' }, 'changed: Unexpected token: EOF'],
+    [{ from: [] }, 'from: names no topic filter'],
+    [{ from: ['a/#/b'] }, 'from: "a/#/b" is not a topic filter'],
+    [{ from: ['$share/g/a'] }, 'from: "$share/g/a" is not a topic filter'],
+    [{ to: 'a/+' }, 'to: "a/+" is not a topic name'],
+    [{ to: '' }, 'to: a topic is required: a rule cannot publish to its own input topic'],
+    [{ fallbackTopic: '#' }, 'fallback_topic: "#" is not a topic name'],
+  ] as [Partial<RuleOptions>, unknown][])('%j', (options, problem) => {
+    const result = compiler.compile({ ...RULE, ...options });
+    expect('sources' in result ? [] : result.map(({ key, text: why }) => `${key}: ${why}`)).toEqual([problem]);
+  });
+});
+
+describe('a loop over a large message', () => {
+  const a = Array.from({ length: 3000 }, (_, i) => i);
+  const byName = Object.fromEntries(a.map((i) => [`k${i}`, i]));
+  const buffer = Buffer.from(
+    JSON.stringify({ a, few: [1, 2], byName, deep: { a, limit: 5 }, text: 'x'.repeat(50_000) }),
+  );
+  function errorOf(expression: string): string {
+    const rule = compiled({ rule: { set: { result: expression } } });
+    const transform = new Transform(rule, () => NOW_MS);
+    const input = { topic: 't', buffer, payloadStart: 0, payloadEnd: buffer.length, retain: false, properties: null };
+    transform.run(rule.sources[0], input, 0, '', null);
+    return transform.error;
+  }
+
+  test.each([
+    'payload.a.exists(x, x in payload.deep.a)',
+    'payload.a.exists(x, x in payload.deep["" + "a"])',
+    'payload.a.filter(x, true).exists(x, x in payload.?a.orValue([]))',
+    'payload.a.exists(x, payload.text.contains(string(x)))',
+    'payload.a.exists(x, size(payload.text) > x)',
+    'payload.a.exists(x, json(payload) != "")',
+    'size(payload.a.map(x, payload.deep))',
+  ])('is refused when every step reads a large value: %s', (expression) => {
+    expect(errorOf(expression)).toContain('too large');
+  });
+  test.each([
+    'payload.a.filter(x, x > payload.deep.limit)',
+    'payload.a.filter(x, x in payload.few)',
+    'payload.few.all(x, x in payload.a)',
+    '[1.0, 2.0].all(x, x in payload.a)',
+    'payload.a.map(x, x / size(payload.a) + payload.a.size())',
+    'payload.byName.all(k, payload.byName[k] >= 0)',
+  ])('runs when its steps are few or cheap: %s', (expression) => {
+    expect(errorOf(expression)).toBe('');
+  });
+});
+
+describe('errors within loops', () => {
+  const run = (where: string, wrong: number, maxValues = 20_000): string => {
+    const rule = compiled({ rule: { where, maxValues } });
+    const buffer = Buffer.from(`[${'"text",'.repeat(wrong)}5]`);
+    const input = { topic: 't', buffer, payloadStart: 0, payloadEnd: buffer.length, retain: false, properties: null };
+    return new Transform(rule, () => NOW_MS).run(rule.sources[0], input, 0, '', null);
+  };
+
+  test.each(['payload.exists(x, x > 3)', '!payload.all(x, x < 3)', 'payload.filter(x, x > 3 || true).size() > 0'])(
+    'are passed over by %s up to a bound, which max_values raises',
+    (where) => {
+      expect([run(where, 1000), run(where, 1001), run(where, 1001, 40_000)]).toEqual(['passed', 'error', 'passed']);
+    },
+  );
+});
