@@ -3,23 +3,14 @@
 
 import type { Via } from '../mqtt/message.ts';
 import type { Accounts } from './accounts/accounts.ts';
-import type { AclFile, Explanation } from './acl/file.ts';
-import type { AclRules, Action } from './acl/rules.ts';
-import type { Credentials, DenyAction, EnhancedMethod, Identity, Verdict } from './auth.ts';
+import type { AclFile } from './acl/file.ts';
+import type { AclRules } from './acl/rules.ts';
+import type { Credentials, DenyAction, EnhancedMethod, Identity } from './auth.ts';
 import type { CertificateField } from './certificate.ts';
 import type { Hooks } from './hooks.ts';
 import type { Directory } from './ldap/directory.ts';
-import type { UserSource } from './source.ts';
+import type { Rights, UserSource } from './source.ts';
 import type { UserTable } from './users.ts';
-
-/** An additional source of permissions (HTTP, token). All must agree; none can grant what another denies. */
-export interface Rights {
-  publish(identity: Identity, topicName: string, qos: number, retain: boolean): Verdict;
-  subscribe(identity: Identity, topicFilter: string, qos: number): Verdict;
-  deliver(identity: Identity, topicName: string): boolean;
-  /** null if it has no verdict available right now. */
-  explain(identity: Identity, action: Action, topic: string): Explanation | null;
-}
 
 export interface Realm {
   /**

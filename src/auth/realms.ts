@@ -21,9 +21,10 @@ import type { Directory, Memberships } from './ldap/directory.ts';
 import type { FailureLimits } from './limits.ts';
 import type { AuthOptions, ListenerAuthOptions } from './options.ts';
 import { loadPasswordFile, type PasswordFile } from './password-file.ts';
-import type { Realm, Rights } from './realm.ts';
+import type { Realm } from './realm.ts';
 import { ScramMethod } from './scram/exchange.ts';
 import { loadScramFile, type ScramKeys } from './scram/scram.ts';
+import type { Rights } from './source.ts';
 import { lineError } from './text-file.ts';
 import { Users } from './users.ts';
 

@@ -1,7 +1,9 @@
-// The interface of a user source (local users, HTTP, JWT). Sources are queried in order; the first that knows the user
-// decides. A source never throws or rejects: internal errors become refusals.
+// The interfaces of sources of users and of permissions. User sources are queried in order; the first that knows the
+// user decides. They never throw or reject: internal errors become refusals.
 import type { Via } from '../mqtt/message.ts';
-import type { Credentials } from './auth.ts';
+import type { Explanation } from './acl/file.ts';
+import type { Action } from './acl/rules.ts';
+import type { Credentials, Identity, Verdict } from './auth.ts';
 
 export type SourceAnswer =
   | {
@@ -23,4 +25,13 @@ export type SourceAnswer =
 export interface UserSource {
   /** Credentials have a user name or a password, and the password has no NUL. */
   check(credentials: Credentials): SourceAnswer | Promise<SourceAnswer>;
+}
+
+/** An additional source of permissions (HTTP, token). All must agree; none can grant what another denies. */
+export interface Rights {
+  publish(identity: Identity, topicName: string, qos: number, retain: boolean): Verdict;
+  subscribe(identity: Identity, topicFilter: string, qos: number): Verdict;
+  deliver(identity: Identity, topicName: string): boolean;
+  /** null if it has no verdict available right now. */
+  explain(identity: Identity, action: Action, topic: string): Explanation | null;
 }

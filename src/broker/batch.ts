@@ -4,7 +4,7 @@
 // identifier.
 import { copyEight, putWords, WordView } from '../base/words.ts';
 import { copyBytes } from '../base/writer.ts';
-import { PUBLISH } from '../mqtt/packet.ts';
+import { PUBLISH } from '../mqtt/packet-type.ts';
 
 const BLOCK_BYTES = 65_536;
 /** Larger messages gain nothing. */

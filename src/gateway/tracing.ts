@@ -1,7 +1,8 @@
 // Wires up traces and metrics for an OpenTelemetry collector. Called by gateway.ts. Unless `tracing` is configured,
 // tracing/ is not loaded and the broker uses the plain router.
 
-import type { Tracing, TracingParts } from '../addons/tracing/tracing.ts';
+import type { TracingParts } from '../addons/tracing/options.ts';
+import type { Tracing } from '../addons/tracing/tracing.ts';
 import type { EngineOptions } from '../broker/base.ts';
 import type { TracingConfig } from '../config/config.ts';
 

@@ -1,24 +1,24 @@
-// The Control Packets of MQTT 3.1, 3.1.1 and 5.0 as plain objects, and their type numbers (MQTT 5.0 section 2.1.2).
+// The Control Packets of MQTT 3.1, 3.1.1 and 5.0 as plain objects.
 // Made and read by codec/, used by session/, bridge/ and proxy/. PUBLISH has a form of its own for the hot path:
 // message.ts.
-import type { Properties } from './property.ts';
 
-/** Packet types: the high four bits of the first byte. */
-export const CONNECT = 1;
-export const CONNACK = 2;
-export const PUBLISH = 3;
-export const PUBACK = 4;
-export const PUBREC = 5;
-export const PUBREL = 6;
-export const PUBCOMP = 7;
-export const SUBSCRIBE = 8;
-export const SUBACK = 9;
-export const UNSUBSCRIBE = 10;
-export const UNSUBACK = 11;
-export const PINGREQ = 12;
-export const PINGRESP = 13;
-export const DISCONNECT = 14;
-export const AUTH = 15;
+import type {
+  AUTH,
+  CONNACK,
+  CONNECT,
+  DISCONNECT,
+  PINGREQ,
+  PINGRESP,
+  PUBACK,
+  PUBCOMP,
+  PUBREC,
+  PUBREL,
+  SUBACK,
+  SUBSCRIBE,
+  UNSUBACK,
+  UNSUBSCRIBE,
+} from './packet-type.ts';
+import type { Properties } from './property.ts';
 
 /** Protocol Level as in CONNECT: 3 = MQTT 3.1, 4 = 3.1.1, 5 = 5.0. */
 export type Version = 3 | 4 | 5;

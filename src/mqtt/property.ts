@@ -15,7 +15,7 @@ import {
   SUBSCRIBE,
   UNSUBACK,
   UNSUBSCRIBE,
-} from './packet.ts';
+} from './packet-type.ts';
 
 /** A pseudo packet type for the Will Properties of a CONNECT. */
 export const WILL = 16;

@@ -1,17 +1,7 @@
 // MQTT 5.0 reason codes (section 2.4) and their equivalents for older clients.
 // Used by every stage that responds to a client.
-import {
-  AUTH,
-  CONNACK,
-  DISCONNECT,
-  PUBACK,
-  PUBCOMP,
-  PUBREC,
-  PUBREL,
-  SUBACK,
-  UNSUBACK,
-  type Version,
-} from './packet.ts';
+import type { Version } from './packet.ts';
+import { AUTH, CONNACK, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK, UNSUBACK } from './packet-type.ts';
 
 export const SUCCESS = 0x00;
 export const NORMAL_DISCONNECTION = 0x00;

@@ -152,10 +152,10 @@ export class Entrance implements ProxyHome {
   }
 
   /** Called when a relay has ended. */
-  over(relay: Relay, rules: ProxyRules, entry: AccessEntry): void {
+  private over(relay: Relay, rules: ProxyRules, entry: AccessEntry): void {
     this.relays.delete(relay);
     this.cells.active.value--;
-    this.byAddress.leave(relay.remoteAddress);
+    this.byAddress.leave(entry.remoteAddress);
     this.record(rules, entry);
     this.checkEmpty();
   }
@@ -231,7 +231,7 @@ export class Entrance implements ProxyHome {
       this.refusedAtDoor(connection.remote, 503, refusal ?? TOO_MANY);
       return;
     }
-    const relay = new Relay(this, rules, connection);
+    const relay: Relay = new Relay(this, rules, connection, (entry) => this.over(relay, rules, entry));
     this.relays.add(relay);
     this.cells.active.value++;
     relay.start();

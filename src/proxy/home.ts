@@ -1,6 +1,7 @@
-// What the sessions of a proxy need from it: pools, counters and shared state. Implemented by entrance.ts.
+// What the relays and sessions of a proxy need from it: pools, counters and shared state. Implemented by entrance.ts.
 
 import type { Cell } from '../base/metrics.ts';
+import type { Limits } from './connect/verdict.ts';
 import type { InspectCells } from './inspect/inspect.ts';
 import type { ProxyParts } from './proxy.ts';
 import type { TopicCells } from './topics/ends.ts';
@@ -17,13 +18,15 @@ export interface ProxyCells {
   readonly topics: TopicCells;
 }
 
-export interface ProxyHome {
+export interface ProxyHome extends Limits {
   readonly parts: ProxyParts;
   readonly cells: ProxyCells;
   readonly exchanges: ProxyExchanges;
   pool(name: string): Pool | undefined;
   /** Counts a server's response to CONNECT. */
   connackSeen(reasonCode: number): void;
+  /** Logs a client that does not start with CONNECT. */
+  strangerSeen(remote: string, bytes: Buffer): void;
   /** Reports a client that was refused for lack of file descriptors. */
   outOfDescriptors(): void;
 }

@@ -12,7 +12,8 @@ import type { Timer } from '../base/clock.ts';
 import type { ProtocolError } from '../base/errors.ts';
 import { ConnectError, encodeConnack, encodeRefusal } from '../mqtt/codec/connect.ts';
 import { encodeDisconnect } from '../mqtt/codec/session.ts';
-import { CONNACK, DISCONNECT, type Version } from '../mqtt/packet.ts';
+import type { Version } from '../mqtt/packet.ts';
+import { CONNACK, DISCONNECT } from '../mqtt/packet-type.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE, UNSUPPORTED_PROTOCOL_VERSION } from '../mqtt/reason.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { AccessEntry, Status } from './access-log.ts';
@@ -21,7 +22,7 @@ import { connectionFacts, type Facts, takeConnect } from './connect/facts.ts';
 import { type ConnectLayout, readLayout } from './connect/layout.ts';
 import { Preread, UNTAKEN } from './connect/preread.ts';
 import { Counted, judge, judgeForeign, type Passage } from './connect/verdict.ts';
-import type { Entrance } from './entrance.ts';
+import type { ProxyHome } from './home.ts';
 import { FilterGuard } from './inspect/guard.ts';
 import type { Out } from './inspect/packet-stream.ts';
 import { LOCAL } from './proxy.ts';
@@ -40,7 +41,8 @@ type State = 'reading' | 'dialing' | 'open' | 'local' | 'over';
 
 export class Relay {
   private state: State = 'reading';
-  private readonly home: Entrance;
+  private readonly home: ProxyHome;
+  private readonly onEnd: (entry: AccessEntry) => void;
   private readonly rules: ProxyRules;
   private readonly client: Connection;
   private readonly facts: Facts;
@@ -57,18 +59,15 @@ export class Relay {
   private tap: Tap | null = null;
   private guard: FilterGuard | null = null;
 
-  constructor(home: Entrance, rules: ProxyRules, client: Connection) {
+  constructor(home: ProxyHome, rules: ProxyRules, client: Connection, onEnd: (entry: AccessEntry) => void) {
     this.home = home;
+    this.onEnd = onEnd;
     this.rules = rules;
     this.client = client;
     this.facts = connectionFacts(rules.options.name, client);
     this.startMs = home.parts.clock.mono();
     this.counted = new Counted(home);
     this.tally = new ByteTally(home.cells.bytesIn, home.cells.bytesOut);
-  }
-
-  get remoteAddress(): string {
-    return this.client.remoteAddress;
   }
 
   /** null = no CONNECT has been read. */
@@ -373,7 +372,7 @@ export class Relay {
     this.counted.release();
     this.release?.();
     this.tally.tell();
-    this.home.over(this, this.rules, this.entry(status, reason));
+    this.onEnd(this.entry(status, reason));
   }
 
   private entry(status: Status, reason: string): AccessEntry {

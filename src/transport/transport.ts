@@ -49,7 +49,6 @@
 //   listener.ts    The WebSocket listener, with and without TLS
 import type { Server, TLSSocket, TlsOptions } from 'node:tls';
 import type { ByteSink } from '../base/writer.ts';
-import type { Stapler } from './tls/staple.ts';
 
 export type TransportKind = 'tcp' | 'tls' | 'ws' | 'wss' | 'unix' | 'memory';
 
@@ -316,3 +315,10 @@ export interface HttpQuery {
   readonly tls: TlsClientOptions | null;
   readonly signal: AbortSignal;
 }
+
+/** A handler for a TLS server's OCSPRequest event. */
+export type Stapler = (
+  certificate: Buffer,
+  issuer: Buffer,
+  done: (error: null, response: Buffer | null) => void,
+) => void;

@@ -10,7 +10,7 @@ import { type Browser, chromium } from 'playwright-core';
 import type { LoadResult } from '../../src/cli/bench/run.ts';
 import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
 import { encodeSubscribe, encodeUnsubscribe } from '../../src/mqtt/codec/subscribe.ts';
-import { CONNECT, SUBSCRIBE, UNSUBSCRIBE } from '../../src/mqtt/packet.ts';
+import { CONNECT, SUBSCRIBE, UNSUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import { freePort } from '../harness/port.ts';
 import { FEATURES } from './features.ts';
 import type { Load } from './loads.ts';

@@ -5,7 +5,7 @@ import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
-import { CONNACK, CONNECT, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet.ts';
+import { CONNACK, CONNECT, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import type { DialTarget } from '../../src/transport/transport.ts';
 
 const PINGREQ_BYTES = Buffer.from([0xc0, 0]);

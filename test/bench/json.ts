@@ -7,7 +7,7 @@ import type { LoadResult } from '../../src/cli/bench/run.ts';
 import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
-import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet.ts';
+import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 
 const TOPICS = 1000;
 const PAYLOAD_BYTES = 64;

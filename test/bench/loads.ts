@@ -5,7 +5,7 @@ import { connectAsync, type IClientOptions } from 'mqtt';
 import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
-import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet.ts';
+import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import type { Server } from './server.ts';
 
 /** Runs for about that long; gives how many messages or logins went through. */

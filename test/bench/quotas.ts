@@ -8,7 +8,8 @@ import path from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { encodePacket } from '../../src/mqtt/codec/packet.ts';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import { CONNECT, type ConnectPacket, SUBSCRIBE } from '../../src/mqtt/packet.ts';
+import type { ConnectPacket } from '../../src/mqtt/packet.ts';
+import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import { Server } from './server.ts';
 
 const CLIENTS = 50;

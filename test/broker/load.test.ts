@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { decodeConnack } from '../../src/mqtt/codec/connect.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';
-import { DISCONNECT, PINGREQ, PINGRESP, PUBACK, PUBLISH, PUBREC } from '../../src/mqtt/packet.ts';
+import { DISCONNECT, PINGREQ, PINGRESP, PUBACK, PUBLISH, PUBREC } from '../../src/mqtt/packet-type.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { openRoom, type Room, type RoomOptions, settled } from './room.ts';
 

@@ -16,13 +16,19 @@ import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
 import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
 import { Publication } from '../../src/mqtt/message.ts';
+import type {
+  AckPacket,
+  ConnackPacket,
+  ConnectPacket,
+  ControlPacket,
+  Qos,
+  SubackPacket,
+  SubscriptionRequest,
+  Version,
+} from '../../src/mqtt/packet.ts';
 import {
-  type AckPacket,
   CONNACK,
   CONNECT,
-  type ConnackPacket,
-  type ConnectPacket,
-  type ControlPacket,
   DISCONNECT,
   PINGREQ,
   PINGRESP,
@@ -31,13 +37,9 @@ import {
   PUBLISH,
   PUBREC,
   PUBREL,
-  type Qos,
   SUBACK,
   SUBSCRIBE,
-  type SubackPacket,
-  type SubscriptionRequest,
-  type Version,
-} from '../../src/mqtt/packet.ts';
+} from '../../src/mqtt/packet-type.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import type { Journal } from '../../src/store/store.ts';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import http from 'node:http';
 import { connect, createServer, type Socket } from 'node:net';
 import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
-import { PUBLISH } from '../../src/mqtt/packet.ts';
+import { PUBLISH } from '../../src/mqtt/packet-type.ts';
 import { freePort } from '../harness/port.ts';
 import { frameHex, HELLO } from '../harness/raw-sp.ts';
 

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, test } from 'vitest';
 import type { BrokerEvent, LocalOptions, LocalReceiver } from '../../src/broker/broker.ts';
 import { Hold } from '../../src/mqtt/message.ts';
 import type { Qos } from '../../src/mqtt/packet.ts';
-import { PUBACK, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet.ts';
+import { PUBACK, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import { type Room, type RoomOptions, settled } from '../broker/room.ts';
 
 const BRIDGE: LocalOptions = {

@@ -9,7 +9,7 @@ import { readFirstPacket } from '../../src/broker/session/connect/first-packet.t
 import { readMosquittoDb } from '../../src/cli/store/mosquitto-db.ts';
 import { unpackArrival } from '../../src/mqtt/arrival.ts';
 import { unpackProperties } from '../../src/mqtt/codec/property.ts';
-import { CONNACK } from '../../src/mqtt/packet.ts';
+import { CONNACK } from '../../src/mqtt/packet-type.ts';
 import { helloName } from '../../src/proxy/connect/client-hello.ts';
 import { ConnackWatch } from '../../src/proxy/connect/connack.ts';
 import { readLayout } from '../../src/proxy/connect/layout.ts';

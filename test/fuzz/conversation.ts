@@ -2,7 +2,8 @@
 // broker, and at a proxy that routes by topic to two brokers. Holds: no internal error; every packet that a client gets
 // is well-formed and within the limits it has set; nothing denied is delivered; a new client is served afterwards.
 import assert from 'node:assert/strict';
-import * as types from '../../src/mqtt/packet.ts';
+import type { AckPacket, ConnectPacket } from '../../src/mqtt/packet.ts';
+import * as types from '../../src/mqtt/packet-type.ts';
 import { Proxies } from '../../src/proxy/proxies.ts';
 import { MemoryNetwork } from '../../src/transport/memory.ts';
 import type { Connection } from '../../src/transport/transport.ts';
@@ -26,15 +27,15 @@ const MOST_STEPS = 80;
 
 class Client {
   readonly connection: Connection;
-  readonly connect: types.ConnectPacket;
+  readonly connect: ConnectPacket;
   /** Acknowledgements that it has not sent yet. */
-  readonly owed: types.AckPacket[] = [];
+  readonly owed: AckPacket[] = [];
   accepted = false;
   closed = false;
   private readonly chunks: Buffer[] = [];
   private readonly read: (chunk: Buffer) => void;
 
-  constructor(connection: Connection, connect: types.ConnectPacket) {
+  constructor(connection: Connection, connect: ConnectPacket) {
     this.connection = connection;
     this.connect = connect;
     this.read = reader(connect.version, 'server', (packet) => this.take(packet), connect.properties?.maximumPacketSize);
@@ -70,12 +71,12 @@ class Client {
     if (packet.qos > 0) this.owe(packet.qos === 1 ? types.PUBACK : types.PUBREC, packet.packetId);
   }
 
-  private owe(type: types.AckPacket['type'], packetId: number): void {
+  private owe(type: AckPacket['type'], packetId: number): void {
     this.owed.push({ type, packetId, reasonCode: 0, properties: null });
   }
 }
 
-function someConnect(random: Random): types.ConnectPacket {
+function someConnect(random: Random): ConnectPacket {
   const version = random.pick([5, 4, 5, 3] as const);
   const will = { payload: Buffer.of(FILLING), qos: 1, retain: true, properties: null, delayInterval: 1 } as const;
   const limits = { sessionExpiryInterval: 5, receiveMaximum: 1, topicAliasMaximum: 1, maximumPacketSize: 135 };

@@ -4,7 +4,8 @@
 import assert from 'node:assert/strict';
 import { ProtocolError } from '../../src/base/errors.ts';
 import { parseDelayed } from '../../src/broker/policy/delayed-topic.ts';
-import { CONNACK, PUBLISH, SUBACK, SUBSCRIBE, type Version } from '../../src/mqtt/packet.ts';
+import type { Version } from '../../src/mqtt/packet.ts';
+import { CONNACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import { EXCLUSIVE_PREFIX, matches, parseShare } from '../../src/mqtt/topic.ts';
 import { ClientFilter, compileFilter } from '../../src/proxy/inspect/filter.ts';
 import { FilterGuard } from '../../src/proxy/inspect/guard.ts';

@@ -2,7 +2,8 @@
 // streams. Used by the targets that hold conversations.
 import type { SendingSide } from '../../src/mqtt/codec/codec.ts';
 import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
-import * as types from '../../src/mqtt/packet.ts';
+import type { Qos, Version } from '../../src/mqtt/packet.ts';
+import * as types from '../../src/mqtt/packet-type.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { type AnyPacket, decodeFrame, type PublishPacket } from '../harness/packets.ts';
 import type { Random } from '../harness/random.ts';
@@ -14,12 +15,12 @@ export const ACKS = [types.PUBACK, types.PUBREC, types.PUBREL, types.PUBCOMP] as
 export const FILLING = 0x78;
 
 /** About a third of these properties; none before 5.0. */
-export function someOf(version: types.Version, random: Random, all: Properties): Properties | null {
+export function someOf(version: Version, random: Random, all: Properties): Properties | null {
   return version < 5 ? null : Object.fromEntries(Object.entries(all).filter(() => random.below(3) === 1));
 }
 
-export function publish(version: types.Version, random: Random): PublishPacket {
-  const qos = random.below(3) as types.Qos;
+export function publish(version: Version, random: Random): PublishPacket {
+  const qos = random.below(3) as Qos;
   const properties = someOf(version, random, {
     topicAlias: 1 + random.below(2),
     messageExpiryInterval: 2,
@@ -39,7 +40,7 @@ export function publish(version: types.Version, random: Random): PublishPacket {
 }
 
 /** Any packet that a client may send after CONNECT, not necessarily now. */
-export function clientPacket(version: types.Version, random: Random): AnyPacket {
+export function clientPacket(version: Version, random: Random): AnyPacket {
   const kind = random.below(16);
   if (kind < 7) return publish(version, random);
   const packetId = 1 + random.below(8);
@@ -50,7 +51,7 @@ export function clientPacket(version: types.Version, random: Random): AnyPacket 
   if (kind === 10) return { type: types.UNSUBSCRIBE, packetId, topicFilters, properties: null };
   const subscriptions = topicFilters.map((topicFilter) => ({
     topicFilter,
-    qos: random.below(3) as types.Qos,
+    qos: random.below(3) as Qos,
     noLocal: version === 5 && !topicFilter.startsWith('$share') && random.below(4) === 1,
     retainAsPublished: version === 5 && random.below(2) === 1,
     retainHandling: version === 5 ? random.pick([0, 1, 2] as const) : 0,
@@ -64,7 +65,7 @@ export function clientPacket(version: types.Version, random: Random): AnyPacket 
  * topic of an unknown one is empty.
  */
 export function reader(
-  version: types.Version,
+  version: Version,
   from: SendingSide,
   take: (packet: AnyPacket) => void,
   maxBytes = 1 << 20,

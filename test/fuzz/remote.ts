@@ -3,17 +3,8 @@
 // that it does not have. Holds: the limits of each CONNACK are kept; once the remote behaves, every message has been
 // acknowledged by it or is counted as dropped, and the spool is empty.
 import assert from 'node:assert/strict';
-import {
-  type AckPacket,
-  DISCONNECT,
-  PINGREQ,
-  PINGRESP,
-  PUBACK,
-  PUBCOMP,
-  PUBREC,
-  PUBREL,
-  SUBACK,
-} from '../../src/mqtt/packet.ts';
+import type { AckPacket } from '../../src/mqtt/packet.ts';
+import { DISCONNECT, PINGREQ, PINGRESP, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK } from '../../src/mqtt/packet-type.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
 import { MqttBench, mqttForward, mqttSubscription, type Received, type RemoteCall } from '../harness/mqtt-remote.ts';

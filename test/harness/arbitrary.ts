@@ -1,15 +1,29 @@
 // Random packets for property tests and fuzzing: every packet type, every version, every property where it belongs (fast-check).
 // Values are those that a correct peer may send; what is not allowed comes from mutating their bytes.
 import fc from 'fast-check';
-import * as types from '../../src/mqtt/packet.ts';
+import type {
+  AckPacket,
+  AuthPacket,
+  ConnackPacket,
+  ConnectPacket,
+  DisconnectPacket,
+  Qos,
+  SubackPacket,
+  SubscribePacket,
+  UnsubackPacket,
+  UnsubscribePacket,
+  Version,
+  Will,
+} from '../../src/mqtt/packet.ts';
+import * as types from '../../src/mqtt/packet-type.ts';
 import { PROPERTIES, type Properties, type PropertyRow, WILL } from '../../src/mqtt/property.ts';
 import { isReasonCode } from '../../src/mqtt/reason.ts';
 import { isShared, isTopicName } from '../../src/mqtt/topic.ts';
 import type { AnyPacket, PublishPacket } from './packets.ts';
 
 const { version, qos, flag, byte, uint16, uint32 } = {
-  version: fc.constantFrom<types.Version>(3, 4, 5),
-  qos: fc.constantFrom<types.Qos>(0, 1, 2),
+  version: fc.constantFrom<Version>(3, 4, 5),
+  qos: fc.constantFrom<Qos>(0, 1, 2),
   flag: fc.boolean(),
   byte: fc.integer({ min: 0, max: 1 }),
   uint16: fc.integer({ min: 0, max: 65_535 }),
@@ -96,13 +110,10 @@ const REASONS = new Map(
   ].map((type) => [type, reason(type)]),
 );
 const reasonOf = (type: number): fc.Arbitrary<number> => REASONS.get(type) as fc.Arbitrary<number>;
-const propertiesIn = (
-  v: types.Version,
-  packet: number,
-  without?: readonly string[],
-): fc.Arbitrary<Properties | null> => (v === 5 ? properties(packet, without) : fc.constant(null));
+const propertiesIn = (v: Version, packet: number, without?: readonly string[]): fc.Arbitrary<Properties | null> =>
+  v === 5 ? properties(packet, without) : fc.constant(null);
 
-function will(v: types.Version): fc.Arbitrary<types.Will> {
+function will(v: Version): fc.Arbitrary<Will> {
   return fc.record({
     topicName,
     payload: binary,
@@ -113,7 +124,7 @@ function will(v: types.Version): fc.Arbitrary<types.Will> {
   });
 }
 
-function connect(v: types.Version): fc.Arbitrary<types.ConnectPacket> {
+function connect(v: Version): fc.Arbitrary<ConnectPacket> {
   return fc
     .record({
       type: fc.constant(types.CONNECT),
@@ -130,7 +141,7 @@ function connect(v: types.Version): fc.Arbitrary<types.ConnectPacket> {
     .map((packet) => (v < 5 && packet.username === null ? { ...packet, password: null } : packet));
 }
 
-function connack(v: types.Version): fc.Arbitrary<types.ConnackPacket> {
+function connack(v: Version): fc.Arbitrary<ConnackPacket> {
   return fc
     .record({
       type: fc.constant(types.CONNACK),
@@ -141,7 +152,7 @@ function connack(v: types.Version): fc.Arbitrary<types.ConnackPacket> {
     .map((packet) => ({ ...packet, sessionPresent: packet.sessionPresent && packet.reasonCode === 0 && v > 3 }));
 }
 
-function publish(v: types.Version): fc.Arbitrary<PublishPacket> {
+function publish(v: Version): fc.Arbitrary<PublishPacket> {
   return fc
     .record({
       type: fc.constant(types.PUBLISH),
@@ -156,20 +167,18 @@ function publish(v: types.Version): fc.Arbitrary<PublishPacket> {
     .map((one) => (one.qos === 0 ? { ...one, dup: false, packetId: 0 } : one));
 }
 
-function ack(v: types.Version): fc.Arbitrary<types.AckPacket> {
-  return fc
-    .constantFrom<types.AckPacket['type']>(types.PUBACK, types.PUBREC, types.PUBREL, types.PUBCOMP)
-    .chain((type) =>
-      fc.record({
-        type: fc.constant(type),
-        packetId,
-        reasonCode: v === 5 ? reasonOf(type) : fc.constant(0),
-        properties: propertiesIn(v, type),
-      }),
-    );
+function ack(v: Version): fc.Arbitrary<AckPacket> {
+  return fc.constantFrom<AckPacket['type']>(types.PUBACK, types.PUBREC, types.PUBREL, types.PUBCOMP).chain((type) =>
+    fc.record({
+      type: fc.constant(type),
+      packetId,
+      reasonCode: v === 5 ? reasonOf(type) : fc.constant(0),
+      properties: propertiesIn(v, type),
+    }),
+  );
 }
 
-function subscribe(v: types.Version): fc.Arbitrary<types.SubscribePacket> {
+function subscribe(v: Version): fc.Arbitrary<SubscribePacket> {
   const five = v === 5;
   const request = fc
     .record({
@@ -188,7 +197,7 @@ function subscribe(v: types.Version): fc.Arbitrary<types.SubscribePacket> {
   });
 }
 
-function suback(v: types.Version): fc.Arbitrary<types.SubackPacket> {
+function suback(v: Version): fc.Arbitrary<SubackPacket> {
   const code = v === 5 ? reasonOf(types.SUBACK) : fc.constantFrom(0, 1, 2, 0x80);
   return fc.record({
     type: fc.constant(types.SUBACK),
@@ -198,7 +207,7 @@ function suback(v: types.Version): fc.Arbitrary<types.SubackPacket> {
   });
 }
 
-function unsubscribe(v: types.Version): fc.Arbitrary<types.UnsubscribePacket> {
+function unsubscribe(v: Version): fc.Arbitrary<UnsubscribePacket> {
   return fc.record({
     type: fc.constant(types.UNSUBSCRIBE),
     packetId,
@@ -207,7 +216,7 @@ function unsubscribe(v: types.Version): fc.Arbitrary<types.UnsubscribePacket> {
   });
 }
 
-function unsuback(v: types.Version): fc.Arbitrary<types.UnsubackPacket> {
+function unsuback(v: Version): fc.Arbitrary<UnsubackPacket> {
   return fc.record({
     type: fc.constant(types.UNSUBACK),
     packetId,
@@ -217,7 +226,7 @@ function unsuback(v: types.Version): fc.Arbitrary<types.UnsubackPacket> {
   });
 }
 
-function disconnect(v: types.Version, from: 'client' | 'server'): fc.Arbitrary<types.DisconnectPacket> {
+function disconnect(v: Version, from: 'client' | 'server'): fc.Arbitrary<DisconnectPacket> {
   return fc.record({
     type: fc.constant(types.DISCONNECT),
     reasonCode: v === 5 ? reasonOf(types.DISCONNECT) : fc.constant(0),
@@ -225,7 +234,7 @@ function disconnect(v: types.Version, from: 'client' | 'server'): fc.Arbitrary<t
   });
 }
 
-const auth: fc.Arbitrary<types.AuthPacket> = fc
+const auth: fc.Arbitrary<AuthPacket> = fc
   .tuple(reasonOf(types.AUTH), text, properties(types.AUTH, ['authenticationMethod']))
   .map(([reasonCode, authenticationMethod, rest]) => ({
     type: types.AUTH,
@@ -234,14 +243,14 @@ const auth: fc.Arbitrary<types.AuthPacket> = fc
   }));
 
 /** Any packet that a client of version `v` may send. */
-export function clientPacket(v: types.Version): fc.Arbitrary<AnyPacket> {
+export function clientPacket(v: Version): fc.Arbitrary<AnyPacket> {
   const common = [connect(v), publish(v), ack(v), subscribe(v), unsubscribe(v), disconnect(v, 'client')];
   const ping = fc.constant<AnyPacket>({ type: types.PINGREQ });
   return v === 5 ? fc.oneof(...common, ping, auth) : fc.oneof(...common, ping);
 }
 
 /** Any packet that a server of version `v` may send. */
-export function serverPacket(v: types.Version): fc.Arbitrary<AnyPacket> {
+export function serverPacket(v: Version): fc.Arbitrary<AnyPacket> {
   const common = [connack(v), publish(v), ack(v), suback(v), unsuback(v)];
   const ping = fc.constant<AnyPacket>({ type: types.PINGRESP });
   return v === 5 ? fc.oneof(...common, ping, disconnect(v, 'server'), auth) : fc.oneof(...common, ping);

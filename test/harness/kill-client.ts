@@ -7,8 +7,8 @@ import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
 import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
 import { Publication } from '../../src/mqtt/message.ts';
+import type { AckPacket, Qos, SubackPacket, Version } from '../../src/mqtt/packet.ts';
 import {
-  type AckPacket,
   CONNACK,
   CONNECT,
   DISCONNECT,
@@ -19,12 +19,9 @@ import {
   PUBLISH,
   PUBREC,
   PUBREL,
-  type Qos,
   SUBACK,
   SUBSCRIBE,
-  type SubackPacket,
-  type Version,
-} from '../../src/mqtt/packet.ts';
+} from '../../src/mqtt/packet-type.ts';
 import { SERVER_SHUTTING_DOWN } from '../../src/mqtt/reason.ts';
 
 export interface KillClientOptions {

@@ -7,7 +7,7 @@ import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
 import { decodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
 import { Publication } from '../../src/mqtt/message.ts';
-import { CONNACK, CONNECT, PINGREQ, PINGRESP, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet.ts';
+import { CONNACK, CONNECT, PINGREQ, PINGRESP, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 
 const NOBODY = { kind: 'server', clientId: '', username: null, bridge: null } as const;
 const ACK_AFTER_MS = 2;

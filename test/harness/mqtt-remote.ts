@@ -13,22 +13,8 @@ import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import { decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
 import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
 import { type Hold, Message, Publication } from '../../src/mqtt/message.ts';
-import {
-  type AckPacket,
-  CONNACK,
-  CONNECT,
-  type ConnectPacket,
-  type ControlPacket,
-  PUBACK,
-  PUBCOMP,
-  PUBLISH,
-  PUBREC,
-  type Qos,
-  SUBACK,
-  SUBSCRIBE,
-  type SubscribePacket,
-  type Version,
-} from '../../src/mqtt/packet.ts';
+import type { AckPacket, ConnectPacket, ControlPacket, Qos, SubscribePacket, Version } from '../../src/mqtt/packet.ts';
+import { CONNACK, CONNECT, PUBACK, PUBCOMP, PUBLISH, PUBREC, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import type { RestoredSession, SpoolEntry, StoredSession } from '../../src/store/store.ts';
 import { Backoff } from '../../src/transport/backoff.ts';

@@ -7,26 +7,27 @@ import { readFrame } from '../../src/mqtt/codec/frame.ts';
 import { checkFrame, decodePacket, encodePacket } from '../../src/mqtt/codec/packet.ts';
 import { decodePublish, encodePublish, newScan } from '../../src/mqtt/codec/publish.ts';
 import { type Origin, Publication } from '../../src/mqtt/message.ts';
-import * as types from '../../src/mqtt/packet.ts';
+import type { ControlPacket, Qos, Version } from '../../src/mqtt/packet.ts';
+import * as types from '../../src/mqtt/packet-type.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 
 export interface PublishPacket {
   type: typeof types.PUBLISH;
   topic: string;
   payload: Uint8Array;
-  qos: types.Qos;
+  qos: Qos;
   dup: boolean;
   retain: boolean;
   packetId: number;
   properties: Properties | null;
 }
-export type AnyPacket = types.ControlPacket | PublishPacket;
+export type AnyPacket = ControlPacket | PublishPacket;
 
 interface VectorBase {
   name: string;
   /** [MQTT-x.y.z-n] of the version without brackets, or a section: v5:2.2.2.2, 3.1.1:3.4, 3.1:3.8. */
   clause: string[];
-  version: types.Version;
+  version: Version;
   from?: SendingSide;
   hex: string;
 }
@@ -140,7 +141,7 @@ const LIMIT = 300_000_000;
 
 /** Decodes the one packet in buffer[start, end). Throws ProtocolError. */
 export function decodeAny(
-  version: types.Version,
+  version: Version,
   buffer: Buffer,
   from: SendingSide = 'client',
   start = 0,
@@ -152,7 +153,7 @@ export function decodeAny(
 }
 
 /** Decodes the packet in `frame`, whatever it is. Throws ProtocolError. */
-export function decodeFrame(version: types.Version, buffer: Buffer, frame: Frame, from: SendingSide): AnyPacket {
+export function decodeFrame(version: Version, buffer: Buffer, frame: Frame, from: SendingSide): AnyPacket {
   if (frame.type !== types.PUBLISH) return decodePacket(version, buffer, frame, from);
   checkFrame(version, frame, from);
   const publication = new Publication(NOBODY);
@@ -171,6 +172,6 @@ export function decodeFrame(version: types.Version, buffer: Buffer, frame: Frame
 }
 
 /** Encodes any packet. Throws ProtocolError. */
-export function encodeAny(version: types.Version, packet: AnyPacket): Buffer {
+export function encodeAny(version: Version, packet: AnyPacket): Buffer {
   return packet.type === types.PUBLISH ? encodePublish(version, packet) : encodePacket(version, packet);
 }

@@ -4,7 +4,8 @@ import type { Fields, Level } from '../../src/base/log.ts';
 import type { MsgId } from '../../src/base/messages.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
-import { CONNECT, type ConnectPacket } from '../../src/mqtt/packet.ts';
+import type { ConnectPacket } from '../../src/mqtt/packet.ts';
+import { CONNECT } from '../../src/mqtt/packet-type.ts';
 import { addressFacts, type Facts } from '../../src/proxy/connect/facts.ts';
 import type {
   DiscoveryOptions,

@@ -3,7 +3,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
-import { CONNECT, PUBLISH, PUBREL, type Version } from '../../src/mqtt/packet.ts';
+import type { Version } from '../../src/mqtt/packet.ts';
+import { CONNECT, PUBLISH, PUBREL } from '../../src/mqtt/packet-type.ts';
 import { decodeFrame } from './packets.ts';
 
 /** What went one way. Messages are named "client topic number". */

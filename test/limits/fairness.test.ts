@@ -4,7 +4,7 @@ import { expect, test } from 'vitest';
 import { ProtocolError } from '../../src/base/errors.ts';
 import { Pace } from '../../src/broker/session/pace.ts';
 import { inSlices } from '../../src/broker/session/slices.ts';
-import { CONNACK, DISCONNECT, PUBACK, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet.ts';
+import { CONNACK, DISCONNECT, PUBACK, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import { Room, type RoomClient, type RoomOptions } from '../broker/room.ts';
 
 const MB = 1 << 20;

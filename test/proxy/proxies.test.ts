@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import { encodeConnack } from '../../src/mqtt/codec/connect.ts';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
-import { CONNACK } from '../../src/mqtt/packet.ts';
+import { CONNACK } from '../../src/mqtt/packet-type.ts';
 import { Proxies } from '../../src/proxy/proxies.ts';
 import type { ProxyOptions, UpstreamOptions } from '../../src/proxy/proxy.ts';
 import type { Connection } from '../../src/transport/transport.ts';

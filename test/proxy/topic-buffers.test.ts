@@ -6,7 +6,7 @@ import { afterEach, expect, it } from 'vitest';
 import { encodeConnack } from '../../src/mqtt/codec/connect.ts';
 import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
 import { encodePublish, newScan, scanPublish } from '../../src/mqtt/codec/publish.ts';
-import { CONNACK, CONNECT, PUBLISH } from '../../src/mqtt/packet.ts';
+import { CONNACK, CONNECT, PUBLISH } from '../../src/mqtt/packet-type.ts';
 import { pattern } from '../contract/transport.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';

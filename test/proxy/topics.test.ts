@@ -4,7 +4,8 @@ import { readFileSync } from 'node:fs';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';
-import * as types from '../../src/mqtt/packet.ts';
+import type { ConnectPacket, Qos, Version } from '../../src/mqtt/packet.ts';
+import * as types from '../../src/mqtt/packet-type.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { matches } from '../../src/mqtt/topic.ts';
 import { Proxies } from '../../src/proxy/proxies.ts';
@@ -41,12 +42,12 @@ afterEach(async () => {
 class Talker {
   readonly got: AnyPacket[] = [];
   closed = false;
-  version: types.Version = 4;
+  version: Version = 4;
   readonly connection: Connection;
   private bytes: Buffer = Buffer.alloc(0);
   private readonly from: 'client' | 'server';
 
-  constructor(connection: Connection, from: 'client' | 'server', version: types.Version = 4) {
+  constructor(connection: Connection, from: 'client' | 'server', version: Version = 4) {
     this.connection = connection;
     this.from = from;
     this.version = version;
@@ -111,7 +112,7 @@ const connack = (sessionPresent = false, properties: Properties | null = null, r
   reasonCode,
   properties,
 });
-const publish = (topic: string, qos: types.Qos = 0, packetId = 0, more: Partial<PublishPacket> = {}): AnyPacket => ({
+const publish = (topic: string, qos: Qos = 0, packetId = 0, more: Partial<PublishPacket> = {}): AnyPacket => ({
   type: types.PUBLISH,
   topic,
   payload: Buffer.from('x'),
@@ -153,9 +154,9 @@ interface Stage {
   readonly servers: Map<string, Talker[]>;
   /** The last connection to an upstream. */
   at(upstream: string): Talker;
-  dial(fields?: Partial<types.ConnectPacket>, bytes?: Buffer): Promise<Talker>;
+  dial(fields?: Partial<ConnectPacket>, bytes?: Buffer): Promise<Talker>;
   /** A client that is in; answers of the servers that are asked at once are given. */
-  enter(fields?: Partial<types.ConnectPacket>, present?: boolean): Promise<Talker>;
+  enter(fields?: Partial<ConnectPacket>, present?: boolean): Promise<Talker>;
   away(upstream: string): Promise<void>;
   back(upstream: string): Promise<void>;
   advance(ms: number): Promise<void>;
@@ -193,7 +194,7 @@ async function stage(routing: Partial<TopicRoutingOptions> = {}, fields: Partial
     if (last === undefined) throw new Error(`nobody has come to ${upstream}`);
     return last;
   };
-  const dial = async (connectFields: Partial<types.ConnectPacket> = {}, bytes?: Buffer): Promise<Talker> => {
+  const dial = async (connectFields: Partial<ConnectPacket> = {}, bytes?: Buffer): Promise<Talker> => {
     const packet = connectPacket(connectFields);
     const client = new Talker(await memory.network.dial('proxy:1'), 'server', packet.version);
     if (bytes === undefined) client.send(packet);
@@ -625,7 +626,7 @@ describe('messages that wait for the Receive Maximum of a client', () => {
     Array.from({ length: count }, () => publish(topic, 0, 0, { payload: Buffer.alloc(40_000) }));
 
   /** Two servers have one message each with the client, and one each waiting. */
-  async function crowded(qos: types.Qos, routing: Partial<TopicRoutingOptions> = {}) {
+  async function crowded(qos: Qos, routing: Partial<TopicRoutingOptions> = {}) {
     const made = await stage(routing);
     const client = await made.enter({
       version: 5,

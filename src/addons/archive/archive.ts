@@ -17,8 +17,6 @@
 //   worker.ts      The archive thread: owns the file and handles writes and queries in order
 import type { NewEvent, Questions, Written } from './protocol.ts';
 
-export type { EventQuery } from './protocol.ts';
-
 /** Selects recorded messages. Times are wall-clock milliseconds, inclusive. */
 export interface MessageQuery {
   readonly filter: string;
@@ -97,4 +95,14 @@ export interface Archive {
   write(written: Written, transfer?: ArrayBuffer[]): Promise<void>;
   /** Rejects with a human-readable message if the archive is unavailable. */
   ask<N extends keyof Questions>(name: N, asked: Questions[N]['asked']): Promise<Questions[N]['answer']>;
+}
+
+export interface EventQuery {
+  readonly from: number;
+  readonly to: number;
+  readonly kinds: readonly string[];
+  readonly search: string;
+  readonly limit: number;
+  /** Only events before this id; 0 = start at the newest. */
+  readonly before: number;
 }

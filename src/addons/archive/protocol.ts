@@ -1,5 +1,5 @@
 // Messages between the gateway and the archive thread. Read by archive.ts and worker.ts.
-import type { EventRow, MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from './archive.ts';
+import type { EventQuery, EventRow, MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from './archive.ts';
 
 /** Recorded messages as parallel arrays. */
 export interface RecordBatch {
@@ -35,16 +35,6 @@ export interface Questions {
   figures: { asked: { names: readonly string[]; from: number; to: number; stepMs: number }; answer: Figures };
   events: { asked: EventQuery; answer: { rows: EventRow[]; next: number | null } };
   sizes: { asked: null; answer: Sizes };
-}
-
-export interface EventQuery {
-  readonly from: number;
-  readonly to: number;
-  readonly kinds: readonly string[];
-  readonly search: string;
-  readonly limit: number;
-  /** Only events before this id; 0 = start at the newest. */
-  readonly before: number;
 }
 
 /** Mean per step; null = no data. */

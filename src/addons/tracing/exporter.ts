@@ -10,9 +10,9 @@ import type { Cell } from '../../base/metrics.ts';
 import { type PostAnswer, Poster } from '../../base/post.ts';
 import { Fifo } from '../../base/queue.ts';
 import { TRACING_METRICS } from './metrics.ts';
+import type { TracingParts, TracingSettings } from './options.ts';
 import { metricsBody, type Resource, tracesBody } from './otlp.ts';
 import type { Span, SpanTaker } from './span.ts';
-import type { TracingParts, TracingSettings } from './tracing.ts';
 
 const TRACES_PATH = '/v1/traces';
 const METRICS_PATH = '/v1/metrics';

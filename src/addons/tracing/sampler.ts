@@ -12,8 +12,8 @@ import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { type TraceParent, traceOf, traceparentOf, withTraceparent } from '../../mqtt/traceparent.ts';
 import { TRACING_METRICS } from './metrics.ts';
+import type { TracingParts, TracingSettings } from './options.ts';
 import { CONSUMER, INTERNAL, PRODUCER, type Span, type SpanTaker } from './span.ts';
-import type { TracingParts, TracingSettings } from './tracing.ts';
 
 const DOLLAR = 0x24;
 /** A larger difference between the two clocks means the wall clock was adjusted. */

@@ -10,8 +10,7 @@ import { NOT_AUTHORIZED, SERVER_BUSY, SERVER_UNAVAILABLE } from '../../mqtt/reas
 import type { Explanation } from '../acl/file.ts';
 import type { Credentials, Identity, Verdict } from '../auth.ts';
 import { type Asker, Gate } from '../gate.ts';
-import type { Rights } from '../realm.ts';
-import type { SourceAnswer, UserSource } from '../source.ts';
+import type { Rights, SourceAnswer, UserSource } from '../source.ts';
 import { TimedCache } from '../timed-cache.ts';
 import { type HttpOutcome, type HttpRequestOptions, type Placeholders, RequestTemplate } from './request.ts';
 

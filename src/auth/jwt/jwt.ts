@@ -11,8 +11,7 @@ import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
 import type { Explanation } from '../acl/file.ts';
 import { type AclRuleOptions, AclRules, type Action } from '../acl/rules.ts';
 import type { Credentials, Identity } from '../auth.ts';
-import type { Rights } from '../realm.ts';
-import type { SourceAnswer, UserSource } from '../source.ts';
+import type { Rights, SourceAnswer, UserSource } from '../source.ts';
 import { readTextFile } from '../text-file.ts';
 import { KeysUnavailable, type RemoteKeys } from './remote-keys.ts';
 

@@ -3,7 +3,7 @@
 import { parseBrokerUrl } from '../../base/broker-url.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
 import type { ConnackPacket, ConnectPacket, SubscribePacket, SubscriptionRequest, Will } from '../../mqtt/packet.ts';
-import { CONNECT, SUBSCRIBE } from '../../mqtt/packet.ts';
+import { CONNECT, SUBSCRIBE } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 import { noticeWill } from './notice.ts';

@@ -3,7 +3,7 @@
 // format nor rules: `user` decides whether to accept a message.
 import { ProtocolError } from '../../base/errors.ts';
 import type { Hold, Publication } from '../../mqtt/message.ts';
-import { PUBACK, PUBREC } from '../../mqtt/packet.ts';
+import { PUBACK, PUBREC } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { PROTOCOL_ERROR, TOPIC_ALIAS_INVALID } from '../../mqtt/reason.ts';
 import { isTopicName } from '../../mqtt/topic.ts';

@@ -12,7 +12,7 @@
 import { Fifo } from '../../base/queue.ts';
 import type { Message, Publication } from '../../mqtt/message.ts';
 import type { AckPacket, Qos } from '../../mqtt/packet.ts';
-import { PUBACK, PUBCOMP, PUBREC } from '../../mqtt/packet.ts';
+import { PUBACK, PUBCOMP, PUBREC } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import type { SpoolEntry } from '../../store/store.ts';
 import type { DropReason } from '../counters.ts';

@@ -9,18 +9,8 @@ import { decodePacket } from '../../mqtt/codec/packet.ts';
 import { encodePublish } from '../../mqtt/codec/publish.ts';
 import { encodeDisconnect } from '../../mqtt/codec/session.ts';
 import { encodeSubscribe } from '../../mqtt/codec/subscribe.ts';
-import {
-  type AckPacket,
-  CONNACK,
-  type ConnackPacket,
-  type ControlPacket,
-  DISCONNECT,
-  PUBACK,
-  PUBLISH,
-  SUBACK,
-  SUBSCRIBE,
-  type SubackPacket,
-} from '../../mqtt/packet.ts';
+import type { AckPacket, ConnackPacket, ControlPacket, SubackPacket } from '../../mqtt/packet.ts';
+import { CONNACK, DISCONNECT, PUBACK, PUBLISH, SUBACK, SUBSCRIBE } from '../../mqtt/packet-type.ts';
 import { isShared } from '../../mqtt/topic.ts';
 import type { Connection } from '../../transport/transport.ts';
 import { connectPacket } from './connect.ts';

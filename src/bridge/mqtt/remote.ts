@@ -17,12 +17,16 @@ import {
   writePublish,
 } from '../../mqtt/codec/publish.ts';
 import { Publication } from '../../mqtt/message.ts';
+import type {
+  AckPacket,
+  ConnackPacket,
+  ConnectPacket,
+  ControlPacket,
+  Qos,
+  SubscriptionRequest,
+} from '../../mqtt/packet.ts';
 import {
-  type AckPacket,
   CONNACK,
-  type ConnackPacket,
-  type ConnectPacket,
-  type ControlPacket,
   DISCONNECT,
   PINGREQ,
   PINGRESP,
@@ -31,12 +35,10 @@ import {
   PUBLISH,
   PUBREC,
   PUBREL,
-  type Qos,
   SUBACK,
-  type SubscriptionRequest,
   UNSUBACK,
   UNSUBSCRIBE,
-} from '../../mqtt/packet.ts';
+} from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { PROTOCOL_ERROR, reasonText } from '../../mqtt/reason.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';

@@ -10,7 +10,7 @@ import { readFrame } from '../../mqtt/codec/frame.ts';
 import { decodePublish, encodePublish, newScan } from '../../mqtt/codec/publish.ts';
 import { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { PUBLISH } from '../../mqtt/packet.ts';
+import { PUBLISH } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import { VARINT_MAX } from '../../mqtt/varint.ts';

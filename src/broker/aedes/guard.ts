@@ -3,7 +3,7 @@
 import { ProtocolError } from '../../base/errors.ts';
 import { newFrame } from '../../mqtt/codec/codec.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
-import { CONNECT } from '../../mqtt/packet.ts';
+import { CONNECT } from '../../mqtt/packet-type.ts';
 import { PROTOCOL_ERROR } from '../../mqtt/reason.ts';
 import { VARINT_MAX } from '../../mqtt/varint.ts';
 

@@ -4,7 +4,7 @@
 import { errorText } from '../../base/errors.ts';
 import { encodePacket } from '../../mqtt/codec/packet.ts';
 import { encodePublish } from '../../mqtt/codec/publish.ts';
-import { PUBREL } from '../../mqtt/packet.ts';
+import { PUBREL } from '../../mqtt/packet-type.ts';
 import type { Core } from '../session/session.ts';
 import type { Front } from './front.ts';
 import { asBuffer } from './packets.ts';

@@ -140,7 +140,7 @@ async function* retainedPackets(core: Overriding['core'], filters: readonly stri
       const message = step.value;
       if (filters.length > 1 && sent.has(message.topic)) continue;
       if (filters.length > 1) sent.add(message.topic);
-      const verdict = !core.limits.checkRetainSource || sourceMayWrite(core, message);
+      const verdict = !core.limits.checkRetainSource || sourceMayWrite(core.absentees, message);
       // aedes does not handle errors of this stream: a source that fails counts as a denial.
       if (!(typeof verdict === 'boolean' ? verdict : await verdict.catch(() => false))) continue;
       const { topic, qos } = message;

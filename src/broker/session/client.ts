@@ -9,7 +9,8 @@ import { hintFor } from '../../mqtt/codec/hint.ts';
 import { decodePacket } from '../../mqtt/codec/packet.ts';
 import { encodeDisconnect } from '../../mqtt/codec/session.ts';
 import { Hold } from '../../mqtt/message.ts';
-import { type ConnectPacket, DISCONNECT } from '../../mqtt/packet.ts';
+import type { ConnectPacket } from '../../mqtt/packet.ts';
+import { DISCONNECT } from '../../mqtt/packet-type.ts';
 import {
   IMPLEMENTATION_SPECIFIC_ERROR,
   PROTOCOL_ERROR,
@@ -19,8 +20,10 @@ import {
 } from '../../mqtt/reason.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
+import type { Arriving } from './connect/admission.ts';
 import { Admission } from './connect/admission.ts';
-import type { Arriving, Opened, ServedPeer } from './peer.ts';
+import type { Opened } from './connect/opening.ts';
+import type { ServedPeer } from './peer.ts';
 import { type PacketHandler, Reader } from './reader.ts';
 import type { Registry } from './registry.ts';
 import { Served } from './served.ts';

@@ -1,4 +1,4 @@
-// The configured limits that sessions obey. Types only.
+// The configured limits that sessions obey.
 
 import type { Qos } from '../../mqtt/packet.ts';
 import type { OutboxLimits } from '../delivery/delivery.ts';
@@ -50,4 +50,13 @@ export interface SessionLimits {
   /** Bytes for the last message of each topic; none are kept without it. */
   readonly lastValueBytes?: number;
   readonly outbox: OutboxLimits;
+}
+
+/** Session Expiry Interval that means never (MQTT 5.0 section 3.1.2.11.2). */
+export const NEVER = 0xffff_ffff;
+
+/** A Session Expiry Interval, lowered to the configured maximum. */
+export function capExpiry(limits: SessionLimits, seconds: number): number {
+  const most = limits.maxSessionExpiryMs === 0 ? NEVER : Math.floor(limits.maxSessionExpiryMs / 1000);
+  return Math.min(seconds, most);
 }

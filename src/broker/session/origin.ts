@@ -3,7 +3,6 @@
 // connected.
 import type { Absentees, Identity, Verdict } from '../../auth/auth.ts';
 import type { Arrival, Message, Origin } from '../../mqtt/message.ts';
-import type { Core } from './session.ts';
 
 /** The Origin stored with a client's messages; one object per connection. */
 export function originOf(identity: Identity): Origin {
@@ -46,7 +45,7 @@ export function publisherOf(origin: Origin, absentees: Absentees): Identity {
  * Whether a stored message's publisher may still write its topic, under its original listener's permissions. The
  * gateway's own values always pass; checks that need unknown details are denied.
  */
-export function sourceMayWrite({ absentees }: Core, { origin, topic, qos }: Message): Verdict {
+export function sourceMayWrite(absentees: Absentees, { origin, topic, qos }: Message): Verdict {
   if (origin.kind === 'server' || origin.kind === 'api') return true;
   const identity = publisherOf(origin, absentees);
   return absentees.access(identity).authorizer.publish(identity, topic, qos, true);

@@ -3,7 +3,6 @@
 import type { Writer } from '../../base/writer.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { ListenerContext } from '../broker.ts';
-import type { Session } from './state.ts';
 
 export interface ClientLink {
   readonly connection: Connection;
@@ -22,29 +21,10 @@ export interface ClientLink {
   takeOver(continued: boolean): void;
 }
 
-/** A connection awaiting admission. */
-export interface Arriving extends ClientLink {
-  /** Writes the CONNACK and serves the client from here on. */
-  opened(opened: Opened, connack: Buffer): void;
-  /** Closes a refused connection, without side effects. */
-  turnedAway(): void;
-}
-
 /** An admitted connection. */
 export interface ServedPeer extends ClientLink {
   /** Handles DISCONNECT. `afterCommit`: close the connection only once its effects are stored. */
   leaves(reasonCode: number, withWill: boolean, afterCommit: boolean): void;
-}
-
-/** The result of opening a session. */
-export interface Opened {
-  readonly session: Session;
-  /** An existing session was resumed. */
-  readonly present: boolean;
-  /** CONNACK must wait for a commit. */
-  readonly waits: boolean;
-  /** The session is being stored for the first time. */
-  readonly fresh: boolean;
 }
 
 /** A CONNECT that is not accepted. */

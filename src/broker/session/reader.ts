@@ -9,7 +9,7 @@ import type { Frame } from '../../mqtt/codec/codec.ts';
 import { newFrame } from '../../mqtt/codec/codec.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
 import { mayBeConnect } from '../../mqtt/codec/hint.ts';
-import { PUBLISH } from '../../mqtt/packet.ts';
+import { PUBLISH } from '../../mqtt/packet-type.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import type { Connection, Intake } from '../../transport/transport.ts';
 import { LARGE_BYTES } from './intake.ts';

@@ -7,21 +7,18 @@ import { ProtocolError } from '../../base/errors.ts';
 import { ACK_BYTES, ackPacketId, decodeAck } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { checkFrame, decodePacket } from '../../mqtt/codec/packet.ts';
+import type { DisconnectPacket, SubscribePacket, UnsubscribePacket, Version } from '../../mqtt/packet.ts';
 import {
   AUTH,
   DISCONNECT,
-  type DisconnectPacket,
   PINGREQ,
   PUBACK,
   PUBCOMP,
   PUBREC,
   PUBREL,
   SUBSCRIBE,
-  type SubscribePacket,
   UNSUBSCRIBE,
-  type UnsubscribePacket,
-  type Version,
-} from '../../mqtt/packet.ts';
+} from '../../mqtt/packet-type.ts';
 import {
   DISCONNECT_WITH_WILL,
   KEEP_ALIVE_TIMEOUT,
@@ -33,7 +30,7 @@ import {
 import type { ClientPolicy } from '../policy/policy.ts';
 import type { Admission } from './connect/admission.ts';
 import { type EnhancedAuthentication, takeAuth } from './connect/enhanced.ts';
-import { capExpiry } from './connect/opening.ts';
+import { capExpiry } from './limits.ts';
 import type { Refusal, ServedPeer } from './peer.ts';
 import { Acks } from './publish/acks.ts';
 import { Exchanges } from './publish/exchanges.ts';

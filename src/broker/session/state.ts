@@ -14,9 +14,6 @@ import { Unreleased } from './publish/unreleased.ts';
 import type { Core } from './session.ts';
 import { Verdicts } from './verdicts.ts';
 
-/** Session Expiry Interval that means never (MQTT 5.0 section 3.1.2.11.2). */
-export const NEVER = 0xffff_ffff;
-
 export class Session implements OutboxOwner {
   readonly clientId: string;
   readonly outbox: SessionOutbox;

@@ -6,7 +6,7 @@ import { newFrame } from '../../mqtt/codec/codec.ts';
 import { decodeConnack, encodeConnect } from '../../mqtt/codec/connect.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
 import { encodePublish } from '../../mqtt/codec/publish.ts';
-import { CONNACK, CONNECT, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet.ts';
+import { CONNACK, CONNECT, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../mqtt/packet-type.ts';
 import { Block, topicDigits } from './block.ts';
 import {
   BLOCK_BYTES,

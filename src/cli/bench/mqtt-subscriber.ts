@@ -7,7 +7,7 @@ import { newFrame } from '../../mqtt/codec/codec.ts';
 import { decodeConnack } from '../../mqtt/codec/connect.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
 import { decodeSuback, encodeSubscribe } from '../../mqtt/codec/subscribe.ts';
-import { CONNACK, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SUBACK, SUBSCRIBE } from '../../mqtt/packet.ts';
+import { CONNACK, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SUBACK, SUBSCRIBE } from '../../mqtt/packet-type.ts';
 import { type LoadEvents, prefixOf, type Subscriber, type WorkloadOptions } from './load.ts';
 import { type LatencyHistogram, Meter } from './meter.ts';
 import { connectPacket } from './mqtt-publisher.ts';

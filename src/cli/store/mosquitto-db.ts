@@ -11,7 +11,8 @@
 import { GatewayError } from '../../base/errors.ts';
 import { decodeProperties } from '../../mqtt/codec/property.ts';
 import { Message } from '../../mqtt/message.ts';
-import { PUBLISH, type Qos } from '../../mqtt/packet.ts';
+import type { Qos } from '../../mqtt/packet.ts';
+import { PUBLISH } from '../../mqtt/packet-type.ts';
 import { isTopicFilter, isTopicName, matches, parseShare } from '../../mqtt/topic.ts';
 import type { Restored, RestoredSession, StoredMessage, StoredSession, StoredSubscription } from '../../store/store.ts';
 

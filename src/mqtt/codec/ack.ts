@@ -7,7 +7,7 @@
 //   5.0 only, when Remaining Length > 2: Reason Code; when > 3: Property Length, properties
 import { ProtocolError } from '../../base/errors.ts';
 import type { AckPacket, Version } from '../packet.ts';
-import { PUBACK, PUBCOMP, PUBREL } from '../packet.ts';
+import { PUBACK, PUBCOMP, PUBREL } from '../packet-type.ts';
 import type { Properties } from '../property.ts';
 import { isReasonCode, MALFORMED_PACKET } from '../reason.ts';
 import { varintBytes, writeVarint } from '../varint.ts';

@@ -9,15 +9,8 @@
 //             reserved 0x01
 //   CONNACK   byte Session Present, byte reason, 5.0: properties
 import { ProtocolError } from '../../base/errors.ts';
-import {
-  CONNACK,
-  CONNECT,
-  type ConnackPacket,
-  type ConnectPacket,
-  type Qos,
-  type Version,
-  type Will,
-} from '../packet.ts';
+import type { ConnackPacket, ConnectPacket, Qos, Version, Will } from '../packet.ts';
+import { CONNACK, CONNECT } from '../packet-type.ts';
 import { type Properties, WILL } from '../property.ts';
 import {
   CLIENT_IDENTIFIER_NOT_VALID,

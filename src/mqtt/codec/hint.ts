@@ -1,6 +1,6 @@
 // Guesses which protocol a non-MQTT peer speaks, as a hint for the log. Called by broker/session/reader.ts,
 // broker/session/client.ts and proxy/entrance.ts when the first byte is not CONNECT. Inspects a few bytes; stateless.
-import { CONNECT } from '../packet.ts';
+import { CONNECT } from '../packet-type.ts';
 
 export function hintFor(buffer: Buffer, at: number, end: number): string {
   const first = buffer[at];

@@ -1,11 +1,11 @@
 // Encodes and decodes every Control Packet except PUBLISH, dispatching on its type. Called by session/ off the hot
 // path, by bridge/ and tests. Must not know the layout of any packet.
 import { ProtocolError } from '../../base/errors.ts';
+import type { ControlPacket, Version } from '../packet.ts';
 import {
   AUTH,
   CONNACK,
   CONNECT,
-  type ControlPacket,
   DISCONNECT,
   PINGREQ,
   PINGRESP,
@@ -18,8 +18,7 @@ import {
   SUBSCRIBE,
   UNSUBACK,
   UNSUBSCRIBE,
-  type Version,
-} from '../packet.ts';
+} from '../packet-type.ts';
 import { MALFORMED_PACKET, PROTOCOL_ERROR } from '../reason.ts';
 import { decodeAck, encodeAck } from './ack.ts';
 import type { Frame, SendingSide } from './codec.ts';

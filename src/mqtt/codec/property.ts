@@ -6,7 +6,7 @@
 //   identifier        Variable Byte Integer, in practice one byte: the largest is 0x2A
 //   value             byte | two bytes | four bytes | Variable Byte Integer | string | binary data | string pair
 import { ProtocolError } from '../../base/errors.ts';
-import { PUBLISH } from '../packet.ts';
+import { PUBLISH } from '../packet-type.ts';
 import { PROPERTIES, type Properties, type PropertyRow } from '../property.ts';
 import { MALFORMED_PACKET, PROTOCOL_ERROR, QUOTA_EXCEEDED } from '../reason.ts';
 import { isTopicName } from '../topic.ts';

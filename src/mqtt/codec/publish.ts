@@ -11,7 +11,8 @@
 import { ProtocolError } from '../../base/errors.ts';
 import { copyBytes } from '../../base/writer.ts';
 import type { Publication } from '../message.ts';
-import { PUBLISH, type Qos, type Version } from '../packet.ts';
+import type { Qos, Version } from '../packet.ts';
+import { PUBLISH } from '../packet-type.ts';
 import type { Properties } from '../property.ts';
 import { MALFORMED_PACKET } from '../reason.ts';
 import { skipVarint, varintBytes, varintWithin, writeVarint } from '../varint.ts';

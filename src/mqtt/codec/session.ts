@@ -5,17 +5,8 @@
 //   DISCONNECT          before 5.0 nothing; 5.0: byte reason code (none: 0x00), properties (none if the length is 1)
 //   AUTH                5.0 only, the same layout
 import { ProtocolError } from '../../base/errors.ts';
-import {
-  AUTH,
-  type AuthPacket,
-  DISCONNECT,
-  type DisconnectPacket,
-  PINGREQ,
-  PINGRESP,
-  type PingreqPacket,
-  type PingrespPacket,
-  type Version,
-} from '../packet.ts';
+import type { AuthPacket, DisconnectPacket, PingreqPacket, PingrespPacket, Version } from '../packet.ts';
+import { AUTH, DISCONNECT, PINGREQ, PINGRESP } from '../packet-type.ts';
 import type { Properties } from '../property.ts';
 import { isReasonCode, MALFORMED_PACKET, PROTOCOL_ERROR } from '../reason.ts';
 import { varintBytes, writeVarint } from '../varint.ts';

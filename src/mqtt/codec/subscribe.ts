@@ -9,19 +9,16 @@
 //   SUBACK        two bytes Packet Identifier, 5.0: properties, then one reason code per filter
 //   UNSUBACK      the same; before 5.0 only the Packet Identifier
 import { ProtocolError } from '../../base/errors.ts';
-import {
-  type Qos,
-  SUBACK,
-  SUBSCRIBE,
-  type SubackPacket,
-  type SubscribePacket,
-  type SubscriptionRequest,
-  UNSUBACK,
-  UNSUBSCRIBE,
-  type UnsubackPacket,
-  type UnsubscribePacket,
-  type Version,
+import type {
+  Qos,
+  SubackPacket,
+  SubscribePacket,
+  SubscriptionRequest,
+  UnsubackPacket,
+  UnsubscribePacket,
+  Version,
 } from '../packet.ts';
+import { SUBACK, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE } from '../packet-type.ts';
 import type { Properties } from '../property.ts';
 import { isReasonCode, MALFORMED_PACKET, PROTOCOL_ERROR, QUOTA_EXCEEDED, UNSPECIFIED_ERROR } from '../reason.ts';
 import { isShared } from '../topic.ts';

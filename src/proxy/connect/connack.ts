@@ -6,7 +6,8 @@ import { ProtocolError } from '../../base/errors.ts';
 import { newFrame } from '../../mqtt/codec/codec.ts';
 import { decodeConnack } from '../../mqtt/codec/connect.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
-import { AUTH, CONNACK, type Version } from '../../mqtt/packet.ts';
+import type { Version } from '../../mqtt/packet.ts';
+import { AUTH, CONNACK } from '../../mqtt/packet-type.ts';
 import { skipVarint, varintAt, varintBytes, writeVarint } from '../../mqtt/varint.ts';
 
 /** More than any server's properties need. A larger CONNACK is not inspected. */

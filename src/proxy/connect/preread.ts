@@ -5,7 +5,7 @@
 import { ProtocolError } from '../../base/errors.ts';
 import { type Frame, newFrame } from '../../mqtt/codec/codec.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
-import { CONNECT } from '../../mqtt/packet.ts';
+import { CONNECT } from '../../mqtt/packet-type.ts';
 import { PACKET_TOO_LARGE } from '../../mqtt/reason.ts';
 
 /** `tls` and `not-mqtt` mean another protocol; `malformed` and `too-large` an unacceptable CONNECT. */

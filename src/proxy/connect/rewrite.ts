@@ -5,7 +5,7 @@
 //   fixed header (Remaining Length in its shortest form) | name, level, flags', keep alive, properties
 //     | id' | will | user name' | password'
 import { TEXT_MAX_BYTES } from '../../mqtt/codec/text.ts';
-import { CONNECT } from '../../mqtt/packet.ts';
+import { CONNECT } from '../../mqtt/packet-type.ts';
 import { varintBytes, writeVarint } from '../../mqtt/varint.ts';
 import type { SetOptions } from '../proxy.ts';
 import type { Facts } from './facts.ts';

@@ -15,17 +15,8 @@ import {
   encodeUnsubscribe,
 } from '../../mqtt/codec/subscribe.ts';
 import { isText, TEXT_MAX_BYTES } from '../../mqtt/codec/text.ts';
-import {
-  CONNECT,
-  PUBACK,
-  PUBLISH,
-  PUBREC,
-  SUBACK,
-  SUBSCRIBE,
-  type SubscribePacket,
-  UNSUBSCRIBE,
-  type Version,
-} from '../../mqtt/packet.ts';
+import type { SubscribePacket, Version } from '../../mqtt/packet.ts';
+import { CONNECT, PUBACK, PUBLISH, PUBREC, SUBACK, SUBSCRIBE, UNSUBSCRIBE } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { MALFORMED_PACKET, NOT_AUTHORIZED, PROTOCOL_ERROR, SUCCESS } from '../../mqtt/reason.ts';
 import type { ClientFilter } from './filter.ts';

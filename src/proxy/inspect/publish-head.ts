@@ -3,7 +3,8 @@
 // MQTT 5.0 section 3.3.2, 3.1.1 section 3.3.2.
 import { ProtocolError } from '../../base/errors.ts';
 import { decodeProperties, propertiesBytes, writeProperties } from '../../mqtt/codec/property.ts';
-import { PUBLISH, type Version } from '../../mqtt/packet.ts';
+import type { Version } from '../../mqtt/packet.ts';
+import { PUBLISH } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { MALFORMED_PACKET, PACKET_TOO_LARGE } from '../../mqtt/reason.ts';
 import {

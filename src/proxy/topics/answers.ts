@@ -3,7 +3,8 @@
 // MQTT 5.0 sections 3.9, 3.11, 3.7.
 import { encodeAck } from '../../mqtt/codec/ack.ts';
 import { encodeSuback, encodeUnsuback } from '../../mqtt/codec/subscribe.ts';
-import { PUBCOMP, PUBREL, SUBACK, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE, type Version } from '../../mqtt/packet.ts';
+import type { Version } from '../../mqtt/packet.ts';
+import { PUBCOMP, PUBREL, SUBACK, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE } from '../../mqtt/packet-type.ts';
 import { NO_SUBSCRIPTION_EXISTED, PACKET_IDENTIFIER_NOT_FOUND, SUCCESS } from '../../mqtt/reason.ts';
 
 const FAILURES = 0x80;

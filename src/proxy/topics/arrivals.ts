@@ -6,7 +6,7 @@ import { ProtocolError } from '../../base/errors.ts';
 import { ackPacketId, encodeAck } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { newScan, scanPublish } from '../../mqtt/codec/publish.ts';
-import { PUBACK, PUBCOMP, PUBREC } from '../../mqtt/packet.ts';
+import { PUBACK, PUBCOMP, PUBREC } from '../../mqtt/packet-type.ts';
 import { PROTOCOL_ERROR } from '../../mqtt/reason.ts';
 import type { Ends } from './ends.ts';
 import type { Leg } from './leg.ts';

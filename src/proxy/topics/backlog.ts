@@ -2,7 +2,8 @@
 // preserved; bytes count against the client's memory. Sources: MQTT 5.0 sections 4.3 (exchanges), 4.4 (retransmission),
 // 4.9 (Receive Maximum).
 import { encodeAck } from '../../mqtt/codec/ack.ts';
-import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, type Version } from '../../mqtt/packet.ts';
+import type { Version } from '../../mqtt/packet.ts';
+import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL } from '../../mqtt/packet-type.ts';
 import type { ClientMemory } from './held.ts';
 
 const DUP = 8;

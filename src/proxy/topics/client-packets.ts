@@ -18,7 +18,7 @@ import {
   PUBREL,
   SUBSCRIBE,
   UNSUBSCRIBE,
-} from '../../mqtt/packet.ts';
+} from '../../mqtt/packet-type.ts';
 import { DISCONNECT_WITH_WILL, PROTOCOL_ERROR } from '../../mqtt/reason.ts';
 import { copyOf } from './cutter.ts';
 import { Dispatcher } from './dispatcher.ts';

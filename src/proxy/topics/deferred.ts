@@ -3,7 +3,7 @@
 import { ProtocolError } from '../../base/errors.ts';
 import { type Frame, newFrame } from '../../mqtt/codec/codec.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
-import { PUBLISH } from '../../mqtt/packet.ts';
+import { PUBLISH } from '../../mqtt/packet-type.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import { copyOf } from './cutter.ts';
 import type { ClientMemory } from './held.ts';

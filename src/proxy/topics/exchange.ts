@@ -14,7 +14,8 @@ import { decodeConnect, encodeConnack } from '../../mqtt/codec/connect.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
 import { checkFrame } from '../../mqtt/codec/packet.ts';
 import { encodeDisconnect } from '../../mqtt/codec/session.ts';
-import { AUTH, CONNACK, CONNECT, type ConnackPacket, type ConnectPacket, DISCONNECT } from '../../mqtt/packet.ts';
+import type { ConnackPacket, ConnectPacket } from '../../mqtt/packet.ts';
+import { AUTH, CONNACK, CONNECT, DISCONNECT } from '../../mqtt/packet-type.ts';
 import {
   BAD_USER_NAME_OR_PASSWORD,
   KEEP_ALIVE_TIMEOUT,

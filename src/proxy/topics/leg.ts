@@ -12,7 +12,7 @@ import type { Cell } from '../../base/metrics.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { decodeConnack, encodeConnect } from '../../mqtt/codec/connect.ts';
 import { encodePing } from '../../mqtt/codec/session.ts';
-import { AUTH, CONNACK, PINGREQ } from '../../mqtt/packet.ts';
+import { AUTH, CONNACK, PINGREQ } from '../../mqtt/packet-type.ts';
 import { PROTOCOL_ERROR, QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { ProxyParts } from '../proxy.ts';

@@ -5,7 +5,8 @@ import { ProtocolError } from '../../base/errors.ts';
 import { encodeAck } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import { newScan, scanPublish } from '../../mqtt/codec/publish.ts';
-import { PUBACK, PUBREC, type Qos } from '../../mqtt/packet.ts';
+import type { Qos } from '../../mqtt/packet.ts';
+import { PUBACK, PUBREC } from '../../mqtt/packet-type.ts';
 import {
   MALFORMED_PACKET,
   PROTOCOL_ERROR,

@@ -11,15 +11,8 @@ import {
   encodeSubscribe,
   encodeUnsubscribe,
 } from '../../mqtt/codec/subscribe.ts';
-import {
-  PUBREL,
-  SUBACK,
-  SUBSCRIBE,
-  type SubscribePacket,
-  type SubscriptionRequest,
-  UNSUBSCRIBE,
-  type UnsubscribePacket,
-} from '../../mqtt/packet.ts';
+import type { SubscribePacket, SubscriptionRequest, UnsubscribePacket } from '../../mqtt/packet.ts';
+import { PUBREL, SUBACK, SUBSCRIBE, UNSUBSCRIBE } from '../../mqtt/packet-type.ts';
 import { PROTOCOL_ERROR, QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
 import { type Asked, JointAnswer, unknownRelease } from './answers.ts';
 import { type Ends, refusalOf } from './ends.ts';

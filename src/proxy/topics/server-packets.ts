@@ -15,7 +15,7 @@ import {
   PUBREL,
   SUBACK,
   UNSUBACK,
-} from '../../mqtt/packet.ts';
+} from '../../mqtt/packet-type.ts';
 import { PROTOCOL_ERROR, SERVER_BUSY, SERVER_SHUTTING_DOWN } from '../../mqtt/reason.ts';
 import { copyOf } from './cutter.ts';
 import { Dispatcher } from './dispatcher.ts';

@@ -9,7 +9,7 @@ import type { Cell } from '../../base/metrics.ts';
 import { newFrame } from '../../mqtt/codec/codec.ts';
 import { decodeConnack, encodeConnect } from '../../mqtt/codec/connect.ts';
 import { readFrame } from '../../mqtt/codec/frame.ts';
-import { CONNACK, CONNECT } from '../../mqtt/packet.ts';
+import { CONNACK, CONNECT } from '../../mqtt/packet-type.ts';
 import type { Connection } from '../../transport/transport.ts';
 import { UPSTREAM_METRICS as M } from '../metrics.ts';
 import type { HealthOptions, ProxyParts, UpstreamOptions } from '../proxy.ts';

@@ -5,20 +5,13 @@ import { X509Certificate } from 'node:crypto';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { readRegularFile } from '../../base/regular-file.ts';
 import { readCertificates } from '../../base/tls-files.ts';
-import type { TlsServerOptions } from '../transport.ts';
+import type { Stapler, TlsServerOptions } from '../transport.ts';
 import { children, type Der, readDer, readTime } from './der.ts';
 
 const SEQUENCE = 0x30;
 const NEXT_UPDATE = 0xa0;
 /** Fits in a TLS 1.3 extension. */
 const LARGEST_BYTES = 65_000;
-
-/** A handler for a TLS server's OCSPRequest event. */
-export type Stapler = (
-  certificate: Buffer,
-  issuer: Buffer,
-  done: (error: null, response: Buffer | null) => void,
-) => void;
 
 /** Each SingleResponse by its serial number, with its nextUpdate in Unix milliseconds. */
 function answersOf(response: Buffer): Map<bigint, number> {

@@ -1,9 +1,9 @@
 // The exporter against a collector of the test: batches, failures, bounds, metrics.
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Exporter } from '../../../src/addons/tracing/exporter.ts';
+import type { TracingSettings } from '../../../src/addons/tracing/options.ts';
 import { nanoseconds } from '../../../src/addons/tracing/otlp.ts';
 import type { Span } from '../../../src/addons/tracing/span.ts';
-import type { TracingSettings } from '../../../src/addons/tracing/tracing.ts';
 import { type Clock, systemClock } from '../../../src/base/clock.ts';
 import { nullLog } from '../../../src/base/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';

@@ -1,7 +1,7 @@
 // The engine aedes: what every engine owes its users, and what it makes of clients, rights and limits that aedes does not know of.
 import { afterEach, describe, expect, test } from 'vitest';
 import { loadAedes } from '../../../src/broker/aedes/parts.ts';
-import { CONNACK, PUBACK } from '../../../src/mqtt/packet.ts';
+import { CONNACK, PUBACK } from '../../../src/mqtt/packet-type.ts';
 import { brokerContract } from '../../contract/broker.ts';
 import { type Room, settled } from '../room.ts';
 import { openAedesRoom } from './room.ts';

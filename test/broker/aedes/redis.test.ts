@@ -2,7 +2,7 @@
 // shared, and a Redis that goes away loses nothing that was acknowledged.
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Elsewhere } from '../../../src/broker/aedes/elsewhere.ts';
-import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet.ts';
+import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
 import { noRedis, startRedis, type TestRedis } from '../../harness/redis.ts';
 import type { Room, RoomOptions } from '../room.ts';
 import { openAedesRoom } from './room.ts';

@@ -8,17 +8,8 @@ import { encodeConnect } from '../../../src/mqtt/codec/connect.ts';
 import { readFrame } from '../../../src/mqtt/codec/frame.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import { encodeSubscribe } from '../../../src/mqtt/codec/subscribe.ts';
-import {
-  CONNECT,
-  PUBACK,
-  PUBCOMP,
-  PUBLISH,
-  PUBREC,
-  PUBREL,
-  type Qos,
-  SUBSCRIBE,
-  type Version,
-} from '../../../src/mqtt/packet.ts';
+import type { Qos, Version } from '../../../src/mqtt/packet.ts';
+import { CONNECT, PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, SUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
 import type { Connection, Intake } from '../../../src/transport/transport.ts';
 import { openRoom, type Room } from '../room.ts';
 

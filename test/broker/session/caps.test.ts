@@ -1,6 +1,6 @@
 // Bounds on sessions, subscriptions and retained messages: what is above them is refused, counted and told; what is below goes on.
 import { afterEach, describe, expect, it } from 'vitest';
-import { CONNACK, PUBACK } from '../../../src/mqtt/packet.ts';
+import { CONNACK, PUBACK } from '../../../src/mqtt/packet-type.ts';
 import { openRoom, type Room, type RoomLimits } from '../room.ts';
 
 const rooms: Room[] = [];

@@ -1,6 +1,7 @@
 // Flow control, limits of packets, and what happens while something is waited for: commits, rights, authentication.
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Authenticator } from '../../../src/auth/auth.ts';
+import type { Will } from '../../../src/mqtt/packet.ts';
 import {
   CONNACK,
   DISCONNECT,
@@ -14,8 +15,7 @@ import {
   SUBSCRIBE,
   UNSUBACK,
   UNSUBSCRIBE,
-  type Will,
-} from '../../../src/mqtt/packet.ts';
+} from '../../../src/mqtt/packet-type.ts';
 import { Diary } from '../diary.ts';
 import { openRoom, type Room, type RoomClient, type RoomOptions, settled } from '../room.ts';
 

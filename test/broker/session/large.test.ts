@@ -4,7 +4,8 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, connect as dialSocket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
-import { CONNACK, type Qos, type Version } from '../../../src/mqtt/packet.ts';
+import type { Qos, Version } from '../../../src/mqtt/packet.ts';
+import { CONNACK } from '../../../src/mqtt/packet-type.ts';
 import { peerOf, StreamConnection } from '../../../src/transport/stream.ts';
 import { pattern } from '../../contract/transport.ts';
 import { openRoom, type Room, RoomClient } from '../room.ts';

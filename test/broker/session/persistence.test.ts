@@ -3,7 +3,8 @@
 import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
-import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL, type Version } from '../../../src/mqtt/packet.ts';
+import type { Version } from '../../../src/mqtt/packet.ts';
+import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
 import type { Journal } from '../../../src/store/store.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { settled as committed, crashCopy, storeClock, storePath, testJournal } from '../../harness/journal.ts';

@@ -1,8 +1,8 @@
 // What a client may not send, and what it is owed: acknowledgements of the right kind, filters that are filters, AUTH with a method; its own
 // will as it was sent first; a session that it ended stays ended; what one member of a group cannot take goes to another.
 import { afterEach, describe, expect, it } from 'vitest';
+import type { AckPacket } from '../../../src/mqtt/packet.ts';
 import {
-  type AckPacket,
   AUTH,
   DISCONNECT,
   PUBACK,
@@ -11,7 +11,7 @@ import {
   PUBREL,
   SUBSCRIBE,
   UNSUBSCRIBE,
-} from '../../../src/mqtt/packet.ts';
+} from '../../../src/mqtt/packet-type.ts';
 import { Diary } from '../diary.ts';
 import { openRoom, type Room, type RoomClient, type RoomOptions, settled } from '../room.ts';
 

@@ -3,7 +3,7 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { type QuotaOptions, QuotaSet } from '../../../src/broker/policy/quota.ts';
 import type { Hold, Publication } from '../../../src/mqtt/message.ts';
-import { CONNACK, DISCONNECT, PUBACK } from '../../../src/mqtt/packet.ts';
+import { CONNACK, DISCONNECT, PUBACK } from '../../../src/mqtt/packet-type.ts';
 import { build, OFF } from '../../auth/support.ts';
 import { openRoom, type Room, type RoomClient, type RoomOptions, settled } from '../room.ts';
 

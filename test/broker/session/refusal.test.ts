@@ -2,6 +2,7 @@
 import { rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
+import type { Version } from '../../../src/mqtt/packet.ts';
 import {
   CONNACK,
   DISCONNECT,
@@ -13,8 +14,7 @@ import {
   SUBSCRIBE,
   UNSUBACK,
   UNSUBSCRIBE,
-  type Version,
-} from '../../../src/mqtt/packet.ts';
+} from '../../../src/mqtt/packet-type.ts';
 import { SQLITE_FULL } from '../../../src/store/driver.ts';
 import type { SqliteOptions } from '../../../src/store/options.ts';
 import type { Journal } from '../../../src/store/store.ts';

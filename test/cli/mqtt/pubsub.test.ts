@@ -13,7 +13,7 @@ import { lines } from '../../../src/cli/mqtt/pub.ts';
 import { type SubFlags, sub } from '../../../src/cli/mqtt/sub.ts';
 import { encodeAck } from '../../../src/mqtt/codec/ack.ts';
 import { PacketCutter } from '../../../src/mqtt/codec/cutter.ts';
-import { CONNECT, PUBACK, PUBLISH } from '../../../src/mqtt/packet.ts';
+import { CONNECT, PUBACK, PUBLISH } from '../../../src/mqtt/packet-type.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { fakeIo } from '../../harness/io.ts';
 

@@ -8,7 +8,7 @@ import {
   propertiesBytes,
   writeProperties,
 } from '../../../src/mqtt/codec/property.ts';
-import * as packets from '../../../src/mqtt/packet.ts';
+import * as packets from '../../../src/mqtt/packet-type.ts';
 import { PROPERTIES, type Properties, WILL } from '../../../src/mqtt/property.ts';
 import { bytes } from '../../harness/packets.ts';
 import { caught } from '../../harness/thrown.ts';

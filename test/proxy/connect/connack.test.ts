@@ -1,7 +1,7 @@
 // The server's first packet: what is read of it, and the identifier that is put in for a client that has none.
 import { describe, expect, it } from 'vitest';
 import { encodeConnack } from '../../../src/mqtt/codec/connect.ts';
-import { CONNACK } from '../../../src/mqtt/packet.ts';
+import { CONNACK } from '../../../src/mqtt/packet-type.ts';
 import type { Properties } from '../../../src/mqtt/property.ts';
 import { ConnackWatch } from '../../../src/proxy/connect/connack.ts';
 

@@ -5,16 +5,26 @@ import type { Credentials, Identity } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';
 import { decodePacket } from '../../../mqtt/codec/packet.ts';
-import { AUTH, type ConnectPacket, DISCONNECT } from '../../../mqtt/packet.ts';
+import type { ConnectPacket } from '../../../mqtt/packet.ts';
+import { AUTH, DISCONNECT } from '../../../mqtt/packet-type.ts';
 import { PROTOCOL_ERROR } from '../../../mqtt/reason.ts';
 import type { ListenerContext } from '../../broker.ts';
-import type { Arriving, Opened, Refusal } from '../peer.ts';
+import type { ClientLink, Refusal } from '../peer.ts';
 import type { Registry } from '../registry.ts';
 import type { Core } from '../session.ts';
 import type { Session } from '../state.ts';
 import { encodeRefused } from './connack.ts';
 import { BY_AUTH, CONNECT_STEPS, type Outcome } from './connect.ts';
 import { EnhancedAuthentication, takeAuth } from './enhanced.ts';
+import type { Opened } from './opening.ts';
+
+/** A connection awaiting admission. */
+export interface Arriving extends ClientLink {
+  /** Writes the CONNACK and serves the client from here on. */
+  opened(opened: Opened, connack: Buffer): void;
+  /** Closes a refused connection, without side effects. */
+  turnedAway(): void;
+}
 
 const NOTHING = Buffer.alloc(0);
 

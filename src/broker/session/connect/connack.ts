@@ -1,7 +1,8 @@
 // Encodes CONNACK for accepted and refused clients. See MQTT 5.0 and 3.1.1 section 3.2. Called by connect.ts and
 // admission.ts; broker/aedes/front.ts also uses it for refusals. Makes no decisions.
 import { encodeConnack } from '../../../mqtt/codec/connect.ts';
-import { CONNACK, type ConnectPacket, type Qos, type Version } from '../../../mqtt/packet.ts';
+import type { ConnectPacket, Qos, Version } from '../../../mqtt/packet.ts';
+import { CONNACK } from '../../../mqtt/packet-type.ts';
 import type { Properties } from '../../../mqtt/property.ts';
 import {
   QOS_NOT_SUPPORTED,

@@ -6,7 +6,8 @@ import { ProtocolError } from '../../../base/errors.ts';
 import type { Frame } from '../../../mqtt/codec/codec.ts';
 import { decodePacket } from '../../../mqtt/codec/packet.ts';
 import { encodeAuth } from '../../../mqtt/codec/session.ts';
-import { AUTH, type AuthPacket, type Version } from '../../../mqtt/packet.ts';
+import type { AuthPacket, Version } from '../../../mqtt/packet.ts';
+import { AUTH } from '../../../mqtt/packet-type.ts';
 import {
   BAD_AUTHENTICATION_METHOD,
   CONTINUE_AUTHENTICATION,

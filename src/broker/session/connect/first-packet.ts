@@ -5,7 +5,8 @@ import { errorText } from '../../../base/errors.ts';
 import { newFrame } from '../../../mqtt/codec/codec.ts';
 import { ConnectError, decodeConnect, encodeConnack, encodeRefusal } from '../../../mqtt/codec/connect.ts';
 import { readFrame } from '../../../mqtt/codec/frame.ts';
-import { CONNACK, CONNECT, type ConnectPacket } from '../../../mqtt/packet.ts';
+import type { ConnectPacket } from '../../../mqtt/packet.ts';
+import { CONNACK, CONNECT } from '../../../mqtt/packet-type.ts';
 import { UNSUPPORTED_PROTOCOL_VERSION } from '../../../mqtt/reason.ts';
 
 export type FirstPacket =

@@ -2,11 +2,12 @@
 // every check. Sends nothing.
 import type { Identity } from '../../../auth/auth.ts';
 import type { ConnectPacket } from '../../../mqtt/packet.ts';
-import type { ClientLink, Opened } from '../peer.ts';
+import { capExpiry, NEVER } from '../limits.ts';
+import type { ClientLink } from '../peer.ts';
 import { enterScopes } from '../quotas.ts';
 import type { Registry } from '../registry.ts';
 import type { Core, SessionLimits } from '../session.ts';
-import { NEVER, type Session } from '../state.ts';
+import type { Session } from '../state.ts';
 
 /**
  * The effective Session Expiry Interval in seconds, capped by the limit. Before 5.0, a non-clean session requests no
@@ -15,11 +16,6 @@ import { NEVER, type Session } from '../state.ts';
 export function sessionExpiry(limits: SessionLimits, packet: ConnectPacket): number {
   const asked = packet.version === 5 ? (packet.properties?.sessionExpiryInterval ?? 0) : packet.cleanStart ? 0 : NEVER;
   return capExpiry(limits, asked);
-}
-
-export function capExpiry(limits: SessionLimits, seconds: number): number {
-  const most = limits.maxSessionExpiryMs === 0 ? NEVER : Math.floor(limits.maxSessionExpiryMs / 1000);
-  return Math.min(seconds, most);
 }
 
 /** The effective Keep Alive in seconds; a 5.0 client is notified if it differs [MQTT-3.2.2-21]. */
@@ -91,4 +87,15 @@ function takeOver(core: Core, registry: Registry, client: ClientLink, packet: Co
   // A session that ends with its connection cannot be continued [MQTT-3.1.2-6 of 3.1.1].
   const continued = !packet.cleanStart && before.expiryInterval > 0;
   before.client.takeOver(continued);
+}
+
+/** The result of opening a session. */
+export interface Opened {
+  readonly session: Session;
+  /** An existing session was resumed. */
+  readonly present: boolean;
+  /** CONNACK must wait for a commit. */
+  readonly waits: boolean;
+  /** The session is being stored for the first time. */
+  readonly fresh: boolean;
 }

@@ -5,7 +5,8 @@ import { InOrder, type Settled } from '../../../base/in-order.ts';
 import type { Writer } from '../../../base/writer.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../../../mqtt/codec/ack.ts';
 import type { Hold } from '../../../mqtt/message.ts';
-import { type AckPacket, PUBACK, PUBCOMP, PUBREC, type Version } from '../../../mqtt/packet.ts';
+import type { AckPacket, Version } from '../../../mqtt/packet.ts';
+import { PUBACK, PUBCOMP, PUBREC } from '../../../mqtt/packet-type.ts';
 import { PACKET_IDENTIFIER_NOT_FOUND, reasonText, SUCCESS } from '../../../mqtt/reason.ts';
 import { CLIENT_HELD_BYTES, type Held } from './held.ts';
 

@@ -16,6 +16,7 @@ import type { DelayedView } from '../../broker.ts';
 import type { DelayedLimits } from '../../policy/policy.ts';
 import type { Router } from '../../router/router.ts';
 import type { Caps } from '../caps.ts';
+import { NEVER } from '../limits.ts';
 import { publisherOf } from '../origin.ts';
 
 /** Authorization attempts per message, and the delay between them. */
@@ -23,8 +24,6 @@ const ATTEMPTS = 12;
 const RETRY_MS = 5000;
 /** Overhead per message: record, timer and map entry. */
 const RECORD_BYTES = 4 * OBJECT_BYTES;
-/** Session Expiry Interval that means never. */
-const NEVER = 0xffff_ffff;
 
 export interface DelayedParts {
   readonly clock: Clock;

@@ -3,7 +3,8 @@
 // message is: a refusal frees it, even after the connection has closed.
 import type { LedgerAccount } from '../../../base/ledger.ts';
 import type { Hold, Publication } from '../../../mqtt/message.ts';
-import { type AckPacket, PUBCOMP, PUBREC, type Version } from '../../../mqtt/packet.ts';
+import type { AckPacket, Version } from '../../../mqtt/packet.ts';
+import { PUBCOMP, PUBREC } from '../../../mqtt/packet-type.ts';
 import { PACKET_IDENTIFIER_NOT_FOUND, SUCCESS } from '../../../mqtt/reason.ts';
 import type { Core } from '../session.ts';
 import type { Session } from '../state.ts';

@@ -10,7 +10,8 @@ import type { Frame } from '../../../mqtt/codec/codec.ts';
 import { decodeProperties } from '../../../mqtt/codec/property.ts';
 import { newScan, scanPublish } from '../../../mqtt/codec/publish.ts';
 import { Publication } from '../../../mqtt/message.ts';
-import { PUBACK, PUBLISH, PUBREC, type Qos, type Version } from '../../../mqtt/packet.ts';
+import type { Qos, Version } from '../../../mqtt/packet.ts';
+import { PUBACK, PUBLISH, PUBREC } from '../../../mqtt/packet-type.ts';
 import type { Properties } from '../../../mqtt/property.ts';
 import {
   IMPLEMENTATION_SPECIFIC_ERROR,

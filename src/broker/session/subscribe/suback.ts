@@ -2,7 +2,8 @@
 // durable session are acknowledged once stored; if that fails, they are rolled back and the failure is reported.
 import { encodeSuback, encodeUnsuback } from '../../../mqtt/codec/subscribe.ts';
 import { Hold } from '../../../mqtt/message.ts';
-import { SUBACK, UNSUBACK, type UnsubscribePacket, type Version } from '../../../mqtt/packet.ts';
+import type { UnsubscribePacket, Version } from '../../../mqtt/packet.ts';
+import { SUBACK, UNSUBACK } from '../../../mqtt/packet-type.ts';
 import type { Properties } from '../../../mqtt/property.ts';
 import { QUOTA_EXCEEDED, reasonText } from '../../../mqtt/reason.ts';
 import type { ClientPolicy } from '../../policy/policy.ts';

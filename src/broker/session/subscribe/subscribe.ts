@@ -325,7 +325,7 @@ function backlogOf(core: Core, session: Session, filter: string, subscription: S
       const message = step.value;
       if (message === null) return undefined;
       if (!core.limits.checkRetainSource) return message;
-      const verdict = sourceMayWrite(core, message);
+      const verdict = sourceMayWrite(core.absentees, message);
       if (typeof verdict !== 'boolean') return verdict.then((allowed) => (allowed ? message : undefined));
       return verdict ? message : undefined;
     },

@@ -10,6 +10,7 @@ import { t } from '../lib/words.ts';
 import { Chart } from '../ui/chart.tsx';
 import { Alert, Button, Choice, Empty, ExportLinks, Facts, Failed, Panel, TextField } from '../ui/parts.tsx';
 import { Payload } from '../ui/payload.tsx';
+import type { RecordingQuery } from './replays.tsx';
 import { Replays } from './replays.tsx';
 
 interface Status {
@@ -55,12 +56,6 @@ const PAGE = 50;
 const POINTS = 200;
 const PATIENCE_MS = 300;
 const COLOURS = ['one', 'two', 'three'];
-
-/** The selected filter and time range. */
-export interface RecordingQuery {
-  readonly topic: string;
-  readonly from: string;
-}
 
 function StatusFacts({ now }: { readonly now: Status }) {
   const limit = now.max_size === 0 ? t('no limit') : bytes(now.max_size);

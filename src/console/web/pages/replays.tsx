@@ -5,7 +5,6 @@ import { count, date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel, SelectField, TextField } from '../ui/parts.tsx';
-import type { RecordingQuery } from './recording.tsx';
 
 interface ReplayState {
   readonly id: number;
@@ -97,4 +96,10 @@ export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
       )}
     </Panel>
   );
+}
+
+/** The selected filter and time range. */
+export interface RecordingQuery {
+  readonly topic: string;
+  readonly from: string;
 }

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { TopicPolicies } from '../../../../src/broker/policy/topics.ts';
-import { PUBACK } from '../../../../src/mqtt/packet.ts';
+import { PUBACK } from '../../../../src/mqtt/packet-type.ts';
 import type { Journal } from '../../../../src/store/store.ts';
 import { FakeClock } from '../../../harness/clock.ts';
 import { settled as committed, crashCopy, storeClock, storePath, testJournal } from '../../../harness/journal.ts';
