@@ -9,11 +9,12 @@ import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
 import { parseHash } from '../../base/password-hash.ts';
 import type { Explanation } from '../acl/file.ts';
+import type { Subject } from '../acl/placeholder.ts';
 import type { Gate } from '../gate.ts';
 import { DEFAULT_ITERATIONS, makePbkdf2 } from '../hash.ts';
 import { answerAll, type CommandResult } from './commands.ts';
 import { BookDraft } from './draft.ts';
-import { type AccountAction, type ClientNames, Judge } from './judge.ts';
+import { type AccountAction, Judge } from './judge.ts';
 import { KeptText, type ReadText } from './kept-text.ts';
 import type { Hashed } from './request.ts';
 
@@ -116,7 +117,7 @@ export class Accounts {
   }
 
   /** The verdict of the roles, or null to leave the decision to other sources. */
-  verdict(who: ClientNames, action: AccountAction, topic: string): Explanation | null {
+  verdict(who: Subject, action: AccountAction, topic: string): Explanation | null {
     return this.judge.judge(who, action, topic);
   }
 

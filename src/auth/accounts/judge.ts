@@ -5,14 +5,9 @@ import type { Account, AccountRole, Book, DefaultKind, RightKind, Use } from '..
 import { levels } from '../../mqtt/topic.ts';
 import type { Explanation } from '../acl/file.ts';
 import { covers, sharedFilter } from '../acl/filter.ts';
+import { isWildName, placeholderAt, type Subject } from '../acl/placeholder.ts';
 
 export type AccountAction = 'publish' | 'deliver' | 'subscribe' | 'unsubscribe';
-
-/** The client being checked. */
-export interface ClientNames {
-  readonly username: string | null;
-  readonly clientId: string;
-}
 
 interface Line {
   readonly literal: boolean;
@@ -48,7 +43,7 @@ export class Judge {
   }
 
   /** The verdict, or null to leave the decision to other sources. O(entries). */
-  judge(who: ClientNames, action: AccountAction, topic: string): Explanation | null {
+  judge(who: Subject, action: AccountAction, topic: string): Explanation | null {
     const { username } = who;
     // No verdict for users without an account.
     if (username !== null && !this.book.accounts.has(username)) return null;
@@ -60,7 +55,7 @@ export class Judge {
     return { allowed: true, rule: `defaultACLAccess ${fallback}` };
   }
 
-  private find(who: ClientNames, action: AccountAction, topic: string): Explanation | null {
+  private find(who: Subject, action: AccountAction, topic: string): Explanation | null {
     const lines = this.linesOf(who.username)?.[action] ?? [];
     if (lines.length === 0) return null;
     const parts = levels(topic);
@@ -125,13 +120,7 @@ function linesFor(roles: readonly { readonly role: AccountRole; readonly name: s
   return { publish: of('publish'), deliver: of('deliver'), subscribe: of('subscribe'), unsubscribe: of('unsubscribe') };
 }
 
-function matchesLine(
-  line: Line,
-  who: ClientNames,
-  topic: string,
-  parts: readonly string[],
-  isFilter: boolean,
-): boolean {
+function matchesLine(line: Line, who: Subject, topic: string, parts: readonly string[], isFilter: boolean): boolean {
   const outer = filled(line.parts, who);
   // The name would change the entry's meaning: an allow entry never matches, a deny entry always does.
   if (outer === null) return !line.allow;
@@ -147,13 +136,13 @@ function same(a: readonly string[], b: readonly string[]): boolean {
   return a.length === b.length && a.every((level, i) => level === b[i]);
 }
 
-/** Substitutes %u and %c (whole levels only). Returns null if the name is not valid as a level. */
-function filled(parts: readonly string[], { username, clientId }: ClientNames): readonly string[] | null {
+/** Substitutes placeholders (whole levels only). Returns null if the name is not valid as a level. */
+function filled(parts: readonly string[], who: Subject): readonly string[] | null {
   let made: string[] | null = null;
   for (let i = 0; i < parts.length; i++) {
-    if (parts[i] !== '%u' && parts[i] !== '%c') continue;
-    const name = parts[i] === '%u' ? username : clientId;
-    if (name === null || name === '' || /[+#/]/.test(name)) return null;
+    const name = placeholderAt(parts[i])?.nameOf(who);
+    if (name === undefined) continue;
+    if (name === '' || name.includes('/') || isWildName(name)) return null;
     made ??= [...parts];
     made[i] = name;
   }

@@ -5,13 +5,8 @@
 
 import { lineError, readTextFile, type TextFile, trim, trimEnd } from '../text-file.ts';
 import { covers, intersect, isRuleFilter, sharedFilter } from './filter.ts';
+import { isWildName, PLACEHOLDERS, placeholderAt, type Subject } from './placeholder.ts';
 import { DENY, READ, RuleTree, WRITE } from './tree.ts';
-
-/** The parts of an Identity that rules use. */
-export interface Subject {
-  readonly clientId: string;
-  readonly username: string | null;
-}
 
 interface Rule {
   readonly bits: number;
@@ -37,8 +32,8 @@ class RuleList {
     this.tree.add(rule.filter.split('/'), rule.bits, rule.pattern);
   }
 
-  match(topic: string, names: { clientId: string; username: string }): number {
-    return this.tree.match(topic, names);
+  match(topic: string, subject: Subject): number {
+    return this.tree.match(topic, subject);
   }
 
   /** The rule that decides, as match() would: the first deny, else the first that grants `bit`. */
@@ -56,16 +51,12 @@ function ruleLevels(rule: Rule, subject: Subject): string[] | null {
   const levels = rule.filter.split('/');
   if (!rule.pattern) return levels;
   for (let i = 0; i < levels.length; i++) {
-    const name = levels[i] === '%c' ? subject.clientId : levels[i] === '%u' ? (subject.username ?? '') : null;
-    if (name === null) continue;
+    const name = placeholderAt(levels[i])?.nameOf(subject);
+    if (name === undefined) continue;
     if (name === '' || name.includes('/')) return null;
     levels[i] = name;
   }
   return levels;
-}
-
-function isWildName(name: string): boolean {
-  return name.includes('+') || name.includes('#');
 }
 
 const ACCESS: ReadonlyMap<string, number> = new Map([
@@ -127,14 +118,11 @@ export class AclFile {
 
   private warnOf(filter: string, line: number): void {
     const levels = filter.split('/');
-    const partial = levels.some((level) => level.length > 2 && (level.includes('%c') || level.includes('%u')));
-    if (partial)
-      this.warnings.push(
-        `${this.path}:${line}: %c and %u are substituted only as a whole level; here they are literal`,
-      );
-    else if (!levels.includes('%c') && !levels.includes('%u')) {
-      this.warnings.push(`${this.path}:${line}: a pattern without %c and %u applies to every client`);
-    }
+    const marks = PLACEHOLDERS.map(({ level }) => level);
+    const warn = (text: string) => this.warnings.push(`${this.path}:${line}: ${text}`);
+    if (levels.some((level) => marks.some((mark) => level !== mark && level.includes(mark))))
+      warn(`${marks.join(' and ')} are substituted only as a whole level; here they are literal`);
+    else if (!levels.some(placeholderAt)) warn(`a pattern without ${marks.join(' and ')} applies to every client`);
   }
 
   private listOf(subject: Subject): RuleList | undefined {
@@ -144,20 +132,20 @@ export class AclFile {
   /** A name containing + or # would widen a pattern, so such a client gets only the rules of its user. */
   private patternsFor(subject: Subject): boolean {
     if (this.patterns.rules.length === 0) return false;
-    return !isWildName(subject.clientId) && (subject.username === null || !isWildName(subject.username));
+    for (const { nameOf } of PLACEHOLDERS) if (isWildName(nameOf(subject))) return false;
+    return true;
   }
 
   /** Whether the client may read (deliver) or write (publish) the topic. */
   allows(subject: Subject, topicName: string, bit: typeof READ | typeof WRITE): boolean {
     const list = this.listOf(subject);
-    const names = { clientId: subject.clientId, username: subject.username ?? '' };
     if (list !== undefined) {
-      const bits = list.match(topicName, names);
+      const bits = list.match(topicName, subject);
       if ((bits & DENY) !== 0) return false;
       if ((bits & bit) !== 0) return true;
     }
     if (!this.patternsFor(subject)) return false;
-    const bits = this.patterns.match(topicName, names);
+    const bits = this.patterns.match(topicName, subject);
     return (bits & DENY) === 0 && (bits & bit) !== 0;
   }
 

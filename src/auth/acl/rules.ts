@@ -7,6 +7,7 @@ import type { Arrival } from '../../mqtt/message.ts';
 import { addressTest } from '../address.ts';
 import type { Explanation } from './file.ts';
 import { covers, isRuleFilter, sharedFilter } from './filter.ts';
+import { isWildName, PLACEHOLDERS, type Placeholder, type Subject } from './placeholder.ts';
 
 /** The clients a rule applies to: every field that is set must match. "#" matches anyone. */
 export interface WhoOptions {
@@ -38,9 +39,7 @@ export interface RulesOptions {
 }
 
 /** The parts of an Identity that rules use. */
-export interface RuleSubject extends Partial<Pick<Arrival, 'via' | 'claims'>> {
-  readonly clientId: string;
-  readonly username: string | null;
+export interface RuleSubject extends Subject, Partial<Pick<Arrival, 'via' | 'claims'>> {
   readonly remoteAddress: string;
   /** The address is unknown: an address condition never matches in an allow rule, always in a deny rule. */
   readonly partial?: boolean;
@@ -94,9 +93,13 @@ function subjectTest(options: AclRuleOptions, { groupsOf }: RulesOptions, where:
   return tests.length === 0 ? null : (subject) => tests.every((test) => test(subject));
 }
 
-const CLIENT_ID = '$' + '{clientid}';
-const USERNAME = '$' + '{username}';
-const PLACEHOLDERS = /\$\{(?:clientid|username)\}/g;
+/** Splits a rule's topic into text and placeholders. An unknown variable stays text. */
+function piecesOf(text: string): (string | Placeholder)[] {
+  return text
+    .split(/(\$\{\w+\})/)
+    .filter((piece) => piece !== '')
+    .map((piece) => PLACEHOLDERS.find(({ variable }) => piece === `\${${variable}}`) ?? piece);
+}
 
 /** A compiled topic of a rule. */
 class RuleTopic {
@@ -104,15 +107,15 @@ class RuleTopic {
   private readonly literal: boolean;
   private readonly text: string;
   private readonly levels: readonly string[];
-  private readonly byClientId: boolean;
-  private readonly byUsername: boolean;
+  private readonly pieces: readonly (string | Placeholder)[];
+  private readonly placeholders: readonly Placeholder[];
 
   constructor(topic: string, where: string) {
     this.literal = topic.startsWith('@');
     this.text = this.literal ? topic.slice(1) : topic;
     this.levels = this.text.split('/');
-    this.byClientId = this.text.includes(CLIENT_ID);
-    this.byUsername = this.text.includes(USERNAME);
+    this.pieces = piecesOf(this.text);
+    this.placeholders = this.pieces.filter((piece) => typeof piece !== 'string');
     if (this.text === '' || (!this.literal && !isRuleFilter(this.text))) {
       throw new GatewayError('AUTH-SOURCE', `${where}: not a topic filter`);
     }
@@ -128,16 +131,15 @@ class RuleTopic {
   ): boolean | 'unsafe' {
     let text = this.text;
     let own = this.levels;
-    if (this.byClientId || this.byUsername) {
-      const clientId = this.byClientId ? subject.clientId : 'x';
-      const username = this.byUsername ? (subject.username ?? '') : 'x';
-      if (clientId === '' || username === '') return false;
-      if (/[+#]/.test(clientId) || /[+#]/.test(username)) return 'unsafe';
+    if (this.placeholders.length > 0) {
+      const names = this.placeholders.map(({ nameOf }) => nameOf(subject));
+      if (names.includes('')) return false;
+      if (names.some(isWildName)) return 'unsafe';
       // A slash would extend a grant to levels the rule does not name. For a denial that is harmless.
-      if (allow && (clientId.includes('/') || username.includes('/'))) return false;
-      text = text.replace(PLACEHOLDERS, (found) => (found === CLIENT_ID ? clientId : username));
+      if (allow && names.some((name) => name.includes('/'))) return false;
+      text = this.pieces.map((piece) => (typeof piece === 'string' ? piece : piece.nameOf(subject))).join('');
       // Clients choose their names: a leading $SYS must come from the rule itself.
-      if (allow && text.startsWith('$') && this.text.search(PLACEHOLDERS) === 0) return false;
+      if (allow && text.startsWith('$') && typeof this.pieces[0] !== 'string') return false;
       own = text.split('/');
     }
     // A wildcard never grants topics that begin with $ [MQTT-4.7.2-1], but it does deny them.
