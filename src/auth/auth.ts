@@ -20,7 +20,7 @@
 //   password-file.ts  The mosquitto password file: `username:hash` lines
 //   realm.ts          A snapshot of one listener's user sources, permission sources and anonymous rule
 //   realms.ts         Reads every file that the options name and builds the realms of all listeners from them
-//   source.ts         The interface of a user source (local users, HTTP, JWT)
+//   source.ts         The interfaces of sources of users and of permissions
 //   text-file.ts      Reads a size-limited file of users or permissions as lines of text
 //   timed-cache.ts    A bounded cache whose entries expire
 //   users.ts          A listener's local users: password file, auth.password and SCRAM file in one table
@@ -35,10 +35,11 @@
 //   shown.ts      Formats accounts, groups and roles for responses: names and rights, never a hash
 //   users.ts      The users of a listener with dynamic security: accounts first, then users from files
 // acl/
-//   file.ts    The mosquitto ACL file: grammar and evaluation as in mosquitto 2.1
-//   filter.ts  Topic filters as sets of topics: containment and intersection
-//   rules.ts   NanoMQ's acl.rules: the first matching rule decides, otherwise no_match
-//   tree.ts    Access rules as a tree of topic levels: one walk finds all rules that match a topic
+//   file.ts         The mosquitto ACL file: grammar and evaluation as in mosquitto 2.1
+//   filter.ts       Topic filters as sets of topics: containment and intersection
+//   placeholder.ts  The placeholders of access rules: each stands for a name of the client
+//   rules.ts        NanoMQ's acl.rules: the first matching rule decides, otherwise no_match
+//   tree.ts         Access rules as a tree of topic levels: one walk finds all rules that match a topic
 // http/
 //   http.ts     NanoMQ's auth.http_auth: authentication and authorization by a web server
 //   request.ts  One request template of auth.http_auth: fills it in for a client and sends it

@@ -7,7 +7,8 @@
 //   filter-receiver.ts   The receiver for one of several topic filters that may overlap
 //   message-property.ts  Checks message properties that did not pass the decoder: those from REST
 //   message.ts           The two forms of an Application Message
-//   packet.ts            The Control Packets of MQTT 3.1, 3.1.1 and 5.0 as plain objects, and their type numbers
+//   packet-type.ts       Control Packet types: the high four bits of the first byte (MQTT 5.0 section 2.1.2)
+//   packet.ts            The Control Packets of MQTT 3.1, 3.1.1 and 5.0 as plain objects
 //   property.ts          The table of MQTT 5.0 properties (section 2.2.2.2)
 //   reason.ts            MQTT 5.0 reason codes (section 2.4) and their equivalents for older clients
 //   template.ts          Topic templates

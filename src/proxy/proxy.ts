@@ -8,7 +8,7 @@
 //   access-log.ts  The proxy's access log: one line per connection, NGINX-escaped or JSON
 //   datagrams.ts   UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle
 //   entrance.ts    One configured proxy: its listener, rules, limits and connected clients
-//   home.ts        What the sessions of a proxy need from it: pools, counters and shared state
+//   home.ts        What the relays and sessions of a proxy need from it: pools, counters and shared state
 //   limits.ts      Proxy limits: concurrent connections per key, and event rates overall and per key
 //   log-format.ts  Access log formats: text, json, a template, or a JSON object with selected keys
 //   metrics.ts     Definitions of the proxy's metrics: name, text, type, unit

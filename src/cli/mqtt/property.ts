@@ -1,60 +1,58 @@
 // `-D command identifier value`: MQTT 5.0 properties in mosquitto_pub/mosquitto_sub syntax. Called by options.ts. MQTT
 // 5.0 table 2-4 defines the properties allowed in each packet; invalid input throws CLI-USAGE.
+
+import { CONNECT, DISCONNECT, PUBLISH, SUBSCRIBE, UNSUBSCRIBE } from '../../mqtt/packet-type.ts';
+import { LARGEST_VALUE, PROPERTIES, type PropertyType, spelled, WILL } from '../../mqtt/property.ts';
 import { usage } from '../usage.ts';
 
-export const COMMANDS = ['connect', 'publish', 'subscribe', 'unsubscribe', 'disconnect', 'will'] as const;
-export type PropertyCommand = (typeof COMMANDS)[number];
+const PACKETS = {
+  connect: CONNECT,
+  publish: PUBLISH,
+  subscribe: SUBSCRIBE,
+  unsubscribe: UNSUBSCRIBE,
+  disconnect: DISCONNECT,
+  will: WILL,
+};
+export type PropertyCommand = keyof typeof PACKETS;
+export const COMMANDS = Object.keys(PACKETS) as readonly PropertyCommand[];
 
 export type PropertyValue = string | number | boolean | Buffer | Record<string, string[]>;
 /** One packet's properties, named as in the mqtt package. */
 export type PropertySet = Record<string, PropertyValue>;
 
-type Kind = 'byte' | 'flag' | 'u16' | 'u32' | 'text' | 'binary' | 'pair';
-
 interface Row {
+  readonly name: string;
   readonly key: string;
-  readonly kind: Kind;
+  readonly kind: PropertyType;
   readonly in: readonly PropertyCommand[];
 }
 
-const PROPERTIES: ReadonlyMap<string, Row> = new Map<string, Row>([
-  ['payload-format-indicator', { key: 'payloadFormatIndicator', kind: 'flag', in: ['publish', 'will'] }],
-  ['message-expiry-interval', { key: 'messageExpiryInterval', kind: 'u32', in: ['publish', 'will'] }],
-  ['content-type', { key: 'contentType', kind: 'text', in: ['publish', 'will'] }],
-  ['response-topic', { key: 'responseTopic', kind: 'text', in: ['publish', 'will'] }],
-  ['correlation-data', { key: 'correlationData', kind: 'binary', in: ['publish', 'will'] }],
-  ['topic-alias', { key: 'topicAlias', kind: 'u16', in: ['publish'] }],
-  ['subscription-identifier', { key: 'subscriptionIdentifier', kind: 'u32', in: ['subscribe'] }],
-  ['session-expiry-interval', { key: 'sessionExpiryInterval', kind: 'u32', in: ['connect', 'disconnect'] }],
-  ['receive-maximum', { key: 'receiveMaximum', kind: 'u16', in: ['connect'] }],
-  ['maximum-packet-size', { key: 'maximumPacketSize', kind: 'u32', in: ['connect'] }],
-  ['topic-alias-maximum', { key: 'topicAliasMaximum', kind: 'u16', in: ['connect'] }],
-  ['request-problem-information', { key: 'requestProblemInformation', kind: 'flag', in: ['connect'] }],
-  ['request-response-information', { key: 'requestResponseInformation', kind: 'flag', in: ['connect'] }],
-  ['authentication-method', { key: 'authenticationMethod', kind: 'text', in: ['connect'] }],
-  ['authentication-data', { key: 'authenticationData', kind: 'binary', in: ['connect'] }],
-  ['will-delay-interval', { key: 'willDelayInterval', kind: 'u32', in: ['will'] }],
-  ['reason-string', { key: 'reasonString', kind: 'text', in: ['disconnect'] }],
-  ['user-property', { key: 'userProperties', kind: 'pair', in: COMMANDS }],
-]);
-
-const LARGEST: Readonly<Record<'byte' | 'flag' | 'u16' | 'u32', number>> = {
-  byte: 0xff,
-  flag: 1,
-  u16: 0xffff,
-  u32: 0xffffffff,
+/** Where the option's name, the mqtt package or a client's role differs from the table. */
+const EXCEPTIONS: Readonly<Record<string, Partial<Row>>> = {
+  payloadFormatIndicator: { kind: 'flag' },
+  serverReference: { in: [] },
+  subscriptionIdentifiers: { name: 'subscription-identifier', key: 'subscriptionIdentifier', in: ['subscribe'] },
+  userProperties: { name: 'user-property' },
 };
+
+const ROWS: readonly Row[] = PROPERTIES.map(({ key, type, packets }) => ({
+  name: spelled(key, '-'),
+  key,
+  kind: type,
+  in: COMMANDS.filter((command) => packets.includes(PACKETS[command])),
+  ...EXCEPTIONS[key],
+})).filter((row) => row.in.length > 0);
 
 function isCommand(word: string): word is PropertyCommand {
   return (COMMANDS as readonly string[]).includes(word);
 }
 
-function parseValue(name: string, kind: Exclude<Kind, 'pair'>, text: string): PropertyValue {
-  if (kind === 'text') return text;
+function parseValue(name: string, kind: Exclude<PropertyType, 'pair'>, text: string): PropertyValue {
+  if (kind === 'string') return text;
   if (kind === 'binary') return Buffer.from(text);
   const value = Number(text);
-  if (!/^\d+$/.test(text) || value > LARGEST[kind])
-    throw usage(`-D ${name} expects a number from 0 to ${LARGEST[kind]}`);
+  if (!/^\d+$/.test(text) || value > LARGEST_VALUE[kind])
+    throw usage(`-D ${name} expects a number from 0 to ${LARGEST_VALUE[kind]}`);
   return kind === 'flag' ? value === 1 : value;
 }
 
@@ -70,7 +68,7 @@ export function parseProperties(words: readonly string[]): Map<PropertyCommand, 
     const command = next('command');
     if (!isCommand(command)) throw usage(`-D ${command}: the command must be one of ${COMMANDS.join(', ')}`);
     const name = next('identifier');
-    const row = PROPERTIES.get(name);
+    const row = ROWS.find((one) => one.name === name);
     if (row === undefined) throw usage(`-D ${command} ${name}: no such property`);
     if (!row.in.includes(command)) throw usage(`-D ${command} ${name}: only for ${row.in.join(', ')}`);
     const set: PropertySet = sets.get(command) ?? Object.create(null);

@@ -7,9 +7,9 @@ import { strictBase64 } from '../../base/base64.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { Broker, PublishOutcome } from '../../broker/broker.ts';
 import type { Hold } from '../../mqtt/message.ts';
-import { isMessageProperty } from '../../mqtt/message-property.ts';
+import { MESSAGE_PROPERTIES, unmetRequirement } from '../../mqtt/message-property.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import type { Properties } from '../../mqtt/property.ts';
+import { type Properties, type PropertyRow, spelled } from '../../mqtt/property.ts';
 import type { ConsoleOptions, Json, JsonObject } from '../console.ts';
 import { type Answer, CODES, data, done, fail, isObject } from '../http/answer.ts';
 import { type ApiRoute, type Call, write } from '../http/route.ts';
@@ -84,14 +84,10 @@ function readPayload(document: JsonObject): Read<Uint8Array> {
   return { value: encoding === 'base64' ? Buffer.from(bytes.toString('base64')) : bytes };
 }
 
-function readUserProperties(value: Json): Read<[string, string][]> {
-  if (!isObject(value)) return bad('user_properties must be an object', '/properties/user_properties');
-  const pairs: [string, string][] = [];
-  for (const [key, text] of Object.entries(value)) {
-    if (typeof text !== 'string') return bad(`user property ${key} must be text`, '/properties/user_properties');
-    pairs.push([key, text]);
-  }
-  return { value: pairs };
+/** JSON has text for binary data and an object for user properties. */
+function fromJson({ type }: PropertyRow, value: Json): unknown {
+  if (type === 'pair') return isObject(value) ? Object.entries(value) : null;
+  return type === 'binary' && typeof value === 'string' ? Buffer.from(value) : value;
 }
 
 function readProperties(value: Json | undefined): Read<Properties | null> {
@@ -100,43 +96,14 @@ function readProperties(value: Json | undefined): Read<Properties | null> {
   const found: Properties = {};
   for (const [key, entry] of Object.entries(value)) {
     const at = `/properties/${key.replaceAll('~', '~0').replaceAll('/', '~1')}`;
-    switch (key) {
-      case 'payload_format_indicator':
-        if (entry !== 0 && entry !== 1) return bad(`${key} must be 0 or 1`, at);
-        found.payloadFormatIndicator = entry;
-        break;
-      case 'message_expiry_interval':
-        if (typeof entry !== 'number' || !Number.isInteger(entry) || entry < 0 || entry > 0xffffffff) {
-          return bad(`${key} must be a number of seconds`, at);
-        }
-        found.messageExpiryInterval = entry;
-        break;
-      case 'response_topic':
-        if (typeof entry !== 'string' || topicProblem(entry) !== null) return bad(`${key} must be a topic`, at);
-        found.responseTopic = entry;
-        break;
-      case 'correlation_data':
-        if (typeof entry !== 'string') return bad(`${key} must be text`, at);
-        found.correlationData = Buffer.from(entry);
-        break;
-      case 'content_type':
-        if (typeof entry !== 'string') return bad(`${key} must be text`, at);
-        found.contentType = entry;
-        break;
-      case 'user_properties': {
-        const pairs = readUserProperties(entry);
-        if ('problem' in pairs) return pairs;
-        found.userProperties = pairs.value;
-        break;
-      }
-      case 'subscription_identifier':
-        // NanoMQ lists it, but a publisher cannot send one [MQTT-3.3.4-6]; receivers get their subscription's.
-        break;
-      default:
-        return bad(`unknown property ${key}`, at);
-    }
-    if (!Object.entries(found).every(([name, read]) => isMessageProperty(name, read)))
-      return bad(`${key} is too long or contains U+0000`, at);
+    // NanoMQ lists it, but a publisher cannot send one [MQTT-3.3.4-6]; receivers get their subscription's.
+    if (key === 'subscription_identifier') continue;
+    const row = MESSAGE_PROPERTIES.find((one) => spelled(one.key, '_') === key);
+    if (row === undefined) return bad(`unknown property ${key}`, at);
+    const decoded = fromJson(row, entry);
+    const requirement = unmetRequirement(row, decoded);
+    if (requirement !== null) return bad(`${key} must be ${requirement}`, at);
+    Object.assign(found, { [row.key]: decoded });
   }
   return { value: found };
 }
