@@ -238,9 +238,8 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
     }
   }
 
-  *retained(topicFilter: string): Iterable<Message> {
-    const messages = this.core.router.retained(topicFilter);
-    for (let step = messages.next(); step.done !== true; step = messages.next()) yield step.value;
+  retained(topicFilter: string): Iterable<Message> {
+    return this.core.router.retained(topicFilter);
   }
 
   traffic(): TopicTraffic {

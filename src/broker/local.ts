@@ -381,12 +381,8 @@ export class NativeLocalClient implements LocalClient, Flushable {
   }
 
   private receiveRetained(subscription: LocalSubscription): void {
-    const messages = this.core.router.retained(subscription.topicFilter);
     const view = new Publication(this.publication.origin);
-    const now = this.core.clock.steady();
-    for (let step = messages.next(); step.done !== true; step = messages.next()) {
-      const message = step.value;
-      if (message.expiresAt > 0 && message.expiresAt <= now) continue;
+    for (const message of this.core.router.retained(subscription.topicFilter)) {
       view.load(message);
       subscription.receiver.receive(view, message.qos < subscription.qos ? message.qos : subscription.qos);
     }

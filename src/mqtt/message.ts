@@ -1,6 +1,8 @@
 // The two forms of an Application Message. A Publication is the PUBLISH being handled: a reusable view of the input
 // bytes, valid until the handler returns. A Message is the copy that outlives them: in flight, queued, retained or
 // spooled. Made by session/ (from the wire) and by internal clients; read by router/, delivery/ and bridge/.
+
+import type { Clock } from '../base/clock.ts';
 import { textBytes } from '../base/ledger.ts';
 import { SHARE_BYTES, SharedBytes } from '../base/shared-bytes.ts';
 import type { Slab } from '../base/slab.ts';
@@ -334,3 +336,8 @@ export class Publication {
 
 /** Receives a message from an NNG bridge: payload = bytes[start, end), valid until it returns. */
 export type Taker = (topic: string, bytes: Uint8Array, start: number, end: number, qos: Qos, retain: boolean) => void;
+
+/** Whether the Message Expiry Interval has passed [MQTT-3.3.2-5]. Reads the clock only for a message that has one. */
+export function hasExpired({ expiresAt }: Pick<Message, 'expiresAt'>, clock: Clock): boolean {
+  return expiresAt > 0 && expiresAt <= clock.steady();
+}

@@ -147,11 +147,9 @@ export class NngAnswer {
     else hold.whenDone(settled);
   }
 
-  /** Matching, unexpired retained messages that `topics` allows. */
+  /** Matching retained messages that `topics` allows. */
   private *kept(filter: string): Generator<Message> {
-    const now = this.parts.clock.steady();
-    for (const message of this.parts.retained?.(filter) ?? [])
-      if ((message.expiresAt === 0 || message.expiresAt > now) && this.allows(message.topic)) yield message;
+    for (const message of this.parts.retained?.(filter) ?? []) if (this.allows(message.topic)) yield message;
   }
 
   private allows(topic: string): boolean {

@@ -135,14 +135,14 @@ export function overrideExchanges(aedes: AedesInstance): void {
 async function* retainedPackets(core: Overriding['core'], filters: readonly string[]): AsyncIterable<object> {
   const sent = new Set<string>();
   for (const filter of filters) {
-    const messages = core.router.retained(filter);
-    for (let step = messages.next(); step.done !== true; step = messages.next()) {
-      const message = step.value;
+    for (const message of core.router.retained(filter)) {
       if (filters.length > 1 && sent.has(message.topic)) continue;
       if (filters.length > 1) sent.add(message.topic);
       const verdict = !core.limits.checkRetainSource || sourceMayWrite(core.absentees, message);
       // aedes does not handle errors of this stream: a source that fails counts as a denial.
       if (!(typeof verdict === 'boolean' ? verdict : await verdict.catch(() => false))) continue;
+      // A newer value has been delivered live meanwhile.
+      if (verdict !== true && !core.router.isRetained(message)) continue;
       const { topic, qos } = message;
       yield { cmd: 'publish', topic, qos, payload: asBuffer(message.payload), retain: true };
     }

@@ -20,8 +20,6 @@ export class Backlogs {
   private scheduled = false;
   /** The first backlog, while it awaits a verdict and blocks the others. */
   private waiting: Backlog | null = null;
-  /** The message whose verdict has just arrived. */
-  private known: Message | null = null;
   private readonly later: (go: () => void) => void;
   private readonly pump: () => void;
   private readonly weigh: (bytes: number) => void;
@@ -57,7 +55,6 @@ export class Backlogs {
     this.weigh(-BACKLOG_BYTES);
     if (!wasFirst) return false;
     this.waiting = null;
-    this.known = null;
     return !this.empty;
   }
 
@@ -70,7 +67,6 @@ export class Backlogs {
     this.weigh(-BACKLOG_BYTES * this.list.size);
     this.list.clear();
     this.waiting = null;
-    this.known = null;
   }
 
   /** Passes messages to `deliver` while `hasRoom` is true, yielding after each slice. */
@@ -84,8 +80,7 @@ export class Backlogs {
         this.continueLater();
         return;
       }
-      const message = this.known ?? backlog.next();
-      this.known = null;
+      const message = backlog.next();
       if (message instanceof Promise) {
         this.wait(backlog, message);
         return;
@@ -98,17 +93,16 @@ export class Backlogs {
     }
   }
 
-  private wait(backlog: Backlog, verdict: Promise<Message | undefined>): void {
+  private wait(backlog: Backlog, verdict: Promise<void>): void {
     this.waiting = backlog;
-    const known = (message: Message | undefined): void => {
+    const known = (): void => {
       // The session may have ended or restarted meanwhile.
       if (this.waiting !== backlog) return;
       this.waiting = null;
-      this.known = message ?? null;
       this.pump();
     };
     // Skip the message if the check failed.
-    verdict.then(known, () => known(undefined));
+    verdict.then(known, known);
   }
 
   private continueLater(): void {

@@ -158,9 +158,9 @@ export interface Peer {
 export interface Backlog {
   /**
    * Returns the next message, null at the end, or undefined if the search paused without a result. A returned promise
-   * never rejects.
+   * settles when next() may be called again.
    */
-  next(): Message | null | undefined | Promise<Message | undefined>;
+  next(): Message | null | undefined | Promise<void>;
   readonly target: Target;
   /** The subscription's filter; a new backlog for the same filter replaces this one. */
   readonly filter: string;

@@ -2,7 +2,7 @@
 // engines. router/ delivers to it; session/ attaches, detaches and acknowledges; its writer signals free space. Must
 // not depend on subscriptions or sockets. Sources: MQTT 5.0 sections 4.3 to 4.6 and 4.9, 3.1.1 sections 4.3 to 4.6.
 import type { Clock } from '../../base/clock.ts';
-import { Hold, type Message, type Publication } from '../../mqtt/message.ts';
+import { Hold, hasExpired, type Message, type Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { propertiesMemory } from '../../mqtt/property.ts';
 import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
@@ -259,7 +259,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** Whether a queued message may still be sent: not expired [MQTT-3.3.2-5] and still permitted. */
   deliverable(entry: Entry): boolean {
     const message = entry.message;
-    if (message.expiresAt > 0 && message.expiresAt <= this.clock.steady() && entry.state === 'queued') {
+    if (hasExpired(message, this.clock) && entry.state === 'queued') {
       this.tally.expired();
       return false;
     }
@@ -358,7 +358,6 @@ export class Outbox implements SessionOutbox, FlightOwner {
 
   /** A retained message for a new subscription goes out with RETAIN 1 [MQTT-3.3.1-8]. */
   private deliverStored(peer: Sender, message: Message, target: Target): void {
-    if (message.expiresAt > 0 && message.expiresAt <= this.clock.steady()) return;
     if (!this.owner.mayReceive(message.topic)) return;
     const qos = message.qos < target.qos ? message.qos : target.qos;
     const view = peer.view(message);

@@ -1,9 +1,11 @@
 // Retained messages and their expiry. They have their own trie, so a filter finds them without a full scan.
 // Used by routes.ts; messages found are pulled one at a time, so a hundred thousand of them do not stall the loop.
+// Expiry is decided here alone: no reader gets an expired message, even before the sweep has removed it.
 // Sources: MQTT 5.0 section 3.3.1.3, message expiry in 3.3.2.3.3.
 import { ownText } from '../../base/brief.ts';
+import type { Clock } from '../../base/clock.ts';
 import { entryBytes, MAP_BYTES, textBytes } from '../../base/ledger.ts';
-import type { Message } from '../../mqtt/message.ts';
+import { hasExpired, type Message } from '../../mqtt/message.ts';
 
 /** Nodes visited between pauses: about a tenth of a millisecond. */
 const PAUSE_STEPS = 1000;
@@ -31,16 +33,24 @@ export class RetainedStore {
   /** Memory of the tree, excluding the gateway's own values. */
   treeBytes = 0;
   /** Called when a message is stored (1) or removed (-1). */
-  onCount: ((message: Message, by: 1 | -1) => void) | null = null;
+  private onCount: ((message: Message, by: 1 | -1) => void) | null = null;
   private serial = 0;
   private readonly root = new Node();
-  /** Topics whose message will expire. */
-  private readonly expiring = new Map<string, number>();
+  /** Messages that will expire, by topic. */
+  private readonly expiring = new Map<string, Message>();
+  private readonly clock: Clock;
 
-  constructor() {
+  constructor(clock: Clock) {
+    this.clock = clock;
     this.root.children = new Map();
   }
 
+  /** Whether the message is still its topic's value: not replaced, removed or expired. */
+  isCurrent(message: Message): boolean {
+    return this.get(message.topic) === message && !hasExpired(message, this.clock);
+  }
+
+  /** The message that occupies the topic, for accounting; it may have expired. */
   get(topic: string): Message | null {
     let node: Node | undefined = this.root;
     for (const level of topic.split('/')) {
@@ -59,7 +69,7 @@ export class RetainedStore {
     node.message = message;
     node.serial = ++this.serial;
     this.account(message, 1);
-    if (message.expiresAt > 0) this.expiring.set(message.topic, message.expiresAt);
+    if (message.expiresAt > 0) this.expiring.set(message.topic, message);
     else if (this.expiring.size > 0) this.expiring.delete(message.topic);
   }
 
@@ -104,12 +114,24 @@ export class RetainedStore {
     return child;
   }
 
-  /** Removes messages that have expired by `now` (steady milliseconds); calls `gone` for each topic. */
-  sweep(now: number, gone: (topic: string) => void): void {
-    for (const [topic, at] of this.expiring) {
-      if (at > now) continue;
+  /** Removes expired messages; calls `gone` for each topic. */
+  sweep(gone: (topic: string) => void): void {
+    const now = this.clock.steady();
+    for (const [topic, { expiresAt }] of this.expiring) {
+      if (expiresAt > now) continue;
       this.delete(topic);
       gone(topic);
+    }
+  }
+
+  /** Calls `onCount` for each stored message, expired or not, then for every change. O(messages). */
+  watchCount(onCount: ((message: Message, by: 1 | -1) => void) | null): void {
+    this.onCount = onCount;
+    if (onCount === null) return;
+    const nodes = [this.root];
+    for (let node = nodes.pop(); node !== undefined; node = nodes.pop()) {
+      if (node.message !== null && node.message.origin.kind !== 'server') onCount(node.message, 1);
+      for (const child of node.children?.values() ?? []) nodes.push(child);
     }
   }
 
@@ -126,7 +148,7 @@ export class RetainedStore {
    * @param once skips QoS 2 messages stored after this call
    */
   match(filter: string, once = false): Iterator<Message | null> {
-    return walk(this.root, filter, once ? this.serial : Number.POSITIVE_INFINITY);
+    return walk(this.root, filter, once ? this.serial : Number.POSITIVE_INFINITY, this.clock);
   }
 }
 
@@ -139,7 +161,7 @@ interface Frame {
 }
 
 /** Depth-first with an explicit stack, so that deep or wide trees are walked one step at a time. */
-function* walk(root: Node, filter: string, lastSerial: number): Generator<Message | null, undefined> {
+function* walk(root: Node, filter: string, lastSerial: number, clock: Clock): Generator<Message | null, undefined> {
   const levels = filter.split('/');
   const stack: Frame[] = [];
   let steps = 0;
@@ -160,7 +182,8 @@ function* walk(root: Node, filter: string, lastSerial: number): Generator<Messag
       const level = levels[at];
       // # matches the parent level too (section 4.7.1.2), but there is no parent of the first level.
       const message = level === undefined || (level === '#' && node !== root) ? node.message : null;
-      if (message !== null && (message.qos < 2 || node.serial <= lastSerial)) yield message;
+      if (message !== null && (message.qos < 2 || node.serial <= lastSerial) && !hasExpired(message, clock))
+        yield message;
       if (level !== undefined && node.children !== null) {
         stack.push({
           children: node.children[Symbol.iterator](),

@@ -165,8 +165,10 @@ export interface Router {
    * section 4.8.2).
    */
   redeliver(topicFilter: string, message: Message, except: Receiver): boolean;
-  /** Retained messages that match, lazily; the store may change meanwhile. */
-  retained(topicFilter: string): Iterator<Message>;
+  /** Unexpired retained messages that match, lazily; the store may change meanwhile. */
+  retained(topicFilter: string): IterableIterator<Message>;
+  /** Whether a message found earlier is still its topic's value: not replaced, removed or expired. */
+  isRetained(message: Message): boolean;
   /**
    * Like retained(), but yields null periodically during a long search.
    * @param once skips QoS 2 messages retained after this call, which the subscription receives live

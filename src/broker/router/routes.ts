@@ -43,9 +43,8 @@ export class Routes implements Router {
   readonly known = new TopicTable();
   private readonly routes = new RouteCache(() => this.known.forgetRoutes());
   private readonly sets = new TargetSets();
-  private readonly store = new RetainedStore();
+  private readonly store: RetainedStore;
   private readonly journal: Journal;
-  private readonly clock: Clock;
   private readonly ledger: Ledger;
   private nextOrder = 1;
   /** Memory of subscriptions, excluding the tree. */
@@ -53,7 +52,7 @@ export class Routes implements Router {
 
   constructor(journal: Journal, clock: Clock, ledger = new Ledger()) {
     this.journal = journal;
-    this.clock = clock;
+    this.store = new RetainedStore(clock);
     this.ledger = ledger;
     ledger.watch('subscriptions', () => this.subscribedBytes + this.trie.bytes);
     ledger.watch('retained', () => this.retainedBytes);
@@ -220,12 +219,16 @@ export class Routes implements Router {
     return receivers;
   }
 
-  retained(topicFilter: string): Iterator<Message> {
+  retained(topicFilter: string): IterableIterator<Message> {
     return withoutPauses(this.store.match(topicFilter));
   }
 
   retainedInPieces(topicFilter: string, once = false): Iterator<Message | null> {
     return this.store.match(topicFilter, once);
+  }
+
+  isRetained(message: Message): boolean {
+    return this.store.isCurrent(message);
   }
 
   redeliver(topicFilter: string, message: Message, except: Receiver): boolean {
@@ -236,11 +239,7 @@ export class Routes implements Router {
 
   /** Calls `onCount` for each existing retained message, then for every change. O(retained). */
   countRetained(onCount: ((message: Message, by: 1 | -1) => void) | null): void {
-    this.store.onCount = onCount;
-    if (onCount === null) return;
-    const messages = this.retained('#');
-    for (let step = messages.next(); step.done !== true; step = messages.next())
-      if (step.value.origin.kind !== 'server') onCount(step.value, 1);
+    this.store.watchCount(onCount);
   }
 
   /** Stores messages found in the journal at start. */
@@ -253,7 +252,7 @@ export class Routes implements Router {
     this.routes.sweep(this.version);
     this.known.sweep(this.version);
     this.sets.sweep(this.version);
-    this.store.sweep(this.clock.steady(), (topic) => {
+    this.store.sweep((topic) => {
       if (this.journal.durable) this.journal.retainedDelete(topic);
     });
   }

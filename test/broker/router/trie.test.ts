@@ -5,6 +5,7 @@ import { RetainedStore } from '../../../src/broker/router/retained.ts';
 import { SubscriptionTrie } from '../../../src/broker/router/trie.ts';
 import { Message } from '../../../src/mqtt/message.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
+import { FakeClock } from '../../harness/clock.ts';
 import { Random } from '../../harness/random.ts';
 
 const LEVELS = ['', 'a', 'b', 'ab', '$x', 'ä'];
@@ -94,7 +95,7 @@ describe('subscription trie', () => {
 describe('retained store', () => {
   it('finds for every filter the topics that live matching finds [MQTT-3.3.1-9]', () => {
     const random = seeded(7);
-    const store = new RetainedStore();
+    const store = new RetainedStore(new FakeClock());
     const topics = new Set<string>();
     while (topics.size < 300) topics.add(someTopic(random));
     for (const topic of topics) store.set(new Message(topic, Buffer.from('x'), 0, true, null, 0, ORIGIN));
@@ -110,13 +111,29 @@ describe('retained store', () => {
     }
   });
 
+  it('counts expired messages and $ topics for a new watcher, since their removal is counted too', () => {
+    const clock = new FakeClock();
+    const store = new RetainedStore(clock);
+    for (const topic of ['a', '$own/a'])
+      store.set(new Message(topic, Buffer.from('x'), 0, true, null, clock.steady() + 1, ORIGIN));
+    clock.advance(1);
+    let count = 0;
+    store.watchCount((_, by) => (count += by));
+    expect(count).toBe(2);
+    store.sweep(() => {});
+    expect(count).toBe(0);
+  });
+
   it('forgets expired messages and counts what is left', () => {
-    const store = new RetainedStore();
-    store.set(new Message('a/1', Buffer.from('x'), 0, true, null, 100, ORIGIN));
-    store.set(new Message('a/2', Buffer.from('x'), 0, true, null, 200, ORIGIN));
+    const clock = new FakeClock();
+    const store = new RetainedStore(clock);
+    store.set(new Message('a/1', Buffer.from('x'), 0, true, null, clock.steady() + 100, ORIGIN));
+    store.set(new Message('a/2', Buffer.from('x'), 0, true, null, clock.steady() + 200, ORIGIN));
     store.set(new Message('a/3', Buffer.from('x'), 0, true, null, 0, ORIGIN));
     const gone: string[] = [];
-    store.sweep(150, (topic) => gone.push(topic));
+    clock.advance(150);
+    expect(store.match('a/1').next().done, 'hidden before the sweep').toBe(true);
+    store.sweep((topic) => gone.push(topic));
     expect(gone).toEqual(['a/1']);
     expect(store.count).toBe(2);
     expect(store.get('a/1')).toBeNull();

@@ -3,7 +3,7 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { SignJWT } from 'jose';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { AclRuleOptions } from '../../../src/auth/acl/rules.ts';
 import type { AccessControl } from '../../../src/auth/chain.ts';
 import type { AuthOptions } from '../../../src/auth/options.ts';
@@ -209,6 +209,30 @@ it('a retained message of a publisher whose rights a web server knows is deliver
   expect(got.map((m) => m.topic).sort()).toEqual(['a/1', 'a/2', 'b/1']);
   expect(asked.filter((url) => url.includes('ip=10.0.0.7') && url.includes('access=2')).length).toBe(3);
   of.close();
+});
+
+it.each([
+  ['replaced', 'new', ['a new', 'b last']],
+  ['removed', '', ['a ', 'b last']],
+])('a retained message that is %s while its publisher is checked is not sent', async (_, payload, wanted) => {
+  let allowOld = (_allowed: boolean): void => {};
+  const verdict = new Promise<boolean>((resolve) => (allowOld = resolve));
+  const of = await control({});
+  const room = await start(of);
+  const publisher = await room.client('p');
+  await publisher.published('a', 'old', 1, { retain: true });
+  await publisher.published('b', 'last', 1, { retain: true });
+  const access = of.absentees.access.bind(of.absentees);
+  vi.spyOn(of.absentees, 'access').mockImplementationOnce((identity) => {
+    const authorizer = Object.create(access(identity).authorizer, { publish: { value: () => verdict } });
+    return Object.create(access(identity), { authorizer: { value: authorizer } });
+  });
+  const reader = await room.client('reader');
+  await reader.subscribe('#', 1);
+  await publisher.published('a', payload, 1, { retain: true });
+  allowOld(true);
+  const got = [await reader.message(), await reader.message()];
+  expect(got.map((m) => `${m.topic} ${m.payload}`)).toEqual(wanted);
 });
 
 describe('a will whose time comes while its client is offline', () => {

@@ -8,7 +8,7 @@ import type { Log } from '../../../base/log.ts';
 import { ownerOf } from '../../../base/networks.ts';
 import type { Turn } from '../../../base/turn.ts';
 import { DELAYED_SESSION } from '../../../mqtt/client-id.ts';
-import { Hold, Message, type Origin, Publication } from '../../../mqtt/message.ts';
+import { Hold, hasExpired, Message, type Origin, Publication } from '../../../mqtt/message.ts';
 import { propertiesMemory } from '../../../mqtt/property.ts';
 import { QUOTA_EXCEEDED, SUCCESS } from '../../../mqtt/reason.ts';
 import type { Journal, RestoredSession } from '../../../store/store.ts';
@@ -195,7 +195,7 @@ export class Delayed {
   private due(id: number, message: Message, attempt: number): void {
     if (this.stopped || !this.waiting.has(id)) return;
     const { clock } = this.parts;
-    if (message.expiresAt > 0 && message.expiresAt <= clock.steady()) {
+    if (hasExpired(message, clock)) {
       this.counts.expired++;
       this.forget(id);
       return;

@@ -4,6 +4,7 @@
 
 import type { Access } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
+import type { Message } from '../../../mqtt/message.ts';
 import type { Qos, SubscribePacket, SubscriptionRequest, UnsubscribePacket } from '../../../mqtt/packet.ts';
 import {
   MALFORMED_PACKET,
@@ -316,18 +317,26 @@ function backlogOf(core: Core, session: Session, filter: string, subscription: S
     share: null,
     order: 0,
   };
+  /** The message that was permitted while the backlog waited. */
+  let permitted: Message | null = null;
   return {
     target,
     filter: subscription.topicFilter,
     next: () => {
+      const waited = permitted;
+      permitted = null;
+      // If it was replaced meanwhile, the subscriber has received the newer value live.
+      if (waited !== null && core.router.isRetained(waited)) return waited;
       const step = messages.next();
       if (step.done === true) return null;
       const message = step.value;
       if (message === null) return undefined;
       if (!core.limits.checkRetainSource) return message;
       const verdict = sourceMayWrite(core.absentees, message);
-      if (typeof verdict !== 'boolean') return verdict.then((allowed) => (allowed ? message : undefined));
-      return verdict ? message : undefined;
+      if (typeof verdict === 'boolean') return verdict ? message : undefined;
+      return verdict.then((allowed) => {
+        if (allowed) permitted = message;
+      });
     },
   };
 }
