@@ -35,7 +35,8 @@
 //   proxy.ts            REST: the proxy's upstream pools, and taking a server out of its pool for maintenance
 //   publish.ts          REST: POST /mqtt/publish and /mqtt/publish_batch, with NanoMQ's fields
 //   quotas.ts           REST: quotas with their limits, violation counts and usage per scope
-//   recordings.ts       REST: querying, downsampling, exporting and replaying recorded messages
+//   recordings.ts       REST: querying, downsampling and exporting recorded messages
+//   replays.ts          REST: publishing recorded messages again: start, list and stop replays
 //   retained.ts         REST: retained messages: list, read, clear
 //   routes.ts           The single list of all HTTP routes
 //   rules.ts            REST: rules at run time: list, put, remove, and test on a sample or on live messages
@@ -58,7 +59,7 @@
 //   open-streams.ts    Ends long-lived responses (event streams) whose reader is no longer authorized
 //   pages.ts           The built console (dist/web) and documentation (dist/docs) as a PageSource
 //   pipelining.ts      Pipelined HTTP requests (RFC 9112 section 9.3.2)
-//   route.ts           A route: method, path, required role, inputs and handler
+//   route.ts           A route: method, path, required role, shapes of request and response, and handler
 //   server.ts          The HTTP server of `http_server`: REST API, events, console pages
 //   slots.ts           Concurrency slots for HTTP requests
 //   target.ts          Validates the request target before routing
@@ -68,10 +69,8 @@
 //   prometheus.ts  The registry of base/metrics.ts as Prometheus text
 //   server.ts      The `metrics` server: one Prometheus page on its own address, using plain node:http
 // openapi/
-//   components.ts    Named shapes shared by REST calls: the components of the OpenAPI document
-//   openapi.ts       The OpenAPI 3.1 description, generated from the route list so that the two always agree
-//   route-shapes.ts  Request and response shapes of the REST API by method and path, for openapi.ts
-//   shape.ts         Builders for REST body shapes in JSON Schema 2020-12, as used by OpenAPI 3.1
+//   openapi.ts  The OpenAPI 3.1 description, generated from the route list so that the two always agree
+//   shape.ts    Builders for REST body shapes: each yields a JSON Schema and the matching TypeScript type
 
 import type { RuleSample, RuleStatus, RuleTrial } from '../addons/rules/rules.ts';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';

@@ -3,22 +3,18 @@
 // payloads.
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
-import type { Json } from '../console.ts';
+import { component, INT, MILLISECONDS, object, TEXT, type TypeOf } from '../openapi/shape.ts';
 
 /** Per kind, so that a script publishing through the API cannot evict configuration changes. */
 const KEPT = 500;
 /** Characters of a path that are kept. */
 const PATH_CHARACTERS = 300;
 
-export interface AuditEntry {
-  /** Wall-clock milliseconds. */
-  readonly time: number;
-  readonly user: string;
-  readonly remote: string;
-  readonly method: string;
-  readonly path: string;
-  readonly status: number;
-}
+export const AUDIT_ENTRY = component(
+  'AuditEntry',
+  object({ time: MILLISECONDS, user: TEXT, remote: TEXT, method: TEXT, path: TEXT, status: INT }),
+);
+export type AuditEntry = TypeOf<typeof AUDIT_ENTRY>;
 
 /** setup: what admins change; use: messages, clients, switches, logins. */
 export type AuditKind = 'setup' | 'use';
@@ -47,10 +43,9 @@ export class Audit {
   }
 
   /** Newest first. */
-  recent(): Json[] {
+  recent(): AuditEntry[] {
     const { setup, use } = this.entries;
-    const all = [...setup, ...use].sort((a, b) => b.time - a.time);
-    return all.map((entry) => ({ ...entry }));
+    return [...setup, ...use].sort((a, b) => b.time - a.time);
   }
 
   /** Stores an entry without logging it. */

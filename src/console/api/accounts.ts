@@ -5,10 +5,24 @@
 
 import type { AccountsCaller, AccountsControl, AccountsOutcome, ConsoleOptions, Json, JsonObject } from '../console.ts';
 import { type Answer, data, done, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, write } from '../http/route.ts';
-import { collect, NAME_LIST_QUERY, readPage } from './paging.ts';
+import { type ApiRoute, type Call, param, type RouteHandler, route } from '../http/route.ts';
+import {
+  ANY_OBJECT,
+  annotated,
+  arrayOf,
+  component,
+  FLAG,
+  INT,
+  nullable,
+  object,
+  type Shape,
+  TEXT,
+  type TypeOf,
+  words,
+} from '../openapi/shape.ts';
+import { collect, META, NAME_LIST_QUERY, readPage } from './paging.ts';
 
-type Act = (accounts: AccountsControl, call: Call) => Answer | Promise<Answer>;
+type Act<Data> = (accounts: AccountsControl, call: Call) => ReturnType<RouteHandler<Data>>;
 
 /** A kind of entry: its names, its document and the commands that change it. */
 interface Kind {
@@ -16,12 +30,92 @@ interface Kind {
   readonly text: string;
   /** The key of its name, in documents and commands. */
   readonly key: 'username' | 'groupname' | 'rolename';
+  readonly shape: Shape<JsonObject>;
   readonly command: 'Client' | 'Group' | 'Role';
   /** Keys of a document that a change may hold. */
   readonly keys: readonly string[];
   names(accounts: AccountsControl): Iterable<string>;
   one(accounts: AccountsControl, name: string): JsonObject | undefined;
 }
+
+const ACL = object({
+  acltype: words(
+    'publishClientSend',
+    'publishClientReceive',
+    'subscribeLiteral',
+    'subscribePattern',
+    'unsubscribeLiteral',
+    'unsubscribePattern',
+  ),
+  topic: TEXT,
+  'priority?': INT,
+  allow: FLAG,
+});
+export type AclJson = TypeOf<typeof ACL>;
+
+/** An assigned role, group or member. */
+export type AssignmentJson = Readonly<Partial<Record<Kind['key'], string> & { priority: number }>>;
+
+/** Requests may also give bare names; the type is that of responses. */
+function assignments(key: Kind['key']): Shape<readonly AssignmentJson[]> {
+  return arrayOf({ schema: { anyOf: [TEXT.schema, object({ [key]: TEXT, 'priority?': INT }).schema] } });
+}
+
+// Requests take the name from the path; responses always contain it.
+const MQTT_USER = component(
+  'MqttUser',
+  object(
+    {
+      'username?': TEXT,
+      'clientid?': TEXT,
+      'clientid_pattern?': TEXT,
+      'textname?': TEXT,
+      'textdescription?': TEXT,
+      'disabled?': FLAG,
+      'has_password?': FLAG,
+      'roles?': assignments('rolename'),
+      'groups?': assignments('groupname'),
+      'password?': annotated(TEXT, { writeOnly: true }),
+    },
+    { example: { password: 'water', groups: ['pumps'] } },
+  ),
+);
+export type MqttUserJson = TypeOf<typeof MQTT_USER> & { readonly username: string };
+
+const MQTT_GROUP = component(
+  'MqttGroup',
+  object({
+    'groupname?': TEXT,
+    'textname?': TEXT,
+    'textdescription?': TEXT,
+    'roles?': assignments('rolename'),
+    'clients?': assignments('username'),
+  }),
+);
+export type MqttGroupJson = TypeOf<typeof MQTT_GROUP> & { readonly groupname: string };
+
+const MQTT_ROLE = component(
+  'MqttRole',
+  object({
+    'rolename?': TEXT,
+    'textname?': TEXT,
+    'textdescription?': TEXT,
+    'acls?': arrayOf(ACL),
+  }),
+);
+export type MqttRoleJson = TypeOf<typeof MQTT_ROLE> & { readonly rolename: string };
+
+const DEFAULT_ACCESS = component(
+  'DefaultAccess',
+  object({
+    'publishClientSend?': FLAG,
+    'publishClientReceive?': FLAG,
+    'subscribe?': FLAG,
+    'unsubscribe?': FLAG,
+    'anonymous_group?': nullable(TEXT),
+  }),
+);
+export type DefaultAccessJson = TypeOf<typeof DEFAULT_ACCESS>;
 
 /** Per request. */
 const MOST_COMMANDS = 1000;
@@ -31,6 +125,7 @@ const KINDS: readonly Kind[] = [
     plural: 'users',
     text: 'MQTT users',
     key: 'username',
+    shape: MQTT_USER,
     command: 'Client',
     keys: ['password', 'clientid', 'clientid_pattern', ...TEXTS, 'disabled', 'roles', 'groups'],
     names: (accounts) => accounts.users(),
@@ -40,6 +135,7 @@ const KINDS: readonly Kind[] = [
     plural: 'groups',
     text: 'groups of MQTT users',
     key: 'groupname',
+    shape: MQTT_GROUP,
     command: 'Group',
     keys: [...TEXTS, 'roles', 'clients'],
     names: (accounts) => accounts.groups(),
@@ -49,6 +145,7 @@ const KINDS: readonly Kind[] = [
     plural: 'roles',
     text: 'roles of MQTT users',
     key: 'rolename',
+    shape: MQTT_ROLE,
     command: 'Role',
     keys: [...TEXTS, 'acls'],
     names: (accounts) => accounts.roles(),
@@ -68,7 +165,7 @@ function outcomeOf(outcome: AccountsOutcome, missing: boolean, status = 200): An
   return missing && / not found$/.test(String(error)) ? fail('account') : fail('value', String(error));
 }
 
-async function list(kind: Kind, accounts: AccountsControl, call: Call): Promise<Answer> {
+async function list(kind: Kind, accounts: AccountsControl, call: Call): Promise<Answer<JsonObject[]>> {
   const page = readPage(call.query);
   if ('status' in page) return page;
   const search = call.query.get('search')?.toLowerCase();
@@ -76,7 +173,7 @@ async function list(kind: Kind, accounts: AccountsControl, call: Call): Promise<
   const { rows, meta } = await collect(
     names,
     (name) => search === undefined || name.toLowerCase().includes(search),
-    (name): Json => kind.one(accounts, name) ?? {},
+    (name) => kind.one(accounts, name) ?? {},
     page,
   );
   return data(rows, { meta });
@@ -148,7 +245,7 @@ async function putDefaults(accounts: AccountsControl, call: Call): Promise<Answe
 }
 
 /** Runs commands in their MQTT format; each gets its own response. */
-async function run(accounts: AccountsControl, call: Call): Promise<Answer> {
+async function run(accounts: AccountsControl, call: Call): Promise<Answer<readonly JsonObject[]>> {
   const commands = isObject(call.body) ? call.body.commands : undefined;
   if (!Array.isArray(commands) || commands.length > MOST_COMMANDS)
     return fail('missing', `commands, a list of at most ${MOST_COMMANDS}`, '/commands');
@@ -160,42 +257,93 @@ async function replace(accounts: AccountsControl, call: Call): Promise<Answer> {
   return outcomeOf(await accounts.replace(JSON.stringify(call.body), callerOf(call)), false);
 }
 
+function find(kind: Kind, accounts: AccountsControl, call: Call): Answer<JsonObject> {
+  const found = kind.one(accounts, param(call, 'name'));
+  return found === undefined ? fail('account') : data(found);
+}
+
+/** A handler that fails unless dynamic security is configured. */
+function served<Data>(options: ConsoleOptions, act: Act<Data>): RouteHandler<Data> {
+  return (call) => {
+    const accounts = options.accounts?.() ?? null;
+    return accounts === null ? fail('accounts') : act(accounts, call);
+  };
+}
+
+function kindRoutes(options: ConsoleOptions, kind: Kind): ApiRoute[] {
+  const all = `/api/v4/mqtt/${kind.plural}`;
+  const one = `${all}/{name}`;
+  return [
+    route('GET', all, {
+      text: kind.text,
+      role: 'admin',
+      query: NAME_LIST_QUERY,
+      data: arrayOf(kind.shape),
+      meta: META,
+      handle: served(options, (accounts, call) => list(kind, accounts, call)),
+    }),
+    route('GET', one, {
+      text: 'one entry by name',
+      role: 'admin',
+      data: kind.shape,
+      handle: served(options, (accounts, call) => find(kind, accounts, call)),
+    }),
+    route('PUT', one, {
+      text: 'creates it, or updates the given keys',
+      role: 'admin',
+      body: kind.shape,
+      creates: 'if-missing',
+      handle: served(options, (accounts, call) => put(kind, accounts, call)),
+    }),
+    route('DELETE', one, {
+      text: 'removes it',
+      role: 'admin',
+      handle: served(options, (accounts, call) => remove(kind, accounts, call)),
+    }),
+  ];
+}
+
 export function accountRoutes(options: ConsoleOptions): ApiRoute[] {
-  const served =
-    (act: Act): ApiRoute['handle'] =>
-    (call) => {
-      const accounts = options.accounts?.() ?? null;
-      return accounts === null ? fail('accounts') : act(accounts, call);
-    };
-  const read = (path: string, text: string, act: Act, query?: typeof NAME_LIST_QUERY): ApiRoute =>
-    get(path, text, served(act), 'admin', query);
-  const change = (method: 'PUT' | 'POST' | 'DELETE', path: string, text: string, act: Act): ApiRoute =>
-    write(method, path, text, method === 'DELETE' ? 'none' : 'json', 'admin', served(act));
-  const routes = KINDS.flatMap((kind): ApiRoute[] => {
-    const all = `/api/v4/mqtt/${kind.plural}`;
-    const one = `${all}/{name}`;
-    const find: Act = (accounts, call) => {
-      const found = kind.one(accounts, param(call, 'name'));
-      return found === undefined ? fail('account') : data(found);
-    };
-    return [
-      read(all, kind.text, (accounts, call) => list(kind, accounts, call), NAME_LIST_QUERY),
-      read(one, 'one entry by name', find),
-      change('PUT', one, 'creates it, or updates the given keys', (accounts, call) => put(kind, accounts, call)),
-      change('DELETE', one, 'removes it', (accounts, call) => remove(kind, accounts, call)),
-    ];
-  });
-  const password = '/api/v4/mqtt/users/{name}/password';
   const defaults = '/api/v4/mqtt/default_access';
   const file = '/api/v4/mqtt/dynamic_security';
-  const commands = `${file}/commands`;
   return [
-    ...routes,
-    change('PUT', password, 'sets the password and disconnects the user', setPassword),
-    read(defaults, 'default access, used when no role matches', (accounts) => data(accounts.defaults())),
-    change('PUT', defaults, 'updates the given keys', putDefaults),
-    read(file, 'users, groups and roles as dynamic-security.json', (a) => data(JSON.parse(a.text()) as Json)),
-    change('PUT', file, 'replaces all users, groups and roles', replace),
-    change('POST', commands, "commands of mosquitto's dynamic security, as over MQTT", run),
+    ...KINDS.flatMap((kind) => kindRoutes(options, kind)),
+    route('PUT', '/api/v4/mqtt/users/{name}/password', {
+      text: 'sets the password and disconnects the user',
+      role: 'admin',
+      body: object({ password: TEXT }),
+      handle: served(options, setPassword),
+    }),
+    route('GET', defaults, {
+      text: 'default access, used when no role matches',
+      role: 'admin',
+      data: DEFAULT_ACCESS,
+      handle: served(options, (accounts) => data(accounts.defaults())),
+    }),
+    route('PUT', defaults, {
+      text: 'updates the given keys',
+      role: 'admin',
+      body: DEFAULT_ACCESS,
+      handle: served(options, putDefaults),
+    }),
+    route('GET', file, {
+      text: 'users, groups and roles as dynamic-security.json',
+      role: 'admin',
+      data: ANY_OBJECT,
+      handle: served(options, (accounts) => data(JSON.parse(accounts.text()))),
+    }),
+    route('PUT', file, {
+      text: 'replaces all users, groups and roles',
+      role: 'admin',
+      body: ANY_OBJECT,
+      handle: served(options, replace),
+    }),
+    route('POST', `${file}/commands`, {
+      text: "commands of mosquitto's dynamic security, as over MQTT",
+      role: 'admin',
+      body: object({ commands: arrayOf(ANY_OBJECT) }),
+      data: arrayOf(ANY_OBJECT),
+      handle: served(options, run),
+    }),
   ];
 }

@@ -1,19 +1,69 @@
 // REST calls for operators, beyond NanoMQ's: permissions, store, certificates, log, audit. Called by routes.ts.
 
 import type { Audit } from '../access/audit.ts';
-import type { CertificateView, ConsoleOptions, Json, JsonObject } from '../console.ts';
+import { AUDIT_ENTRY } from '../access/audit.ts';
+import type { CertificateView, ConsoleOptions, JsonObject } from '../console.ts';
 import { type Answer, data, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, get } from '../http/route.ts';
+import { type ApiRoute, type Call, route } from '../http/route.ts';
+import {
+  ANY_OBJECT,
+  arrayOf,
+  component,
+  FLAG,
+  MILLISECONDS,
+  nullable,
+  OPEN,
+  object,
+  type Shape,
+  TEXT,
+  type TypeOf,
+} from '../openapi/shape.ts';
 
 /** Maximum log lines per response. */
 const MAX_LINES = 1000;
+
+const EXPLAINED = component(
+  'Explained',
+  object({
+    allowed: FLAG,
+    rule: TEXT,
+    connected: FLAG,
+    as: object({ username: nullable(TEXT), address: TEXT, listener: TEXT }),
+  }),
+);
+export type ExplainedJson = TypeOf<typeof EXPLAINED>;
+
+const CERTIFICATE = component(
+  'Certificate',
+  object({
+    key: TEXT,
+    file: TEXT,
+    own: FLAG,
+    'error?': TEXT,
+    'subject?': TEXT,
+    'issuer?': TEXT,
+    'names?': arrayOf(TEXT),
+    'valid_from?': MILLISECONDS,
+    'valid_to?': MILLISECONDS,
+    'fingerprint?': TEXT,
+  }),
+);
+export type CertificateJson = TypeOf<typeof CERTIFICATE>;
+
+const LOG_LINE = component(
+  'LogLine',
+  object({ time: MILLISECONDS, level: TEXT, msgid: TEXT, text: TEXT, fields: ANY_OBJECT }),
+);
+export type LogLineJson = TypeOf<typeof LOG_LINE>;
+
+const STORE: Shape<JsonObject> = object({ enable: FLAG }, OPEN);
 
 /** An address without its port and brackets. */
 function addressOf(remote: string): string {
   return remote.replace(/:\d{1,5}$/, '').replace(/^\[|\]$/g, '');
 }
 
-function explain(options: ConsoleOptions, call: Call): Answer {
+function explain(options: ConsoleOptions, call: Call): Answer<ExplainedJson> {
   const clientId = call.query.get('clientid');
   const action = call.query.get('action') ?? 'publish';
   const topic = action === 'connect' ? '' : call.query.get('topic');
@@ -34,26 +84,24 @@ function explain(options: ConsoleOptions, call: Call): Answer {
 }
 
 /** Dates in milliseconds, field names as in the other responses. */
-function certificateRow({ validFrom, validTo, ...rest }: CertificateView): JsonObject {
+function certificateRow({ validFrom, validTo, ...rest }: CertificateView): CertificateJson {
   const dates = validFrom === undefined || validTo === undefined ? {} : { valid_from: validFrom, valid_to: validTo };
-  return JSON.parse(JSON.stringify({ ...rest, ...dates })) as JsonObject;
+  return { ...rest, ...dates };
 }
 
-function logLines({ logTail }: ConsoleOptions, call: Call): Answer {
+function logLines({ logTail }: ConsoleOptions, call: Call): Answer<readonly LogLineJson[]> {
   const asked = call.query.get('limit') ?? '200';
   if (!/^\d{1,4}$/.test(asked)) return fail('query', `limit must be a number up to ${MAX_LINES}`);
   const lines = logTail?.recent(Math.min(MAX_LINES, Number(asked))) ?? [];
-  return data(lines.map((line): Json => ({ ...line })));
+  return data(lines.map((line) => ({ ...line })));
 }
 
 export function adminRoutes(options: ConsoleOptions, audit: Audit): ApiRoute[] {
   return [
-    get(
-      '/api/v4/access/explain',
-      'whether a client may publish, subscribe, receive or take its client id, and which rule says so',
-      (call) => explain(options, call),
-      'admin',
-      [
+    route('GET', '/api/v4/access/explain', {
+      text: 'whether a client may publish, subscribe, receive or take its client id, and which rule says so',
+      role: 'admin',
+      query: [
         { name: 'clientid', text: 'the client', type: 'string' },
         { name: 'topic', text: 'topic name, or topic filter for subscribe; not for connect', type: 'string' },
         {
@@ -65,14 +113,33 @@ export function adminRoutes(options: ConsoleOptions, audit: Audit): ApiRoute[] {
         { name: 'address', text: 'its address', type: 'string' },
         { name: 'listener', text: 'the listener it connects to', type: 'string' },
       ],
-    ),
-    get('/api/v4/store', 'the store: size, state, waiting commits', () => data(options.store?.() ?? { enable: false })),
-    get('/api/v4/certificates', 'configured certificates: names, dates and problems', () =>
-      data((options.certificates?.() ?? []).map(certificateRow)),
-    ),
-    get('/api/v4/log', 'the last log lines', (call) => logLines(options, call), 'admin', [
-      { name: 'limit', text: `lines, 200 by default, at most ${MAX_LINES}`, type: 'integer' },
-    ]),
-    get('/api/v4/audit', 'the last changes made through this API, newest first', () => data(audit.recent()), 'admin'),
+      data: EXPLAINED,
+      handle: (call) => explain(options, call),
+    }),
+    route('GET', '/api/v4/store', {
+      text: 'the store: size, state, waiting commits',
+      role: 'viewer',
+      data: STORE,
+      handle: () => data(options.store?.() ?? { enable: false }),
+    }),
+    route('GET', '/api/v4/certificates', {
+      text: 'configured certificates: names, dates and problems',
+      role: 'viewer',
+      data: arrayOf(CERTIFICATE),
+      handle: () => data((options.certificates?.() ?? []).map(certificateRow)),
+    }),
+    route('GET', '/api/v4/log', {
+      text: 'the last log lines',
+      role: 'admin',
+      query: [{ name: 'limit', text: `lines, 200 by default, at most ${MAX_LINES}`, type: 'integer' }],
+      data: arrayOf(LOG_LINE),
+      handle: (call) => logLines(options, call),
+    }),
+    route('GET', '/api/v4/audit', {
+      text: 'the last changes made through this API, newest first',
+      role: 'admin',
+      data: arrayOf(AUDIT_ENTRY),
+      handle: () => data(audit.recent()),
+    }),
   ];
 }

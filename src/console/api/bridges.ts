@@ -4,9 +4,22 @@
 
 import type { BridgeRef, BridgeView, ConsoleOptions, Json, JsonObject } from '../console.ts';
 import { type Answer, changed, data, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, type QueryParameter, write } from '../http/route.ts';
+import { type ApiRoute, type Call, type QueryParameter, type RouteHandler, route } from '../http/route.ts';
+import {
+  arrayOf,
+  component,
+  FLAG,
+  INT,
+  mapOf,
+  nullable,
+  OPEN,
+  object,
+  type Shape,
+  TEXT,
+  type TypeOf,
+} from '../openapi/shape.ts';
 import { wantedBlock } from './bridge-document.ts';
-import { KEEP, keepOf } from './keeping.ts';
+import { KEEP, KEEPABLE, KEPT, keepOf } from './keeping.ts';
 
 /** A name that is safe in a configuration file, a metric label and a URL. */
 const NAME = /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/;
@@ -18,6 +31,8 @@ export interface BridgeKind {
   readonly path: string;
   /** Used in route descriptions. */
   readonly words: string;
+  /** The document of one bridge. */
+  readonly body: Shape;
   /** Finds the bridge named by the path. */
   readonly find: (call: Call) => BridgeView | Answer;
   /** The configuration block that a new bridge belongs in. */
@@ -26,10 +41,44 @@ export interface BridgeKind {
   readonly query: readonly QueryParameter[];
 }
 
+const RULE_COUNTERS = object({ index: INT, matched: INT, forwarded: INT, bytes: INT, dropped: mapOf(INT) }, OPEN);
+export type RuleCountersJson = TypeOf<typeof RULE_COUNTERS>;
+
+const ENDPOINT = component(
+  'Endpoint',
+  object({ url: TEXT, state: TEXT, bound: nullable(TEXT), last_error: nullable(TEXT) }, OPEN),
+);
+
+const BRIDGE_STATUS = component(
+  'BridgeStatus',
+  object(
+    {
+      name: TEXT,
+      'type?': TEXT,
+      enable: FLAG,
+      state: TEXT,
+      last_error: nullable(TEXT),
+      effective_clientid: TEXT,
+      endpoints: arrayOf(ENDPOINT),
+      peers: arrayOf(object({ remote: TEXT }, OPEN)),
+      rules: arrayOf(RULE_COUNTERS),
+      /** The receiving rules of a pair. */
+      'taking?': arrayOf(RULE_COUNTERS),
+      refused: INT,
+      unmatched: INT,
+      dropped: INT,
+      'waiting?': object({ frames: INT, bytes: INT, spooled: INT }),
+      'remote?': object({ fetching: arrayOf(RULE_COUNTERS), queued: INT }, OPEN),
+    },
+    OPEN,
+  ),
+);
+export type BridgeStatusJson = TypeOf<typeof BRIDGE_STATUS>;
+
 /** A bridge's configuration and state. Counters come first, so that they never overwrite a key of the block. */
-export function shown(view: BridgeView): JsonObject {
+export function shown(view: BridgeView): BridgeStatusJson {
   return {
-    ...view.status,
+    ...(view.status as BridgeStatusJson),
     ...view.document,
     name: view.name,
     ...(view.direction === null ? {} : { type: view.direction }),
@@ -74,45 +123,71 @@ async function replace({ bridges }: ConsoleOptions, view: BridgeView, call: Call
   return changed(await bridges.change(view, wantedBlock(document, view.enabled, view), keep), 'bridge');
 }
 
+type BridgeAct<Data> = (view: BridgeView, call: Call, keep: boolean) => ReturnType<RouteHandler<Data>>;
+
+/** A handler that gets the bridge its path names. */
+function onBridge<Data>({ find }: BridgeKind, act: BridgeAct<Data>): RouteHandler<Data> {
+  return (call) => {
+    const view = find(call);
+    if (isAnswer(view)) return view;
+    const keep = keepOf(call);
+    return typeof keep === 'object' ? keep : act(view, call, keep);
+  };
+}
+
 export function bridgeRoutes(options: ConsoleOptions, about: BridgeKind): ApiRoute[] {
   const { bridges } = options;
-  const { kind, path, words, find, query } = about;
+  const { kind, path, words, body, query } = about;
   const one = `${path}/{name}`;
-  const changing = [...query, KEEP];
-  const list = (): Answer => {
-    const rows: Json[] = [];
-    for (const view of bridges.list()) if (view.kind === kind) rows.push(shown(view));
-    return data(rows);
-  };
-  /** A handler that gets the bridge its path names. */
-  const on =
-    (work: (view: BridgeView, call: Call, keep: boolean) => Answer | Promise<Answer>) =>
-    (call: Call): Answer | Promise<Answer> => {
-      const view = find(call);
-      if (isAnswer(view)) return view;
-      const keep = keepOf(call);
-      return typeof keep === 'object' ? keep : work(view, call, keep);
-    };
-  const remove = on(async (view, _call, keep) => changed(await bridges.remove(view, keep), 'bridge'));
-  const turn = (enable: boolean): ApiRoute['handle'] =>
-    on(async (view, _call, keep) => changed(await bridges.switch(view, enable, keep), 'bridge'));
-  const change = on((view, call, keep) => replace(options, view, call, keep));
-  const read = on((view) => data(shown(view)));
+  const changing = { query: [...query, KEEP], data: KEPT };
+  const turn = (enable: boolean): RouteHandler =>
+    onBridge(about, async (view, _call, keep) => changed(await bridges.switch(view, enable, keep), 'bridge'));
   return [
-    get(path, `${words}: configuration, state, counters`, list),
-    write('POST', path, 'creates and starts a bridge', 'json', 'admin', (call) => create(options, about, call), [KEEP]),
-    get(one, 'one entry by name', read, 'viewer', query),
-    write('PUT', one, 'replaces the configuration of a bridge', 'json', 'admin', change, changing),
-    write('DELETE', one, 'stops and removes a bridge', 'none', 'admin', remove, changing),
-    write('POST', `${one}/enable`, 'starts it', 'none', 'operator', turn(true), changing),
-    write(
-      'POST',
-      `${one}/disable`,
-      'stops a bridge and keeps its configuration',
-      'none',
-      'operator',
-      turn(false),
-      changing,
-    ),
+    route('GET', path, {
+      text: `${words}: configuration, state, counters`,
+      role: 'viewer',
+      data: arrayOf(BRIDGE_STATUS),
+      handle: () => data([...bridges.list()].filter((view) => view.kind === kind).map(shown)),
+    }),
+    route('POST', path, {
+      text: 'creates and starts a bridge',
+      role: 'admin',
+      ...KEEPABLE,
+      body,
+      creates: 'always',
+      handle: (call) => create(options, about, call),
+    }),
+    route('GET', one, {
+      text: 'one entry by name',
+      role: 'viewer',
+      query,
+      data: BRIDGE_STATUS,
+      handle: onBridge(about, (view) => data(shown(view))),
+    }),
+    route('PUT', one, {
+      text: 'replaces the configuration of a bridge',
+      role: 'admin',
+      ...changing,
+      body,
+      handle: onBridge(about, (view, call, keep) => replace(options, view, call, keep)),
+    }),
+    route('DELETE', one, {
+      text: 'stops and removes a bridge',
+      role: 'admin',
+      ...changing,
+      handle: onBridge(about, async (view, _call, keep) => changed(await bridges.remove(view, keep), 'bridge')),
+    }),
+    route('POST', `${one}/enable`, {
+      text: 'starts it',
+      role: 'operator',
+      ...changing,
+      handle: turn(true),
+    }),
+    route('POST', `${one}/disable`, {
+      text: 'stops a bridge and keeps its configuration',
+      role: 'operator',
+      ...changing,
+      handle: turn(false),
+    }),
   ];
 }

@@ -2,10 +2,22 @@
 // only for the requested page; only admins see the will's payload.
 import type { ClientView, SubscriptionView } from '../../broker/broker.ts';
 import { isTopicName, matches, parseShare } from '../../mqtt/topic.ts';
-import type { ConsoleOptions, Json } from '../console.ts';
+import type { ConsoleOptions } from '../console.ts';
 import { type Answer, data, done, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, type QueryParameter, write } from '../http/route.ts';
-import { collect, collectSorted, PAGE_QUERY, readPage } from './paging.ts';
+import { type ApiRoute, type Call, param, type QueryParameter, route } from '../http/route.ts';
+import {
+  arrayOf,
+  component,
+  FLAG,
+  INT,
+  MILLISECONDS,
+  nullable,
+  object,
+  TEXT,
+  type TypeOf,
+  words,
+} from '../openapi/shape.ts';
+import { collect, collectSorted, META, PAGE_QUERY, readPage } from './paging.ts';
 import { payloadFields } from './text.ts';
 
 const CLIENT_QUERY: readonly QueryParameter[] = [
@@ -62,7 +74,40 @@ function protocolName(version: number): string {
   return version === 3 ? 'MQIsdp' : 'MQTT';
 }
 
-function clientRow(client: ClientView, withPayload: boolean): Json {
+const CLIENT = component(
+  'Client',
+  object({
+    client_id: TEXT,
+    username: nullable(TEXT),
+    keepalive: INT,
+    conn_state: words('connected', 'disconnected'),
+    clean_start: FLAG,
+    proto_name: TEXT,
+    proto_ver: INT,
+    'will_topic?': TEXT,
+    'will_qos?': INT,
+    'will_retain?': FLAG,
+    'will_bytes?': INT,
+    'will_msg?': TEXT,
+    'will_msg_base64?': TEXT,
+    remote: TEXT,
+    listener: TEXT,
+    since: MILLISECONDS,
+    session_expiry_interval: INT,
+    subscriptions: INT,
+    inflight: INT,
+    queued: INT,
+    queued_bytes: INT,
+    unsent_bytes: INT,
+    recv_msg: INT,
+    send_msg: INT,
+    dropped: INT,
+    last_error: nullable(TEXT),
+  }),
+);
+export type ClientJson = TypeOf<typeof CLIENT>;
+
+function clientRow(client: ClientView, withPayload: boolean): ClientJson {
   const will = client.will ?? null;
   return {
     client_id: client.clientId,
@@ -136,7 +181,7 @@ function clientTest(query: ReadonlyMap<string, string>): Test | Answer {
   return (client) => tests.every((test) => test(client));
 }
 
-async function listClients(options: ConsoleOptions, call: Call, more: Test | null): Promise<Answer> {
+async function listClients(options: ConsoleOptions, call: Call, more: Test | null): Promise<Answer<ClientJson[]>> {
   const page = readPage(call.query);
   if ('status' in page) return page;
   const test = clientTest(call.query);
@@ -149,13 +194,13 @@ async function listClients(options: ConsoleOptions, call: Call, more: Test | nul
   const keep: Test = more === null ? test : (client) => more(client) && test(client);
   const order = readOrder(call.query.get('sort'));
   if (order !== null && typeof order !== 'function') return order;
-  const row = (client: ClientView): Json => clientRow(client, admin);
+  const row = (client: ClientView): ClientJson => clientRow(client, admin);
   const { rows, meta } =
     order === null ? await collect(from, keep, row, page) : await collectSorted(from, keep, order, row, page);
   return data(rows, { meta });
 }
 
-function oneClient(options: ConsoleOptions, call: Call): Answer {
+function oneClient(options: ConsoleOptions, call: Call): Answer<ClientJson[]> {
   const client = options.broker.client(param(call, 'id'));
   return data(client === undefined ? [] : [clientRow(client, call.caller.role === 'admin')]);
 }
@@ -169,7 +214,21 @@ function kick(options: ConsoleOptions, call: Call): Answer {
   return gone ? done() : fail('client');
 }
 
-function subscriptionRow(s: SubscriptionView): Json {
+const SUBSCRIPTION = component(
+  'Subscription',
+  object({
+    clientid: TEXT,
+    topic: TEXT,
+    qos: INT,
+    no_local: FLAG,
+    retain_as_published: FLAG,
+    retain_handling: INT,
+    subscription_identifier: INT,
+  }),
+);
+export type SubscriptionJson = TypeOf<typeof SUBSCRIPTION>;
+
+function subscriptionRow(s: SubscriptionView): SubscriptionJson {
   return {
     clientid: s.clientId,
     topic: s.topicFilter,
@@ -181,7 +240,11 @@ function subscriptionRow(s: SubscriptionView): Json {
   };
 }
 
-async function listSubscriptions(options: ConsoleOptions, call: Call, clientId: string | undefined): Promise<Answer> {
+async function listSubscriptions(
+  options: ConsoleOptions,
+  call: Call,
+  clientId: string | undefined,
+): Promise<Answer<SubscriptionJson[]>> {
   const page = readPage(call.query);
   if ('status' in page) return page;
   const topic = call.query.get('topic');
@@ -210,37 +273,49 @@ const SUBSCRIPTION_QUERY: readonly QueryParameter[] = [
 
 export function clientRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
-    get('/api/v4/clients', 'clients and sessions', (c) => listClients(options, c, null), 'viewer', CLIENT_QUERY),
-    get('/api/v4/clients/{id}', 'one client, or an empty list', (c) => oneClient(options, c)),
-    write(
-      'DELETE',
-      '/api/v4/clients/{id}',
-      'ends a connection; MQTT 5.0 clients receive reason 0x98',
-      'none',
-      'operator',
-      (c) => kick(options, c),
-      [{ name: 'session', text: '1: ends its session too', type: 'boolean' }],
-    ),
-    get(
-      '/api/v4/clients/username/{username}',
-      'clients of one user',
-      (c) => listClients(options, c, (client) => client.username === param(c, 'username')),
-      'viewer',
-      CLIENT_QUERY,
-    ),
-    get(
-      '/api/v4/subscriptions',
-      'subscriptions of all clients',
-      (c) => listSubscriptions(options, c, c.query.get('clientid')),
-      'viewer',
-      SUBSCRIPTION_QUERY,
-    ),
-    get(
-      '/api/v4/subscriptions/{id}',
-      'subscriptions of one client',
-      (c) => listSubscriptions(options, c, param(c, 'id')),
-      'viewer',
-      PAGE_QUERY,
-    ),
+    route('GET', '/api/v4/clients', {
+      text: 'clients and sessions',
+      role: 'viewer',
+      query: CLIENT_QUERY,
+      data: arrayOf(CLIENT),
+      meta: META,
+      handle: (c) => listClients(options, c, null),
+    }),
+    route('GET', '/api/v4/clients/{id}', {
+      text: 'one client, or an empty list',
+      role: 'viewer',
+      data: arrayOf(CLIENT),
+      handle: (c) => oneClient(options, c),
+    }),
+    route('DELETE', '/api/v4/clients/{id}', {
+      text: 'ends a connection; MQTT 5.0 clients receive reason 0x98',
+      role: 'operator',
+      query: [{ name: 'session', text: '1: ends its session too', type: 'boolean' }],
+      handle: (c) => kick(options, c),
+    }),
+    route('GET', '/api/v4/clients/username/{username}', {
+      text: 'clients of one user',
+      role: 'viewer',
+      query: CLIENT_QUERY,
+      data: arrayOf(CLIENT),
+      meta: META,
+      handle: (c) => listClients(options, c, (client) => client.username === param(c, 'username')),
+    }),
+    route('GET', '/api/v4/subscriptions', {
+      text: 'subscriptions of all clients',
+      role: 'viewer',
+      query: SUBSCRIPTION_QUERY,
+      data: arrayOf(SUBSCRIPTION),
+      meta: META,
+      handle: (c) => listSubscriptions(options, c, c.query.get('clientid')),
+    }),
+    route('GET', '/api/v4/subscriptions/{id}', {
+      text: 'subscriptions of one client',
+      role: 'viewer',
+      query: PAGE_QUERY,
+      data: arrayOf(SUBSCRIPTION),
+      meta: META,
+      handle: (c) => listSubscriptions(options, c, param(c, 'id')),
+    }),
   ];
 }

@@ -5,7 +5,20 @@ import { snakeKeys } from '../../base/snake-keys.ts';
 import type { ListenerConfig } from '../../config/config.ts';
 import type { BridgeView, ChangeResult, ConsoleOptions, Json, JsonObject, ShownConfig } from '../console.ts';
 import { type Answer, CODES, changed, data, fail, isObject, json } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, write } from '../http/route.ts';
+import { type ApiRoute, type Call, param, route } from '../http/route.ts';
+import {
+  ANY,
+  ANY_OBJECT,
+  arrayOf,
+  component,
+  INT,
+  mapOf,
+  OPEN,
+  object,
+  SCALAR,
+  TEXT,
+  type TypeOf,
+} from '../openapi/shape.ts';
 import { KEEP, keepOf } from './keeping.ts';
 import { bridgeNode } from './mqtt-bridges.ts';
 
@@ -154,19 +167,19 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ['bridge', ({ bridges }) => bridgeNodes(bridges.list())],
 ]);
 
-function configuration(options: ConsoleOptions): Answer {
+function configuration(options: ConsoleOptions): Answer<JsonObject> {
   const sections: Record<string, Json> = {};
   for (const [name, section] of SECTIONS) sections[name] = section(options);
   return data(sections);
 }
 
-function oneSection(options: ConsoleOptions, call: Call): Answer {
+function oneSection(options: ConsoleOptions, call: Call): Answer<JsonObject> {
   const name = param(call, 'section');
   const section = SECTIONS.get(name);
   return section === undefined ? fail('section') : data({ [name]: section(options) });
 }
 
-function reloadValues({ config }: ConsoleOptions): Answer {
+function reloadValues({ config }: ConsoleOptions): Answer<JsonObject> {
   const { mqtt, auth } = config.current();
   const kilobytes = Math.floor(mqtt.maxPacketSize / 1024);
   return data({
@@ -203,6 +216,23 @@ const SETTINGS: ReadonlyMap<string, { readonly key: string; readonly read: Setti
   ['allow_anonymous', { key: 'auth.allow_anonymous', read: (value) => (typeof value === 'boolean' ? value : null) }],
   ['property_size', { key: '', read: whole }],
 ]);
+
+const RELOAD_REPORT = component(
+  'ReloadReport',
+  object(
+    {
+      changed: arrayOf(TEXT),
+      users_added: INT,
+      users_removed: INT,
+      users_changed: INT,
+      clients_dropped: INT,
+      need_restart: arrayOf(TEXT),
+      failed: arrayOf(TEXT),
+    },
+    OPEN,
+  ),
+);
+export type ReloadReportJson = TypeOf<typeof RELOAD_REPORT>;
 
 /** A partly applied reload has its own code and still includes the report. */
 function reloaded(result: ChangeResult): Answer {
@@ -248,22 +278,38 @@ async function reload({ config }: ConsoleOptions, call: Call): Promise<Answer> {
 
 export function configurationRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
-    get('/api/v4/configuration', 'the configuration in the shape of NanoMQ, without secrets', () =>
-      configuration(options),
-    ),
-    get('/api/v4/configuration/{section}', 'one section of the configuration', (call) => oneSection(options, call)),
-    get('/api/v4/config', 'the effective configuration with the keys of the file, without secrets', () =>
-      data(options.config.view()),
-    ),
-    get('/api/v4/reload', 'the limits that can be set while running', () => reloadValues(options)),
-    write(
-      'POST',
-      '/api/v4/reload',
-      'sets limits until the next restart, or keeps them; with an empty body: reads the configuration file again',
-      'optional',
-      'admin',
-      (call) => reload(options, call),
-      [KEEP],
-    ),
+    route('GET', '/api/v4/configuration', {
+      text: 'the configuration in the shape of NanoMQ, without secrets',
+      role: 'viewer',
+      data: ANY_OBJECT,
+      handle: () => configuration(options),
+    }),
+    route('GET', '/api/v4/configuration/{section}', {
+      text: 'one section of the configuration',
+      role: 'viewer',
+      data: ANY,
+      handle: (call) => oneSection(options, call),
+    }),
+    route('GET', '/api/v4/config', {
+      text: 'the effective configuration with the keys of the file, without secrets',
+      role: 'viewer',
+      data: ANY_OBJECT,
+      handle: () => data(options.config.view()),
+    }),
+    route('GET', '/api/v4/reload', {
+      text: 'the limits that can be set while running',
+      role: 'viewer',
+      data: ANY_OBJECT,
+      handle: () => reloadValues(options),
+    }),
+    route('POST', '/api/v4/reload', {
+      text: 'sets limits until the next restart, or keeps them; with an empty body: reads the configuration file again',
+      role: 'admin',
+      query: [KEEP],
+      body: object({ data: mapOf(SCALAR) }),
+      bodyOptional: true,
+      data: RELOAD_REPORT,
+      handle: (call) => reload(options, call),
+    }),
   ];
 }

@@ -1,16 +1,29 @@
 // REST: listing and cancelling delayed messages ($delayed/<seconds>/<topic>). Called by routes.ts.
 import type { DelayedView } from '../../broker/broker.ts';
-import type { ConsoleOptions, Json } from '../console.ts';
+import type { ConsoleOptions } from '../console.ts';
 import { type Answer, data, done, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, write } from '../http/route.ts';
-import { collect, PAGE_QUERY, readPage } from './paging.ts';
+import { type ApiRoute, type Call, param, route } from '../http/route.ts';
+import type { TypeOf } from '../openapi/shape.ts';
+import { arrayOf, FLAG, INT, MILLISECONDS, object, TEXT } from '../openapi/shape.ts';
+import { collect, META, PAGE_QUERY, readPage } from './paging.ts';
 
-function row({ clock }: ConsoleOptions, message: DelayedView): Json {
+const DELAYED = object({
+  id: INT,
+  topic: TEXT,
+  qos: INT,
+  retain: FLAG,
+  bytes: INT,
+  from_client_id: TEXT,
+  due_at: MILLISECONDS,
+});
+export type DelayedJson = TypeOf<typeof DELAYED>;
+
+function row({ clock }: ConsoleOptions, message: DelayedView): DelayedJson {
   const { id, topic, qos, retain, bytes, clientId, inMs } = message;
   return { id, topic, qos, retain, bytes, from_client_id: clientId, due_at: clock.now() + inMs };
 }
 
-async function list(options: ConsoleOptions, call: Call): Promise<Answer> {
+async function list(options: ConsoleOptions, call: Call): Promise<Answer<DelayedJson[]>> {
   const page = readPage(call.query);
   if ('status' in page) return page;
   const search = call.query.get('search')?.toLowerCase();
@@ -31,12 +44,18 @@ function remove({ broker }: ConsoleOptions, call: Call): Answer {
 
 export function delayedRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
-    get('/api/v4/delayed', 'pending delayed messages', (call) => list(options, call), 'viewer', [
-      { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },
-      ...PAGE_QUERY,
-    ]),
-    write('DELETE', '/api/v4/delayed/{id}', 'cancels a delayed message', 'none', 'operator', (call) =>
-      remove(options, call),
-    ),
+    route('GET', '/api/v4/delayed', {
+      text: 'pending delayed messages',
+      role: 'viewer',
+      query: [{ name: 'search', text: 'part of the topic, case-insensitive', type: 'string' }, ...PAGE_QUERY],
+      data: arrayOf(DELAYED),
+      meta: META,
+      handle: (call) => list(options, call),
+    }),
+    route('DELETE', '/api/v4/delayed/{id}', {
+      text: 'cancels a delayed message',
+      role: 'operator',
+      handle: (call) => remove(options, call),
+    }),
   ];
 }

@@ -9,7 +9,7 @@ import type { Cell } from '../../base/metrics.ts';
 import type { BrokerEvent, ClientView } from '../../broker/broker.ts';
 import type { ConsoleOptions, JsonObject } from '../console.ts';
 import { type Answer, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, get } from '../http/route.ts';
+import { type ApiRoute, type Call, route } from '../http/route.ts';
 import { Latency } from '../metrics/latency.ts';
 import { type ProcessMetrics, residentBytes } from '../metrics/process.ts';
 import { total } from '../metrics/prometheus.ts';
@@ -277,7 +277,7 @@ export class EventFeed {
   }
 
   /** The counters that a live view shows. */
-  stats(): JsonObject {
+  stats() {
     const { metrics } = this.options;
     return {
       uptime_ms: Math.round(this.process.uptimeMs()),
@@ -307,10 +307,17 @@ export class EventFeed {
   }
 }
 
+/** The data of a `stats` event. */
+export type StatsJson = Readonly<ReturnType<EventFeed['stats']> & { time: number }>;
+
 export function eventRoutes(feed: EventFeed): ApiRoute[] {
   return [
-    get('/api/v4/events', 'server-sent events: what happens, live', (call) => feed.open(call), 'viewer', [
-      { name: 'kinds', text: `any of ${KINDS.join(', ')}, with commas`, type: 'string' },
-    ]),
+    route('GET', '/api/v4/events', {
+      text: 'server-sent events: what happens, live',
+      role: 'viewer',
+      query: [{ name: 'kinds', text: `any of ${KINDS.join(', ')}, with commas`, type: 'string' }],
+      produces: 'text/event-stream',
+      handle: (call) => feed.open(call),
+    }),
   ];
 }

@@ -3,7 +3,8 @@
 
 import type { BridgeView, ConsoleOptions } from '../console.ts';
 import { type Answer, json } from '../http/answer.ts';
-import { type ApiRoute, type Call, get } from '../http/route.ts';
+import { type ApiRoute, type Call, route } from '../http/route.ts';
+import { object, TEXT } from '../openapi/shape.ts';
 
 type Part = 'gateway' | 'listeners' | 'store' | 'bridges';
 
@@ -32,13 +33,18 @@ function readiness(options: ConsoleOptions, call: Call): Answer {
 
 export function healthRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
-    get('/healthz', 'the process answers', () => json({ status: 'ok' }), 'public'),
-    get(
-      '/readyz',
-      'readiness: started, listeners open, store accepting messages, bridges up',
-      (call) => readiness(options, call),
-      'public',
-      [{ name: 'bridges', text: 'false: ignore the state of bridges', type: 'boolean' }],
-    ),
+    route('GET', '/healthz', {
+      text: 'the process answers',
+      role: 'public',
+      whole: object({ status: TEXT }),
+      handle: () => json({ status: 'ok' }),
+    }),
+    route('GET', '/readyz', {
+      text: 'readiness: started, listeners open, store accepting messages, bridges up',
+      role: 'public',
+      query: [{ name: 'bridges', text: 'false: ignore the state of bridges', type: 'boolean' }],
+      whole: object({ status: TEXT }, { additionalProperties: TEXT.schema }),
+      handle: (call) => readiness(options, call),
+    }),
   ];
 }

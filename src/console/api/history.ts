@@ -2,7 +2,20 @@
 
 import type { ConsoleOptions, JsonObject, PastControl } from '../console.ts';
 import { type Answer, data, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, type QueryParameter } from '../http/route.ts';
+import { type ApiRoute, type Call, type QueryParameter, route } from '../http/route.ts';
+import {
+  ANY_OBJECT,
+  arrayOf,
+  component,
+  INT,
+  MILLISECONDS,
+  mapOf,
+  NUMBER,
+  nullable,
+  object,
+  TEXT,
+  type TypeOf,
+} from '../openapi/shape.ts';
 import { download } from './download.ts';
 import { rangeQuery, readRange, readWhole, type TimeRange } from './time-range.ts';
 
@@ -35,8 +48,17 @@ const EVENT_COLUMNS = ['time', 'at', 'kind', 'level', 'text', 'fields'];
 type EventQuery = Parameters<PastControl['events']>[0];
 type EventOf = Awaited<ReturnType<PastControl['events']>>['rows'][number];
 
+const HISTORY = object({ times: arrayOf(INT), values: mapOf(arrayOf(nullable(NUMBER))) });
+export type HistoryJson = TypeOf<typeof HISTORY>;
+
+const HAPPENING = component(
+  'Happening',
+  object({ id: INT, time: MILLISECONDS, at: TEXT, kind: TEXT, level: TEXT, text: TEXT, fields: ANY_OBJECT }),
+);
+export type HappeningJson = TypeOf<typeof HAPPENING>;
+
 /** Runs `work`, turning an archive error into an error response. */
-export async function asked(work: () => Promise<Answer>): Promise<Answer> {
+export async function asked<Data>(work: () => Promise<Answer<Data>>): Promise<Answer<Data>> {
   try {
     return await work();
   } catch (error) {
@@ -44,7 +66,7 @@ export async function asked(work: () => Promise<Answer>): Promise<Answer> {
   }
 }
 
-function history(past: PastControl, nowMs: number, call: Call): Promise<Answer> | Answer {
+function history(past: PastControl, nowMs: number, call: Call): Promise<Answer<HistoryJson>> | Answer<HistoryJson> {
   const range = readRange(call.query, nowMs);
   if ('status' in range) return range;
   const stepMs = readWhole(call.query, 'step', 10_000, 1, LONGEST_STEP_MS);
@@ -58,7 +80,7 @@ function history(past: PastControl, nowMs: number, call: Call): Promise<Answer> 
   });
 }
 
-function eventRow({ id, time, kind, level, text, fields }: EventOf): JsonObject {
+function eventRow({ id, time, kind, level, text, fields }: EventOf): HappeningJson {
   const at = new Date(time).toISOString();
   return { id, time, at, kind, level, text, fields: JSON.parse(fields) as JsonObject };
 }
@@ -73,7 +95,11 @@ function readEvents(query: ReadonlyMap<string, string>, { from, to }: TimeRange)
   return { from, to, kinds, search: query.get('search') ?? '', limit, before };
 }
 
-function events(past: PastControl, nowMs: number, call: Call): Promise<Answer> | Answer {
+function events(
+  past: PastControl,
+  nowMs: number,
+  call: Call,
+): Promise<Answer<HappeningJson[]>> | Answer<HappeningJson[]> {
   const range = readRange(call.query, nowMs, EVENTS_SINCE);
   if ('status' in range) return range;
   const query = readEvents(call.query, range);
@@ -115,19 +141,20 @@ export function pastRoutes({ past, clock }: ConsoleOptions): ApiRoute[] {
   const control = past?.() ?? null;
   const none = (): Answer => fail('past');
   return [
-    get(
-      '/api/v4/history',
-      'figures over time: rates of counters and means of values, for each step',
-      (call) => (control === null ? none() : history(control, clock.now(), call)),
-      'viewer',
-      HISTORY_QUERY,
-    ),
-    get(
-      '/api/v4/happenings',
-      'what happened: starts, changes and by whom, bridges, alarms, client totals; newest first',
-      (call) => (control === null ? none() : events(control, clock.now(), call)),
-      'viewer',
-      EVENTS_QUERY,
-    ),
+    route('GET', '/api/v4/history', {
+      text: 'figures over time: rates of counters and means of values, for each step',
+      role: 'viewer',
+      query: HISTORY_QUERY,
+      data: HISTORY,
+      handle: (call) => (control === null ? none() : history(control, clock.now(), call)),
+    }),
+    route('GET', '/api/v4/happenings', {
+      text: 'what happened: starts, changes and by whom, bridges, alarms, client totals; newest first',
+      role: 'viewer',
+      query: EVENTS_QUERY,
+      data: arrayOf(HAPPENING),
+      meta: object({ next: nullable(INT) }),
+      handle: (call) => (control === null ? none() : events(control, clock.now(), call)),
+    }),
   ];
 }

@@ -7,9 +7,9 @@ import type { LocalClient } from '../../broker/broker.ts';
 import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import { isShared, isTopicFilter } from '../../mqtt/topic.ts';
-import type { ConsoleOptions, Json } from '../console.ts';
+import type { ConsoleOptions } from '../console.ts';
 import { type Answer, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, get } from '../http/route.ts';
+import { type ApiRoute, type Call, route } from '../http/route.ts';
 import { payloadFields } from './text.ts';
 
 const MAX_STREAMS = 16;
@@ -24,6 +24,21 @@ const TICK_MS = 1000;
 /** After this the page reopens the stream, with its user's current rights. */
 const LIFE_MS = 10 * 60_000;
 const HEARTBEAT_TICKS = 15;
+
+/** The data of a `message` event. */
+export interface LiveMessage {
+  readonly time: number;
+  readonly topic: string;
+  readonly qos: number;
+  readonly retain: boolean;
+  readonly from: string;
+  readonly bridge: string | null;
+  readonly content_type: string | null;
+  readonly bytes: number;
+  readonly cut?: boolean;
+  readonly payload?: string;
+  readonly payload_base64: string;
+}
 
 /** One open stream: a client of the broker at one end, a response at the other. */
 class MessageStream {
@@ -67,7 +82,7 @@ class MessageStream {
     const bytes = payloadEnd - payloadStart;
     const shown = publication.buffer.subarray(payloadStart, Math.min(payloadEnd, payloadStart + MAX_PAYLOAD));
     const { origin } = publication;
-    const message: Json = {
+    const message: LiveMessage = {
       time: this.clock.now(),
       topic: publication.topic,
       qos: publication.qos,
@@ -131,10 +146,16 @@ export function messageRoutes({ broker, clock }: ConsoleOptions): ApiRoute[] {
     };
   };
   return [
-    get('/api/v4/mqtt/messages', 'server-sent messages of topic filters, live', stream, 'operator', [
-      { name: 'topic', text: 'one topic filter', type: 'string' },
-      { name: 'topics', text: `comma-separated topic filters, at most ${MAX_FILTERS}`, type: 'string' },
-      { name: 'retained', text: 'true: the retained messages come first', type: 'boolean' },
-    ]),
+    route('GET', '/api/v4/mqtt/messages', {
+      text: 'server-sent messages of topic filters, live',
+      role: 'operator',
+      query: [
+        { name: 'topic', text: 'one topic filter', type: 'string' },
+        { name: 'topics', text: `comma-separated topic filters, at most ${MAX_FILTERS}`, type: 'string' },
+        { name: 'retained', text: 'true: the retained messages come first', type: 'boolean' },
+      ],
+      produces: 'text/event-stream',
+      handle: stream,
+    }),
   ];
 }

@@ -3,10 +3,17 @@
 
 import type { BridgeRef, BridgeView, ChangeResult, ConsoleOptions, Json, JsonObject } from '../console.ts';
 import { type Answer, changed, data, fail, isObject, refuse } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, write } from '../http/route.ts';
+import { type ApiRoute, type Call, param, route } from '../http/route.ts';
+import { ANY_OBJECT, arrayOf, FLAG, INT, mapOf, OPEN, object, ref, TEXT, type TypeOf } from '../openapi/shape.ts';
 import { wantedBlock } from './bridge-document.ts';
 import { type BridgeKind, bridgeRoutes, wrongName } from './bridges.ts';
-import { KEEP, keepOf } from './keeping.ts';
+import { KEEPABLE, keepOf } from './keeping.ts';
+
+const DOCUMENT = ref('MqttBridge');
+/** NanoMQ's form: the name of the bridge, then its block. */
+const NAMED_BLOCK = mapOf(DOCUMENT);
+const NODES = object({ bridge: object({ nodes: arrayOf(ANY_OBJECT) }) });
+const REMOTE_RULE = object({ remote_topic: TEXT, 'local_topic?': TEXT, 'qos?': INT }, OPEN);
 
 function reference(name: string): BridgeRef {
   return { kind: 'mqtt', direction: null, name };
@@ -49,13 +56,13 @@ export function bridgeNode(view: BridgeView): JsonObject {
   };
 }
 
-function list({ bridges }: ConsoleOptions): Answer {
-  const nodes: Json[] = [];
+function list({ bridges }: ConsoleOptions): Answer<TypeOf<typeof NODES>> {
+  const nodes: JsonObject[] = [];
   for (const view of bridges.list()) if (view.kind === 'mqtt') nodes.push(bridgeNode(view));
   return data({ bridge: { nodes } });
 }
 
-function one({ bridges }: ConsoleOptions, call: Call): Answer {
+function one({ bridges }: ConsoleOptions, call: Call): Answer<TypeOf<typeof NODES>> {
   const view = bridges.get(reference(param(call, 'name')));
   return data({ bridge: { nodes: view === undefined ? [] : [bridgeNode(view)] } });
 }
@@ -149,6 +156,7 @@ export function mqttBridgeRoutes(options: ConsoleOptions): ApiRoute[] {
     kind: 'mqtt',
     path: '/api/v4/mqtt/bridges',
     words: 'bridges to remote brokers',
+    body: DOCUMENT,
     find: (call) => options.bridges.get(reference(param(call, 'name'))) ?? fail('bridge'),
     place: () => ({ direction: null }),
     query: [],
@@ -158,53 +166,59 @@ export function mqttBridgeRoutes(options: ConsoleOptions): ApiRoute[] {
 
 function nanomqRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
-    get('/api/v4/bridges', 'bridges to remote brokers', () => list(options)),
-    get('/api/v4/bridges/{name}', 'one bridge, if it exists', (call) => one(options, call)),
-    write('POST', '/api/v4/bridges', 'creates and starts a bridge', 'json', 'admin', (c) => create(options, c), [KEEP]),
-    write(
-      'DELETE',
-      '/api/v4/bridges/{name}',
-      'stops and removes a bridge',
-      'none',
-      'admin',
-      (c) => remove(options, c),
-      [KEEP],
-    ),
-    write(
-      'PUT',
-      '/api/v4/bridges/{name}',
-      'replaces the configuration of a bridge',
-      'json',
-      'admin',
-      (call) => replace(options, call),
-      [KEEP],
-    ),
-    write(
-      'POST',
-      '/api/v4/bridges/switch/{name}',
-      'enables or disables a bridge',
-      'json',
-      'operator',
-      (call) => switchBridge(options, call),
-      [KEEP],
-    ),
-    write(
-      'POST',
-      '/api/v4/bridges/sub/{name}',
-      'adds subscriptions at the remote broker',
-      'json',
-      'admin',
-      (call) => resubscribe(options, call, 'subscription'),
-      [KEEP],
-    ),
-    write(
-      'POST',
-      '/api/v4/bridges/unsub/{name}',
-      'ends subscriptions at the remote broker',
-      'json',
-      'admin',
-      (call) => resubscribe(options, call, 'unsubscription'),
-      [KEEP],
-    ),
+    route('GET', '/api/v4/bridges', {
+      text: 'bridges to remote brokers',
+      role: 'viewer',
+      data: NODES,
+      handle: () => list(options),
+    }),
+    route('GET', '/api/v4/bridges/{name}', {
+      text: 'one bridge, if it exists',
+      role: 'viewer',
+      data: NODES,
+      handle: (call) => one(options, call),
+    }),
+    route('POST', '/api/v4/bridges', {
+      text: 'creates and starts a bridge',
+      role: 'admin',
+      ...KEEPABLE,
+      body: NAMED_BLOCK,
+      creates: 'always',
+      handle: (c) => create(options, c),
+    }),
+    route('DELETE', '/api/v4/bridges/{name}', {
+      text: 'stops and removes a bridge',
+      role: 'admin',
+      ...KEEPABLE,
+      handle: (c) => remove(options, c),
+    }),
+    route('PUT', '/api/v4/bridges/{name}', {
+      text: 'replaces the configuration of a bridge',
+      role: 'admin',
+      ...KEEPABLE,
+      body: NAMED_BLOCK,
+      handle: (call) => replace(options, call),
+    }),
+    route('POST', '/api/v4/bridges/switch/{name}', {
+      text: 'enables or disables a bridge',
+      role: 'operator',
+      ...KEEPABLE,
+      body: object({ data: object({ bridge_switch: FLAG }, OPEN) }),
+      handle: (call) => switchBridge(options, call),
+    }),
+    route('POST', '/api/v4/bridges/sub/{name}', {
+      text: 'adds subscriptions at the remote broker',
+      role: 'admin',
+      ...KEEPABLE,
+      body: object({ data: object({ subscription: arrayOf(REMOTE_RULE) }) }),
+      handle: (call) => resubscribe(options, call, 'subscription'),
+    }),
+    route('POST', '/api/v4/bridges/unsub/{name}', {
+      text: 'ends subscriptions at the remote broker',
+      role: 'admin',
+      ...KEEPABLE,
+      body: object({ data: object({ unsubscription: arrayOf(object({ topic: TEXT })) }) }),
+      handle: (call) => resubscribe(options, call, 'unsubscription'),
+    }),
   ];
 }

@@ -5,7 +5,8 @@ import { strictBase64 } from '../../base/base64.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import type { BridgeRef, BridgeView, ConsoleOptions, Json, JsonObject, NngDirection, Trial } from '../console.ts';
 import { type Answer, data, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, param, type QueryParameter, write } from '../http/route.ts';
+import { type ApiRoute, type Call, param, type QueryParameter, route } from '../http/route.ts';
+import { ANY_OBJECT, FLAG, INT, OPEN, object, oneOf, ref, TEXT, type TypeOf, words } from '../openapi/shape.ts';
 import { type BridgeKind, bridgeRoutes } from './bridges.ts';
 import { payloadFields } from './text.ts';
 
@@ -15,6 +16,25 @@ const TYPE_QUERY: readonly QueryParameter[] = [
 
 const DIRECTIONS: readonly NngDirection[] = ['pub', 'sub', 'push', 'pull', 'pair', 'req', 'rep'];
 const TYPES = 'type must be pub, sub, push, pull, pair, req or rep';
+
+/** A message or a frame, before or after a rule. */
+const SAMPLE = {
+  'topic?': TEXT,
+  'payload?': TEXT,
+  'payload_base64?': TEXT,
+  'frame?': TEXT,
+  'frame_base64?': TEXT,
+  'qos?': INT,
+  'retain?': FLAG,
+  'traceparent?': TEXT,
+};
+const TRIAL = object(
+  { type: words(...DIRECTIONS), rule: ANY_OBJECT, ...SAMPLE },
+  { example: { type: 'pub', rule: { local_topic: 'a/#' }, topic: 'a/1', payload: '21' } },
+);
+
+const NNG_OUTCOME = object({ matched: FLAG, 'reason?': TEXT, ...SAMPLE }, OPEN);
+export type NngOutcomeJson = TypeOf<typeof NNG_OUTCOME>;
 
 function directionOf(type: Json | undefined): NngDirection | undefined {
   return DIRECTIONS.find((direction) => direction === type);
@@ -75,7 +95,7 @@ function readTrial(document: Json): Trial | Answer {
 }
 
 /** Dry run of one rule on one input; nothing is sent. */
-function test({ bridges }: ConsoleOptions, call: Call): Answer {
+function test({ bridges }: ConsoleOptions, call: Call): Answer<NngOutcomeJson> {
   const trial = readTrial(call.body);
   if ('status' in trial) return trial;
   const result = bridges.test(trial);
@@ -101,12 +121,18 @@ export function nngRoutes(options: ConsoleOptions): ApiRoute[] {
     kind: 'nng',
     path: '/api/v4/nng/bridges',
     words: 'NNG bridges',
+    body: oneOf(...DIRECTIONS.map((type) => ref(`NngBridge_${type}`))),
     find: (call) => find(options, call),
     place: placeOf,
     query: TYPE_QUERY,
   };
-  const tryRule = write('POST', '/api/v4/nng/test', 'shows what a rule would do', 'json', 'viewer', (c) =>
-    test(options, c),
-  );
-  return [...bridgeRoutes(options, about), { ...tryRule, quiet: true }];
+  const tryRule = route('POST', '/api/v4/nng/test', {
+    text: 'shows what a rule would do',
+    role: 'viewer',
+    body: TRIAL,
+    data: NNG_OUTCOME,
+    quiet: true,
+    handle: (c) => test(options, c),
+  });
+  return [...bridgeRoutes(options, about), tryRule];
 }

@@ -1,10 +1,10 @@
 // Pagination: parses `page` and `limit`, and scans long lists without blocking the event loop. Called by the route
 // files. Unsorted lists are collected only for the requested page.
 
-import type { JsonObject } from '../console.ts';
 import type { Answer } from '../http/answer.ts';
 import { fail } from '../http/answer.ts';
 import type { QueryParameter } from '../http/route.ts';
+import { component, FLAG, INT, OPEN, object, type TypeOf } from '../openapi/shape.ts';
 
 /** Default and maximum rows per page. 1,000 client rows are about 600 KB. */
 const DEFAULT_LIMIT = 1000;
@@ -22,6 +22,16 @@ export const PAGE_QUERY: readonly QueryParameter[] = [
 export interface PageRequest {
   readonly page: number;
   readonly limit: number;
+}
+
+export const PAGE_FIELDS = { page: INT, limit: INT, count: INT, hasnext: FLAG };
+export const META = component('Meta', object(PAGE_FIELDS, OPEN));
+export type MetaJson = TypeOf<typeof META>;
+
+/** The response of a paged list. */
+export interface PageJson<Row, Meta = MetaJson> {
+  readonly data: readonly Row[];
+  readonly meta: Meta;
 }
 
 function whole(text: string | undefined, fallback: number, max: number): number | null {
@@ -51,7 +61,7 @@ export async function walk<T>(things: Iterable<T>, visit: (thing: T) => boolean)
 
 export interface PageOf<Row> {
   readonly rows: Row[];
-  readonly meta: JsonObject;
+  readonly meta: MetaJson;
 }
 
 /** The requested page of the items that pass `keep`; only those on it become rows. O(n), memory for one page. */

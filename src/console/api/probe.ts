@@ -1,13 +1,53 @@
 // REST: tests a bridge's connection, before or after it is added. Called by routes.ts. Admins only: the gateway
 // connects to the address in the document, as it would for a real bridge. Changes nothing.
 import { isTopicName } from '../../mqtt/topic.ts';
-import type { BridgeRef, ConsoleOptions, Json, JsonObject, NngDirection, ProbeStep } from '../console.ts';
+import type { BridgeRef, ConsoleOptions, JsonObject, NngDirection, ProbeStep } from '../console.ts';
 import { type Answer, data, fail, isObject, refuse } from '../http/answer.ts';
-import { type ApiRoute, type Call, write } from '../http/route.ts';
+import { type ApiRoute, type Call, route } from '../http/route.ts';
+import {
+  ANY_OBJECT,
+  arrayOf,
+  component,
+  INT,
+  MILLISECONDS,
+  NUMBER,
+  nullable,
+  object,
+  TEXT,
+  type TypeOf,
+  words,
+} from '../openapi/shape.ts';
 import { wantedBlock } from './bridge-document.ts';
 import { wrongName } from './bridges.ts';
 
 const TYPES: readonly (NngDirection | 'mqtt')[] = ['mqtt', 'pub', 'sub', 'push', 'pull', 'pair', 'req', 'rep'];
+
+const REQUEST = object(
+  { type: words(...TYPES), 'name?': TEXT, 'document?': nullable(ANY_OBJECT), 'publish_to?': nullable(TEXT) },
+  { example: { type: 'mqtt', document: { server: 'mqtt-tcp://broker.local:1883', proto_ver: 5 } } },
+);
+
+const PROBE_STEP = component(
+  'ProbeStep',
+  object({
+    step: words('resolve', 'connect', 'tls', 'mqtt', 'subscribe', 'publish', 'sp', 'listen'),
+    outcome: words('ok', 'warning', 'failed', 'skipped'),
+    'about?': TEXT,
+    text: TEXT,
+    'ms?': NUMBER,
+    'pointer?': TEXT,
+    'code?': INT,
+    'certificate?': object({
+      subject: TEXT,
+      issuer: TEXT,
+      names: arrayOf(TEXT),
+      valid_from: MILLISECONDS,
+      valid_to: MILLISECONDS,
+      fingerprint: TEXT,
+    }),
+  }),
+);
+export type ProbeStepJson = TypeOf<typeof PROBE_STEP>;
 
 /** The bridge the body refers to, or an error response. */
 function refOf({ type, name = 'test' }: JsonObject): BridgeRef | Answer {
@@ -21,13 +61,13 @@ function refOf({ type, name = 'test' }: JsonObject): BridgeRef | Answer {
 }
 
 /** Field names as in the other responses. */
-function stepRow({ certificate, ...step }: ProbeStep): Json {
+function stepRow({ certificate, ...step }: ProbeStep): ProbeStepJson {
   if (certificate === undefined) return { ...step };
   const { validFrom, validTo, names, ...rest } = certificate;
   return { ...step, certificate: { ...rest, names: [...names], valid_from: validFrom, valid_to: validTo } };
 }
 
-async function probe({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
+async function probe({ bridges }: ConsoleOptions, call: Call): Promise<Answer<ProbeStepJson[]>> {
   const { body } = call;
   if (!isObject(body)) return fail('value', 'the body must be an object');
   const ref = refOf(body);
@@ -45,6 +85,13 @@ async function probe({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
 }
 
 export function probeRoutes(options: ConsoleOptions): ApiRoute[] {
-  const text = 'tests the connection of a bridge: name, connection, TLS, handshake';
-  return [write('POST', '/api/v4/test_connection', text, 'json', 'admin', (call) => probe(options, call))];
+  return [
+    route('POST', '/api/v4/test_connection', {
+      text: 'tests the connection of a bridge: name, connection, TLS, handshake',
+      role: 'admin',
+      body: REQUEST,
+      data: arrayOf(PROBE_STEP),
+      handle: (call) => probe(options, call),
+    }),
+  ];
 }

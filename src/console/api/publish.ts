@@ -11,8 +11,9 @@ import { MESSAGE_PROPERTIES, unmetRequirement } from '../../mqtt/message-propert
 import type { Qos } from '../../mqtt/packet.ts';
 import { type Properties, type PropertyRow, spelled } from '../../mqtt/property.ts';
 import type { ConsoleOptions, Json, JsonObject } from '../console.ts';
-import { type Answer, CODES, data, done, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, write } from '../http/route.ts';
+import { type Answer, data, done, type FailureJson, fail, isObject } from '../http/answer.ts';
+import { type ApiRoute, type Call, route } from '../http/route.ts';
+import { ANY_OBJECT, arrayOf, component, FLAG, INT, OPEN, object, TEXT, type TypeOf, words } from '../openapi/shape.ts';
 
 /** The client id that subscribers' ACL and logs see when the call names none. */
 const CLIENT_ID = 'tidegate-http';
@@ -25,6 +26,27 @@ const SLICE_MS = 4;
 const MAX_TOPIC_BYTES = 65535;
 /** How long to wait for a slow bridge or disk before reporting the outcome as unknown. */
 const ACCEPT_MS = 10_000;
+
+const PUBLISH = component(
+  'Publish',
+  object(
+    {
+      'topic?': TEXT,
+      'topics?': TEXT,
+      payload: TEXT,
+      'encoding?': words('plain', 'base64'),
+      'decoding?': words('plain', 'base64'),
+      'clientid?': TEXT,
+      'qos?': INT,
+      'retain?': FLAG,
+      'properties?': ANY_OBJECT,
+    },
+    { ...OPEN, example: { topic: 'plant/1', payload: '21.5', qos: 1 } },
+  ),
+);
+
+const BATCH_RESULT = object({ topic: TEXT, code: INT }, OPEN);
+type BatchResult = TypeOf<typeof BATCH_RESULT>;
 
 interface PublishRequest {
   readonly topics: readonly string[];
@@ -200,11 +222,11 @@ async function publishOne({ broker, clock }: ConsoleOptions, call: Call): Promis
 }
 
 /** One code for each entry, in order; the call itself succeeds. */
-async function publishBatch({ broker, clock }: ConsoleOptions, call: Call): Promise<Answer> {
+async function publishBatch({ broker, clock }: ConsoleOptions, call: Call): Promise<Answer<BatchResult[]>> {
   if (!Array.isArray(call.body)) return fail('value', 'the body must be an array');
   const entries: readonly Json[] = call.body;
   if (entries.length > MAX_BATCH) return fail('value', `more than ${MAX_BATCH} messages`);
-  const results: Json[] = [];
+  const results: BatchResult[] = [];
   let beganMs = clock.mono();
   for (const [index, entry] of entries.entries()) {
     if (clock.mono() - beganMs > SLICE_MS) {
@@ -220,19 +242,25 @@ async function publishBatch({ broker, clock }: ConsoleOptions, call: Call): Prom
   return data(results);
 }
 
-function failureFields(failure: Answer, index: number): JsonObject {
-  const parsed: Json = JSON.parse(String(failure.body));
-  if (!isObject(parsed)) return { code: CODES.internal.code };
-  return { code: parsed.code, message: parsed.message, pointer: `/${index}${String(parsed.pointer)}` };
+function failureFields(failure: Answer, index: number): FailureJson {
+  const { code, message, pointer }: FailureJson = JSON.parse(String(failure.body));
+  return { code, message, pointer: `/${index}${pointer}` };
 }
 
 export function publishRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
-    write('POST', '/api/v4/mqtt/publish', 'publishes a message to one or more topics', 'json', 'operator', (call) =>
-      publishOne(options, call),
-    ),
-    write('POST', '/api/v4/mqtt/publish_batch', 'publishes many messages', 'json', 'operator', (call) =>
-      publishBatch(options, call),
-    ),
+    route('POST', '/api/v4/mqtt/publish', {
+      text: 'publishes a message to one or more topics',
+      role: 'operator',
+      body: PUBLISH,
+      handle: (call) => publishOne(options, call),
+    }),
+    route('POST', '/api/v4/mqtt/publish_batch', {
+      text: 'publishes many messages',
+      role: 'operator',
+      body: arrayOf(PUBLISH),
+      data: arrayOf(BATCH_RESULT),
+      handle: (call) => publishBatch(options, call),
+    }),
   ];
 }

@@ -1,14 +1,26 @@
-// REST: querying, downsampling, exporting and replaying recorded messages. Called by routes.ts.
+// REST: querying, downsampling and exporting recorded messages. Called by routes.ts.
 
-import type { ReplayRequest, ReplayView } from '../../addons/archive/archive.ts';
-import { isShared, isTopicFilter, isTopicName } from '../../mqtt/topic.ts';
+import { isShared, isTopicFilter } from '../../mqtt/topic.ts';
 import type { ConsoleOptions, Json, JsonObject, RecordingControl } from '../console.ts';
-import { type Answer, data, done, fail, json } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, type QueryParameter, write } from '../http/route.ts';
+import { type Answer, data, fail } from '../http/answer.ts';
+import { type ApiRoute, type Call, type QueryParameter, type RouteHandler, route } from '../http/route.ts';
+import {
+  ANY_OBJECT,
+  arrayOf,
+  component,
+  FLAG,
+  INT,
+  MILLISECONDS,
+  NUMBER,
+  nullable,
+  object,
+  TEXT,
+  type TypeOf,
+} from '../openapi/shape.ts';
 import { download } from './download.ts';
 import { asked } from './history.ts';
 import { payloadFields } from './text.ts';
-import { rangeQuery, readMoment, readRange, readWhole, type TimeRange } from './time-range.ts';
+import { rangeQuery, readRange, readWhole, type TimeRange } from './time-range.ts';
 
 const DEFAULT_MESSAGES = 100;
 const MOST_MESSAGES = 10_000;
@@ -19,8 +31,6 @@ const EXPORT_ROWS = 1000;
 /** Payload bytes shown in a list; exports contain the full payload. */
 const SHOWN_BYTES = 16 * 1024;
 const LONGEST_FIELD = 256;
-const LONGEST_PREFIX = 256;
-const FASTEST = 1_000_000;
 const COLUMNS = ['time', 'at', 'topic', 'qos', 'retain', 'payload', 'payload_base64', 'from', 'properties'];
 
 type Row = Awaited<ReturnType<RecordingControl['messages']>>['rows'][number];
@@ -31,7 +41,56 @@ interface Extra {
   readonly [property: string]: Json | undefined;
 }
 
-function messageRow({ time, topic, qos, retain, payload, extra }: Row, shownBytes: number): JsonObject {
+const RECORDING = component(
+  'Recording',
+  object({
+    topics: arrayOf(TEXT),
+    keep_ms: INT,
+    max_size: INT,
+    missed: INT,
+    last_error: nullable(TEXT),
+    bytes: nullable(INT),
+    messages: nullable(INT),
+    topics_recorded: nullable(INT),
+    oldest: nullable(INT),
+    newest: nullable(INT),
+  }),
+);
+export type RecordingJson = TypeOf<typeof RECORDING>;
+
+const RECORDED_TOPIC = object({ topic: TEXT, newest: INT });
+export type RecordedTopicJson = TypeOf<typeof RECORDED_TOPIC>;
+
+const RECORDED_MESSAGE = component(
+  'RecordedMessage',
+  object({
+    time: MILLISECONDS,
+    at: TEXT,
+    topic: TEXT,
+    qos: INT,
+    retain: FLAG,
+    from: nullable(TEXT),
+    username: nullable(TEXT),
+    properties: ANY_OBJECT,
+    bytes: INT,
+    'cut?': FLAG,
+    'payload?': TEXT,
+    payload_base64: TEXT,
+  }),
+);
+export type RecordedMessageJson = TypeOf<typeof RECORDED_MESSAGE>;
+
+const RECORDED_SERIES = component(
+  'RecordedSeries',
+  object({
+    topic: TEXT,
+    cut: FLAG,
+    points: arrayOf(object({ time: MILLISECONDS, count: INT, min: NUMBER, max: NUMBER, mean: NUMBER, last: NUMBER })),
+  }),
+);
+export type RecordedSeriesJson = TypeOf<typeof RECORDED_SERIES>;
+
+function messageRow({ time, topic, qos, retain, payload, extra }: Row, shownBytes: number): RecordedMessageJson {
   const { from = null, username = null, ...properties } = JSON.parse(extra) as Extra;
   const shown = payload.subarray(0, shownBytes);
   return {
@@ -62,7 +121,7 @@ function readAsked(call: Call, nowMs: number): { readonly filter: string; readon
   return 'status' in range ? range : { filter, range };
 }
 
-async function status(control: RecordingControl): Promise<Answer> {
+async function status(control: RecordingControl): Promise<Answer<RecordingJson>> {
   const { topics, keepMs, maxSize, missed, problem, sizes } = await control.status();
   return data({
     topics,
@@ -78,7 +137,11 @@ async function status(control: RecordingControl): Promise<Answer> {
   });
 }
 
-function messages(control: RecordingControl, call: Call, nowMs: number): Promise<Answer> | Answer {
+function messages(
+  control: RecordingControl,
+  call: Call,
+  nowMs: number,
+): Promise<Answer<RecordedMessageJson[]>> | Answer<RecordedMessageJson[]> {
   const found = readAsked(call, nowMs);
   if ('status' in found) return found;
   const { filter, range } = found;
@@ -98,7 +161,10 @@ function messages(control: RecordingControl, call: Call, nowMs: number): Promise
   });
 }
 
-function topics(control: RecordingControl, call: Call): Promise<Answer> | Answer {
+function topics(
+  control: RecordingControl,
+  call: Call,
+): Promise<Answer<RecordedTopicJson[]>> | Answer<RecordedTopicJson[]> {
   const filter = readFilter(call.query);
   if (typeof filter !== 'string') return filter;
   return asked(async () => {
@@ -110,7 +176,11 @@ function topics(control: RecordingControl, call: Call): Promise<Answer> | Answer
   });
 }
 
-function series(control: RecordingControl, call: Call, nowMs: number): Promise<Answer> | Answer {
+function series(
+  control: RecordingControl,
+  call: Call,
+  nowMs: number,
+): Promise<Answer<RecordedSeriesJson[]>> | Answer<RecordedSeriesJson[]> {
   const found = readAsked(call, nowMs);
   if ('status' in found) return found;
   const points = readWhole(call.query, 'points', DEFAULT_POINTS, 1, MOST_POINTS);
@@ -136,101 +206,74 @@ function exported(control: RecordingControl, call: Call, nowMs: number): Answer 
   });
 }
 
-function replayRow({ filter, position, error, ...view }: ReplayView): JsonObject {
-  return { ...view, topic: filter, position, last_error: error };
-}
-
-const REPLAY_KEYS = new Set(['topic', 'from', 'to', 'prefix', 'speed', 'retain']);
-
-/** Parses a replay request, or returns an error response. */
-function readReplay(body: Json, nowMs: number): ReplayRequest | Answer {
-  if (typeof body !== 'object' || body === null || Array.isArray(body))
-    return fail('value', 'a JSON object is expected');
-  const document = body as JsonObject;
-  const unknown = Object.keys(document).find((key) => !REPLAY_KEYS.has(key));
-  if (unknown !== undefined) return fail('value', `unknown key ${unknown}`);
-  const { topic = '#', from = '-1h', to = nowMs, prefix = 'replay/', speed = 1, retain = false } = document;
-  if (typeof topic !== 'string' || !isTopicFilter(topic) || isShared(topic))
-    return fail('value', 'topic must be a topic filter');
-  const [first, last] = [readMoment(String(from), nowMs), readMoment(String(to), nowMs)];
-  if (first === null || last === null) return fail('value', 'from and to must be times');
-  if (
-    typeof prefix !== 'string' ||
-    prefix.length > LONGEST_PREFIX ||
-    (prefix !== '' && !isTopicName(prefix)) ||
-    prefix.startsWith('$')
-  )
-    return fail('value', 'prefix must be the beginning of a topic, without wildcards');
-  if (typeof speed !== 'number' || !(speed >= 0 && speed <= FASTEST))
-    return fail('value', `speed must be a number from 0 (no waiting) to ${FASTEST}`);
-  if (typeof retain !== 'boolean') return fail('value', 'retain must be true or false');
-  // Stop at the present: with an empty prefix, the replay would otherwise replay its own output.
-  return { filter: topic, from: first, to: Math.min(last, nowMs), prefix, speed, retain };
-}
-
-function replay(control: RecordingControl, call: Call, nowMs: number): Answer {
-  const request = readReplay(call.body, nowMs);
-  if ('status' in request) return request;
-  const view = control.replay(request, call.caller.username);
-  return view === null
-    ? fail('unavailable', 'too many replays are running')
-    : json({ code: 0, data: replayRow(view) }, 201);
-}
-
-function stop(control: RecordingControl, call: Call): Answer {
-  const id = param(call, 'id');
-  return /^\d{1,15}$/.test(id) && control.stopReplay(Number(id)) ? done() : fail('replay');
-}
-
 const TOPIC: QueryParameter = { name: 'topic', text: 'topic filter, # by default', type: 'string' };
 
-export function recordingRoutes({ past, clock }: ConsoleOptions): ApiRoute[] {
+const MESSAGES_QUERY: readonly QueryParameter[] = [
+  TOPIC,
+  ...rangeQuery(),
+  { name: 'limit', text: `rows, ${DEFAULT_MESSAGES} by default, at most ${MOST_MESSAGES}`, type: 'integer' },
+  { name: 'order', text: 'desc (newest first, the default) or asc', type: 'string' },
+  { name: 'after', text: 'meta.next of the previous page', type: 'string' },
+];
+
+const SERIES_QUERY: readonly QueryParameter[] = [
+  TOPIC,
+  ...rangeQuery(),
+  {
+    name: 'field',
+    text: 'path into JSON payloads such as data.temperature; absent: the payload is a number',
+    type: 'string',
+  },
+  { name: 'points', text: `steps, ${DEFAULT_POINTS} by default, at most ${MOST_POINTS}`, type: 'integer' },
+];
+
+type Act<Data> = (control: RecordingControl, call: Call, nowMs: number) => ReturnType<RouteHandler<Data>>;
+
+/** Makes handlers that fail if the gateway has no recording. */
+export function withRecording({ past, clock }: ConsoleOptions): <Data>(act: Act<Data>) => RouteHandler<Data> {
   const control = past?.()?.recording ?? null;
-  const using =
-    (handle: (control: RecordingControl, call: Call, nowMs: number) => Promise<Answer> | Answer): ApiRoute['handle'] =>
-    (call) =>
-      control === null ? fail('recording') : handle(control, call, clock.now());
+  return (act) => (call) => (control === null ? fail('recording') : act(control, call, clock.now()));
+}
+
+export function recordingRoutes(options: ConsoleOptions): ApiRoute[] {
+  const using = withRecording(options);
   const path = '/api/v4/recording';
   return [
-    get(path, 'what is recorded, and how much there is', using(status)),
-    get(`${path}/topics`, 'topics with recorded messages', using(topics), 'operator', [
-      TOPIC,
-      { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },
-    ]),
-    get(`${path}/messages`, 'recorded messages', using(messages), 'operator', [
-      TOPIC,
-      ...rangeQuery(),
-      { name: 'limit', text: `rows, ${DEFAULT_MESSAGES} by default, at most ${MOST_MESSAGES}`, type: 'integer' },
-      { name: 'order', text: 'desc (newest first, the default) or asc', type: 'string' },
-      { name: 'after', text: 'meta.next of the previous page', type: 'string' },
-    ]),
-    get(
-      `${path}/series`,
-      'downsampled values from recorded payloads: count, min, max, mean and last of each step, at most 10 topics',
-      using(series),
-      'operator',
-      [
-        TOPIC,
-        ...rangeQuery(),
-        {
-          name: 'field',
-          text: 'path into JSON payloads such as data.temperature; absent: the payload is a number',
-          type: 'string',
-        },
-        { name: 'points', text: `steps, ${DEFAULT_POINTS} by default, at most ${MOST_POINTS}`, type: 'integer' },
-      ],
-    ),
-    get(`${path}/export`, 'recorded messages as a file, oldest first', using(exported), 'operator', [
-      TOPIC,
-      ...rangeQuery(),
-      { name: 'format', text: 'jsonl (the default) or csv', type: 'string' },
-    ]),
-    get(
-      `${path}/replays`,
-      'running and finished replays',
-      using((one) => data(one.replays().map(replayRow))),
-    ),
-    write('POST', `${path}/replays`, 'publishes recorded messages again', 'json', 'operator', using(replay)),
-    write('DELETE', `${path}/replays/{id}`, 'stops a replay', 'none', 'operator', using(stop)),
+    route('GET', path, {
+      text: 'what is recorded, and how much there is',
+      role: 'viewer',
+      data: RECORDING,
+      handle: using(status),
+    }),
+    route('GET', `${path}/topics`, {
+      text: 'topics with recorded messages',
+      role: 'operator',
+      query: [TOPIC, { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' }],
+      data: arrayOf(RECORDED_TOPIC),
+      meta: object({ more: FLAG }),
+      handle: using(topics),
+    }),
+    route('GET', `${path}/messages`, {
+      text: 'recorded messages',
+      role: 'operator',
+      query: MESSAGES_QUERY,
+      data: arrayOf(RECORDED_MESSAGE),
+      meta: object({ next: nullable(TEXT) }),
+      handle: using(messages),
+    }),
+    route('GET', `${path}/series`, {
+      text: 'downsampled values from recorded payloads: count, min, max, mean and last of each step, at most 10 topics',
+      role: 'operator',
+      query: SERIES_QUERY,
+      data: arrayOf(RECORDED_SERIES),
+      handle: using(series),
+    }),
+    route('GET', `${path}/export`, {
+      text: 'recorded messages as a file, oldest first',
+      role: 'operator',
+      query: [TOPIC, ...rangeQuery(), { name: 'format', text: 'jsonl (the default) or csv', type: 'string' }],
+      produces: 'application/x-ndjson',
+      handle: using(exported),
+    }),
   ];
 }

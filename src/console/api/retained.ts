@@ -1,17 +1,48 @@
 // REST: retained messages: list, read, clear. Called by routes.ts. Clearing publishes an empty retained message, as in
 // MQTT. Source: MQTT 5.0 section 3.3.1.3 [MQTT-3.3.1-6].
 import type { Message } from '../../mqtt/message.ts';
-import type { ConsoleOptions, Json } from '../console.ts';
+import type { ConsoleOptions } from '../console.ts';
 import { type Answer, data, done, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, write } from '../http/route.ts';
-import { collect, PAGE_QUERY, readPage } from './paging.ts';
+import { type ApiRoute, type Call, param, route } from '../http/route.ts';
+import {
+  arrayOf,
+  component,
+  FLAG,
+  INT,
+  MILLISECONDS,
+  nullable,
+  OPEN,
+  object,
+  TEXT,
+  type TypeOf,
+} from '../openapi/shape.ts';
+import { collect, META, PAGE_QUERY, readPage } from './paging.ts';
 import { payloadFields } from './text.ts';
 
 /** Largest payload shown in a list, and for a single message, in bytes. */
 const SHOWN_IN_LIST = 256;
 const SHOWN_ALONE = 1024 * 1024;
 
-function messageRow({ clock }: ConsoleOptions, message: Message, shown: number): Json {
+const RETAINED = component(
+  'Retained',
+  object(
+    {
+      topic: TEXT,
+      qos: INT,
+      bytes: INT,
+      'payload?': TEXT,
+      'payload_base64?': TEXT,
+      'cut?': FLAG,
+      expires_at: nullable(MILLISECONDS),
+      from_client_id: nullable(TEXT),
+      from_username: nullable(TEXT),
+    },
+    OPEN,
+  ),
+);
+export type RetainedJson = TypeOf<typeof RETAINED>;
+
+function messageRow({ clock }: ConsoleOptions, message: Message, shown: number): RetainedJson {
   const { payload } = message;
   return {
     topic: message.topic,
@@ -25,7 +56,7 @@ function messageRow({ clock }: ConsoleOptions, message: Message, shown: number):
 }
 
 /** `#` does not match topics that begin with $ [MQTT-4.7.2-1]; they need an explicit filter. */
-async function list(options: ConsoleOptions, call: Call): Promise<Answer> {
+async function list(options: ConsoleOptions, call: Call): Promise<Answer<RetainedJson[]>> {
   const page = readPage(call.query);
   if ('status' in page) return page;
   const filter = call.query.get('filter') ?? '#';
@@ -63,17 +94,31 @@ function clear(options: ConsoleOptions, call: Call): Answer {
 
 export function retainedRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
-    get('/api/v4/retained', 'retained messages', (call) => list(options, call), 'viewer', [
-      { name: 'filter', text: 'topic filter, # by default', type: 'string' },
-      { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },
-      ...PAGE_QUERY,
-    ]),
-    get('/api/v4/retained/{topic}', 'one retained message with its payload', (call) => {
-      const message = find(options, param(call, 'topic'));
-      return message === undefined ? fail('topic') : data(messageRow(options, message, SHOWN_ALONE));
+    route('GET', '/api/v4/retained', {
+      text: 'retained messages',
+      role: 'viewer',
+      query: [
+        { name: 'filter', text: 'topic filter, # by default', type: 'string' },
+        { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },
+        ...PAGE_QUERY,
+      ],
+      data: arrayOf(RETAINED),
+      meta: META,
+      handle: (call) => list(options, call),
     }),
-    write('DELETE', '/api/v4/retained/{topic}', 'clears a retained message', 'none', 'operator', (call) =>
-      clear(options, call),
-    ),
+    route('GET', '/api/v4/retained/{topic}', {
+      text: 'one retained message with its payload',
+      role: 'viewer',
+      data: RETAINED,
+      handle: (call) => {
+        const message = find(options, param(call, 'topic'));
+        return message === undefined ? fail('topic') : data(messageRow(options, message, SHOWN_ALONE));
+      },
+    }),
+    route('DELETE', '/api/v4/retained/{topic}', {
+      text: 'clears a retained message',
+      role: 'operator',
+      handle: (call) => clear(options, call),
+    }),
   ];
 }

@@ -4,9 +4,10 @@ import type { WebAccess } from '../access/access.ts';
 import type { Audit } from '../access/audit.ts';
 import type { ConsoleOptions } from '../console.ts';
 import { json } from '../http/answer.ts';
-import { type ApiRoute, get } from '../http/route.ts';
+import { type ApiRoute, route } from '../http/route.ts';
 import type { ProcessMetrics } from '../metrics/process.ts';
 import { describe } from '../openapi/openapi.ts';
+import { ANY_OBJECT } from '../openapi/shape.ts';
 import { accountRoutes } from './accounts.ts';
 import { adminRoutes } from './admin.ts';
 import { clientRoutes } from './clients.ts';
@@ -23,6 +24,7 @@ import { proxyRoutes } from './proxy.ts';
 import { publishRoutes } from './publish.ts';
 import { quotaRoutes } from './quotas.ts';
 import { recordingRoutes } from './recordings.ts';
+import { replayRoutes } from './replays.ts';
 import { retainedRoutes } from './retained.ts';
 import { ruleRoutes } from './rules.ts';
 import { securityRoutes } from './security.ts';
@@ -65,6 +67,7 @@ export function allRoutes({ options, access, audit, feed, process }: RouteParts)
     ...sparkplugRoutes(options),
     ...pastRoutes(options),
     ...recordingRoutes(options),
+    ...replayRoutes(options),
     ...eventRoutes(feed),
     ...securityRoutes(options),
     ...userRoutes(options),
@@ -72,9 +75,12 @@ export function allRoutes({ options, access, audit, feed, process }: RouteParts)
     ...proxyRoutes(options),
     ...settingRoutes(options),
     ...sessionRoutes(access, audit),
-    get('/openapi.json', 'this description', () =>
-      json(describe(routes, options.version, options.documents?.() ?? NO_DOCUMENTS)),
-    ),
+    route('GET', '/openapi.json', {
+      text: 'this description',
+      role: 'viewer',
+      whole: ANY_OBJECT,
+      handle: () => json(describe(routes, options.version, options.documents?.() ?? NO_DOCUMENTS)),
+    }),
   ];
   return routes;
 }

@@ -4,17 +4,73 @@
 import { strictBase64 } from '../../base/base64.ts';
 import type { ConsoleOptions, Json, JsonObject, RuleControl, RunningRuleView } from '../console.ts';
 import { type Answer, changed, data, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, write } from '../http/route.ts';
+import { type ApiRoute, type Call, param, route } from '../http/route.ts';
+import {
+  arrayOf,
+  FLAG,
+  INT,
+  mapOf,
+  NUMBER,
+  nullable,
+  OPEN,
+  object,
+  oneOf,
+  ref,
+  TEXT,
+  type TypeOf,
+  words,
+} from '../openapi/shape.ts';
 import { wrongName } from './bridges.ts';
-import { KEEP, keepOf } from './keeping.ts';
+import { KEEPABLE, keepOf } from './keeping.ts';
 import { payloadFields } from './text.ts';
 
 /** Bounds of a trial on live messages. */
 const MOST_SECONDS = 60;
 const MOST_MESSAGES = 100;
 
-function shown({ name, enabled, from, to, matched, passed, dropped, lastError, config }: RunningRuleView): JsonObject {
-  const error: Json =
+/** The other members are the keys of the rule's block. */
+const RULE_STATUS = object(
+  {
+    name: TEXT,
+    enable: FLAG,
+    matched: INT,
+    passed: INT,
+    dropped: mapOf(INT),
+    last_error: nullable(object({ at: TEXT, topic: TEXT, text: TEXT })),
+  },
+  OPEN,
+);
+export type RuleStatusJson = TypeOf<typeof RULE_STATUS>;
+
+const SAMPLE = { 'topic?': TEXT, 'payload?': TEXT, 'payload_base64?': TEXT, 'qos?': INT, 'retain?': FLAG };
+const TRIAL = object({
+  rule: oneOf(TEXT, ref('Rule')),
+  ...SAMPLE,
+  'clientid?': TEXT,
+  'username?': TEXT,
+  'live?': object({ 'seconds?': NUMBER, 'count?': INT }),
+});
+
+/** A rule's output for one message, or why there is none. */
+const OUTCOME = { outcome: words('passed', 'filtered', 'error'), 'reason?': TEXT, ...SAMPLE };
+const RULE_OUTCOME = object(OUTCOME);
+export type RuleOutcomeJson = TypeOf<typeof RULE_OUTCOME>;
+
+const LIVE_OUTCOME = object({ from: object(SAMPLE), ...OUTCOME });
+export type LiveOutcomeJson = TypeOf<typeof LIVE_OUTCOME>;
+
+function shown({
+  name,
+  enabled,
+  from,
+  to,
+  matched,
+  passed,
+  dropped,
+  lastError,
+  config,
+}: RunningRuleView): RuleStatusJson {
+  const error =
     lastError === null
       ? null
       : { at: new Date(lastError.atMs).toISOString(), topic: lastError.topic, text: lastError.text };
@@ -65,14 +121,14 @@ function sampleOf(document: JsonObject): Sample | Answer {
 
 type Tried = Extract<Awaited<ReturnType<RuleControl['test']>>, { ok: true }>['result'];
 
-function triedFields(result: Tried): JsonObject {
+function triedFields(result: Tried): RuleOutcomeJson {
   if (result.outcome !== 'passed') return { ...result };
   const { outcome, topic, payload, qos, retain } = result;
   return { outcome, topic, qos, retain, ...payloadFields(payload, 'payload') };
 }
 
 /** Dry run of a rule on a sample or on the next live messages; nothing is published. */
-async function test(rules: RuleControl, call: Call): Promise<Answer> {
+async function test(rules: RuleControl, call: Call): Promise<Answer<RuleOutcomeJson | LiveOutcomeJson[]>> {
   if (!isObject(call.body)) return fail('value', 'the body must be an object');
   const { rule, live } = call.body;
   if (typeof rule !== 'string' && !isObject(rule)) return fail('missing', 'rule, its name or a document', '/rule');
@@ -84,7 +140,7 @@ async function test(rules: RuleControl, call: Call): Promise<Answer> {
   return tried.ok ? data(triedFields(tried.result)) : refused(tried.problems);
 }
 
-async function watch(rules: RuleControl, rule: string | JsonObject, live: Json): Promise<Answer> {
+async function watch(rules: RuleControl, rule: string | JsonObject, live: Json): Promise<Answer<LiveOutcomeJson[]>> {
   const { seconds = 5, count = 10 } = isObject(live) ? live : {};
   if (typeof seconds !== 'number' || !(seconds > 0 && seconds <= MOST_SECONDS))
     return fail('value', `seconds must be at most ${MOST_SECONDS}`, '/live/seconds');
@@ -106,25 +162,55 @@ function refused(problems: readonly { readonly pointer: string; readonly message
 }
 
 export function ruleRoutes({ rules }: ConsoleOptions): ApiRoute[] {
-  if (rules === undefined) return [get('/api/v4/rules', 'lists the rules', () => fail('rules'))];
+  if (rules === undefined)
+    return [
+      route('GET', '/api/v4/rules', {
+        text: 'lists the rules',
+        role: 'viewer',
+        data: arrayOf(RULE_STATUS),
+        handle: () => fail('rules'),
+      }),
+    ];
   const one = '/api/v4/rules/{name}';
-  const find = (call: Call): Answer => {
+  const find = (call: Call): Answer<RuleStatusJson> => {
     const view = rules.list().find((rule) => rule.name === param(call, 'name'));
     return view === undefined ? fail('rule') : data(shown(view));
   };
-  const trial = write(
-    'POST',
-    '/api/v4/rules/test',
-    'tries a rule on a message, or on live ones',
-    'json',
-    'operator',
-    (call) => test(rules, call),
-  );
+  const trial = route('POST', '/api/v4/rules/test', {
+    text: 'tries a rule on a message, or on live ones',
+    role: 'operator',
+    body: TRIAL,
+    data: oneOf(RULE_OUTCOME, arrayOf(LIVE_OUTCOME)),
+    quiet: true,
+    handle: (call) => test(rules, call),
+  });
   return [
-    get('/api/v4/rules', 'rules: configuration, counters, last errors', () => data(rules.list().map(shown))),
-    { ...trial, quiet: true },
-    get(one, 'one entry by name', find),
-    write('PUT', one, 'adds or replaces a rule', 'json', 'admin', (call) => put(rules, call), [KEEP]),
-    write('DELETE', one, 'removes it', 'none', 'admin', (call) => remove(rules, call), [KEEP]),
+    route('GET', '/api/v4/rules', {
+      text: 'rules: configuration, counters, last errors',
+      role: 'viewer',
+      data: arrayOf(RULE_STATUS),
+      handle: () => data(rules.list().map(shown)),
+    }),
+    trial,
+    route('GET', one, {
+      text: 'one entry by name',
+      role: 'viewer',
+      data: RULE_STATUS,
+      handle: find,
+    }),
+    route('PUT', one, {
+      text: 'adds or replaces a rule',
+      role: 'admin',
+      ...KEEPABLE,
+      body: ref('Rule'),
+      creates: 'if-missing',
+      handle: (call) => put(rules, call),
+    }),
+    route('DELETE', one, {
+      text: 'removes it',
+      role: 'admin',
+      ...KEEPABLE,
+      handle: (call) => remove(rules, call),
+    }),
   ];
 }

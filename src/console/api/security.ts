@@ -1,14 +1,29 @@
 // REST: the authentication and authorization sources of each listener. Called by routes.ts. Names only, never a secret.
 
-import type { ConsoleOptions, Json } from '../console.ts';
+import type { ConsoleOptions } from '../console.ts';
 import { data } from '../http/answer.ts';
-import { type ApiRoute, get } from '../http/route.ts';
+import { type ApiRoute, route } from '../http/route.ts';
+import { arrayOf, component, FLAG, INT, nullable, object, TEXT, type TypeOf } from '../openapi/shape.ts';
 
 /** Maximum user names shown per listener. */
 const MAX_USERS = 5000;
 
+const LISTENER = component(
+  'Listener',
+  object({
+    listener: TEXT,
+    anonymous: FLAG,
+    users: nullable(arrayOf(TEXT)),
+    users_count: nullable(INT),
+    sources: arrayOf(TEXT),
+    acl_file: nullable(TEXT),
+    rules: FLAG,
+  }),
+);
+export type ListenerJson = TypeOf<typeof LISTENER>;
+
 export function securityRoutes(options: ConsoleOptions): ApiRoute[] {
-  const rows = (): Json =>
+  const rows = (): ListenerJson[] =>
     (options.security?.() ?? []).map((view) => ({
       listener: view.listener,
       anonymous: view.anonymous,
@@ -18,5 +33,12 @@ export function securityRoutes(options: ConsoleOptions): ApiRoute[] {
       acl_file: view.aclFile,
       rules: view.rules,
     }));
-  return [get('/api/v4/access', 'listeners and their authentication', () => data(rows()), 'admin')];
+  return [
+    route('GET', '/api/v4/access', {
+      text: 'listeners and their authentication',
+      role: 'admin',
+      data: arrayOf(LISTENER),
+      handle: () => data(rows()),
+    }),
+  ];
 }

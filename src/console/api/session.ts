@@ -3,8 +3,21 @@
 import { COOKIE, type WebAccess } from '../access/access.ts';
 import type { Audit } from '../access/audit.ts';
 import type { LoginSession } from '../access/login.ts';
+import { ROLES } from '../console.ts';
 import { type Answer, data, done, fail, isObject, json } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, write } from '../http/route.ts';
+import { type ApiRoute, type Call, route } from '../http/route.ts';
+import { component, nullable, object, TEXT, type TypeOf, words } from '../openapi/shape.ts';
+
+const ME = component(
+  'Me',
+  object({
+    username: TEXT,
+    role: words(...ROLES),
+    csrf: nullable(TEXT),
+    'via?': words('open', 'basic', 'jwt', 'session', 'socket'),
+  }),
+);
+export type MeJson = TypeOf<typeof ME>;
 
 function cookie(token: string, secure: boolean, more = ''): Record<string, string> {
   return { 'set-cookie': `${COOKIE}=${token}; Path=/; HttpOnly; SameSite=Strict${secure ? '; Secure' : ''}${more}` };
@@ -12,7 +25,7 @@ function cookie(token: string, secure: boolean, more = ''): Record<string, strin
 
 function opened({ token, session }: { token: string; session: LoginSession }, secure: boolean): Answer {
   const { username, role, csrf } = session;
-  return json({ code: 0, data: { username, role, csrf } }, 200, cookie(token, secure));
+  return json({ code: 0, data: { username, role, csrf } satisfies MeJson }, 200, cookie(token, secure));
 }
 
 async function login(access: WebAccess, audit: Audit, call: Call): Promise<Answer> {
@@ -33,27 +46,33 @@ async function login(access: WebAccess, audit: Audit, call: Call): Promise<Answe
 }
 
 export function sessionRoutes(access: WebAccess, audit: Audit): ApiRoute[] {
-  const enter: ApiRoute = {
-    method: 'POST',
-    path: '/api/v4/login',
-    role: 'public',
-    text: 'opens a session: a cookie and the CSRF token required for changes',
-    query: [],
-    body: 'json',
-    quiet: true,
-    handle: (call) => login(access, audit, call),
-  };
-  const leave = write('POST', '/api/v4/logout', 'ends the session', 'none', 'viewer', ({ asking }) => {
-    const token = access.tokenOf(asking);
-    if (token !== null) access.sessions.close(token);
-    return { ...done(), headers: cookie('', asking.secure, '; Max-Age=0') };
-  });
   return [
-    enter,
-    { ...leave, quiet: true },
-    get('/api/v4/me', 'who the caller is', ({ caller, asking }) => {
-      const { username, role, via } = caller;
-      return data({ username, role, via, csrf: access.csrfOf(asking) });
+    route('POST', '/api/v4/login', {
+      text: 'opens a session: a cookie and the CSRF token required for changes',
+      role: 'public',
+      body: object({ 'username?': TEXT, 'password?': TEXT, 'token?': TEXT }),
+      data: ME,
+      quiet: true,
+      handle: (call) => login(access, audit, call),
+    }),
+    route('POST', '/api/v4/logout', {
+      text: 'ends the session',
+      role: 'viewer',
+      quiet: true,
+      handle: ({ asking }) => {
+        const token = access.tokenOf(asking);
+        if (token !== null) access.sessions.close(token);
+        return { ...done(), headers: cookie('', asking.secure, '; Max-Age=0') };
+      },
+    }),
+    route('GET', '/api/v4/me', {
+      text: 'who the caller is',
+      role: 'viewer',
+      data: ME,
+      handle: ({ caller, asking }) => {
+        const { username, role, via } = caller;
+        return data({ username, role, via, csrf: access.csrfOf(asking) });
+      },
     }),
   ];
 }

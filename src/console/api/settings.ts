@@ -2,9 +2,23 @@
 // lasts until the next restart unless it is kept; it is validated by the schema and applied atomically. Secrets can be
 // set here but are never shown.
 
-import type { ConsoleOptions, Json, JsonObject } from '../console.ts';
+import type { ConsoleOptions, JsonObject } from '../console.ts';
 import { type Answer, changed, data, done, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, write } from '../http/route.ts';
+import { type ApiRoute, type Call, route } from '../http/route.ts';
+import {
+  ANY,
+  ANY_OBJECT,
+  arrayOf,
+  component,
+  FLAG,
+  mapOf,
+  nullable,
+  OPEN,
+  object,
+  SCALAR,
+  TEXT,
+  type TypeOf,
+} from '../openapi/shape.ts';
 import { KEEP, keepOf } from './keeping.ts';
 
 /** Maximum keys per call, and characters per value. */
@@ -16,6 +30,26 @@ const KEY = /^[A-Za-z0-9_-]{1,64}(\.[A-Za-z0-9_-]{1,64}){0,11}$/;
 const MASKED = /^\*{3}$|[:/]\*{3}@/;
 
 type Values = Map<string, string | number | boolean>;
+
+const KEY_INFO = component(
+  'Key',
+  object(
+    {
+      key: TEXT,
+      type: TEXT,
+      text: TEXT,
+      unit: nullable(TEXT),
+      restart: FLAG,
+      secret: FLAG,
+      'default?': ANY,
+    },
+    OPEN,
+  ),
+);
+export type KeyInfo = TypeOf<typeof KEY_INFO>;
+
+const KEPT_FILE = object({ file: nullable(TEXT) });
+export type KeptFileJson = TypeOf<typeof KEPT_FILE>;
 
 function readValues(document: JsonObject): Values | Answer {
   const { values } = document;
@@ -50,20 +84,26 @@ async function set({ config }: ConsoleOptions, call: Call): Promise<Answer> {
 }
 
 export function settingRoutes(options: ConsoleOptions): ApiRoute[] {
-  const keys = (): Json => (options.config.keys?.() ?? []).map((key): Json => ({ ...key }));
   return [
-    get('/api/v4/config/keys', 'every key of the configuration: type, text, default', () => data(keys())),
-    get('/api/v4/config/kept', 'the file that kept changes are written to, null where nothing can be kept', () =>
-      data({ file: options.config.keptFile?.() ?? null }),
-    ),
-    write(
-      'POST',
-      '/api/v4/config',
-      'sets keys until the next restart or keeps them, or only checks them',
-      'json',
-      'admin',
-      (call) => set(options, call),
-      [KEEP],
-    ),
+    route('GET', '/api/v4/config/keys', {
+      text: 'every key of the configuration: type, text, default',
+      role: 'viewer',
+      data: arrayOf(KEY_INFO),
+      handle: () => data((options.config.keys?.() ?? []).map((key) => ({ ...key }))),
+    }),
+    route('GET', '/api/v4/config/kept', {
+      text: 'the file that kept changes are written to, null where nothing can be kept',
+      role: 'viewer',
+      data: KEPT_FILE,
+      handle: () => data({ file: options.config.keptFile?.() ?? null }),
+    }),
+    route('POST', '/api/v4/config', {
+      text: 'sets keys until the next restart or keeps them, or only checks them',
+      role: 'admin',
+      query: [KEEP],
+      body: object({ values: mapOf(SCALAR), 'check?': FLAG }, { example: { values: { 'log.level': 'debug' } } }),
+      data: ANY_OBJECT,
+      handle: (call) => set(options, call),
+    }),
   ];
 }

@@ -1,12 +1,10 @@
-// REST: Sparkplug B edge nodes, devices, metrics, host applications and message decoding. Includes the shapes of these
-// calls. Called by routes.ts and openapi/route-shapes.ts.
+// REST: Sparkplug B edge nodes, devices, metrics, host applications and message decoding. Called by routes.ts.
 import type { Listed, NodeAddress, SparkplugControl } from '../../addons/sparkplug/sparkplug.ts';
 import type { ConsoleOptions, Json, JsonObject } from '../console.ts';
 import { type Answer, data, done, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, type QueryParameter, write } from '../http/route.ts';
-import type { RouteShape } from '../openapi/route-shapes.ts';
-import { ANY, FLAG, INT, list, nullable, object, TEXT, words } from '../openapi/shape.ts';
-import { collect, NAME_LIST_QUERY, readPage } from './paging.ts';
+import { type ApiRoute, type Call, param, type QueryParameter, type RouteHandler, route } from '../http/route.ts';
+import { ANY, arrayOf, FLAG, INT, nullable, object, TEXT, type TypeOf, words } from '../openapi/shape.ts';
+import { collect, META, NAME_LIST_QUERY, readPage } from './paging.ts';
 
 const ROOT = '/api/v4/sparkplug';
 const NODE = `${ROOT}/nodes/{group}/{node}`;
@@ -42,29 +40,28 @@ const HOST_ROW = object({ host: TEXT, online: FLAG, timestamp: nullable(INT), ow
 const PREVIEW = object({
   timestamp: nullable(INT),
   seq: nullable(INT),
-  metrics: list(object({ ...METRIC, historical: FLAG })),
+  metrics: arrayOf(object({ ...METRIC, historical: FLAG })),
   more: INT,
 });
 
-export const SPARKPLUG_SHAPES: readonly [string, RouteShape][] = [
-  [`GET ${ROOT}`, { data: object({ enabled: FLAG, hosts: list(HOST_ROW) }) }],
-  [`GET ${ROOT}/nodes`, { data: list(NODE_ROW), paged: true }],
-  [`GET ${NODE}/metrics`, { data: list(object({ ...METRIC, stale: FLAG })), paged: true }],
-  [`POST ${NODE}/rebirth`, {}],
-  [
-    `POST ${ROOT}/decode`,
-    {
-      body: object({ payload_base64: TEXT, 'topic?': TEXT, 'time?': INT }),
-      data: object({ message: nullable(PREVIEW), error: nullable(TEXT) }),
-    },
-  ],
-];
+const SPARKPLUG_STATUS = object({ enabled: FLAG, hosts: arrayOf(HOST_ROW) });
+export type SparkplugStatusJson = TypeOf<typeof SPARKPLUG_STATUS>;
+
+const LATEST_METRIC = object({ ...METRIC, stale: FLAG });
+export type LatestMetricJson = TypeOf<typeof LATEST_METRIC>;
+
+const DECODED = object({ message: nullable(PREVIEW), error: nullable(TEXT) });
+export type DecodedJson = TypeOf<typeof DECODED>;
 
 function addressOf(call: Call): NodeAddress {
   return { group: param(call, 'group'), node: param(call, 'node'), device: call.query.get('device') ?? '' };
 }
 
-async function listing(things: Iterable<Listed<JsonObject>>, { query }: Call, more: JsonObject = {}): Promise<Answer> {
+async function listing<Row extends JsonObject, More extends JsonObject>(
+  things: Iterable<Listed<Row>>,
+  { query }: Call,
+  more: More,
+): Promise<Answer<(Row & More)[]>> {
   const page = readPage(query);
   if ('status' in page) return page;
   const search = query.get('search')?.toLowerCase() ?? '';
@@ -73,7 +70,7 @@ async function listing(things: Iterable<Listed<JsonObject>>, { query }: Call, mo
   return data(rows, { meta });
 }
 
-function metrics(control: SparkplugControl, call: Call): Answer | Promise<Answer> {
+function metrics(control: SparkplugControl, call: Call): Answer | Promise<Answer<LatestMetricJson[]>> {
   const found = control.find(addressOf(call));
   if (found === undefined) return fail('edgeNode');
   return listing(found.listMetrics(), call, { stale: found.row().state !== 'online' });
@@ -86,7 +83,7 @@ function rebirth(control: SparkplugControl, call: Call): Answer {
   return control.rebirth(address) ? done() : fail('unheard');
 }
 
-async function decode({ sparkplug, clock }: ConsoleOptions, { body }: Call): Promise<Answer> {
+async function decode({ sparkplug, clock }: ConsoleOptions, { body }: Call): Promise<Answer<DecodedJson>> {
   if (sparkplug === undefined) return fail('sparkplug');
   const { payload_base64: payload, topic = '', time = clock.now() } = Object(body) as JsonObject;
   if (typeof payload !== 'string' || /[^\w+/=-]/.test(payload) || typeof topic !== 'string' || typeof time !== 'number')
@@ -97,19 +94,45 @@ async function decode({ sparkplug, clock }: ConsoleOptions, { body }: Call): Pro
 
 export function sparkplugRoutes(options: ConsoleOptions): ApiRoute[] {
   const control = options.sparkplug?.control ?? null;
-  const enabled = (handle: typeof metrics) => (call: Call) =>
-    control === null ? fail('sparkplug') : handle(control, call);
-  const status = (): Answer => data({ enabled: control !== null, hosts: control?.hosts() ?? [] });
-  const nodes = enabled((known, call) => listing(known.nodes(), call));
-  const decoding = (call: Call): Promise<Answer> => decode(options, call);
+  const enabled =
+    <Data>(handle: (known: SparkplugControl, call: Call) => ReturnType<RouteHandler<Data>>) =>
+    (call: Call) =>
+      control === null ? fail('sparkplug') : handle(control, call);
   return [
-    get(ROOT, 'whether Sparkplug B is tracked, and the host applications', status),
-    get(`${ROOT}/nodes`, 'Sparkplug edge nodes, each followed by its devices', nodes, 'viewer', NAME_LIST_QUERY),
-    get(`${NODE}/metrics`, 'latest values of a node or device', enabled(metrics), 'operator', [
-      DEVICE,
-      ...NAME_LIST_QUERY,
-    ]),
-    write('POST', `${NODE}/rebirth`, 'asks an edge node for its births', 'none', 'operator', enabled(rebirth)),
-    { ...write('POST', `${ROOT}/decode`, 'decodes a Sparkplug B payload', 'json', 'viewer', decoding), quiet: true },
+    route('GET', ROOT, {
+      text: 'whether Sparkplug B is tracked, and the host applications',
+      role: 'viewer',
+      data: SPARKPLUG_STATUS,
+      handle: () => data({ enabled: control !== null, hosts: control?.hosts() ?? [] }),
+    }),
+    route('GET', `${ROOT}/nodes`, {
+      text: 'Sparkplug edge nodes, each followed by its devices',
+      role: 'viewer',
+      query: NAME_LIST_QUERY,
+      data: arrayOf(NODE_ROW),
+      meta: META,
+      handle: enabled((known, call) => listing(known.nodes(), call, {})),
+    }),
+    route('GET', `${NODE}/metrics`, {
+      text: 'latest values of a node or device',
+      role: 'operator',
+      query: [DEVICE, ...NAME_LIST_QUERY],
+      data: arrayOf(LATEST_METRIC),
+      meta: META,
+      handle: enabled(metrics),
+    }),
+    route('POST', `${NODE}/rebirth`, {
+      text: 'asks an edge node for its births',
+      role: 'operator',
+      handle: enabled(rebirth),
+    }),
+    route('POST', `${ROOT}/decode`, {
+      text: 'decodes a Sparkplug B payload',
+      role: 'viewer',
+      body: object({ payload_base64: TEXT, 'topic?': TEXT, 'time?': INT }),
+      data: DECODED,
+      quiet: true,
+      handle: (call) => decode(options, call),
+    }),
   ];
 }

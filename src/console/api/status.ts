@@ -2,11 +2,12 @@
 // follow NanoMQ 0.25 (its REST documentation); extra members come last.
 import { version as nodeVersion } from 'node:process';
 import type { SubscriptionView } from '../../broker/broker.ts';
-import type { ConsoleOptions, Json } from '../console.ts';
+import type { ConsoleOptions, JsonObject } from '../console.ts';
 import { type Answer, data, json } from '../http/answer.ts';
-import { type ApiRoute, get } from '../http/route.ts';
+import { type ApiRoute, route } from '../http/route.ts';
 import { type ProcessMetrics, residentBytes } from '../metrics/process.ts';
 import { PROMETHEUS_TYPE, renderMetrics, total } from '../metrics/prometheus.ts';
+import { ANY_OBJECT, arrayOf, FLAG, INT, NUMBER, object, TEXT, type TypeOf } from '../openapi/shape.ts';
 import { walk } from './paging.ts';
 import { dateText, uptimeText } from './text.ts';
 
@@ -14,7 +15,22 @@ import { dateText, uptimeText } from './text.ts';
 const MAX_TREE_NODES = 20_000;
 const MAX_TREE_IDS = 50_000;
 
-function brokers({ clock, version }: ConsoleOptions, process: ProcessMetrics): Answer {
+const INDEX_ENTRY = object({ path: TEXT, name: TEXT, method: TEXT, descr: TEXT });
+
+const NODE = object({
+  connections: INT,
+  node_status: TEXT,
+  uptime: TEXT,
+  version: TEXT,
+  name: TEXT,
+  ready: FLAG,
+  node_version: TEXT,
+  memory: INT,
+  cpu: NUMBER,
+});
+export type NodeJson = TypeOf<typeof NODE>;
+
+function brokers({ clock, version }: ConsoleOptions, process: ProcessMetrics): Answer<JsonObject[]> {
   return data([
     {
       datetime: dateText(clock.now()),
@@ -26,7 +42,7 @@ function brokers({ clock, version }: ConsoleOptions, process: ProcessMetrics): A
   ]);
 }
 
-function nodes({ metrics, version, nodeName, ready }: ConsoleOptions, process: ProcessMetrics): Answer {
+function nodes({ metrics, version, nodeName, ready }: ConsoleOptions, process: ProcessMetrics): Answer<NodeJson[]> {
   return data([
     {
       connections: total(metrics, 'clients_connected'),
@@ -65,7 +81,7 @@ function plant(root: TreeNode, subscription: SubscriptionView, room: { nodes: nu
 }
 
 /** One array for each level of the tree of topic filters, the root first and an empty one last. */
-async function topicTree({ broker }: ConsoleOptions): Promise<Answer> {
+async function topicTree({ broker }: ConsoleOptions): Promise<Answer<JsonObject[][]>> {
   const root: TreeNode = { children: new Map(), clientIds: [] };
   const room = { nodes: MAX_TREE_NODES, ids: MAX_TREE_IDS };
   let cut = false;
@@ -73,7 +89,7 @@ async function topicTree({ broker }: ConsoleOptions): Promise<Answer> {
     cut = !plant(root, subscription, room);
     return !cut;
   });
-  const levels: Json[][] = [];
+  const levels: JsonObject[][] = [];
   let row: [string, TreeNode][] = [['', root]];
   while (row.length > 0) {
     const next: [string, TreeNode][] = [];
@@ -138,7 +154,7 @@ function nanomqPage({ metrics }: ConsoleOptions, process: ProcessMetrics, highes
 }
 
 /** NanoMQ's list of calls. */
-function index(routes: readonly ApiRoute[]): Answer {
+function index(routes: readonly ApiRoute[]): Answer<TypeOf<typeof INDEX_ENTRY>[]> {
   const listed = routes.filter(({ path }) => path.startsWith('/api/v4'));
   return data(
     listed.map(({ path, method, text }) => {
@@ -161,18 +177,51 @@ export function apiRoutes(
 ): ApiRoute[] {
   const highest = new Highest();
   return [
-    get('/api/v4', 'lists all calls', () => index(all())),
-    get('/api/v4/brokers', 'version and uptime', () => brokers(options, process)),
-    get('/api/v4/nodes', 'the one node: connections, memory, processor', () => nodes(options, process)),
-    get('/api/v4/topic-tree', 'topic filters as a tree, level by level', () => topicTree(options)),
-    get('/api/v4/metrics', 'processor, memory and connections', () => metricsPage(options, process)),
-    get('/api/v4/prometheus', 'metrics for Prometheus under the names of NanoMQ', () =>
-      nanomqPage(options, process, highest),
-    ),
-    get('/metrics', 'all metrics for Prometheus', () => ({
-      status: 200,
-      contentType: PROMETHEUS_TYPE,
-      body: renderMetrics(options.metrics),
-    })),
+    route('GET', '/api/v4', {
+      text: 'lists all calls',
+      role: 'viewer',
+      data: arrayOf(INDEX_ENTRY),
+      handle: () => index(all()),
+    }),
+    route('GET', '/api/v4/brokers', {
+      text: 'version and uptime',
+      role: 'viewer',
+      data: arrayOf(ANY_OBJECT),
+      handle: () => brokers(options, process),
+    }),
+    route('GET', '/api/v4/nodes', {
+      text: 'the one node: connections, memory, processor',
+      role: 'viewer',
+      data: arrayOf(NODE),
+      handle: () => nodes(options, process),
+    }),
+    route('GET', '/api/v4/topic-tree', {
+      text: 'topic filters as a tree, level by level',
+      role: 'viewer',
+      data: arrayOf(arrayOf(ANY_OBJECT)),
+      handle: () => topicTree(options),
+    }),
+    route('GET', '/api/v4/metrics', {
+      text: 'processor, memory and connections',
+      role: 'viewer',
+      whole: object({ metrics: arrayOf(ANY_OBJECT), cpuinfo: TEXT, memory: TEXT, connections: INT }),
+      handle: () => metricsPage(options, process),
+    }),
+    route('GET', '/api/v4/prometheus', {
+      text: 'metrics for Prometheus under the names of NanoMQ',
+      role: 'viewer',
+      produces: 'text/plain',
+      handle: () => nanomqPage(options, process, highest),
+    }),
+    route('GET', '/metrics', {
+      text: 'all metrics for Prometheus',
+      role: 'viewer',
+      produces: 'text/plain',
+      handle: () => ({
+        status: 200,
+        contentType: PROMETHEUS_TYPE,
+        body: renderMetrics(options.metrics),
+      }),
+    }),
   ];
 }

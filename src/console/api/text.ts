@@ -1,5 +1,4 @@
 // Formats bytes and times for responses. Called by the route files; pure.
-import type { JsonObject } from '../console.ts';
 
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
@@ -12,11 +11,14 @@ export function asText(bytes: Uint8Array): string | null {
   }
 }
 
+type PayloadFields<Name extends string> = Partial<Record<Name, string>> & Record<`${Name}_base64`, string>;
+
 /** A payload in an answer: as text under `name` where it is UTF-8, and always in base64 under `<name>_base64`. */
-export function payloadFields(bytes: Uint8Array, name: string): JsonObject {
+export function payloadFields<Name extends string>(bytes: Uint8Array, name: Name): PayloadFields<Name> {
   const base64 = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64');
   const text = asText(bytes);
-  return text === null ? { [`${name}_base64`]: base64 } : { [name]: text, [`${name}_base64`]: base64 };
+  const fields = text === null ? { [`${name}_base64`]: base64 } : { [name]: text, [`${name}_base64`]: base64 };
+  return fields as PayloadFields<Name>;
 }
 
 /** "3 Hours, 2 minutes, 1 seconds", in NanoMQ's wording. */

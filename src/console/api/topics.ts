@@ -3,14 +3,69 @@
 
 import type { TopicView } from '../../broker/router/router.ts';
 import { isTopicFilter, matches } from '../../mqtt/topic.ts';
-import type { ConsoleOptions, JsonObject } from '../console.ts';
+import type { ConsoleOptions } from '../console.ts';
 import { type Answer, data, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, type QueryParameter } from '../http/route.ts';
-import { collectSorted, PAGE_QUERY, readPage } from './paging.ts';
+import { type ApiRoute, type Call, param, type QueryParameter, route } from '../http/route.ts';
+import {
+  arrayOf,
+  component,
+  FLAG,
+  INT,
+  MILLISECONDS,
+  NUMBER,
+  nullable,
+  object,
+  TEXT,
+  type TypeOf,
+} from '../openapi/shape.ts';
+import { collectSorted, PAGE_FIELDS, PAGE_QUERY, readPage } from './paging.ts';
 import { payloadFields } from './text.ts';
 
 /** Bytes of a payload that a list shows. */
 const PREVIEW_BYTES = 64;
+
+/** Rates are per second. */
+const RATES = { messages: INT, bytes: INT, messages_rate: NUMBER, bytes_rate: NUMBER };
+const TOTALS = object(RATES);
+export type TotalsJson = TypeOf<typeof TOTALS>;
+
+const TRAFFIC = component('Traffic', object({ topic: TEXT, ...RATES }));
+export type TrafficJson = TypeOf<typeof TRAFFIC>;
+
+const TOPIC_VALUE = component('TopicValue', object({ topic: TEXT, ...RATES, value: nullable(TEXT) }));
+export type TopicValueJson = TypeOf<typeof TOPIC_VALUE>;
+
+const TOPIC_META = component(
+  'TopicMeta',
+  object({
+    ...PAGE_FIELDS,
+    /** The averaging window of the rates. */
+    window_ms: INT,
+    sum: TOTALS,
+    topics_limit: INT,
+    others: TOTALS,
+    /** There is a file of recorded messages. */
+    recording: FLAG,
+  }),
+);
+export type TopicMetaJson = TypeOf<typeof TOPIC_META>;
+
+const LAST_MESSAGE = component(
+  'LastMessage',
+  object({
+    time: MILLISECONDS,
+    topic: TEXT,
+    qos: INT,
+    retain: FLAG,
+    from: nullable(TEXT),
+    bytes: INT,
+    cut: FLAG,
+    newer: INT,
+    'payload?': TEXT,
+    payload_base64: TEXT,
+  }),
+);
+export type LastMessageJson = TypeOf<typeof LAST_MESSAGE>;
 
 type Order = (a: TopicView, b: TopicView) => number;
 
@@ -55,7 +110,7 @@ function rate(value: number): number {
   return Math.round(value * 1000) / 1000;
 }
 
-function numbers(view: TopicView): JsonObject {
+function numbers(view: TopicView): TotalsJson {
   return {
     messages: view.messages,
     bytes: view.bytes,
@@ -76,7 +131,7 @@ function preview({ broker }: ConsoleOptions, topic: string): string | null {
   return `${/[\p{Cc}\uFFFD]/u.test(line) ? `0x${bytes.toString('hex')}` : line}${cut ? '…' : ''}`;
 }
 
-function lastMessage({ broker }: ConsoleOptions, topic: string): Answer {
+function lastMessage({ broker }: ConsoleOptions, topic: string): Answer<LastMessageJson> {
   const last = broker.lastMessage?.(topic, Number.POSITIVE_INFINITY) ?? null;
   if (last === null) return fail('last');
   const { time, qos, retain, bytes, newer, payload } = last;
@@ -94,7 +149,15 @@ function lastMessage({ broker }: ConsoleOptions, topic: string): Answer {
   });
 }
 
-async function list(options: ConsoleOptions, call: Call, values: boolean): Promise<Answer> {
+function trafficRow(view: TopicView): TrafficJson {
+  return { topic: view.topic, ...numbers(view) };
+}
+
+async function list<Row extends TrafficJson>(
+  options: ConsoleOptions,
+  call: Call,
+  row: (view: TopicView) => Row,
+): Promise<Answer<Row[]>> {
   const { broker, past } = options;
   const page = readPage(call.query);
   if ('status' in page) return page;
@@ -113,10 +176,6 @@ async function list(options: ConsoleOptions, call: Call, values: boolean): Promi
     sum.byteRate += view.byteRate;
     return true;
   };
-  const row = (view: TopicView): JsonObject =>
-    values
-      ? { topic: view.topic, ...numbers(view), value: preview(options, view.topic) }
-      : { topic: view.topic, ...numbers(view) };
   const { rows, meta } = await collectSorted(traffic.topics, keep, order, row, page);
   return data(rows, {
     meta: {
@@ -126,7 +185,7 @@ async function list(options: ConsoleOptions, call: Call, values: boolean): Promi
       topics_limit: traffic.limit,
       others: numbers(traffic.others),
       recording: (past?.()?.recording ?? null) !== null,
-    },
+    } satisfies TopicMetaJson,
   });
 }
 
@@ -144,25 +203,27 @@ const QUERY: readonly QueryParameter[] = [
 
 export function topicRoutes(options: ConsoleOptions): ApiRoute[] {
   return [
-    get(
-      '/api/v4/topics',
-      'topics that are published to, with counts and rates',
-      (call) => list(options, call, false),
-      'viewer',
-      QUERY,
-    ),
-    get(
-      '/api/v4/values',
-      'topics with counts, rates and the beginning of their last message',
-      (call) => list(options, call, true),
-      'operator',
-      QUERY,
-    ),
-    get(
-      '/api/v4/values/{topic}',
-      'the last message of a topic, retained or not',
-      (call) => lastMessage(options, param(call, 'topic')),
-      'operator',
-    ),
+    route('GET', '/api/v4/topics', {
+      text: 'topics that are published to, with counts and rates',
+      role: 'viewer',
+      query: QUERY,
+      data: arrayOf(TRAFFIC),
+      meta: TOPIC_META,
+      handle: (call) => list(options, call, trafficRow),
+    }),
+    route('GET', '/api/v4/values', {
+      text: 'topics with counts, rates and the beginning of their last message',
+      role: 'operator',
+      query: QUERY,
+      data: arrayOf(TOPIC_VALUE),
+      meta: TOPIC_META,
+      handle: (call) => list(options, call, (view) => ({ ...trafficRow(view), value: preview(options, view.topic) })),
+    }),
+    route('GET', '/api/v4/values/{topic}', {
+      text: 'the last message of a topic, retained or not',
+      role: 'operator',
+      data: LAST_MESSAGE,
+      handle: (call) => lastMessage(options, param(call, 'topic')),
+    }),
   ];
 }

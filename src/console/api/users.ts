@@ -3,9 +3,11 @@
 // never returned.
 
 import { type ConsoleOptions, type Json, ROLES, type Role, type WebUser } from '../console.ts';
-import { type Answer, changed, data, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, get, param, write } from '../http/route.ts';
-import { KEEP, keepOf } from './keeping.ts';
+import { type Answer, changed, fail, isObject, json } from '../http/answer.ts';
+import { type ApiRoute, type Call, param, route } from '../http/route.ts';
+import type { TypeOf } from '../openapi/shape.ts';
+import { arrayOf, component, FLAG, INT, object, TEXT, words } from '../openapi/shape.ts';
+import { KEEPABLE, keepOf } from './keeping.ts';
 
 /** A name that can be a key of the configuration. */
 const NAME = /^[A-Za-z0-9_-]{1,64}$/;
@@ -14,13 +16,25 @@ const LONGEST_PASSWORD = 512;
 
 type Values = Map<string, string | boolean>;
 
+/** `fixed`: defined by http_server.username; editable only in the configuration. */
+const WEB_USER = component('WebUser', object({ username: TEXT, role: words(...ROLES), hashed: FLAG, fixed: FLAG }));
+export type WebUserJson = TypeOf<typeof WEB_USER>;
+
+const WEB_USERS = object({ code: INT, data: arrayOf(WEB_USER), auth_type: words('basic', 'jwt', 'no_auth') });
+export type WebUsersJson = TypeOf<typeof WEB_USERS>;
+
 function list({ config, settings }: ConsoleOptions): Answer {
   const { users, authType } = settings();
   const first = config.current().httpServer?.username ?? null;
   const rows = users.map(
-    ({ username, role, hashed }): Json => ({ username, role, hashed: hashed === true, fixed: username === first }),
+    ({ username, role, hashed }): WebUserJson => ({
+      username,
+      role,
+      hashed: hashed === true,
+      fixed: username === first,
+    }),
   );
-  return data(rows, { auth_type: authType });
+  return json({ code: 0, data: rows, auth_type: authType } satisfies WebUsersJson);
 }
 
 /** Whether an admin remains if `name` gets `role` (null = removed). */
@@ -83,8 +97,25 @@ async function remove(options: ConsoleOptions, call: Call): Promise<Answer> {
 export function userRoutes(options: ConsoleOptions): ApiRoute[] {
   const one = '/api/v4/users/{name}';
   return [
-    get('/api/v4/users', 'users of console and API with their roles', () => list(options), 'admin'),
-    write('PUT', one, 'adds a user or changes role and password', 'json', 'admin', (c) => put(options, c), [KEEP]),
-    write('DELETE', one, 'removes a user', 'none', 'admin', (c) => remove(options, c), [KEEP]),
+    route('GET', '/api/v4/users', {
+      text: 'users of console and API with their roles',
+      role: 'admin',
+      whole: WEB_USERS,
+      handle: () => list(options),
+    }),
+    route('PUT', one, {
+      text: 'adds a user or changes role and password',
+      role: 'admin',
+      ...KEEPABLE,
+      body: object({ 'role?': words(...ROLES), 'password?': TEXT }),
+      creates: 'if-missing',
+      handle: (c) => put(options, c),
+    }),
+    route('DELETE', one, {
+      text: 'removes a user',
+      role: 'admin',
+      ...KEEPABLE,
+      handle: (c) => remove(options, c),
+    }),
   ];
 }

@@ -4,6 +4,7 @@
 import type { ServerResponse } from 'node:http';
 import { snakeKeys } from '../../base/snake-keys.ts';
 import type { ApiProblem, ChangeResult, Json, JsonObject } from '../console.ts';
+import { annotated, arrayOf, component, INT, object, TEXT, type TypeOf } from '../openapi/shape.ts';
 
 interface CodeRow {
   readonly code: number;
@@ -57,13 +58,30 @@ export const CODES = {
 } as const satisfies Record<string, CodeRow>;
 export type CodeName = keyof typeof CODES;
 
-export interface Answer {
+const PROBLEM = component('Problem', object({ pointer: TEXT, message: TEXT }));
+export type ProblemJson = TypeOf<typeof PROBLEM>;
+
+export const FAILURE = component(
+  'Error',
+  object({
+    code: annotated(INT, { description: 'stable number of the failure: x-codes' }),
+    message: TEXT,
+    pointer: annotated(TEXT, { description: 'JSON pointer to what is wrong in the body' }),
+    'problems?': arrayOf(PROBLEM),
+  }),
+);
+export type FailureJson = TypeOf<typeof FAILURE>;
+
+/** `Data` is the type of the body's `data`. An answer without it, such as a failure, suits every route. */
+export interface Answer<Data = never> {
   readonly status: number;
   readonly contentType: string;
   readonly body: string | Uint8Array;
   readonly headers?: Readonly<Record<string, string>>;
   /** Takes over the response after its headers are sent; `body` is not used. */
   readonly stream?: (response: ServerResponse, lastEventId: string | null) => void;
+  /** Never set; carries the type. */
+  readonly data?: Data;
 }
 
 const JSON_TYPE = 'application/json; charset=utf-8';
@@ -73,7 +91,7 @@ export function json(value: Json, status = 200, headers?: Readonly<Record<string
 }
 
 /** {"code":0,"data":...}, plus any extra top-level members. */
-export function data(value: Json, more?: JsonObject): Answer {
+export function data<Data extends Json>(value: Data, more?: JsonObject): Answer<Data> {
   return json({ code: 0, data: value, ...more });
 }
 

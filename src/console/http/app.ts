@@ -75,7 +75,7 @@ function askingOf({ socket, headers }: IncomingMessage, locals: WeakSet<Socket>)
 }
 
 /** Writes a response. HEAD gets only the headers (Node omits the body). */
-export function send(response: ServerResponse, answer: Answer, lastEventId: string | null): void {
+export function send(response: ServerResponse, answer: Answer<unknown>, lastEventId: string | null): void {
   if (response.headersSent || response.destroyed) return;
   const headers: Record<string, string | number> = {
     ...SECURITY_HEADERS,
@@ -192,7 +192,7 @@ export class App {
   ): Promise<void> {
     const asking = askingOf(incoming, this.locals);
     let caller: Caller = { username: '', role: 'viewer', via: 'open' };
-    let answer: Answer;
+    let answer: Answer<unknown>;
     const body = new HeldBody(this.options.ledger);
     try {
       const admitted = await this.admit(asking, route);
@@ -231,17 +231,17 @@ export class App {
     caller: Caller,
     incoming: IncomingMessage,
     held: HeldBody,
-  ): Promise<Answer> {
+  ): Promise<Answer<unknown>> {
     const query = readQuery(readTarget(incoming.url ?? '')?.query ?? '', known);
     if (typeof query === 'string') return fail('query', query);
     let body: Json = null;
-    if (route.body !== 'none') {
+    if (route.body !== undefined) {
       const bytes = await this.bodyOf(route, asking, incoming, held);
       if (bytes === 'busy' || bytes === 'no-memory') return BUSY;
       if (bytes === 'too-large') return fail('tooLarge');
       if (bytes === 'slow') return fail('slow');
       if (bytes === 'gone') return fail('json', 'the connection ended before the body did');
-      if (bytes.length > 0 || route.body === 'json') {
+      if (bytes.length > 0 || route.bodyOptional !== true) {
         if (caller.role === 'viewer' && hasMoreValues(bytes))
           return fail('tooLarge', `more than ${MOST_VALUES} JSON values`);
         const parsed = parseJson(bytes);
@@ -274,7 +274,7 @@ export class App {
   }
 
   /** Sends a wrong-method or unknown-path error, but only to callers who may see the API. */
-  private async turnAway(answer: Answer, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+  private async turnAway(answer: Answer<unknown>, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     const admitted = await this.parts.access.admit(askingOf(incoming, this.locals), 'viewer', false);
     this.finish('status' in admitted ? admitted : answer, incoming, outgoing);
   }
@@ -312,7 +312,7 @@ export class App {
     return { status: same ? 304 : 200, contentType: page.contentType, body: packed ?? page.body, headers };
   }
 
-  private finish(answer: Answer, incoming: IncomingMessage, outgoing: ServerResponse): void {
+  private finish(answer: Answer<unknown>, incoming: IncomingMessage, outgoing: ServerResponse): void {
     if (answer.stream !== undefined) this.release(outgoing);
     const { method, headers } = incoming;
     const lastEventId = headers['last-event-id'];

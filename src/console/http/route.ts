@@ -1,8 +1,9 @@
-// A route: method, path, required role, inputs and handler. The single route list (api/routes.ts) feeds the server
-// (app.ts), the description (openapi/openapi.ts) and its tests. Handlers are plain functions of a Call and independent
-// of HTTP.
+// A route: method, path, required role, shapes of request and response, and handler. The single route list
+// (api/routes.ts) feeds the server (app.ts), the description (openapi/openapi.ts) and its tests. Handlers are plain
+// functions of a Call and independent of HTTP.
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Json, Role } from '../console.ts';
+import type { Shape } from '../openapi/shape.ts';
 import type { Answer } from './answer.ts';
 
 /** The caller. `open`: no credentials are configured and the server is bound to loopback. */
@@ -44,43 +45,42 @@ export interface QueryParameter {
   readonly type: 'string' | 'integer' | 'boolean';
 }
 
-export interface ApiRoute {
+export type RouteHandler<Data = never> = (call: Call) => Answer<Data> | Promise<Answer<Data>>;
+
+export interface RouteSpec<Data> {
+  readonly text: string;
+  /** The minimum role; public = no credentials required. */
+  readonly role: Role | 'public';
+  readonly query?: readonly QueryParameter[];
+  /** The JSON request body, which the handler must validate; absent = no body is read. */
+  readonly body?: Shape;
+  /** An empty body is accepted, as null. */
+  readonly bodyOptional?: true;
+  /** The response's `data`; absent = just {"code":0}. */
+  readonly data?: Shape<Data>;
+  /** The response's `meta`, for lists that come in pages. */
+  readonly meta?: Shape;
+  /** The whole response, if it has another form than {"code","data","meta"}. */
+  readonly whole?: Shape;
+  /** The media type of the response, if it is not JSON. */
+  readonly produces?: string;
+  /** When the call creates a resource and responds with status 201. */
+  readonly creates?: 'always' | 'if-missing';
+  /** Keeps a non-GET route out of the audit log: it changes nothing, or writes its own entry. */
+  readonly quiet?: boolean;
+  readonly handle: RouteHandler<NoInfer<Data>>;
+}
+
+export interface ApiRoute extends RouteSpec<unknown> {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE';
   /** In OpenAPI notation: /api/v4/clients/{id}. */
   readonly path: string;
-  /** The minimum role; public = no credentials required. */
-  readonly role: Role | 'public';
-  readonly text: string;
   readonly query: readonly QueryParameter[];
-  /** none: a body is not read; optional: an empty one is null; json: it must be JSON. */
-  readonly body: 'none' | 'optional' | 'json';
-  /** Keeps a non-GET route out of the audit log: it changes nothing, or writes its own entry. */
-  readonly quiet?: boolean;
-  handle(call: Call): Answer | Promise<Answer>;
 }
 
-/** A GET that takes no body. */
-export function get(
-  path: string,
-  text: string,
-  handle: ApiRoute['handle'],
-  role: ApiRoute['role'] = 'viewer',
-  query: readonly QueryParameter[] = [],
-): ApiRoute {
-  return { method: 'GET', path, role, text, query, body: 'none', handle };
-}
-
-/** A call that changes something. */
-export function write(
-  method: 'POST' | 'PUT' | 'DELETE',
-  path: string,
-  text: string,
-  body: ApiRoute['body'],
-  role: Role,
-  handle: ApiRoute['handle'],
-  query: readonly QueryParameter[] = [],
-): ApiRoute {
-  return { method, path, role, text, query, body, handle };
+/** Declares a route; the compiler checks the data that its handler returns against `spec.data`. */
+export function route<Data = never>(method: ApiRoute['method'], path: string, spec: RouteSpec<Data>): ApiRoute {
+  return { method, path, query: [], ...spec };
 }
 
 /** A path parameter; always present if the route matched. */

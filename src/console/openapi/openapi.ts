@@ -1,21 +1,21 @@
-// The OpenAPI 3.1 description, generated from the route list so that the two always agree. Body shapes come from
-// route-shapes.ts. Called by api/routes.ts.
+// The OpenAPI 3.1 description, generated from the route list so that the two always agree. Called by api/routes.ts.
 
+import { KEPT } from '../api/keeping.ts';
 import type { Json, JsonObject } from '../console.ts';
-import { CODES } from '../http/answer.ts';
+import { CODES, FAILURE } from '../http/answer.ts';
 import type { ApiRoute } from '../http/route.ts';
-import { SHAPES } from './components.ts';
-import { ROUTE_SHAPES, type RouteShape } from './route-shapes.ts';
-import { object, ref } from './shape.ts';
+import { annotated, component, componentsOf, INT, OPEN, object, type Shape } from './shape.ts';
+
+const DONE = component('Done', object({ code: annotated(INT, { const: 0 }) }, OPEN));
 
 /** A route's possible error statuses, derived from its inputs and role. */
 function failuresOf(route: ApiRoute): readonly number[] {
   const found = [500];
   if (route.role !== 'public') found.push(401, 403, 429);
-  if (route.body !== 'none' || route.query.length > 0) found.push(400);
-  if (route.body !== 'none') found.push(408, 413);
+  if (route.body !== undefined || route.query.length > 0) found.push(400);
+  if (route.body !== undefined) found.push(408, 413);
   if (route.path.includes('{')) found.push(404);
-  if (route.method === 'POST' && ROUTE_SHAPES.get(`POST ${route.path}`)?.status === 201) found.push(409);
+  if (route.creates === 'always') found.push(409);
   return [...found, 503].sort((x, y) => x - y);
 }
 
@@ -32,25 +32,24 @@ const STATUS_TEXTS: ReadonlyMap<number, string> = new Map([
   [503, 'not possible right now'],
 ]);
 
-function failure(description: string): JsonObject {
-  return { description, content: { 'application/json': { schema: ref('Error') } } };
+function jsonContent({ schema }: Shape): JsonObject {
+  return { 'application/json': { schema } };
 }
 
-/** The schema of a successful response. */
-function successSchema({ data, whole, paged }: RouteShape): JsonObject {
+function failure(description: string): JsonObject {
+  return { description, content: jsonContent(FAILURE) };
+}
+
+/** The shape of a successful response. */
+function successShape({ data, meta, whole }: ApiRoute): Shape {
   if (whole !== undefined) return whole;
-  const code: JsonObject = { type: 'integer' };
-  if (data === undefined) return ref('Done');
-  return object({
-    code,
-    [isOptional(data) ? 'data?' : 'data']: data,
-    ...(paged === true ? { meta: ref('Meta') } : {}),
-  });
+  if (data === undefined) return DONE;
+  return object({ code: INT, [isOptional(data) ? 'data?' : 'data']: data, ...(meta === undefined ? {} : { meta }) });
 }
 
 /** `data` may be absent, as when a change is not kept. */
-function isOptional(data: JsonObject): boolean {
-  return data.$ref === ref('Kept').$ref || data.additionalProperties === true;
+function isOptional(data: Shape): boolean {
+  return data === KEPT || data.schema.additionalProperties === true;
 }
 
 /** The names between braces. */
@@ -61,21 +60,13 @@ function pathParameters(path: string): string[] {
     .map((part) => part.slice(1, -1));
 }
 
-function successType(route: ApiRoute): string {
-  if (route.path.endsWith('/events') || route.path === '/api/v4/mqtt/messages') return 'text/event-stream';
-  if (route.path === '/api/v4/recording/export') return 'application/x-ndjson';
-  return route.path === '/metrics' || route.path.endsWith('/prometheus') ? 'text/plain' : 'application/json';
-}
-
 function answersOf(route: ApiRoute): JsonObject {
-  const shape = ROUTE_SHAPES.get(`${route.method} ${route.path}`);
-  const type = successType(route);
-  const schema = shape === undefined || type !== 'application/json' ? {} : successSchema(shape);
-  const content = { [type]: { schema } };
-  const answers: Record<string, Json> = { [String(shape?.status ?? 200)]: { description: 'done', content } };
-  if (shape?.creates === true) answers['201'] = { description: 'added', content };
+  const { produces, creates } = route;
+  const content = produces === undefined ? jsonContent(successShape(route)) : { [produces]: { schema: {} } };
+  const answers: Record<string, Json> = { [creates === 'always' ? '201' : '200']: { description: 'done', content } };
+  if (creates === 'if-missing') answers['201'] = { description: 'added', content };
   for (const status of failuresOf(route)) answers[String(status)] = failure(STATUS_TEXTS.get(status) ?? 'failed');
-  if (route.path === '/readyz') answers['503'] = { description: 'not ready', content: { [type]: { schema } } };
+  if (route.path === '/readyz') answers['503'] = { description: 'not ready', content };
   return { ...answers, default: failure('failed') };
 }
 
@@ -84,17 +75,22 @@ function operation(route: ApiRoute): JsonObject {
     ...pathParameters(route.path).map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } })),
     ...route.query.map(({ name, text, type }) => ({ name, in: 'query', description: text, schema: { type } })),
   ];
-  const schema = ROUTE_SHAPES.get(`${route.method} ${route.path}`)?.body ?? {};
   return {
     summary: route.text,
     operationId: `${route.method.toLowerCase()}${route.path.replaceAll(/[^A-Za-z0-9]+/g, '_').replace(/_$/, '')}`,
     parameters,
-    ...(route.body === 'none'
+    ...(route.body === undefined
       ? {}
-      : { requestBody: { required: route.body === 'json', content: { 'application/json': { schema } } } }),
+      : { requestBody: { required: route.bodyOptional !== true, content: jsonContent(route.body) } }),
     ...(route.role === 'public' ? { security: [] } : { 'x-role': route.role }),
     responses: answersOf(route),
   };
+}
+
+/** The components that the routes refer to, in alphabetical order. */
+function namedSchemas(routes: readonly ApiRoute[]): JsonObject {
+  const shapes = [FAILURE, ...routes.map(successShape), ...routes.flatMap(({ body }) => body ?? [])];
+  return Object.fromEntries(Object.entries(componentsOf(shapes)).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /**
@@ -122,7 +118,7 @@ export function describe(
     security: [{ basic: [] }, { bearer: [] }, { session: [] }],
     paths,
     components: {
-      schemas: { ...SHAPES, ...documents },
+      schemas: { ...namedSchemas(routes), ...documents },
       securitySchemes: {
         basic: { type: 'http', scheme: 'basic' },
         bearer: { type: 'http', scheme: 'bearer', bearerFormat: 'JWT' },

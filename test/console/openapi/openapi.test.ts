@@ -10,7 +10,6 @@ import { transformSync } from 'esbuild';
 import mqtt, { type MqttClient } from 'mqtt';
 import { generateApi } from 'swagger-typescript-api';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ROUTE_SHAPES } from '../../../src/console/openapi/route-shapes.ts';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
 import { PLANT } from '../../harness/sparkplug.ts';
 
@@ -87,11 +86,7 @@ function faultsOf(method: string, at: string, status: number, json: unknown): st
 }
 
 describe('the description', () => {
-  it('has a shape for every call of the table, and no row without a call', () => {
-    const calls = Object.entries(description.paths).flatMap(([at, all]) =>
-      Object.keys(all).map((method) => `${method.toUpperCase()} ${at}`),
-    );
-    expect([...ROUTE_SHAPES.keys()].filter((key) => !calls.includes(key))).toEqual([]);
+  it('has a shape for every call', () => {
     expect(JSON.stringify(description.paths)).not.toContain('"application/json":{"schema":{}}');
   });
 
