@@ -5,6 +5,7 @@
 // Map (made by `make docs`):
 //   base.ts          The base class of both engines
 //   batch.ts         Batches a local client's consecutive QoS 0 publishes that have the same receivers
+//   client-views.ts  The ClientView of each kind of session, side by side so that a field means the same in all
 //   local-target.ts  A local client's subscription as the router sees it
 //   local.ts         Local (in-process) clients, for bridges and REST
 //   metrics.ts       Exposes the counters of session/, router/ and delivery/ as metrics

@@ -1,6 +1,7 @@
 // Lists a shared broker's sessions that are on other gateways or offline. Made by sharing.ts; included in every client
 // list. Client ids come from Redis, connection state from the notifications that gateways exchange while this one runs.
 import type { ClientView } from '../broker.ts';
+import { elsewhereView } from '../client-views.ts';
 
 /** aedes's client notifications: $SYS/<broker>/new/clients and $SYS/<broker>/disconnect/clients. */
 const CAME = '/new/clients';
@@ -34,40 +35,15 @@ export class Elsewhere {
 
   /** Sessions for which `here` is false. */
   *views(here: (clientId: string) => boolean): Iterable<ClientView> {
-    for (const clientId of this.known) if (!here(clientId)) yield this.view(clientId, true);
+    for (const clientId of this.known)
+      if (!here(clientId)) yield elsewhereView(clientId, this.connected.get(clientId), true);
     const kept = new Set(this.known);
     for (const clientId of this.connected.keys())
-      if (!kept.has(clientId) && !here(clientId)) yield this.view(clientId, false);
+      if (!kept.has(clientId) && !here(clientId)) yield elsewhereView(clientId, this.connected.get(clientId), false);
   }
 
   private forget(gateway: string): void {
     this.silentMs.delete(gateway);
     for (const [clientId, at] of this.connected) if (at === gateway) this.connected.delete(clientId);
-  }
-
-  private view(clientId: string, kept: boolean): ClientView {
-    const gateway = this.connected.get(clientId);
-    return {
-      clientId,
-      username: null,
-      connected: gateway !== undefined,
-      remote: '',
-      listener: gateway === undefined ? '' : `gateway ${gateway}`,
-      version: 4,
-      cleanStart: !kept,
-      keepAlive: 0,
-      since: 0,
-      sessionExpiryInterval: kept ? 0xffffffff : 0,
-      subscriptions: 0,
-      inflight: 0,
-      queued: 0,
-      queuedBytes: 0,
-      unsentBytes: 0,
-      messagesIn: 0,
-      messagesOut: 0,
-      dropped: 0,
-      willTopic: null,
-      lastError: null,
-    };
   }
 }

@@ -14,6 +14,7 @@ import { SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
 import type { Connection } from '../../transport/transport.ts';
 import { EngineBase, type EngineOptions } from '../base.ts';
 import type { ClientView, Engine, ListenerContext } from '../broker.ts';
+import { aedesView } from '../client-views.ts';
 import { checkLimits } from '../session/connect/checks.ts';
 import type { Refusal } from '../session/peer.ts';
 import type { SessionLimits } from '../session/session.ts';
@@ -207,7 +208,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
   }
 
   protected view(session: AedesSession): ClientView {
-    return session.view();
+    return aedesView(session);
   }
 
   protected close({ front }: AedesSession, _reasonCode: number, why: string): boolean {

@@ -4,7 +4,6 @@ import type { Identity } from '../../auth/auth.ts';
 import type { Origin, Publication } from '../../mqtt/message.ts';
 import type { Qos, SubscriptionRequest, Version } from '../../mqtt/packet.ts';
 import { matches } from '../../mqtt/topic.ts';
-import type { ClientView } from '../broker.ts';
 import type { DeliveryStats, OutboxLimits, Receiver, Target } from '../delivery/delivery.ts';
 import { originOf, sameArrival } from '../session/origin.ts';
 import type { Front } from './front.ts';
@@ -148,31 +147,6 @@ export class AedesSession implements Receiver {
     if (this.troubled) return;
     this.troubled = true;
     this.parts.onTrouble(this, reason);
-  }
-
-  view(): ClientView {
-    return {
-      clientId: this.clientId,
-      username: this.identity.username,
-      connected: this.client !== null,
-      remote: this.remote,
-      listener: this.listener,
-      version: this.version,
-      cleanStart: this.clean,
-      keepAlive: this.keepAlive,
-      since: this.since,
-      sessionExpiryInterval: this.clean ? 0 : 0xffffffff,
-      subscriptions: this.subscriptions.size,
-      inflight: this.inflight,
-      queued: this.client === null ? this.stored : Math.max(0, this.stored - this.inflight),
-      queuedBytes: 0,
-      unsentBytes: this.unsentBytes,
-      messagesIn: this.messagesIn,
-      messagesOut: this.messagesOut,
-      dropped: this.dropped,
-      willTopic: this.willTopic,
-      lastError: this.lastError,
-    };
   }
 
   // ---- inside

@@ -6,6 +6,7 @@ import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
 import { CLIENT_IDENTIFIER_NOT_VALID, NOT_AUTHORIZED } from '../../mqtt/reason.ts';
+import { aedesView } from '../client-views.ts';
 import { foreignOwner } from '../session/connect/checks.ts';
 import { credentialsOf } from '../session/connect/connect.ts';
 import type { Core } from '../session/session.ts';
@@ -198,7 +199,7 @@ export class AedesSessions {
     const { username } = session.identity;
     const cleanStart = session.clean;
     core.log('info', 'CLI-CONNECT', { clientId, username, remote, listener, version, cleanStart, keepAlive });
-    core.emit({ kind: 'connected', client: session.view() });
+    core.emit({ kind: 'connected', client: aedesView(session) });
   }
 
   gone(front: Front, why: string): void {
@@ -224,7 +225,7 @@ export class AedesSessions {
       this.core.log('info', 'CLI-DISCONNECT', { clientId, remote, reason: why === '' ? 'closed' : why, reasonCode: 0 });
       this.core.emit({
         kind: 'disconnected',
-        client: session.view(),
+        client: aedesView(session),
         reason: why === '' ? 'closed' : why,
         reasonCode: 0,
       });

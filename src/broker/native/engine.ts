@@ -10,6 +10,7 @@ import type { Restored, RestoredSession } from '../../store/store.ts';
 import type { Connection } from '../../transport/transport.ts';
 import { EngineBase, type EngineOptions } from '../base.ts';
 import type { ClientView, DelayedView, Engine, ListenerContext, Preset } from '../broker.ts';
+import { nativeView } from '../client-views.ts';
 import type { Policies, Quotas, QuotaView, Usage } from '../policy/policy.ts';
 import type { Subscription } from '../router/router.ts';
 import { Routes } from '../router/routes.ts';
@@ -265,29 +266,6 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   }
 
   protected view(session: Session): ClientView {
-    const { outbox, client } = session;
-    return {
-      clientId: session.clientId,
-      username: session.identity.username,
-      connected: client !== null,
-      remote: session.remote,
-      listener: session.listener,
-      version: session.version,
-      cleanStart: session.cleanStart,
-      keepAlive: session.keepAlive,
-      since: session.since,
-      sessionExpiryInterval: session.expiryInterval,
-      subscriptions: session.subscriptions.size,
-      inflight: outbox.inflightCount,
-      queued: outbox.queuedCount,
-      queuedBytes: outbox.queuedBytes,
-      unsentBytes: client?.writer.queuedBytes ?? 0,
-      messagesIn: session.messagesIn,
-      messagesOut: outbox.sent,
-      dropped: outbox.dropped,
-      willTopic: session.will?.topicName ?? null,
-      will: session.will,
-      lastError: session.lastError,
-    };
+    return nativeView(session);
   }
 }
