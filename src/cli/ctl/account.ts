@@ -4,9 +4,10 @@
 import { type Command, Option } from 'commander';
 import { RIGHTS } from '../../base/accounts.ts';
 import { GatewayError } from '../../base/errors.ts';
+import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../console/api/accounts.ts';
 import { askPassword } from '../secret.ts';
 import { type Column, column, facts, type TableRow } from './table.ts';
-import { type Adder, documentOf, pages, rowOf, rowsOf, say, show, type Work } from './work.ts';
+import { type Adder, collect, documentOf, rowOf, rowsOf, say, show, showPages, type Work } from './work.ts';
 
 /** Formats assignments with their priorities: "admin (5), reader". */
 function names(list: unknown, key: string): string {
@@ -15,25 +16,25 @@ function names(list: unknown, key: string): string {
     .join(', ');
 }
 
-const roles: Column = { title: 'ROLES', value: (row) => names(row.roles, 'rolename') };
-const USERS: readonly Column[] = [
+const roles: Column<MqttUserJson | MqttGroupJson> = { title: 'ROLES', value: (row) => names(row.roles, 'rolename') };
+const USERS: readonly Column<MqttUserJson>[] = [
   column('USER', 'username'),
   { title: 'STATE', value: (row) => (row.disabled === true ? 'disabled' : row.has_password ? 'on' : 'no password') },
   { title: 'CLIENT ID', value: (row) => row.clientid ?? row.clientid_pattern ?? '' },
   roles,
   { title: 'GROUPS', value: (row) => names(row.groups, 'groupname') },
 ];
-const GROUPS: readonly Column[] = [
+const GROUPS: readonly Column<MqttGroupJson>[] = [
   column('GROUP', 'groupname'),
   roles,
   { title: 'USERS', value: (row) => names(row.clients, 'username') },
 ];
-const ROLES: readonly Column[] = [
+const ROLES: readonly Column<MqttRoleJson>[] = [
   column('ROLE', 'rolename'),
   { title: 'ENTRIES', right: true, value: (row) => rowsOf(row.acls).length },
   column('TEXT', 'textname'),
 ];
-const ENTRIES: readonly Column[] = [
+const ENTRIES: readonly Column<AclJson>[] = [
   column('TYPE', 'acltype'),
   column('TOPIC', 'topic'),
   { title: 'ANSWER', value: (row) => (row.allow === true ? 'allow' : 'deny') },
@@ -60,10 +61,6 @@ function path(kind: string, name: string): string {
   return `/mqtt/${kind}/${encodeURIComponent(name)}`;
 }
 
-function collect(value: string, list: readonly string[] = []): string[] {
-  return [...list, value];
-}
-
 /** Parses "name" or "name:priority"; the name itself may contain colons. */
 function uses(list: readonly string[] | undefined, key: string): TableRow[] | undefined {
   return list?.map((word) => {
@@ -79,8 +76,13 @@ async function command(work: Work, request: TableRow): Promise<void> {
   if (error !== undefined) throw new GatewayError('CLI-FAILED', String(error));
 }
 
-async function list(work: Work, kind: string, columns: readonly Column[], { search }: ListOptions): Promise<void> {
-  show(work, await pages(work, `/mqtt/${kind}`, { search }, Number.POSITIVE_INFINITY), columns);
+async function list<Row>(
+  work: Work,
+  kind: string,
+  columns: readonly Column<Row>[],
+  { search }: ListOptions,
+): Promise<void> {
+  await showPages(work, `/mqtt/${kind}`, { search }, columns);
 }
 
 async function set(work: Work, name: string, options: SetOptions): Promise<void> {
@@ -100,7 +102,7 @@ function addUser(mqtt: Command, add: Adder): void {
   const user = mqtt.command('user').description('one MQTT user');
   add(user, 'show <name>', 'a user, its roles and groups', async (work, _, [name]) => {
     const { data } = await work.client.call('GET', path('users', name));
-    const row = rowOf(data);
+    const row = rowOf(data) as MqttUserJson;
     say(work, data, facts(USERS.map(({ title, value }) => [title.toLowerCase(), value(row)])));
   });
   add<SetOptions>(
@@ -160,7 +162,7 @@ function addRole(mqtt: Command, add: Adder): void {
   add(role, 'show <name>', 'the entries of a role, in evaluation order', async (work, _, [name]) => {
     const { data } = await work.client.call('GET', path('roles', name));
     if (work.json) say(work, data, '');
-    else show(work, rowsOf(rowOf(data).acls), ENTRIES);
+    else show(work, rowOf<MqttRoleJson>(data).acls ?? [], ENTRIES);
   });
   add<SetOptions>(role, 'set <name>', 'add a role, or change its description', async (work, { text }, [name]) => {
     await work.client.call('PUT', path('roles', name), { textname: text });

@@ -11,11 +11,11 @@ import {
   documentOf,
   KEEP_OPTION,
   type KeepOptions,
-  keepWord,
+  keepQuery,
   outcome,
-  query,
   rowOf,
   say,
+  sayChanged,
   type Work,
 } from './work.ts';
 
@@ -28,7 +28,7 @@ const REMOTE = 'mqtt';
 
 /** REST path of a bridge; `remote` = an MQTT bridge. */
 function bridgePath(remote: boolean, name: string, options: BridgeOptions, verb: string): string {
-  const asked = query({ type: remote ? undefined : options.type, keep: keepWord(options) });
+  const asked = keepQuery(options, { type: remote ? undefined : options.type });
   return `/${remote ? 'mqtt' : 'nng'}/bridges/${encodeURIComponent(name)}${verb}${asked}`;
 }
 
@@ -56,7 +56,7 @@ function succeeded(reply: Reply): Reply {
 async function turn(work: Work, name: string, on: boolean, options: BridgeOptions): Promise<void> {
   const verb = on ? '/enable' : '/disable';
   const { data } = await callBridge(work, name, options, { method: 'POST', verb });
-  say(work, { name, enable: on, ...rowOf(data) }, outcome(on ? 'enabled' : 'disabled', data));
+  sayChanged(work, { name, enable: on }, on ? 'enabled' : 'disabled', data);
 }
 
 /** Creates a bridge from a document; its `type`, or --type, selects the kind. */
@@ -64,7 +64,7 @@ async function addBridge(work: Work, options: BridgeOptions, file: string): Prom
   const document = rowOf(await documentOf(file, work.io));
   const { type = options.type, ...block } = document;
   const remote = type === REMOTE || (type === undefined && document.server !== undefined);
-  const path = `/${remote ? 'mqtt' : 'nng'}/bridges${query({ keep: keepWord(options) })}`;
+  const path = `/${remote ? 'mqtt' : 'nng'}/bridges${keepQuery(options)}`;
   const { data } = await work.client.call('POST', path, remote ? block : { type, ...block });
   say(work, data, outcome('created', data));
 }
@@ -91,7 +91,7 @@ export function addBridgeCommands(ctl: Command, add: Adder, context: Context): v
       async (work, options, [name, file]) => {
         const body = await documentOf(file, work.io);
         const { data } = await callBridge(work, name, options, { method: 'PUT', body });
-        say(work, { name, changed: true, ...rowOf(data) }, outcome('changed', data));
+        sayChanged(work, { name, changed: true }, 'changed', data);
       },
     ),
   );
@@ -122,7 +122,7 @@ export function addBridgeCommands(ctl: Command, add: Adder, context: Context): v
   change(
     add<BridgeOptions>(bridge, 'remove <name>', 'stop and remove a bridge', async (work, options, [name]) => {
       const { data } = await callBridge(work, name, options, { method: 'DELETE' });
-      say(work, { name, removed: true, ...rowOf(data) }, outcome('removed', data));
+      sayChanged(work, { name, removed: true }, 'removed', data);
     }),
   );
   change(add<BridgeOptions>(bridge, 'enable <name>', 'start a bridge', (work, o, [name]) => turn(work, name, true, o)));

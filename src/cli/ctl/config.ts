@@ -2,19 +2,23 @@
 // which enforces permissions.
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
-import { column, facts, type TableRow } from './table.ts';
+import type { AuditEntry } from '../../console/access/audit.ts';
+import type { LogLineJson } from '../../console/api/admin.ts';
+import type { SubscriptionJson } from '../../console/api/clients.ts';
+import type { ReloadReportJson } from '../../console/api/configuration.ts';
+import type { ListenerJson } from '../../console/api/security.ts';
+import { type Column, column, facts, fieldsText } from './table.ts';
 import {
   type Adder,
   KEEP_OPTION,
   type KeepOptions,
-  keepWord,
+  keepQuery,
   outcome,
-  pages,
   query,
   rowOf,
-  rowsOf,
   say,
-  show,
+  showList,
+  showPages,
   type Work,
 } from './work.ts';
 
@@ -53,49 +57,42 @@ async function setKeys(work: Work, { check, ...options }: SetOptions, pairs: rea
     if (at < 1) throw new GatewayError('CLI-USAGE', `set expects key=value, not "${pair}"`);
     values[pair.slice(0, at)] = pair.slice(at + 1);
   }
-  const path = `/config${query({ keep: keepWord(options) })}`;
+  const path = `/config${keepQuery(options)}`;
   const { data } = await work.client.call('POST', path, { values, check: check === true });
-  const { need_restart: needRestart } = rowOf(data);
+  const { need_restart: needRestart } = rowOf<ReloadReportJson>(data);
   const waits =
     Array.isArray(needRestart) && needRestart.length > 0 ? `, needs a restart: ${needRestart.join(' ')}` : '';
   say(work, data, check === true ? 'valid\n' : outcome(`set${waits}`, data));
 }
 
-/** A log line's fields as text. */
-function fieldsText(row: TableRow): string {
-  return Object.entries(rowOf(row.fields))
-    .map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`)
-    .join(' ');
-}
-
-const TIME = {
+const TIME: Column<LogLineJson | AuditEntry> = {
   title: 'TIME',
-  value: ({ time }: TableRow) => (typeof time === 'number' ? new Date(time).toISOString() : time),
+  value: ({ time }) => (typeof time === 'number' ? new Date(time).toISOString() : time),
 };
-const LOG_COLUMNS = [
+const LOG_COLUMNS: readonly Column<LogLineJson>[] = [
   TIME,
   column('LEVEL', 'level'),
   column('ID', 'msgid'),
-  { title: 'TEXT', value: (row: TableRow) => `${String(row.text)} ${fieldsText(row)}`.trimEnd() },
+  { title: 'TEXT', value: (row) => `${row.text} ${fieldsText(rowOf(row.fields))}`.trimEnd() },
 ];
-const AUDIT_COLUMNS = [
+const AUDIT_COLUMNS: readonly Column<AuditEntry>[] = [
   TIME,
   column('USER', 'user'),
   column('ADDRESS', 'remote'),
   column('STATUS', 'status', true),
-  { title: 'CALL', value: (row: TableRow) => `${String(row.method)} ${String(row.path)}` },
+  { title: 'CALL', value: (row) => `${row.method} ${row.path}` },
 ];
-const SUBSCRIPTION_COLUMNS = [
+const SUBSCRIPTION_COLUMNS: readonly Column<SubscriptionJson>[] = [
   column('CLIENT', 'clientid'),
   column('QOS', 'qos', true),
   column('TOPIC FILTER', 'topic'),
 ];
-const ACCESS_COLUMNS = [
-  { title: 'LISTENER', value: ({ listener }: TableRow) => (listener === '' ? '(all others)' : listener) },
-  { title: 'ANONYMOUS', value: ({ anonymous }: TableRow) => (anonymous === true ? 'allowed' : 'refused') },
+const ACCESS_COLUMNS: readonly Column<ListenerJson>[] = [
+  { title: 'LISTENER', value: ({ listener }) => (listener === '' ? '(all others)' : listener) },
+  { title: 'ANONYMOUS', value: ({ anonymous }) => (anonymous === true ? 'allowed' : 'refused') },
   column('USERS', 'users_count', true),
   column('OTHER SOURCES', 'sources'),
-  { title: 'RIGHTS', value: ({ acl_file, rules }: TableRow) => acl_file ?? (rules === true ? 'auth.acl.rules' : null) },
+  { title: 'RIGHTS', value: ({ acl_file, rules }) => acl_file ?? (rules === true ? 'auth.acl.rules' : null) },
 ];
 
 interface SubscriptionOptions {
@@ -119,19 +116,17 @@ function addSetting(ctl: Command, add: Adder): void {
 /** Adds the subcommands. */
 export function addConfigCommands(ctl: Command, add: Adder): void {
   addSetting(ctl, add);
-  add<{ limit: string }>(ctl, 'log', 'the last log lines, the newest last', async (work, { limit }) => {
-    show(work, rowsOf((await work.client.call('GET', `/log${query({ limit })}`)).data), LOG_COLUMNS);
-  }).option('--limit <lines>', 'maximum number of lines', '200');
-  add(ctl, 'audit', 'changes made through console and API, the newest first', async (work) => {
-    show(work, rowsOf((await work.client.call('GET', '/audit')).data), AUDIT_COLUMNS);
-  });
-  add<SubscriptionOptions>(ctl, 'subscriptions', 'who subscribes to what', async (work, { client, topic, limit }) => {
-    show(work, await pages(work, '/subscriptions', { clientid: client, topic }, Number(limit)), SUBSCRIPTION_COLUMNS);
-  })
+  add<{ limit: string }>(ctl, 'log', 'the last log lines, the newest last', (work, { limit }) =>
+    showList(work, `/log${query({ limit })}`, LOG_COLUMNS),
+  ).option('--limit <lines>', 'maximum number of lines', '200');
+  add(ctl, 'audit', 'changes made through console and API, the newest first', (work) =>
+    showList(work, '/audit', AUDIT_COLUMNS),
+  );
+  add<SubscriptionOptions>(ctl, 'subscriptions', 'who subscribes to what', (work, { client, topic, limit }) =>
+    showPages(work, '/subscriptions', { clientid: client, topic }, SUBSCRIPTION_COLUMNS, Number(limit)),
+  )
     .option('--client <id>', 'of this client')
     .option('--topic <filter>', 'of this topic filter')
     .option('--limit <rows>', 'maximum number of rows', '100000');
-  add(ctl, 'access', 'listeners and their authentication', async (work) => {
-    show(work, rowsOf((await work.client.call('GET', '/access')).data), ACCESS_COLUMNS);
-  });
+  add(ctl, 'access', 'listeners and their authentication', (work) => showList(work, '/access', ACCESS_COLUMNS));
 }

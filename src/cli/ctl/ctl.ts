@@ -1,7 +1,16 @@
 // `tidegate ctl`: inspects and controls a running gateway through its REST API. Called by cli/cli.ts. Prints tables, or
 // JSON with --json. Exit codes: 0 success, 1 refused or unreachable, 64 usage error, 78 invalid configuration.
-import { type Command, InvalidArgumentError, Option } from 'commander';
+import { type Command, Option } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
+import type { ExplainedJson } from '../../console/api/admin.ts';
+import type { BridgeStatusJson } from '../../console/api/bridges.ts';
+import type { ClientJson } from '../../console/api/clients.ts';
+import type { ReloadReportJson } from '../../console/api/configuration.ts';
+import type { DelayedJson } from '../../console/api/delayed.ts';
+import type { UpstreamJson, UpstreamServerJson } from '../../console/api/proxy.ts';
+import type { QuotaJson } from '../../console/api/quotas.ts';
+import type { RetainedJson } from '../../console/api/retained.ts';
+import type { NodeJson } from '../../console/api/status.ts';
 import type { Context } from '../cli.ts';
 import { addAccountCommands } from './account.ts';
 import { addBridgeCommands } from './bridge.ts';
@@ -15,11 +24,24 @@ import { type Column, column, facts, mqttVersion, sizeColumn, sizeText, type Tab
 import { top } from './top.ts';
 import { addTopicCommand } from './topics.ts';
 import { addUserCommands } from './user.ts';
-import { type Adder, pages, query, rowOf, rowsOf, say, show, type Work } from './work.ts';
+import {
+  type Adder,
+  collect,
+  fetchRows,
+  query,
+  rowOf,
+  rowsOf,
+  say,
+  show,
+  showList,
+  showPages,
+  type Work,
+  wholeNumber,
+} from './work.ts';
 
 async function status(work: Work): Promise<void> {
-  const node = rowsOf((await work.client.call('GET', '/nodes')).data)[0] ?? {};
-  const nng = rowsOf((await work.client.call('GET', '/nng/bridges')).data);
+  const node = (await fetchRows<NodeJson>(work, '/nodes'))[0] ?? {};
+  const nng = await fetchRows<BridgeStatusJson>(work, '/nng/bridges');
   const broken = nng.filter(({ state }) => state === 'error' || state === 'retrying').map(({ name }) => name);
   const text = facts([
     ['gateway', work.client.address],
@@ -34,7 +56,7 @@ async function status(work: Work): Promise<void> {
   say(work, { ...node, nng_bridges: nng.length, nng_bridges_with_errors: broken }, text);
 }
 
-const CLIENT_COLUMNS: readonly Column[] = [
+const CLIENT_COLUMNS: readonly Column<ClientJson>[] = [
   column('CLIENT', 'client_id'),
   column('USER', 'username'),
   column('STATE', 'conn_state'),
@@ -57,7 +79,7 @@ interface ListOptions {
 
 async function clients(work: Work, options: ListOptions): Promise<void> {
   const values = { search: options.search, conn_state: options.state };
-  show(work, await pages(work, '/clients', values, options.limit), CLIENT_COLUMNS);
+  await showPages(work, '/clients', values, CLIENT_COLUMNS, options.limit);
 }
 
 async function kick(work: Work, clientId: string, session: boolean): Promise<void> {
@@ -74,7 +96,7 @@ const BRIDGE_COLUMNS: readonly Column[] = [
 ];
 
 async function bridges(work: Work): Promise<void> {
-  const nng = rowsOf((await work.client.call('GET', '/nng/bridges')).data);
+  const nng = await fetchRows<BridgeStatusJson>(work, '/nng/bridges');
   const mqtt = rowsOf(rowOf(rowOf((await work.client.call('GET', '/bridges')).data).bridge).nodes);
   const rows = [
     ...nng.map((row): TableRow => ({ ...row, kind: `nng ${String(row.type)}` })),
@@ -83,7 +105,7 @@ async function bridges(work: Work): Promise<void> {
   show(work, rows, BRIDGE_COLUMNS);
 }
 
-const RETAINED_COLUMNS: readonly Column[] = [
+const RETAINED_COLUMNS: readonly Column<RetainedJson>[] = [
   column('TOPIC', 'topic'),
   column('QOS', 'qos', true),
   sizeColumn('BYTES', 'bytes'),
@@ -104,16 +126,16 @@ async function retained(work: Work, options: RetainedOptions): Promise<void> {
     return;
   }
   const { filter, search, limit } = options;
-  show(work, await pages(work, '/retained', { filter, search }, limit), RETAINED_COLUMNS);
+  await showPages(work, '/retained', { filter, search }, RETAINED_COLUMNS, limit);
 }
 
-const DELAYED_COLUMNS: readonly Column[] = [
+const DELAYED_COLUMNS: readonly Column<DelayedJson>[] = [
   column('ID', 'id', true),
   column('TOPIC', 'topic'),
   column('QOS', 'qos', true),
   sizeColumn('BYTES', 'bytes'),
   column('FROM', 'from_client_id'),
-  { title: 'DUE', value: (row) => new Date(Number(row.due_at)).toISOString() },
+  { title: 'DUE', value: (row) => new Date(row.due_at).toISOString() },
 ];
 
 interface DelayedOptions {
@@ -128,10 +150,10 @@ async function delayed(work: Work, { search, remove, limit }: DelayedOptions): P
     say(work, { id: remove, removed: true }, 'removed\n');
     return;
   }
-  show(work, await pages(work, '/delayed', { search }, limit), DELAYED_COLUMNS);
+  await showPages(work, '/delayed', { search }, DELAYED_COLUMNS, limit);
 }
 
-const QUOTA_COLUMNS: readonly Column[] = [
+const QUOTA_COLUMNS: readonly Column<QuotaJson>[] = [
   column('QUOTA', 'name'),
   column('PER', 'per'),
   column('ACTION', 'action'),
@@ -147,10 +169,10 @@ function namedValues(value: unknown): string {
 }
 
 async function quotas(work: Work): Promise<void> {
-  show(work, rowsOf((await work.client.call('GET', '/quotas')).data), QUOTA_COLUMNS);
+  await showList(work, '/quotas', QUOTA_COLUMNS);
 }
 
-const UPSTREAM_COLUMNS: readonly Column[] = [
+const UPSTREAM_COLUMNS: readonly Column<UpstreamServerJson & { upstream: string }>[] = [
   column('UPSTREAM', 'upstream'),
   column('SERVER', 'server'),
   column('ADDRESS', 'address'),
@@ -178,12 +200,10 @@ async function upstreams(work: Work, { drain, undrain }: UpstreamOptions, pool: 
     say(work, { upstream: pool, ...body }, drain === undefined ? 'takes clients again\n' : 'drained\n');
     return;
   }
-  const pools = rowsOf((await work.client.call('GET', '/proxy/upstreams')).data);
+  const pools = await fetchRows<UpstreamJson>(work, '/proxy/upstreams');
   const wanted = pools.filter(({ name }) => pool === '' || name === pool);
   if (pool !== '' && wanted.length === 0) throw new GatewayError('CLI-FAILED', `there is no upstream named ${pool}`);
-  const rows = wanted.flatMap(({ name, servers }) =>
-    rowsOf(servers).map((row): TableRow => ({ upstream: name, ...row })),
-  );
+  const rows = wanted.flatMap(({ name, servers }) => servers.map((row) => ({ upstream: name, ...row })));
   show(work, rows, UPSTREAM_COLUMNS);
 }
 
@@ -201,7 +221,7 @@ interface ExplainOptions {
 /** Response code of a reload that partly failed or needs a restart. */
 const NOT_ALL = 209;
 
-function identityText({ username, listener, address }: TableRow): string {
+function identityText({ username, listener, address }: Partial<ExplainedJson['as']> = {}): string {
   const user = username === null || username === undefined ? 'no user name' : `user ${username}`;
   const through = listener === '' ? 'any listener' : `listener ${listener}`;
   return `${user}, ${through}, ${address === '' ? 'any address' : `address ${address}`}`;
@@ -225,15 +245,15 @@ async function explain(
   if (action !== undefined && !ACTIONS.includes(action))
     throw new GatewayError('CLI-USAGE', `${action}: publish, subscribe, deliver or connect expected`);
   const { data } = await work.client.call('GET', `/access/explain${query({ ...options, clientid, action, topic })}`);
-  const { allowed, rule, connected } = rowOf(data);
+  const { allowed, rule, connected, as } = rowOf<ExplainedJson>(data);
   const verdict: [string, unknown] = [allowed === true ? 'allowed' : 'denied', rule];
   // For a client that is not connected, show which identity was assumed.
-  const judged: [string, unknown] = ['not connected', `judged as ${identityText(rowOf(rowOf(data).as))}`];
+  const judged: [string, unknown] = ['not connected', `judged as ${identityText(as)}`];
   say(work, data, facts(connected === false ? [verdict, judged] : [verdict]));
   if (allowed !== true) context.exit(1);
 }
 
-function reloadText(report: TableRow): string {
+function reloadText(report: Partial<ReloadReportJson>): string {
   const list = (value: unknown): string => (Array.isArray(value) && value.length > 0 ? value.join(' ') : '-');
   return facts([
     ['reloaded', list(report.failed) === '-' && list(report.need_restart) === '-' ? 'yes' : 'in part'],
@@ -246,16 +266,6 @@ function reloadText(report: TableRow): string {
     ['need a restart', list(report.need_restart)],
     ['failed', list(report.failed)],
   ]);
-}
-
-/** Parses a non-negative integer, for --limit and --count. */
-function wholeNumber(text: string): number {
-  if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
-  return Number(text);
-}
-
-function collect(value: string, list: string[]): string[] {
-  return [...list, value];
 }
 
 function adder(ctl: Command, context: Context, env: Env): Adder {
@@ -287,7 +297,7 @@ function addLists(ctl: Command, add: Adder): void {
   )
     .option('--drain <server>', 'stop sending new clients to this server')
     .option('--undrain <server>', 'resume sending clients to this server');
-  addTopicCommand(ctl, add, wholeNumber);
+  addTopicCommand(ctl, add);
   add<RetainedOptions>(ctl, 'retained', 'retained messages', retained)
     .option('--filter <filter>', 'topic filter')
     .option('--search <text>', 'part of the topic')
@@ -325,15 +335,15 @@ export function registerCtl(
   addLists(ctl, add);
   addBridgeCommands(ctl, add, context);
   addRuleCommands(ctl, add);
-  addRecordingCommands(ctl, add, wholeNumber);
+  addRecordingCommands(ctl, add);
   addAccountCommands(ctl, add);
   addUserCommands(ctl, add);
   addSparkplugCommands(ctl, add);
-  addEventsCommand(ctl, add, wholeNumber);
+  addEventsCommand(ctl, add);
   addConfigCommands(ctl, add);
   add(ctl, 'reload', 'reload the configuration; exit 1 if it is not fully applied', async (work) => {
     const { data, code } = await work.client.call('POST', '/reload', undefined, [NOT_ALL]);
-    say(work, data, reloadText(rowOf(data)));
+    say(work, data, reloadText(rowOf<ReloadReportJson>(data)));
     if (code === NOT_ALL) context.exit(1);
   });
   add<ExplainOptions>(

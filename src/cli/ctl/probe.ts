@@ -1,9 +1,11 @@
 // `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document. Called by bridge.ts. Exit code 1
 // if a step fails. Changes nothing.
 import { GatewayError } from '../../base/errors.ts';
+import type { BridgeStatusJson } from '../../console/api/bridges.ts';
+import type { ProbeStepJson } from '../../console/api/probe.ts';
 import type { Context } from '../cli.ts';
-import { column, type TableRow } from './table.ts';
-import { documentOf, rowOf, rowsOf, show, type Work } from './work.ts';
+import { column } from './table.ts';
+import { documentOf, fetchRows, rowOf, rowsOf, show, type Work } from './work.ts';
 
 export interface ConnectOptions {
   readonly type?: string;
@@ -13,20 +15,14 @@ export interface ConnectOptions {
 
 /** The type of an existing bridge; "mqtt" unless it is an NNG bridge. */
 async function typeOf(work: Work, name: string): Promise<string> {
-  const nng = rowsOf((await work.client.call('GET', '/nng/bridges')).data).find((row) => row.name === name);
+  const nng = (await fetchRows<BridgeStatusJson>(work, '/nng/bridges')).find((row) => row.name === name);
   return nng === undefined ? 'mqtt' : String(nng.type);
 }
 
-function days(value: unknown): string {
-  const end = rowOf(value).valid_to;
-  return typeof end === 'number' ? new Date(end).toISOString().slice(0, 10) : '';
-}
-
-function wordsOf(row: TableRow): string {
-  const certificate = rowOf(row.certificate);
-  if (certificate.subject === undefined) return String(row.text ?? '');
-  const names = Array.isArray(certificate.names) ? certificate.names.join(' ') : '';
-  return `${row.text}: ${certificate.subject}, for ${names}, until ${days(certificate)}`;
+function wordsOf({ text, certificate }: ProbeStepJson): string {
+  if (certificate === undefined) return text;
+  const until = new Date(certificate.valid_to).toISOString().slice(0, 10);
+  return `${text}: ${certificate.subject}, for ${certificate.names.join(' ')}, until ${until}`;
 }
 
 export async function connectBridge(
@@ -48,8 +44,8 @@ export async function connectBridge(
     '/test_connection',
     about === undefined ? body : { ...body, name: about },
   );
-  const steps = rowsOf(data);
-  show(work, steps, [
+  const steps = rowsOf<ProbeStepJson>(data);
+  show<ProbeStepJson>(work, steps, [
     column('STEP', 'step'),
     column('OUTCOME', 'outcome'),
     column('ABOUT', 'about'),

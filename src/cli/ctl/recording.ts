@@ -3,8 +3,10 @@
 import { pipeline } from 'node:stream/promises';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { type Column, column, durationText, facts, sizeColumn, sizeText, type TableRow } from './table.ts';
-import { type Adder, query, rowOf, rowsOf, say, show, type Work } from './work.ts';
+import type { RecordedMessageJson, RecordedTopicJson, RecordingJson } from '../../console/api/recordings.ts';
+import type { ReplayJson } from '../../console/api/replays.ts';
+import { type Column, column, durationText, facts, sizeColumn, sizeText } from './table.ts';
+import { type Adder, query, rowOf, rowsOf, say, show, showList, type Work, wholeNumber } from './work.ts';
 
 /** Rows per request. */
 const PAGE_ROWS = 1000;
@@ -20,7 +22,7 @@ function timeText(value: unknown): string {
 
 async function status(work: Work): Promise<void> {
   const { data } = await work.client.call('GET', '/recording');
-  const now = rowOf(data);
+  const now = rowOf<RecordingJson>(data);
   const limit = (value: unknown, text: string): string => (value === 0 ? 'no limit' : text);
   const text = facts([
     ['topics', Array.isArray(now.topics) && now.topics.length > 0 ? now.topics : 'none now'],
@@ -36,12 +38,12 @@ async function status(work: Work): Promise<void> {
   say(work, data, text);
 }
 
-const TOPICS: readonly Column[] = [
+const TOPICS: readonly Column<RecordedTopicJson>[] = [
   column('TOPIC', 'topic'),
   { title: 'NEWEST', value: ({ newest }) => timeText(newest) },
 ];
 
-const MESSAGES: readonly Column[] = [
+const MESSAGES: readonly Column<RecordedMessageJson>[] = [
   column('TIME', 'at'),
   column('TOPIC', 'topic'),
   column('QOS', 'qos', true),
@@ -55,11 +57,11 @@ async function messages(
   { from, to, limit, oldest }: RangeOptions & { limit: number; oldest?: boolean },
   topic: string,
 ): Promise<void> {
-  const rows: TableRow[] = [];
+  const rows: RecordedMessageJson[] = [];
   for (let after: string | undefined; rows.length < limit; ) {
     const page = { limit: String(Math.min(PAGE_ROWS, limit - rows.length)), order: oldest === true ? 'asc' : 'desc' };
     const reply = await work.client.call('GET', `/recording/messages${query({ topic, from, to, after, ...page })}`);
-    rows.push(...rowsOf(reply.data));
+    rows.push(...rowsOf<RecordedMessageJson>(reply.data));
     if (typeof reply.meta.next !== 'string') break;
     after = reply.meta.next;
   }
@@ -87,7 +89,7 @@ async function exported(
   }
 }
 
-const REPLAYS: readonly Column[] = [
+const REPLAYS: readonly Column<ReplayJson>[] = [
   column('ID', 'id', true),
   column('STATE', 'state'),
   column('TOPIC', 'topic'),
@@ -107,7 +109,7 @@ interface ReplayOptions extends RangeOptions {
 
 async function replay(work: Work, options: ReplayOptions, topic: string): Promise<void> {
   const { data } = await work.client.call('POST', '/recording/replays', { ...options, topic });
-  const { id, prefix } = rowOf(data);
+  const { id, prefix } = rowOf<ReplayJson>(data);
   say(work, data, `replay ${String(id)} publishes below ${String(prefix)}\n`);
 }
 
@@ -123,12 +125,11 @@ function ranged(command: Command): Command {
 }
 
 /** Adds the subcommands of `recording`. */
-export function addRecordingCommands(ctl: Command, add: Adder, wholeNumber: (text: string) => number): void {
+export function addRecordingCommands(ctl: Command, add: Adder): void {
   const recording = ctl.command('recording').description('recorded messages');
   add(recording, 'status', 'what is recorded, how much, and whether anything was missed', status);
   add<{ search?: string }>(recording, 'topics [filter]', 'recorded topics', async (work, { search }, [filter]) => {
-    const reply = await work.client.call('GET', `/recording/topics${query({ topic: filter || undefined, search })}`);
-    show(work, rowsOf(reply.data), TOPICS);
+    await showList(work, `/recording/topics${query({ topic: filter || undefined, search })}`, TOPICS);
   }).option('--search <text>', 'part of the topic');
   ranged(
     add<RangeOptions & { limit: number; oldest?: boolean }>(
@@ -158,9 +159,7 @@ export function addRecordingCommands(ctl: Command, add: Adder, wholeNumber: (tex
       new Option('--speed <factor>', '10 is ten times as fast, 0 does not wait (default: 1)').argParser(speedOf),
     )
     .option('--retain', 'with the RETAIN flags of the recording');
-  add(recording, 'replays', 'running and finished replays', async (work) => {
-    show(work, rowsOf((await work.client.call('GET', '/recording/replays')).data), REPLAYS);
-  });
+  add(recording, 'replays', 'running and finished replays', (work) => showList(work, '/recording/replays', REPLAYS));
   add(recording, 'stop <id>', 'stop a replay', async (work, _, [id]) => {
     await work.client.call('DELETE', `/recording/replays/${encodeURIComponent(id)}`);
     say(work, { id: Number(id), stopped: true }, 'stopped\n');

@@ -2,18 +2,19 @@
 // rule documents and reports each error with its location.
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
-import { column, facts, table } from './table.ts';
+import type { RuleStatusJson } from '../../console/api/rules.ts';
+import { type Column, column, facts } from './table.ts';
 import {
   type Adder,
   documentOf,
   KEEP_OPTION,
   type KeepOptions,
-  keepWord,
-  outcome,
-  query,
+  keepQuery,
   rowOf,
   rowsOf,
   say,
+  sayChanged,
+  showList,
   type Work,
 } from './work.ts';
 
@@ -25,30 +26,23 @@ interface TestOptions {
   readonly count?: string;
 }
 
-const COLUMNS = [
+const COLUMNS: readonly Column<RuleStatusJson>[] = [
   column('RULE', 'name'),
-  column('STATE', 'state'),
+  { title: 'STATE', value: ({ enable }) => (enable ? 'on' : 'off') },
   column('MATCHED', 'matched', true),
   column('PASSED', 'passed', true),
-  column('NOT PASSED', 'lost'),
-  column('LAST ERROR', 'error'),
+  {
+    title: 'NOT PASSED',
+    value: ({ dropped }) =>
+      Object.entries(dropped)
+        .map(([reason, count]) => `${reason} ${count}`)
+        .join(', '),
+  },
+  { title: 'LAST ERROR', value: (rule) => rule.last_error?.text },
 ];
 
 const path = (name: string, options: KeepOptions = {}): string =>
-  `/rules/${encodeURIComponent(name)}${query({ keep: keepWord(options) })}`;
-
-async function list(work: Work): Promise<void> {
-  const rows = rowsOf((await work.client.call('GET', '/rules')).data);
-  const shown = rows.map((rule) => ({
-    ...rule,
-    state: rule.enable === true ? 'on' : 'off',
-    lost: Object.entries(rowOf(rule.dropped))
-      .map(([reason, count]) => `${reason} ${String(count)}`)
-      .join(', '),
-    error: rowOf(rule.last_error).text ?? '',
-  }));
-  say(work, rows, table(COLUMNS, shown));
-}
+  `/rules/${encodeURIComponent(name)}${keepQuery(options)}`;
 
 /** Tests a rule given by name or as a document file. */
 async function test(work: Work, options: TestOptions, which: string): Promise<void> {
@@ -74,7 +68,7 @@ async function test(work: Work, options: TestOptions, which: string): Promise<vo
 /** Adds the subcommands of `rule`. */
 export function addRuleCommands(ctl: Command, add: Adder): void {
   const rule = ctl.command('rule').description('rules inside the gateway');
-  add(rule, 'list', 'all rules with their counters', (work) => list(work));
+  add(rule, 'list', 'all rules with their counters', (work) => showList(work, '/rules', COLUMNS));
   add(rule, 'show <name>', 'one rule in full, as JSON', async (work, _, [name]) => {
     const { data } = await work.client.call('GET', path(name));
     say(work, data, `${JSON.stringify(data, null, 2)}\n`);
@@ -85,12 +79,12 @@ export function addRuleCommands(ctl: Command, add: Adder): void {
     'add or replace a rule from a JSON document; - reads standard input',
     async (work, options, [name, file]) => {
       const { data } = await work.client.call('PUT', path(name, options), await documentOf(file, work.io));
-      say(work, { name, changed: true, ...rowOf(data) }, outcome('in force', data));
+      sayChanged(work, { name, changed: true }, 'in force', data);
     },
   ).option(...KEEP_OPTION);
   add<KeepOptions>(rule, 'remove <name>', 'remove a rule', async (work, options, [name]) => {
     const { data } = await work.client.call('DELETE', path(name, options));
-    say(work, { name, removed: true, ...rowOf(data) }, outcome('removed', data));
+    sayChanged(work, { name, removed: true }, 'removed', data);
   }).option(...KEEP_OPTION);
   add<TestOptions>(
     rule,

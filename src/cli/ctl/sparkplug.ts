@@ -1,9 +1,11 @@
 // `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications. Called by ctl.ts. The rows are those of
 // /api/v4/sparkplug.
 import type { Command } from 'commander';
+import type { HostRow, NodeRow } from '../../addons/sparkplug/sparkplug.ts';
 import { GatewayError } from '../../base/errors.ts';
-import { type Column, column, type TableRow } from './table.ts';
-import { type Adder, pages, rowOf, rowsOf, say, show, type Work } from './work.ts';
+import type { LatestMetricJson, SparkplugStatusJson } from '../../console/api/sparkplug.ts';
+import { type Column, column } from './table.ts';
+import { type Adder, rowOf, say, show, showPages, type Work } from './work.ts';
 
 const SEARCH = ['--search <text>', 'part of the name'] as const;
 
@@ -11,15 +13,15 @@ interface Search {
   readonly search?: string;
 }
 
-function time(title: string, key: string): Column {
+function time<Row>(title: string, key: NoInfer<keyof Row>): Column<Row> {
   return { title, value: (row) => (row[key] === null ? null : new Date(Number(row[key])).toJSON()) };
 }
 
-function note({ stale, omitted, quality }: TableRow): string {
+function note({ stale, omitted, quality }: LatestMetricJson): string {
   return [stale && 'stale', omitted && 'omitted', quality !== null && `quality ${quality}`].filter(Boolean).join(', ');
 }
 
-const NODES: readonly Column[] = [
+const NODES: readonly Column<NodeRow>[] = [
   column('GROUP', 'group'),
   column('NODE', 'node'),
   column('DEVICE', 'device'),
@@ -30,7 +32,7 @@ const NODES: readonly Column[] = [
   column('SEQ', 'seq', true),
   column('PROBLEM', 'problem'),
 ];
-const METRICS: readonly Column[] = [
+const METRICS: readonly Column<LatestMetricJson>[] = [
   column('NAME', 'name'),
   { title: 'VALUE', value: ({ value }) => (typeof value === 'string' ? value : JSON.stringify(value)) },
   column('UNIT', 'unit'),
@@ -39,28 +41,29 @@ const METRICS: readonly Column[] = [
   time('TIME', 'timestamp'),
   { title: 'NOTE', value: note },
 ];
-const HOSTS = [column('HOST', 'host'), column('ONLINE', 'online'), time('TIME', 'timestamp'), column('OWN', 'own')];
+const HOSTS: readonly Column<HostRow>[] = [
+  column('HOST', 'host'),
+  column('ONLINE', 'online'),
+  time('TIME', 'timestamp'),
+  column('OWN', 'own'),
+];
 
 function pathOf([group, node]: readonly string[]): string {
   return `/sparkplug/nodes/${encodeURIComponent(group)}/${encodeURIComponent(node)}`;
 }
 
 async function nodes(work: Work, { search }: Search): Promise<void> {
-  show(work, await pages(work, '/sparkplug/nodes', { search }, Number.POSITIVE_INFINITY), NODES);
+  await showPages(work, '/sparkplug/nodes', { search }, NODES);
 }
 
 async function metrics(work: Work, { search }: Search, ids: readonly string[]): Promise<void> {
-  show(
-    work,
-    await pages(work, `${pathOf(ids)}/metrics`, { search, device: ids[2] }, Number.POSITIVE_INFINITY),
-    METRICS,
-  );
+  await showPages(work, `${pathOf(ids)}/metrics`, { search, device: ids[2] }, METRICS);
 }
 
 async function hosts(work: Work): Promise<void> {
-  const status = rowOf((await work.client.call('GET', '/sparkplug')).data);
+  const status = rowOf<SparkplugStatusJson>((await work.client.call('GET', '/sparkplug')).data);
   if (status.enabled !== true) throw new GatewayError('CLI-FAILED', 'sparkplug.enable is not set');
-  show(work, rowsOf(status.hosts), HOSTS);
+  show(work, status.hosts ?? [], HOSTS);
 }
 
 async function rebirth(work: Work, _: object, ids: readonly string[]): Promise<void> {

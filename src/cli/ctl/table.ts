@@ -3,14 +3,14 @@
 
 export type TableRow = Readonly<Record<string, unknown>>;
 
-export interface Column {
+export interface Column<Row = TableRow> {
   readonly title: string;
   readonly right?: boolean;
-  value(row: TableRow): unknown;
+  readonly value: (row: Row) => unknown;
 }
 
 /** A column that shows one field of a row. */
-export function column(title: string, key: string, right = false): Column {
+export function column<Row = TableRow>(title: string, key: NoInfer<keyof Row>, right = false): Column<Row> {
   return { title, right, value: (row) => row[key] };
 }
 
@@ -32,7 +32,7 @@ export function shown(value: unknown): string {
 }
 
 /** Renders a table with a header line and no trailing spaces. */
-export function table(columns: readonly Column[], rows: readonly TableRow[]): string {
+export function table<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const cells = rows.map((row) => columns.map(({ value }) => shown(value(row))));
   const widths = columns.map(({ title }, i) =>
     cells.reduce((max, line) => Math.max(max, line[i].length), title.length),
@@ -51,6 +51,13 @@ export function facts(pairs: readonly (readonly [string, unknown])[]): string {
   return pairs.map(([name, value]) => `${name.padEnd(width)}  ${shown(value)}\n`).join('');
 }
 
+/** The fields of a log line or an event: "name=value name=value". */
+export function fieldsText(fields: TableRow): string {
+  return Object.entries(fields)
+    .map(([name, value]) => `${name}=${typeof value === 'string' ? value : JSON.stringify(value)}`)
+    .join(' ');
+}
+
 /** 1536 -> "1.5 KB" (base 1024). */
 export function sizeText(bytes: unknown): string {
   if (typeof bytes !== 'number') return '-';
@@ -63,7 +70,7 @@ export function sizeText(bytes: unknown): string {
 }
 
 /** A column of human-readable sizes. */
-export function sizeColumn(title: string, key: string): Column {
+export function sizeColumn<Row = TableRow>(title: string, key: NoInfer<keyof Row>): Column<Row> {
   return { title, right: true, value: (row) => sizeText(row[key]) };
 }
 

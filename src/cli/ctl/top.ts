@@ -1,6 +1,7 @@
 // `tidegate ctl top`: live counters from the gateway's event stream. Called by ctl.ts. On a terminal it redraws every
 // two seconds; otherwise it prints one line (or JSON document) per sample.
 import { GatewayError } from '../../base/errors.ts';
+import type { StatsJson } from '../../console/api/events.ts';
 import type { Io } from '../cli.ts';
 import type { CtlClient } from './client.ts';
 import { durationText, facts, sizeText } from './table.ts';
@@ -18,21 +19,20 @@ export interface TopOptions {
   readonly topics: number;
 }
 
-type Sample = Readonly<Record<string, unknown>>;
-
-function numberOf(sample: Sample | null, key: string): number {
+function numberOf(sample: StatsJson | null, key: keyof StatsJson): number {
   const value = sample?.[key];
   return typeof value === 'number' ? value : 0;
 }
 
 /** Change of a counter per second between two samples. */
-function rate(before: Sample | null, now: Sample, key: string): number {
+function rate(before: StatsJson | null, now: StatsJson, key: keyof StatsJson): number {
   const seconds = (numberOf(now, 'time') - numberOf(before, 'time')) / 1000;
   return before === null || seconds <= 0 ? 0 : Math.max(0, (numberOf(now, key) - numberOf(before, key)) / seconds);
 }
 
-function screen(address: string, before: Sample | null, now: Sample): string {
-  const each = (key: string): string => `${Math.round(rate(before, now, key))}/s, ${numberOf(now, key)} in all`;
+function screen(address: string, before: StatsJson | null, now: StatsJson): string {
+  const each = (key: keyof StatsJson): string =>
+    `${Math.round(rate(before, now, key))}/s, ${numberOf(now, key)} in all`;
   return facts([
     ['gateway', `${address}, up ${durationText(numberOf(now, 'uptime_ms') / 1000)}`],
     ['clients', numberOf(now, 'clients')],
@@ -49,8 +49,8 @@ function screen(address: string, before: Sample | null, now: Sample): string {
   ]);
 }
 
-function lineOf(before: Sample | null, now: Sample): string {
-  const per = (key: string): string => `${key} ${Math.round(rate(before, now, key))}/s`;
+function lineOf(before: StatsJson | null, now: StatsJson): string {
+  const per = (key: keyof StatsJson): string => `${key} ${Math.round(rate(before, now, key))}/s`;
   const { clients, subscriptions } = now;
   const use = `processor ${(numberOf(now, 'cpu') * 100).toFixed(1)} %  memory ${sizeText(now.memory)}`;
   return (
@@ -85,11 +85,11 @@ export async function top(client: CtlClient, options: TopOptions, io: Io): Promi
   }
   response.setEncoding('utf8');
   const reader = new EventReader();
-  let before: Sample | null = null;
+  let before: StatsJson | null = null;
   let seen = 0;
   for await (const piece of response) {
     for (const text of reader.take(String(piece))) {
-      const now: Sample = JSON.parse(text);
+      const now: StatsJson = JSON.parse(text);
       if (options.json) io.stdout.write(`${text}\n`);
       // Cursor home, draw, then clear the rest: avoids flicker.
       else if (options.tty) {

@@ -2,9 +2,10 @@
 // The gateway computes the rates over the last few seconds.
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
+import type { TopicMetaJson, TopicValueJson, TotalsJson, TrafficJson } from '../../console/api/topics.ts';
 import type { CtlClient } from './client.ts';
-import { column, sizeColumn, sizeText, type TableRow, table } from './table.ts';
-import { type Adder, query, rowOf, rowsOf, say } from './work.ts';
+import { type Column, column, sizeColumn, sizeText, table } from './table.ts';
+import { type Adder, query, rowOf, rowsOf, say, wholeNumber } from './work.ts';
 
 /** Rows per request; the gateway's maximum. */
 const PAGE_ROWS = 10_000;
@@ -14,12 +15,19 @@ function perSecond(value: unknown): string {
   return number === 0 ? '0' : number.toFixed(number < 10 ? 2 : 0);
 }
 
-const RATES = [
+/** `value` only with --values. */
+type TopicRow = TrafficJson & Partial<TopicValueJson>;
+
+const RATES: readonly Column<TopicRow>[] = [
   column('TOPIC', 'topic'),
-  { title: 'MSGS/S', right: true, value: (row: TableRow) => perSecond(row.messages_rate) },
-  { title: 'BYTES/S', right: true, value: (row: TableRow) => sizeText(Math.round(Number(row.bytes_rate))) },
+  { title: 'MSGS/S', right: true, value: (row) => perSecond(row.messages_rate) },
+  { title: 'BYTES/S', right: true, value: (row) => sizeText(Math.round(row.bytes_rate)) },
 ];
-const COLUMNS = [...RATES, column('MESSAGES', 'messages', true), sizeColumn('BYTES', 'bytes')];
+const COLUMNS: readonly Column<TopicRow>[] = [
+  ...RATES,
+  column('MESSAGES', 'messages', true),
+  sizeColumn('BYTES', 'bytes'),
+];
 
 interface TopicOptions {
   readonly filter?: string;
@@ -31,34 +39,41 @@ interface TopicOptions {
 }
 
 /** Deduplicates by topic, since rows may move between pages. */
-async function list(client: CtlClient, options: TopicOptions): Promise<{ rows: TableRow[]; meta: TableRow }> {
+async function list(
+  client: CtlClient,
+  options: TopicOptions,
+): Promise<{ rows: TopicRow[]; meta: Partial<TopicMetaJson> }> {
   const { filter, prefix, search, sort, limit } = options;
   const path = options.values === true ? '/values' : '/topics';
-  const found = new Map<unknown, TableRow>();
-  let meta: TableRow = {};
+  const found = new Map<string, TopicRow>();
+  let meta: Partial<TopicMetaJson> = {};
   for (let page = 1; page === 1 || found.size < limit; page++) {
     const paged = { page: String(page), limit: String(Math.max(1, Math.min(limit, PAGE_ROWS))) };
     const reply = await client.call('GET', `${path}${query({ filter, prefix, search, sort, ...paged })}`);
     meta = reply.meta;
-    for (const row of rowsOf(reply.data)) found.set(row.topic, row);
+    for (const row of rowsOf<TopicRow>(reply.data)) found.set(row.topic, row);
     if (meta.hasnext !== true) break;
   }
   return { rows: [...found.values()].slice(0, limit), meta };
 }
 
-function sumLine(title: string, sum: TableRow): string {
+function sumLine(title: string, sum: Partial<TotalsJson>): string {
   const rates = `${perSecond(sum.messages_rate)} messages and ${sizeText(Math.round(Number(sum.bytes_rate)))} a second`;
   return `${title}: ${rates}, ${String(sum.messages)} messages in all\n`;
 }
 
 /** Adds `topics`. */
-export function addTopicCommand(ctl: Command, add: Adder, wholeNumber: (text: string) => number): void {
+export function addTopicCommand(ctl: Command, add: Adder): void {
   add<TopicOptions>(ctl, 'topics', 'traffic per topic, busiest first', async (work, options) => {
     const { rows, meta } = await list(work.client, options);
-    const others = rowOf(meta.others);
+    const others = rowOf<TotalsJson>(meta.others);
     const rest = Number(others.messages) > 0 ? sumLine('topics not counted individually', others) : '';
-    const columns = options.values === true ? [...COLUMNS, column('LAST VALUE', 'value')] : COLUMNS;
-    say(work, rows, `${table(columns, rows)}${sumLine(`${String(meta.count)} topics`, rowOf(meta.sum))}${rest}`);
+    const columns = options.values === true ? [...COLUMNS, column<TopicRow>('LAST VALUE', 'value')] : COLUMNS;
+    say(
+      work,
+      rows,
+      `${table(columns, rows)}${sumLine(`${String(meta.count)} topics`, rowOf<TotalsJson>(meta.sum))}${rest}`,
+    );
   })
     .option('--values', "with the beginning of each topic's last message")
     .option('--filter <filter>', 'topic filter; "$SYS/#" for the gateway\'s own')
@@ -77,7 +92,7 @@ export async function busiest(client: CtlClient, limit: number): Promise<string>
   if (limit === 0) return '';
   try {
     const { rows } = await list(client, { sort: '-messages_rate', limit });
-    const busy = rows.filter((row) => Number(row.messages_rate) > 0);
+    const busy = rows.filter((row) => row.messages_rate > 0);
     return busy.length === 0 ? '' : `\n${table(RATES, busy)}`;
   } catch (error) {
     if (error instanceof GatewayError) return '';

@@ -1,25 +1,15 @@
 // `tidegate ctl users` and `ctl user`: console and REST API users and their roles. Called by ctl.ts. Passwords come
 // from a prompt or standard input, never from the command line, where others could see them.
 import { type Command, Option } from 'commander';
+import type { WebUserJson } from '../../console/api/users.ts';
 import { askPassword } from '../secret.ts';
-import { column } from './table.ts';
-import {
-  type Adder,
-  KEEP_OPTION,
-  type KeepOptions,
-  keepWord,
-  outcome,
-  query,
-  rowOf,
-  rowsOf,
-  say,
-  show,
-} from './work.ts';
+import { type Column, column } from './table.ts';
+import { type Adder, KEEP_OPTION, type KeepOptions, keepQuery, sayChanged, showList } from './work.ts';
 
-const COLUMNS = [
+const COLUMNS: readonly Column<WebUserJson>[] = [
   column('USER', 'username'),
   column('ROLE', 'role'),
-  { title: 'PASSWORD', value: (row: { readonly hashed?: unknown }) => (row.hashed === true ? 'hashed' : 'plain') },
+  { title: 'PASSWORD', value: (row) => (row.hashed === true ? 'hashed' : 'plain') },
 ];
 
 interface UserOptions extends KeepOptions {
@@ -28,14 +18,12 @@ interface UserOptions extends KeepOptions {
 }
 
 function path(name: string, options: KeepOptions): string {
-  return `/users/${encodeURIComponent(name)}${query({ keep: keepWord(options) })}`;
+  return `/users/${encodeURIComponent(name)}${keepQuery(options)}`;
 }
 
 /** Adds `users` and the subcommands of `user`. */
 export function addUserCommands(ctl: Command, add: Adder): void {
-  add(ctl, 'users', 'users of console and REST API', async (work) => {
-    show(work, rowsOf((await work.client.call('GET', '/users')).data), COLUMNS);
-  });
+  add(ctl, 'users', 'users of console and REST API', (work) => showList(work, '/users', COLUMNS));
   const user = ctl.command('user').description('change who may use console and REST API');
   add<UserOptions>(
     user,
@@ -44,7 +32,7 @@ export function addUserCommands(ctl: Command, add: Adder): void {
     async (work, options, [name]) => {
       const password = options.password === false ? undefined : (await askPassword(work.io)).toString();
       const { data } = await work.client.call('PUT', path(name, options), { role: options.role, password });
-      say(work, { username: name, ...rowOf(data) }, outcome('done', data));
+      sayChanged(work, { username: name }, 'done', data);
     },
   )
     .addOption(
@@ -54,6 +42,6 @@ export function addUserCommands(ctl: Command, add: Adder): void {
     .option(...KEEP_OPTION);
   add<KeepOptions>(user, 'remove <name>', 'remove a user', async (work, options, [name]) => {
     const { data } = await work.client.call('DELETE', path(name, options));
-    say(work, { username: name, removed: true, ...rowOf(data) }, outcome('removed', data));
+    sayChanged(work, { username: name, removed: true }, 'removed', data);
   }).option(...KEEP_OPTION);
 }

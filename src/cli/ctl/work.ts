@@ -2,9 +2,10 @@
 // subcommands; client.ts sends the requests.
 import { readFile } from 'node:fs/promises';
 import { text as readText } from 'node:stream/consumers';
-import type { Command, OptionValues } from 'commander';
+import { type Command, InvalidArgumentError, type OptionValues } from 'commander';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
+import type { KeptJson } from '../../console/api/keeping.ts';
 import type { Io } from '../cli.ts';
 import type { CtlClient } from './client.ts';
 import { type Column, type TableRow, table } from './table.ts';
@@ -19,11 +20,12 @@ export interface Work {
   readonly json: boolean;
 }
 
-export function rowsOf(data: unknown): TableRow[] {
+/** The objects in a list. `Row` is the type that the route declares; it is not verified. */
+export function rowsOf<Row = TableRow>(data: unknown): Row[] {
   return Array.isArray(data) ? data.filter((row) => typeof row === 'object' && row !== null) : [];
 }
 
-export function rowOf(data: unknown): TableRow {
+export function rowOf<Row = TableRow>(data: unknown): Partial<NoInfer<Row>> {
   return typeof data === 'object' && data !== null && !Array.isArray(data) ? { ...data } : {};
 }
 
@@ -31,8 +33,18 @@ export function say({ io, json }: Work, data: unknown, text: string): void {
   io.stdout.write(json ? `${JSON.stringify(data)}\n` : text);
 }
 
-export function show(work: Work, rows: readonly TableRow[], columns: readonly Column[]): void {
+export function show<Row>(work: Work, rows: readonly NoInfer<Row>[], columns: readonly Column<Row>[]): void {
   say(work, rows, table(columns, rows));
+}
+
+/** The rows of a list that is not paged. */
+export async function fetchRows<Row>(work: Work, path: string): Promise<Row[]> {
+  return rowsOf((await work.client.call('GET', path)).data);
+}
+
+/** Prints a list that is not paged. */
+export async function showList<Row>(work: Work, path: string, columns: readonly Column<Row>[]): Promise<void> {
+  show(work, await fetchRows<Row>(work, path), columns);
 }
 
 export function query(values: Readonly<Record<string, string | undefined>>): string {
@@ -42,21 +54,22 @@ export function query(values: Readonly<Record<string, string | undefined>>): str
   return text === '' ? '' : `?${text}`;
 }
 
-/** All pages of a list, up to `limit` rows. */
-export async function pages(
+/** Prints all pages of a list, up to `limit` rows. */
+export async function showPages<Row>(
   work: Work,
   path: string,
   values: Record<string, string | undefined>,
-  limit: number,
-): Promise<TableRow[]> {
-  const rows: TableRow[] = [];
+  columns: readonly Column<Row>[],
+  limit = Number.POSITIVE_INFINITY,
+): Promise<void> {
+  const rows: Row[] = [];
   for (let page = 1; rows.length < limit; page++) {
     const asked = query({ ...values, page: String(page), limit: String(PAGE_ROWS) });
     const reply = await work.client.call('GET', path + asked);
-    rows.push(...rowsOf(reply.data));
+    rows.push(...rowsOf<Row>(reply.data));
     if (reply.meta.hasnext !== true) break;
   }
-  return rows.slice(0, limit);
+  show(work, rows.slice(0, limit), columns);
 }
 
 /** Reads a JSON document from a file, or from standard input for "-". */
@@ -78,16 +91,32 @@ export interface KeepOptions {
   readonly keep?: boolean;
 }
 
-/** The `keep` query parameter; undefined omits it. */
-export function keepWord({ keep }: KeepOptions): string | undefined {
-  return keep === true ? 'true' : undefined;
+/** The query of a change: `values`, and `keep` if it was asked for. */
+export function keepQuery({ keep }: KeepOptions, values: Parameters<typeof query>[0] = {}): string {
+  return query({ ...values, keep: keep === true ? 'true' : undefined });
 }
 
 /** A result such as "created", plus where the change was saved, if it was. */
 export function outcome(word: string, data: unknown): string {
-  const { kept, note } = rowOf(data);
-  const where = kept === undefined ? '' : `, kept in ${String(kept)}`;
-  return `${word}${where}${note === undefined ? '' : `\n${String(note)}`}\n`;
+  const { kept, note } = rowOf<KeptJson>(data);
+  const where = kept === undefined ? '' : `, kept in ${kept}`;
+  return `${word}${where}${note === undefined ? '' : `\n${note}`}\n`;
+}
+
+/** Reports a change: as JSON `fields` and the response's `data`, else the outcome(). */
+export function sayChanged(work: Work, fields: TableRow, word: string, data: unknown): void {
+  say(work, { ...fields, ...rowOf(data) }, outcome(word, data));
+}
+
+/** Parses a non-negative integer, for --limit and --count. */
+export function wholeNumber(text: string): number {
+  if (!/^\d{1,9}$/.test(text)) throw new InvalidArgumentError('It must be a whole number.');
+  return Number(text);
+}
+
+/** Collects the values of an option that may be repeated. */
+export function collect(value: string, list: readonly string[] = []): string[] {
+  return [...list, value];
 }
 
 /** Adds a subcommand whose action receives a configured client. */
