@@ -183,7 +183,10 @@ class Check {
   run(): void {
     for (const module of this.modules) {
       this.lines(module);
-      if (isPage(module.file)) continue;
+      if (isPage(module.file)) {
+        this.pageImports(module);
+        continue;
+      }
       this.layers(module);
       this.barrels(module);
       if (!isEntry(module.file)) this.effects(module);
@@ -240,6 +243,12 @@ class Check {
   private add(module: Module, at: number, message: string): void {
     const line = module.source.slice(0, at).split('\n').length;
     this.found.push({ file: module.file, line, text: message });
+  }
+
+  /** Keeps the gateway's code out of the page bundle. */
+  private pageImports(module: Module): void {
+    for (const { target, at, typeOnly } of module.imports)
+      if (!typeOnly && !isPage(target)) this.add(module, at, `uses code of ${target}; pages may use its types only`);
   }
 
   private layers(module: Module): void {

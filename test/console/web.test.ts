@@ -4,6 +4,7 @@ import path from 'node:path';
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { buildFrame } from '../../src/bridge/nng/outgoing.ts';
+import type { KeyInfo } from '../../src/console/api/settings.ts';
 import { CODES } from '../../src/console/http/answer.ts';
 import { ANSWERS } from '../../src/console/web/chinese/answers.ts';
 import { CHINESE } from '../../src/console/web/chinese/chinese.ts';
@@ -24,7 +25,7 @@ import { asText, fromBase64, fromHex, hexDump, prettyJson, toBase64 } from '../.
 import { bytes, count, duration, percent, short } from '../../src/console/web/lib/format.ts';
 import { cut, cutPayload, indexOf, partAt } from '../../src/console/web/lib/frame.ts';
 import { SampleSeries } from '../../src/console/web/lib/rates.ts';
-import { KeyBook, type KeyInfo, settings } from '../../src/console/web/lib/settings.ts';
+import { KeyBook, settings } from '../../src/console/web/lib/settings.ts';
 import { isTopicFilter } from '../../src/console/web/lib/topic-filter.ts';
 import {
   addRetained,
@@ -276,7 +277,7 @@ describe('the tree of topics', () => {
 });
 
 describe('the configuration beside its defaults', () => {
-  const key = (name: string, value: unknown): KeyInfo => ({
+  const key = (name: string, value: KeyInfo['default']): KeyInfo => ({
     ...{ key: name, type: 'text', text: '', unit: null, restart: false, secret: false },
     ...(value === undefined ? {} : { default: value }),
   });
@@ -385,7 +386,7 @@ describe('tracks', () => {
       'nng/pair/x/out/0',
       'nng/pair/x/in/0',
     ]);
-    const remote = { fetching: [counters(1)] };
+    const remote = { queued: 0, fetching: [counters(1)] };
     expect(found({ ...state, kind: 'mqtt', type: null, rules: [], remote })).toEqual(['mqtt//x/in/1']);
   });
 

@@ -27,6 +27,12 @@ describe('layers', () => {
     ).toEqual([]);
   });
 
+  it('let pages use types of the gateway, but not its code', () => {
+    const page = (words: string) => ({ 'console/a.ts': FN, 'console/web/b.ts': `${words} { f } from '../a.ts';\n` });
+    expect(breaches(page('import type'))).toEqual([]);
+    expect(one(page('import'))).toContain('pages may use its types only');
+  });
+
   it('refuse an import upwards, with file and line', () => {
     expect(
       one({ 'base/a.ts': "// top\n\nimport { f } from '../mqtt/codec/c.ts';\nexport const g = () => f();\n" }),

@@ -15,7 +15,7 @@
 //   keys.ts     The descriptions of all configuration keys in Chinese
 //   proxy.ts    The descriptions of configuration keys in Chinese, by the English ones: the proxy, the HTTP server
 // lib/
-//   accounts.ts         MQTT users, groups and roles: REST types, and conversion to and from name lists in forms
+//   accounts.ts         MQTT users, groups and roles: conversion to and from name lists in forms
 //   answers.ts          Translates gateway messages into Chinese
 //   api.ts              REST API client and login state
 //   bars.ts             A distribution as bars, one per bucket, from the first non-empty bucket to the last
@@ -43,7 +43,7 @@
 //   topic-filter.ts     Client-side validation of topic filters (MQTT 5.0 section 4.7)
 //   topic-tree.ts       Topics and topic filters as a tree of levels, with the traffic of each level
 //   tracks.ts           The rules and counters of any kind of bridge, by direction
-//   types.ts            Types of the REST API's documents, limited to the fields the pages show
+//   types.ts            REST documents as the pages combine them: the keys of a configuration block
 //   user-properties.ts  Converts "name: value" lines in a form to the REST API's User Properties
 //   words.ts            The language of the pages
 // pages/
@@ -90,7 +90,7 @@
 // ui/
 //   chart.tsx        A time-series chart, drawn by uPlot on a canvas
 //   flow.tsx         A bridge's flow diagram with live rates: MQTT side, rules, and NNG peers or remote broker
-//   form.tsx         Parts that the console's forms share: saving, the dialog footer, and fields that recur
+//   form.tsx         Parts that the console's forms share: saving, removing, the dialog footer, and fields that recur
 //   frame-bytes.tsx  A frame byte by byte, each in the colour of its part
 //   histogram.tsx    A histogram of durations, with a text alternative for each bar
 //   icons.tsx        The console's icons: strokes on a 24 by 24 grid, in the text colour

@@ -1,38 +1,6 @@
-// MQTT users, groups and roles: REST types, and conversion to and from name lists in forms. Pure; used by
+// MQTT users, groups and roles: conversion to and from name lists in forms. Pure; used by
 // pages/security/mqtt-users.tsx and its dialogs.
-
-export interface Uses {
-  readonly rolename?: string;
-  readonly groupname?: string;
-  readonly username?: string;
-  readonly priority?: number;
-}
-export interface MqttUser {
-  readonly username: string;
-  readonly clientid?: string;
-  readonly textname?: string;
-  readonly disabled?: boolean;
-  readonly has_password?: boolean;
-  readonly roles?: readonly Uses[];
-  readonly groups?: readonly Uses[];
-}
-export interface MqttGroup {
-  readonly groupname: string;
-  readonly textname?: string;
-  readonly roles?: readonly Uses[];
-  readonly clients?: readonly Uses[];
-}
-export interface Acl {
-  readonly acltype: string;
-  readonly topic: string;
-  readonly priority?: number;
-  readonly allow: boolean;
-}
-export interface MqttRole {
-  readonly rolename: string;
-  readonly textname?: string;
-  readonly acls?: readonly Acl[];
-}
+import type { AssignmentJson } from '../../api/accounts.ts';
 
 export const ACL_TYPES = [
   'publishClientSend',
@@ -43,7 +11,7 @@ export const ACL_TYPES = [
   'unsubscribeLiteral',
 ] as const;
 
-export function namesOf(list: readonly Uses[] | undefined): string[] {
+export function namesOf(list: readonly AssignmentJson[] | undefined): string[] {
   return (list ?? []).map((one) => one.rolename ?? one.groupname ?? one.username ?? '');
 }
 
@@ -56,6 +24,10 @@ function readNames(text: string): string[] {
  * Converts a field to the API's list; existing names keep their priority.
  * @param key rolename, groupname or username
  */
-export function usesOf(text: string, key: keyof Uses, before: readonly Uses[] | undefined): Uses[] {
+export function usesOf(
+  text: string,
+  key: keyof AssignmentJson,
+  before: readonly AssignmentJson[] | undefined,
+): AssignmentJson[] {
   return readNames(text).map((name) => (before ?? []).find((one) => one[key] === name) ?? { [key]: name });
 }

@@ -1,19 +1,13 @@
 // REST API client and login state. Used by every page. The browser holds the cookie; the CSRF token for writes is kept
 // here. Any call without a valid session leads to the login page.
 
+import type { MeJson } from '../../api/session.ts';
+import type { Role } from '../../console.ts';
+import type { FailureJson, ProblemJson } from '../../http/answer.ts';
 import { createStore } from './store.ts';
-import type { ProblemJson } from './types.ts';
 import { answerText } from './words.ts';
 
-export type UserRole = 'viewer' | 'operator' | 'admin';
-const ROLES: readonly UserRole[] = ['viewer', 'operator', 'admin'];
-
-export interface Me {
-  readonly username: string;
-  readonly role: UserRole;
-  readonly via: 'open' | 'basic' | 'jwt' | 'session' | 'socket';
-  readonly csrf: string | null;
-}
+const ROLES: readonly Role[] = ['viewer', 'operator', 'admin'];
 
 /** A refused call, with the details from its response. */
 export class ApiError extends Error {
@@ -32,22 +26,15 @@ export class ApiError extends Error {
 }
 
 /** undefined: not known yet; null: nobody is logged in. */
-export const me = createStore<Me | null | undefined>(undefined);
+export const me = createStore<MeJson | null | undefined>(undefined);
 /** Whether the user logged out explicitly, in which case page state is discarded. */
 export const left = createStore(false);
 /** Whether the last call reached the gateway. */
 export const reachable = createStore(true);
 
-export function can(needed: UserRole): boolean {
+export function can(needed: Role): boolean {
   const role = me.get()?.role;
   return role !== undefined && ROLES.indexOf(role) >= ROLES.indexOf(needed);
-}
-
-interface Failure {
-  readonly code?: number;
-  readonly message?: string;
-  readonly pointer?: string;
-  readonly problems?: readonly ProblemJson[];
 }
 
 async function send(method: string, path: string, body?: unknown): Promise<Response> {
@@ -80,7 +67,7 @@ export async function call<T>(method: string, path: string, body?: unknown): Pro
     throw new ApiError(response.status, 0, `HTTP ${response.status}`, '', []);
   }
   if (response.ok) return answer as T;
-  const { code = 0, message = `HTTP ${response.status}`, pointer = '', problems = [] } = answer as Failure;
+  const { code = 0, message = `HTTP ${response.status}`, pointer = '', problems = [] } = answer as Partial<FailureJson>;
   if (response.status === 401 && path !== '/login' && me.get() !== undefined) me.set(null);
   throw new ApiError(response.status, code, message, pointer, problems);
 }
@@ -93,7 +80,7 @@ export async function fetchData<T>(path: string): Promise<T> {
 /** Finds out who is logged in. */
 export async function whoAmI(): Promise<void> {
   try {
-    me.set(await fetchData<Me>('/me'));
+    me.set(await fetchData<MeJson>('/me'));
   } catch (error) {
     me.set(null);
     if (error instanceof ApiError && error.status !== 401) throw error;
@@ -101,7 +88,7 @@ export async function whoAmI(): Promise<void> {
 }
 
 export async function login(credentials: Readonly<Record<string, string>>): Promise<void> {
-  const { data } = await call<{ data: Omit<Me, 'via'> }>('POST', '/login', credentials);
+  const { data } = await call<{ data: MeJson }>('POST', '/login', credentials);
   left.set(false);
   me.set({ ...data, via: 'session' });
 }

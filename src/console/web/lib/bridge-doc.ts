@@ -1,8 +1,11 @@
 // Converts between a bridge's document and form state, and maps problems to fields. Pure; used by the bridge form and
 // its tests.
+
+import type { NngDirection } from '../../console.ts';
+import type { ProblemJson } from '../../http/answer.ts';
 import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './form-doc.ts';
 import { waysOf } from './tracks.ts';
-import type { Bridge, NngTypeJson, ProblemJson, Rule } from './types.ts';
+import type { Bridge, Rule } from './types.ts';
 
 /** A rule's direction: pub turns messages into frames, sub frames into messages. */
 export type Direction = 'pub' | 'sub';
@@ -42,7 +45,7 @@ export interface RequestForm {
 }
 
 export interface BridgeForm {
-  readonly type: NngTypeJson;
+  readonly type: NngDirection;
   readonly name: string;
   readonly enable: boolean;
   readonly mode: string;
@@ -83,18 +86,18 @@ export function emptyRequest(): RequestForm {
 }
 
 /** The presets that a bridge of this type may have. */
-export function presetsOf(type: NngTypeJson): readonly string[] {
+export function presetsOf(type: NngDirection): readonly string[] {
   if (type === 'pair') return ['ekuiper', 'neuron', 'nngproxy'];
   return type === 'pub' || type === 'sub' ? ['nngproxy'] : [];
 }
 
 /** The lists of rules that a bridge of this type has. */
-export function listsOf(type: NngTypeJson): readonly RuleList[] {
+export function listsOf(type: NngDirection): readonly RuleList[] {
   return waysOf(type).map((way) => (way === 'out' ? 'forwards' : 'subscription'));
 }
 export type RuleList = 'forwards' | 'subscription';
 
-export function emptyBridge(type: NngTypeJson): BridgeForm {
+export function emptyBridge(type: NngDirection): BridgeForm {
   const lists = listsOf(type);
   return {
     ...{ type, name: '', enable: true, mode: 'listen', preset: '', urls: '', more: '', topics: '', publish: false },

@@ -1,6 +1,9 @@
 // Metric history and past events, prepared for the charts. Used by pages/overview.tsx and pages/events.tsx.
+
+import type { HappeningJson, HistoryJson } from '../../api/history.ts';
 import type { Mark } from '../ui/chart.tsx';
 import { call, fetchData, query } from './api.ts';
+import type { CursorPage } from './delayed.ts';
 import type { SampleSeries } from './rates.ts';
 
 /** Chart ranges; `live` is ten minutes: stored history followed by this page's own samples. */
@@ -32,7 +35,7 @@ export async function loadHistory(range: Range): Promise<History> {
   const { ms, stepMs } = SPANS[range];
   // Relative to the gateway's clock, which may differ from the browser's.
   const from = `-${ms / 60_000}m`;
-  const { times, values } = await fetchData<History>(`/history${query({ from, step: stepMs })}`);
+  const { times, values } = await fetchData<HistoryJson>(`/history${query({ from, step: stepMs })}`);
   return withGaps(times, values, stepMs);
 }
 
@@ -62,7 +65,7 @@ export function linesOf(past: History, live: SampleSeries | null): Lines {
 }
 
 /** Missing steps become gaps: the gateway was down. */
-function withGaps(times: readonly number[], values: History['values'], stepMs: number): History {
+function withGaps(times: readonly number[], values: HistoryJson['values'], stepMs: number): History {
   const names = Object.keys(values);
   const out: Record<string, (number | null)[]> = {};
   for (const name of names) out[name] = [];
@@ -79,19 +82,7 @@ function withGaps(times: readonly number[], values: History['values'], stepMs: n
   return { times: seconds, values: out };
 }
 
-export interface PastEvent {
-  readonly id: number;
-  readonly time: number;
-  readonly kind: string;
-  readonly level: string;
-  readonly text: string;
-  readonly fields: Readonly<Record<string, unknown>>;
-}
-
-export interface EventPage {
-  readonly data: readonly PastEvent[];
-  readonly meta: { readonly next: number | null };
-}
+export type EventPage = CursorPage<HappeningJson, number>;
 
 /** The REST API's event query. */
 export interface EventsAsked {

@@ -1,5 +1,7 @@
 // Whether console changes are written to tidegate.d, so that they survive a restart. One setting for all pages, on by
 // default if the gateway supports it and the user is allowed to.
+
+import type { KeptFileJson } from '../../api/settings.ts';
 import { can, fetchData } from './api.ts';
 import { createStore } from './store.ts';
 
@@ -9,7 +11,7 @@ export const keeping = createStore<boolean | null>(null);
 /** Asks the gateway once after each login. */
 export async function findKeeping(): Promise<void> {
   if (keeping.get() !== null || !can('admin')) return;
-  const { file } = await fetchData<{ readonly file: string | null }>('/config/kept');
+  const { file } = await fetchData<KeptFileJson>('/config/kept');
   if (keeping.get() === null && file !== null) keeping.set(true);
 }
 

@@ -2,6 +2,7 @@
 // open only while their page is shown. Streams are closed while the tab is hidden, because a browser allows only six
 // connections per host.
 import { useEffect, useState } from 'preact/hooks';
+import type { StatsJson } from '../../api/events.ts';
 import { SampleSeries } from './rates.ts';
 import { createStore } from './store.ts';
 import { tracksOf } from './tracks.ts';
@@ -74,34 +75,6 @@ export class Stream {
   }
 }
 
-export interface Stats {
-  readonly time: number;
-  readonly uptime_ms: number;
-  readonly clients: number;
-  readonly sessions: number;
-  readonly subscriptions: number;
-  readonly retained: number;
-  readonly received: number;
-  readonly sent: number;
-  readonly dropped: number;
-  readonly received_bytes: number;
-  readonly sent_bytes: number;
-  readonly queued: number;
-  readonly queued_bytes: number;
-  readonly connects: number;
-  readonly refused: number;
-  readonly denied: number;
-  readonly memory: number;
-  readonly cpu: number;
-  readonly lag_p50: number;
-  readonly lag_p99: number;
-  readonly latency_p50: number;
-  readonly latency_p99: number;
-  /** Bounds in seconds; one more count than bounds. */
-  readonly latency: { readonly bounds: readonly number[]; readonly counts: readonly number[] };
-  readonly store: Readonly<Record<string, unknown>> | null;
-}
-
 export interface Happening {
   readonly event: string;
   readonly time: number;
@@ -116,14 +89,14 @@ const COUNTERS = ['received', 'sent', 'dropped', 'received_bytes', 'sent_bytes',
 export const link = createStore<StreamState>('connecting');
 /** Date.now() of the last stats event; 0 = none yet. */
 export const heardAt = createStore(0);
-export const stats = createStore<Stats | null>(null);
+export const stats = createStore<StatsJson | null>(null);
 export const series = new SampleSeries(SAMPLES);
 export const happenings = createStore<readonly Happening[]>([]);
 export const bridges = createStore<readonly BridgeActivity[] | null>(null);
 /** Counters of each rule over time, by its key (tracks.ts). */
 export const flows = new Map<string, SampleSeries>();
 
-function takeStats(next: Stats): void {
+function takeStats(next: StatsJson): void {
   heardAt.set(Date.now());
   const values: Record<string, number> = {};
   for (const [name, value] of Object.entries(next)) if (typeof value === 'number') values[name] = value;

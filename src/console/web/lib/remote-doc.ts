@@ -1,7 +1,9 @@
 // Converts between an MQTT bridge's document and form state, and maps problems to fields. Pure; used by the form.
+
+import type { ProblemJson } from '../../http/answer.ts';
 import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './form-doc.ts';
 import { emptyTls, isSecure, TLS_FIELDS, type TlsForm, tlsBlock, tlsForm } from './tls-doc.ts';
-import type { Bridge, ProblemJson, Rule } from './types.ts';
+import type { Bridge, Rule } from './types.ts';
 
 /** A rule being edited, with values as text; "" = same as the message. */
 export interface RemoteRule {

@@ -1,7 +1,9 @@
 // Converts between a rule's document and form state, and maps problems to fields. Pure; used by the rule form and its
 // tests.
+
+import type { ProblemJson } from '../../http/answer.ts';
 import { firstByField } from './form-doc.ts';
-import type { ProblemJson, RuleRow } from './types.ts';
+import type { RuleRow } from './types.ts';
 
 /** One key of the new object. */
 export interface SetRow {

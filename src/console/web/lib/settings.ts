@@ -1,15 +1,6 @@
 // Compares the effective configuration with its defaults, key by key. Pure; used by the configuration page and its
 // tests.
-
-export interface KeyInfo {
-  readonly key: string;
-  readonly type: string;
-  readonly text: string;
-  readonly default?: unknown;
-  readonly unit: string | null;
-  readonly restart: boolean;
-  readonly secret: boolean;
-}
+import type { KeyInfo } from '../../api/settings.ts';
 
 export interface Setting {
   /** The path used to set it: "mqtt.max_packet_size". */

@@ -1,5 +1,7 @@
 // The rules and counters of any kind of bridge, by direction. Pure; used by the bridge diagrams.
-import type { BridgeActivity, RuleCountersJson } from './types.ts';
+
+import type { RuleCountersJson } from '../../api/bridges.ts';
+import type { BridgeActivity } from './types.ts';
 
 /** out: from local MQTT to the peer or remote broker; in: the reverse. */
 export type Way = 'out' | 'in';

@@ -1,12 +1,13 @@
 // Clients page: search, sorting, paging, details and disconnect. Details show subscriptions, in-flight and queued
 // messages, and the last error.
 import { useEffect, useState } from 'preact/hooks';
+import type { ClientJson, SubscriptionJson } from '../../api/clients.ts';
+import type { MetaJson, PageJson } from '../../api/paging.ts';
 import { call, can, escaped, fetchData, query } from '../lib/api.ts';
 import { bytes, count, date, duration } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { go, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
-import type { ClientJson, Meta, SubscriptionJson } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { CopyButton, Identifier } from '../ui/identifier.tsx';
 import {
@@ -31,7 +32,7 @@ const EVERY_MS = 5000;
 const TYPING_MS = 250;
 
 interface Column {
-  readonly key: string;
+  readonly key: keyof ClientJson;
   readonly title: string;
   readonly number?: boolean;
   readonly cell: (client: ClientJson) => string;
@@ -193,10 +194,6 @@ function Kick({ clientId, onClose, onDone }: { clientId: string; onClose: () => 
   );
 }
 
-interface Listing {
-  readonly data: readonly ClientJson[];
-  readonly meta: Meta;
-}
 type State = '' | 'connected' | 'disconnected';
 
 /** The text, debounced. */
@@ -209,7 +206,7 @@ function useSettled(text: string): string {
   return settled;
 }
 
-function Pager({ meta, onPage }: { readonly meta: Meta; readonly onPage: (page: number) => void }) {
+function Pager({ meta, onPage }: { readonly meta: MetaJson; readonly onPage: (page: number) => void }) {
   const pages = Math.max(1, Math.ceil(meta.count / meta.limit));
   const first = meta.count === 0 ? 0 : (meta.page - 1) * meta.limit + 1;
   return (
@@ -289,7 +286,7 @@ export function ClientsPage() {
   const open = useStore(place).rest;
   const settled = useSettled(search);
   const asked = query({ search: settled, conn_state: state, sort, page, limit: PAGE });
-  const list = useLoaded(() => call<Listing>('GET', `/clients${asked}`), asked, EVERY_MS);
+  const list = useLoaded(() => call<PageJson<ClientJson>>('GET', `/clients${asked}`), asked, EVERY_MS);
   const from = (set: () => void) => () => {
     setPage(1);
     set();

@@ -1,11 +1,13 @@
 // Configuration page: each effective value with its default and description. Changes are staged, validated and applied
 // together.
 import { useMemo, useState } from 'preact/hooks';
+import type { ReloadReportJson } from '../../api/configuration.ts';
+import type { KeyInfo } from '../../api/settings.ts';
 import { ApiError, call, can, fetchData, textOf } from '../lib/api.ts';
 import { bytes, duration } from '../lib/format.ts';
 import { keeping, kept } from '../lib/keep.ts';
 import { useLoaded } from '../lib/live.ts';
-import { KeyBook, type KeyInfo, type Setting, settings } from '../lib/settings.ts';
+import { KeyBook, type Setting, settings } from '../lib/settings.ts';
 import { useStore } from '../lib/store.ts';
 import { answerText, language, t } from '../lib/words.ts';
 import { KeepCheck } from '../ui/keep-check.tsx';
@@ -101,7 +103,7 @@ interface Outcome {
 }
 
 interface ReloadReply {
-  readonly data?: { readonly failed?: readonly string[]; readonly need_restart?: readonly string[] };
+  readonly data?: Partial<ReloadReportJson>;
 }
 
 /** Shows what has not taken effect, or `done` if everything has. */

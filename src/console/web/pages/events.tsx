@@ -1,11 +1,12 @@
 // Events page: the event history across restarts, with filters, paging and export. Covers starts, changes and their
 // authors, bridges, alarms and client totals; filters by kind and text.
 import { useState } from 'preact/hooks';
+import type { HappeningJson } from '../../api/history.ts';
 import { query } from '../lib/api.ts';
 import { usePages } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
 import { date, short } from '../lib/format.ts';
-import { loadEvents, type PastEvent } from '../lib/history.ts';
+import { loadEvents } from '../lib/history.ts';
 import { t } from '../lib/words.ts';
 import {
   Badge,
@@ -28,7 +29,7 @@ const PAGE = 100;
 /** Debounce delay while typing. */
 const PATIENCE_MS = 250;
 
-function fieldsText(fields: PastEvent['fields']): string {
+function fieldsText(fields: HappeningJson['fields']): string {
   return Object.entries(fields)
     .filter(([key]) => key !== 'id')
     .map(([key, value]) => `${key}=${short(value, 120)}`)

@@ -1,9 +1,9 @@
 // Log page: recent and live lines, filtered by level and text. The stream closes with the page.
 import { useEffect, useState } from 'preact/hooks';
+import type { LogLineJson } from '../../api/admin.ts';
 import { fetchData } from '../lib/api.ts';
 import { clock, short } from '../lib/format.ts';
 import { Stream } from '../lib/live.ts';
-import type { LogLineJson } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Choice, Empty, IconButton, LogText, Scroll, SearchBox } from '../ui/parts.tsx';
 

@@ -1,12 +1,12 @@
 // Messages page: a live view of topic filters, with export. Shows payloads as text, JSON, hex, CBOR or MessagePack.
 // Publishing: publish.tsx.
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { LiveMessage } from '../../api/messages.ts';
 import { can } from '../lib/api.ts';
 import { asText, fromBase64 } from '../lib/bytes.ts';
 import { bytes, clock, count, short } from '../lib/format.ts';
 import { Stream, type StreamState } from '../lib/live.ts';
 import { isTopicFilter } from '../lib/topic-filter.ts';
-import type { LiveMessage } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Check, Empty, Facts, IconButton, Panel, Scroll, TextField } from '../ui/parts.tsx';
 import { Payload } from '../ui/payload.tsx';

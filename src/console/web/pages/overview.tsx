@@ -1,10 +1,12 @@
 // Overview page: current and recent traffic, gateway health, bridges and recent events.
 
 import { useState } from 'preact/hooks';
+import type { StatsJson } from '../../api/events.ts';
+import type { NodeJson } from '../../api/status.ts';
 import { fetchData } from '../lib/api.ts';
 import { bytes, clock, count, duration, percent } from '../lib/format.ts';
 import { type History, linesOf, loadHistory, loadMarks, RANGES, type Range, refreshMs } from '../lib/history.ts';
-import { bridges, type Happening, happenings, type Stats, series, stats, useLoaded } from '../lib/live.ts';
+import { bridges, type Happening, happenings, series, stats, useLoaded } from '../lib/live.ts';
 import { hrefOf } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { directionOf } from '../lib/tracks.ts';
@@ -29,7 +31,7 @@ function perSecond(value: number | null): string {
 }
 
 /** The store's status, if persistence is on. */
-function storeNote(store: Stats['store']): { value: string; note: string; tone: string } {
+function storeNote(store: StatsJson['store']): { value: string; note: string; tone: string } {
   if (store === null || store.enable !== true) {
     return { value: t('off'), note: t('persistence is off'), tone: '' };
   }
@@ -38,7 +40,7 @@ function storeNote(store: Stats['store']): { value: string; note: string; tone: 
   return { value: used, note: typeof store.free === 'number' ? t('{n} free', { n: bytes(store.free) }) : '', tone: '' };
 }
 
-function Tiles({ now }: { readonly now: Stats }) {
+function Tiles({ now }: { readonly now: StatsJson }) {
   const dropped = series.rate('dropped') ?? 0;
   const kept = storeNote(now.store);
   return (
@@ -90,7 +92,7 @@ function inOut(received: ChartLine['values'], sent: ChartLine['values']): ChartL
   ];
 }
 
-function Charts({ now }: { readonly now: Stats | null }) {
+function Charts({ now }: { readonly now: StatsJson | null }) {
   const [range, setRange] = useState<Range>('live');
   const past = useLoaded(() => loadHistory(range), range, refreshMs(range));
   const marks = useLoaded(() => loadMarks(range), `marks ${range}`, MARKS_MS).value ?? [];
@@ -193,18 +195,9 @@ function Happenings() {
   );
 }
 
-interface Broker {
-  readonly version: string;
-}
-interface Node {
-  readonly name: string;
-  readonly node_version: string;
-  readonly ready: boolean;
-}
-
 export function OverviewPage() {
   const now = useStore(stats);
-  const node = useLoaded(() => fetchData<readonly (Broker & Node)[]>('/nodes'), 'node');
+  const node = useLoaded(() => fetchData<readonly NodeJson[]>('/nodes'), 'node');
   const about = node.value?.[0];
   return (
     <>

@@ -1,8 +1,9 @@
 // Proxy page: pools with server health, routes, and draining servers.
+
+import type { UpstreamJson } from '../../api/proxy.ts';
 import { call, can, escaped, fetchData } from '../lib/api.ts';
 import { count } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
-import type { Upstream } from '../lib/types.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel } from '../ui/parts.tsx';
 import { numeric, ScrollTable, Table } from '../ui/table.tsx';
@@ -55,7 +56,7 @@ function Routes({ proxies }: { readonly proxies: Readonly<Record<string, Proxy>>
 }
 
 /** A pool's discovery source and status. */
-function Discovery({ pool: { discovery } }: { readonly pool: Upstream }) {
+function Discovery({ pool: { discovery } }: { readonly pool: UpstreamJson }) {
   if (!discovery) return null;
   const { source, servers, error } = discovery;
   return (
@@ -70,7 +71,7 @@ function ServerRow({
   server,
   drain,
 }: {
-  readonly server: Upstream['servers'][number];
+  readonly server: UpstreamJson['servers'][number];
   readonly drain: (server: string, on: boolean) => void;
 }) {
   return (
@@ -100,7 +101,7 @@ function ServerRow({
   );
 }
 
-function Pool({ pool, onChanged }: { readonly pool: Upstream; readonly onChanged: () => void }) {
+function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onChanged: () => void }) {
   const drain = (server: string, on: boolean): void => {
     const done = on ? t('{n} gets no new connections.', { n: server }) : t('{n} is back in its pool.', { n: server });
     const path = `/proxy/upstreams/${escaped(pool.name)}/drain`;
@@ -142,7 +143,7 @@ function Pool({ pool, onChanged }: { readonly pool: Upstream; readonly onChanged
 }
 
 export function ProxyPage() {
-  const pools = useLoaded(() => fetchData<readonly Upstream[]>('/proxy/upstreams'), 'pools', EVERY_MS);
+  const pools = useLoaded(() => fetchData<readonly UpstreamJson[]>('/proxy/upstreams'), 'pools', EVERY_MS);
   const config = useLoaded(() => fetchData<{ proxy?: Readonly<Record<string, Proxy>> }>('/config'), 'config');
   return (
     <>

@@ -1,6 +1,7 @@
 // Recording: what is recorded, messages of the past by topic filter and time, a field of them as a chart, all of them
 // as a file. Publishing them again: replays.tsx.
 import { useEffect, useState } from 'preact/hooks';
+import type { RecordedMessageJson, RecordedSeriesJson, RecordingJson } from '../../api/recordings.ts';
 import { ApiError, call, can, fetchData, query } from '../lib/api.ts';
 import { type CursorPage, usePages } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
@@ -13,42 +14,6 @@ import { Payload } from '../ui/payload.tsx';
 import type { RecordingQuery } from './replays.tsx';
 import { Replays } from './replays.tsx';
 
-interface Status {
-  readonly topics: readonly string[];
-  readonly keep_ms: number;
-  readonly max_size: number;
-  readonly missed: number;
-  readonly last_error: string | null;
-  readonly bytes: number | null;
-  readonly messages: number | null;
-  readonly topics_recorded: number | null;
-  readonly oldest: number | null;
-  readonly newest: number | null;
-}
-
-export interface Recorded {
-  readonly time: number;
-  readonly topic: string;
-  readonly qos: number;
-  readonly retain: boolean;
-  readonly from: string | null;
-  readonly bytes: number;
-  readonly payload?: string;
-  readonly payload_base64: string;
-  readonly properties: Readonly<Record<string, unknown>>;
-}
-
-interface Line {
-  readonly topic: string;
-  readonly points: readonly {
-    readonly time: number;
-    readonly min: number;
-    readonly max: number;
-    readonly mean: number;
-  }[];
-  readonly cut: boolean;
-}
-
 const SINCE = ['10m', '1h', '24h', '7d'] as const;
 type Since = (typeof SINCE)[number];
 const STATUS_MS = 5000;
@@ -57,7 +22,7 @@ const POINTS = 200;
 const PATIENCE_MS = 300;
 const COLOURS = ['one', 'two', 'three'];
 
-function StatusFacts({ now }: { readonly now: Status }) {
+function StatusFacts({ now }: { readonly now: RecordingJson }) {
   const limit = now.max_size === 0 ? t('no limit') : bytes(now.max_size);
   return (
     <>
@@ -79,7 +44,10 @@ function StatusFacts({ now }: { readonly now: Status }) {
 export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
   const [open, setOpen] = useState<number | null>(null);
   const load = (after?: string) =>
-    call<CursorPage<Recorded, string>>('GET', `/recording/messages${query({ ...wanted, limit: PAGE, after })}`);
+    call<CursorPage<RecordedMessageJson, string>>(
+      'GET',
+      `/recording/messages${query({ ...wanted, limit: PAGE, after })}`,
+    );
   const key = JSON.stringify([wanted.topic, wanted.from]);
   const { rows: loaded, error, more } = usePages(load, key, PATIENCE_MS);
   const rows = loaded ?? [];
@@ -126,7 +94,7 @@ export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
 /** Plots the first topics of a filter in one chart, each point at its own time. */
 export function Series({ wanted, field }: { readonly wanted: RecordingQuery; readonly field: string }) {
   const asked = query({ ...wanted, field, points: POINTS });
-  const lines = useLoaded(() => fetchData<readonly Line[]>(`/recording/series${asked}`), asked);
+  const lines = useLoaded(() => fetchData<readonly RecordedSeriesJson[]>(`/recording/series${asked}`), asked);
   const found = (lines.value ?? []).filter(({ points }) => points.length > 0).slice(0, COLOURS.length);
   if (found.length === 0)
     return lines.value === null ? <Failed error={lines.error} /> : <Empty>{t('No numbers found.')}</Empty>;
@@ -164,7 +132,7 @@ function Nothing() {
 }
 
 export function RecordingPage() {
-  const status = useLoaded(() => fetchData<Status>('/recording'), 'recording', STATUS_MS);
+  const status = useLoaded(() => fetchData<RecordingJson>('/recording'), 'recording', STATUS_MS);
   const [topic, setTopic] = useState('#');
   const [since, setSince] = useState<Since>('1h');
   const [field, setField] = useState('');

@@ -1,22 +1,11 @@
 // Starts a replay of the recording page's selection and lists running and finished replays. Part of recording.tsx.
 import { useState } from 'preact/hooks';
+import type { ReplayJson } from '../../api/replays.ts';
 import { call, fetchData } from '../lib/api.ts';
 import { count, date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel, SelectField, TextField } from '../ui/parts.tsx';
-
-interface ReplayState {
-  readonly id: number;
-  readonly topic: string;
-  readonly prefix: string;
-  readonly speed: number;
-  readonly state: 'running' | 'finished' | 'stopped' | 'failed';
-  readonly published: number;
-  readonly refused: number;
-  readonly position: number | null;
-  readonly last_error: string | null;
-}
 
 const LOOK_MS = 2000;
 const SPEEDS = ['1', '10', '100', '0'] as const;
@@ -28,7 +17,7 @@ function speedText(speed: string): string {
   return speed === '1' ? t('as recorded') : t('{n} times as fast', { n: speed });
 }
 
-function ReplayRow({ one, onStop }: { readonly one: ReplayState; readonly onStop: () => void }) {
+function ReplayRow({ one, onStop }: { readonly one: ReplayJson; readonly onStop: () => void }) {
   return (
     <li>
       <Badge state={TONES[one.state]} text={t(one.state)} />
@@ -44,7 +33,7 @@ function ReplayRow({ one, onStop }: { readonly one: ReplayState; readonly onStop
 }
 
 export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
-  const list = useLoaded(() => fetchData<readonly ReplayState[]>('/recording/replays'), 'replays', LOOK_MS);
+  const list = useLoaded(() => fetchData<readonly ReplayJson[]>('/recording/replays'), 'replays', LOOK_MS);
   const [prefix, setPrefix] = useState('replay/');
   const [speed, setSpeed] = useState<Speed>('1');
   const [error, setError] = useState<unknown>(null);

@@ -1,6 +1,8 @@
 // Sparkplug: edge nodes and devices with their state, the metrics of the chosen one by name, host applications.
 import { useState } from 'preact/hooks';
-import type { HostRow, NodeRow } from '../../../addons/sparkplug/sparkplug.ts';
+import type { NodeRow } from '../../../addons/sparkplug/sparkplug.ts';
+import type { PageJson } from '../../api/paging.ts';
+import type { SparkplugStatusJson } from '../../api/sparkplug.ts';
 import { call, can, escaped, fetchData, query } from '../lib/api.ts';
 import { count, date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
@@ -35,7 +37,7 @@ function problemText(problem: string | null): string {
 function useListing<Row>(path: string, label: string, device?: string) {
   const [search, setSearch] = useState('');
   const asked = `${path}${query({ search, device, limit: ROWS })}`;
-  const load = () => call<{ data: readonly Row[]; meta: { count: number } }>('GET', asked);
+  const load = () => call<PageJson<Row>>('GET', asked);
   const { value, error } = useLoaded(load, asked, EVERY_MS);
   const total = value?.meta.count;
   const notes = (
@@ -109,7 +111,7 @@ function Metrics({ name }: { readonly name: string }) {
 }
 
 function Hosts() {
-  const { value } = useLoaded(() => fetchData<{ hosts: readonly HostRow[] }>('/sparkplug'), 'hosts', EVERY_MS);
+  const { value } = useLoaded(() => fetchData<SparkplugStatusJson>('/sparkplug'), 'hosts', EVERY_MS);
   if (value === null || value.hosts.length === 0) return null;
   return (
     <div class="bar">

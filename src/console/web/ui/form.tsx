@@ -1,9 +1,12 @@
-// Parts that the console's forms share: saving, the dialog footer, and fields that recur.
+// Parts that the console's forms share: saving, removing, the dialog footer, and fields that recur.
 import type { ComponentChildren, ComponentProps } from 'preact';
 import { useState } from 'preact/hooks';
+import type { KeptJson } from '../../api/keeping.ts';
+import { call } from '../lib/api.ts';
 import { type Binding, literalOptions } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
-import { Button, SelectField, TextField } from './parts.tsx';
+import { KeepCheck } from './keep-check.tsx';
+import { Button, Check, Confirm, SelectField, TextField } from './parts.tsx';
 import { tell } from './toast.tsx';
 
 export interface Closing {
@@ -49,6 +52,38 @@ export function SaveFooter({
         {t('Save')}
       </Button>
     </footer>
+  );
+}
+
+/** The footer of a bridge's or rule's form. */
+export function BlockFooter({ enable, ...footer }: ComponentProps<typeof SaveFooter> & { enable: Binding<boolean> }) {
+  return (
+    <SaveFooter {...footer}>
+      <Check label={t('Enabled')} {...enable} />
+      <KeepCheck />
+    </SaveFooter>
+  );
+}
+
+export interface Removing {
+  readonly onClose: () => void;
+  readonly onRemoved: (kept?: KeptJson) => void;
+}
+
+interface RemoveProps extends Removing {
+  readonly title: string;
+  /** The REST path to DELETE, built when the user confirms. */
+  readonly path: () => string;
+  /** The consequences. */
+  readonly children: ComponentChildren;
+}
+
+export function ConfirmRemove({ title, path, onClose, onRemoved, children }: RemoveProps) {
+  const remove = async (): Promise<void> => onRemoved((await call<{ data?: KeptJson }>('DELETE', path())).data);
+  return (
+    <Confirm title={title} action={t('Remove')} onClose={onClose} onYes={remove}>
+      <p>{children}</p>
+    </Confirm>
   );
 }
 

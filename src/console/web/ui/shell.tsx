@@ -1,12 +1,14 @@
 // The app shell: header with switches, navigation and the current page, or the login page.
 import type { ComponentType } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { fetchData, left, logout, type Me, me, reachable, textOf } from '../lib/api.ts';
+import type { UpstreamJson } from '../../api/proxy.ts';
+import type { MeJson } from '../../api/session.ts';
+import type { SparkplugStatusJson } from '../../api/sparkplug.ts';
+import { fetchData, left, logout, me, reachable, textOf } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
 import { heardAt, Live, link, useLoaded } from '../lib/live.ts';
 import { hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
-import type { Upstream } from '../lib/types.ts';
 import { language, t } from '../lib/words.ts';
 import { BridgesPage } from '../pages/bridges/bridges.tsx';
 import { ClientsPage } from '../pages/clients.tsx';
@@ -34,7 +36,7 @@ interface PageRow {
   readonly page: ComponentType;
 }
 
-function pagesOf(user: Me, proxy: boolean, sparkplug: boolean): readonly PageRow[] {
+function pagesOf(user: MeJson, proxy: boolean, sparkplug: boolean): readonly PageRow[] {
   const admin = user.role === 'admin';
   return [
     { id: 'overview', title: t('Overview'), page: OverviewPage },
@@ -93,7 +95,7 @@ function StaleBanner() {
   );
 }
 
-function Header({ user }: { readonly user: Me }) {
+function Header({ user }: { readonly user: MeJson }) {
   return (
     <header class="top">
       <a class="brand" href={hrefOf('overview')} aria-label="Tidegate">
@@ -112,11 +114,11 @@ function Header({ user }: { readonly user: Me }) {
   );
 }
 
-function Console({ user, active }: { readonly user: Me; readonly active: boolean }) {
+function Console({ user, active }: { readonly user: MeJson; readonly active: boolean }) {
   const at = useStore(place);
   const main = useRef<HTMLElement>(null);
-  const proxy = useLoaded(() => fetchData<readonly Upstream[]>('/proxy/upstreams'), 'proxy');
-  const sparkplug = useLoaded(() => fetchData<{ enabled: boolean }>('/sparkplug'), 'sparkplug');
+  const proxy = useLoaded(() => fetchData<readonly UpstreamJson[]>('/proxy/upstreams'), 'proxy');
+  const sparkplug = useLoaded(() => fetchData<SparkplugStatusJson>('/sparkplug'), 'sparkplug');
   const pages = pagesOf(user, (proxy.value ?? []).length > 0, sparkplug.value?.enabled === true);
   const current = pages.find(({ id }) => id === at.page) ?? pages[0];
   useEffect(() => {
@@ -160,8 +162,8 @@ function Console({ user, active }: { readonly user: Me; readonly active: boolean
 }
 
 /** The last logged-in user, whose page is preserved while they log in again. */
-function useLast(user: Me | null | undefined): Me | null {
-  const last = useRef<Me | null>(null);
+function useLast(user: MeJson | null | undefined): MeJson | null {
+  const last = useRef<MeJson | null>(null);
   if (user !== null && user !== undefined) last.current = user;
   else if (left.get()) last.current = null;
   return last.current;

@@ -1,6 +1,7 @@
 // Sparkplug B metrics as a table, and one message decoded. The gateway decodes it, because only the gateway knows the
 // names that a birth gave its aliases.
-import type { MetricRow, Preview } from '../../../addons/sparkplug/sparkplug.ts';
+import type { MetricRow } from '../../../addons/sparkplug/sparkplug.ts';
+import type { DecodedJson } from '../../api/sparkplug.ts';
 import { call } from '../lib/api.ts';
 import { date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';
@@ -61,7 +62,7 @@ export interface Received {
 
 export function SparkplugMessage({ base64, topic, time = 0 }: Received) {
   const body = { payload_base64: base64, topic, time };
-  const load = () => call<{ data: { message: Preview | null } }>('POST', '/sparkplug/decode', body);
+  const load = () => call<{ data: DecodedJson }>('POST', '/sparkplug/decode', body);
   const { value, error } = useLoaded(load, JSON.stringify(body));
   if (value === null || error !== null) return <Failed error={error} />;
   const { message } = value.data;

@@ -11,12 +11,12 @@ import { directionOf } from '../../lib/tracks.ts';
 import type { Bridge, BridgeActivity, Rule } from '../../lib/types.ts';
 import { answerText, t } from '../../lib/words.ts';
 import { Flow } from '../../ui/flow.tsx';
+import { ConfirmRemove, type Removing } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
 import {
   Badge,
   Button,
   Choice,
-  Confirm,
   Empty,
   Failed,
   IconButton,
@@ -160,34 +160,23 @@ async function load(kind: Bridge['kind']): Promise<readonly Bridge[]> {
   return list;
 }
 
-function RemoveBridge({
-  bridge,
-  onClose,
-  onRemoved,
-}: {
-  readonly bridge: Bridge;
-  readonly onClose: () => void;
-  readonly onRemoved: () => void;
-}) {
+function RemoveBridge({ bridge, onClose, onRemoved }: Removing & { readonly bridge: Bridge }) {
   const keep = useStore(keeping);
   return (
-    <Confirm
+    <ConfirmRemove
       title={t('Remove bridge {n}?', { n: bridge.name })}
-      action={t('Remove')}
+      path={() => kept(pathOf(bridge))}
       onClose={onClose}
-      onYes={async () => {
-        const { data } = await call<{ data?: { note?: string } }>('DELETE', kept(pathOf(bridge)));
+      onRemoved={(data) => {
         if (data?.note !== undefined)
           tell(t('{n} is defined in other files, so it is kept but disabled.', { n: bridge.name }));
         onRemoved();
       }}
     >
-      <p>
-        {keep === true
-          ? t('Its connections are closed. A bridge defined in the configuration file stays there, disabled.')
-          : t('Its connections are closed. A bridge defined in the configuration file returns at the next restart.')}
-      </p>
-    </Confirm>
+      {keep === true
+        ? t('Its connections are closed. A bridge defined in the configuration file stays there, disabled.')
+        : t('Its connections are closed. A bridge defined in the configuration file returns at the next restart.')}
+    </ConfirmRemove>
   );
 }
 

@@ -1,28 +1,14 @@
 // Test connection: step-by-step results of connecting to a bridge's peer. Used in the bridge forms and cards. The form
 // receives the failed steps and shows each at its field.
 import { useEffect, useState } from 'preact/hooks';
+import type { ProbeStepJson } from '../../../api/probe.ts';
+import type { ProblemJson } from '../../../http/answer.ts';
 import { call } from '../../lib/api.ts';
 import { date } from '../../lib/format.ts';
-import type { ProblemJson } from '../../lib/types.ts';
 import { answerText, t } from '../../lib/words.ts';
 import { Badge, Button, Failed, TextField } from '../../ui/parts.tsx';
 
-interface Certificate {
-  readonly subject: string;
-  readonly issuer: string;
-  readonly names: readonly string[];
-  readonly valid_from: number;
-  readonly valid_to: number;
-}
-interface Step {
-  readonly step: string;
-  readonly outcome: 'ok' | 'warning' | 'failed' | 'skipped';
-  readonly about?: string;
-  readonly text: string;
-  readonly ms?: number;
-  readonly pointer?: string;
-  readonly certificate?: Certificate;
-}
+type Certificate = NonNullable<ProbeStepJson['certificate']>;
 
 const TONES = { ok: 'good', warning: 'warn', failed: 'bad', skipped: 'disabled' } as const;
 
@@ -59,7 +45,7 @@ function CertificateFacts({ certificate }: { readonly certificate: Certificate }
   );
 }
 
-export function Steps({ steps }: { readonly steps: readonly Step[] }) {
+export function Steps({ steps }: { readonly steps: readonly ProbeStepJson[] }) {
   return (
     <ol class="plain steps" aria-label={t('Result of the test')}>
       {steps.map((step, i) => (
@@ -91,7 +77,7 @@ interface ConnectionTestProps {
 
 /** @param onProblems receives the errors, with pointers into the document */
 export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
-  const [steps, setSteps] = useState<readonly Step[] | null>(null);
+  const [steps, setSteps] = useState<readonly ProbeStepJson[] | null>(null);
   const [error, setError] = useState<unknown>(null);
   const [busy, setBusy] = useState(false);
   const [topic, setTopic] = useState('');
@@ -109,7 +95,7 @@ export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
       document: made === null ? null : made.document,
       ...(topic.trim() === '' ? {} : { publish_to: topic.trim() }),
     };
-    call<{ data: readonly Step[] }>('POST', '/test_connection', body).then(
+    call<{ data: readonly ProbeStepJson[] }>('POST', '/test_connection', body).then(
       ({ data }) => {
         setSteps(data);
         setBusy(false);

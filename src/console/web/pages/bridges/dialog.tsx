@@ -1,9 +1,10 @@
 // The dialog for adding or editing a bridge: NNG (nng-form.tsx) or MQTT (mqtt-form.tsx).
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { NngDirection } from '../../../console.ts';
 import type { BridgeForm } from '../../lib/bridge-doc.ts';
 import type { RemoteForm } from '../../lib/remote-doc.ts';
-import type { NngTypeJson } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
+import type { Closing } from '../../ui/form.tsx';
 import { Dialog, SelectField } from '../../ui/parts.tsx';
 import { RemoteBridgeForm } from './mqtt-form.tsx';
 import { NngBridgeForm } from './nng-form.tsx';
@@ -13,7 +14,7 @@ export type Edited =
   | { readonly kind: 'nng'; readonly form: BridgeForm | null }
   | { readonly kind: 'mqtt'; readonly form: RemoteForm | null };
 
-type Kind = NngTypeJson | 'mqtt';
+type Kind = NngDirection | 'mqtt';
 
 /** The bridge kinds; NNG ones use their SP names. */
 const KINDS: readonly (readonly [Kind, string])[] = [
@@ -27,15 +28,7 @@ const KINDS: readonly (readonly [Kind, string])[] = [
   ['mqtt', 'MQTT ↔ MQTT'],
 ];
 
-export function BridgeDialog({
-  edited,
-  onClose,
-  onSaved,
-}: {
-  readonly edited: Edited;
-  readonly onClose: () => void;
-  readonly onSaved: () => void;
-}) {
+export function BridgeDialog({ edited, onClose, onSaved }: Closing & { readonly edited: Edited }) {
   const isNew = edited.form === null;
   const [kind, setKind] = useState<Kind>(edited.kind === 'mqtt' ? 'mqtt' : (edited.form?.type ?? 'pub'));
   const [turned, setTurned] = useState(0);

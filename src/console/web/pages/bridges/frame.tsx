@@ -6,8 +6,7 @@ import { call } from '../../lib/api.ts';
 import { type Binding, type ByField, bindForm, type Form, type Problems, problemsOf } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
 import { t } from '../../lib/words.ts';
-import { type Closing, SaveFooter, TestToggle, useSave } from '../../ui/form.tsx';
-import { KeepCheck } from '../../ui/keep-check.tsx';
+import { BlockFooter, type Closing, TestToggle, useSave } from '../../ui/form.tsx';
 import { Alert, Button, Check, IconButton, SelectField, TextField } from '../../ui/parts.tsx';
 import { ConnectionTest, type Tested } from './connection-test.tsx';
 
@@ -145,10 +144,7 @@ export function BridgeFrame<T extends Framed>(props: FrameProps<T>) {
         </details>
         <Alert>{problems.get('')}</Alert>
       </div>
-      <SaveFooter disabled={busy} onClose={onClose}>
-        <Check label={t('Enabled')} {...field('enable')} />
-        <KeepCheck />
-      </SaveFooter>
+      <BlockFooter disabled={busy} onClose={onClose} enable={field('enable')} />
     </form>
   );
 }

@@ -1,6 +1,7 @@
 // The form for an NNG bridge: addresses and rules, each rule with a tester. Errors from the gateway are shown at their
 // field.
 import { useState } from 'preact/hooks';
+import type { NngDirection } from '../../../console.ts';
 import { escaped } from '../../lib/api.ts';
 import {
   type BridgeForm,
@@ -16,7 +17,6 @@ import {
   type RuleList,
 } from '../../lib/bridge-doc.ts';
 import { type Form, literalOptions } from '../../lib/form.ts';
-import type { NngTypeJson } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { FallbackField, QosField } from '../../ui/form.tsx';
 import { SelectField, TextField } from '../../ui/parts.tsx';
@@ -158,7 +158,7 @@ export function NngBridgeForm({
   type,
   form: initial,
   ...frame
-}: BridgeFormProps<BridgeForm> & { readonly type: NngTypeJson }) {
+}: BridgeFormProps<BridgeForm> & { readonly type: NngDirection }) {
   const [typed, setValues] = useState(initial ?? emptyBridge(type));
   const values = typed.type === type ? typed : { ...typed, ...pick(emptyBridge(type)) };
   return (

@@ -1,6 +1,8 @@
 // Dry run of a bridge rule on one message or frame, shown byte by byte. The gateway evaluates it (POST /nng/test);
 // nothing is sent.
 import { useEffect, useState } from 'preact/hooks';
+import type { NngOutcomeJson } from '../../../api/nng-bridges.ts';
+import type { ProblemJson } from '../../../http/answer.ts';
 import { ApiError, call, textOf } from '../../lib/api.ts';
 import { DEFAULT_DELIMITER, type Direction, type RuleForm, ruleDocument } from '../../lib/bridge-doc.ts';
 import { asText, encodeText, fromBase64, fromHex, toBase64 } from '../../lib/bytes.ts';
@@ -11,19 +13,9 @@ import { t } from '../../lib/words.ts';
 import { FrameBytes } from '../../ui/frame-bytes.tsx';
 import { Alert, Badge, Check, Choice, TextField } from '../../ui/parts.tsx';
 
-interface Outcome {
-  readonly matched: boolean;
-  readonly reason?: string;
-  readonly frame_base64?: string;
-  readonly traceparent?: string;
-  readonly topic?: string;
-  readonly qos?: number;
-  readonly retain?: boolean;
-  readonly payload_base64?: string;
-}
 interface Tried {
-  readonly outcome: Outcome | null;
-  readonly problem: { readonly pointer: string; readonly message: string } | null;
+  readonly outcome: NngOutcomeJson | null;
+  readonly problem: ProblemJson | null;
 }
 
 interface Trial {
@@ -56,7 +48,7 @@ function useOutcome(type: Direction, rule: RuleForm, trial: Trial): Tried {
       return;
     }
     return delayed(DELAY_MS, (current) => {
-      call<{ data: Outcome }>('POST', '/nng/test', bodyOf(type, rule, trial, bytes)).then(
+      call<{ data: NngOutcomeJson }>('POST', '/nng/test', bodyOf(type, rule, trial, bytes)).then(
         ({ data }) => current() && setTried({ outcome: data, problem: null }),
         (error: unknown) => {
           const pointer = error instanceof ApiError ? error.pointer : '';
@@ -73,7 +65,7 @@ function inForce(rule: RuleForm): string {
   return rule.nng_delimiter || DEFAULT_DELIMITER;
 }
 
-function PubResult({ outcome, trial, rule }: { outcome: Outcome; trial: Trial; rule: RuleForm }) {
+function PubResult({ outcome, trial, rule }: { outcome: NngOutcomeJson; trial: Trial; rule: RuleForm }) {
   const frame = fromBase64(outcome.frame_base64 ?? '');
   const input = inputBytes(trial) ?? new Uint8Array(0);
   const segments = rule.frame === 'payload' ? cutPayload(frame) : cut(frame, input, encodeText(inForce(rule)));
@@ -88,7 +80,7 @@ function PubResult({ outcome, trial, rule }: { outcome: Outcome; trial: Trial; r
   );
 }
 
-function SubResult({ outcome, trial, rule }: { outcome: Outcome; trial: Trial; rule: RuleForm }) {
+function SubResult({ outcome, trial, rule }: { outcome: NngOutcomeJson; trial: Trial; rule: RuleForm }) {
   const frame = inputBytes(trial) ?? new Uint8Array(0);
   const payload = fromBase64(outcome.payload_base64 ?? '');
   const segments = rule.frame === 'payload' ? cutPayload(frame) : cut(frame, payload, encodeText(inForce(rule)));

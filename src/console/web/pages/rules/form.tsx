@@ -6,8 +6,7 @@ import { bindForm, type Form, type Problems, problemsOf } from '../../lib/form.t
 import { kept } from '../../lib/keep.ts';
 import { draftDocument, emptyDraft, type RuleDraft, ruleProblems, type SetRow } from '../../lib/rule-doc.ts';
 import { t } from '../../lib/words.ts';
-import { type Closing, FallbackField, QosField, SaveFooter, TestToggle, useSave } from '../../ui/form.tsx';
-import { KeepCheck } from '../../ui/keep-check.tsx';
+import { BlockFooter, type Closing, FallbackField, QosField, TestToggle, useSave } from '../../ui/form.tsx';
 import { Alert, Button, Check, Dialog, IconButton, SelectField, TextField } from '../../ui/parts.tsx';
 import { RuleTrial } from './trial.tsx';
 
@@ -161,10 +160,7 @@ export function RuleDialog({
           <Alert>{problems.get('')}</Alert>
           <TestToggle>{() => <RuleTrial rule={draftDocument(draft)} from={draft.from} />}</TestToggle>
         </div>
-        <SaveFooter disabled={busy} onClose={onClose}>
-          <Check label={t('Enabled')} {...field('enable')} />
-          <KeepCheck />
-        </SaveFooter>
+        <BlockFooter disabled={busy} onClose={onClose} enable={field('enable')} />
       </form>
     </Dialog>
   );

@@ -9,8 +9,9 @@ import { draftDocument, draftOf, type RuleDraft } from '../../lib/rule-doc.ts';
 import { useStore } from '../../lib/store.ts';
 import type { RuleRow } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
+import { ConfirmRemove } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
-import { Badge, Button, Confirm, Empty, Facts, Failed, IconButton, Panel, Switch } from '../../ui/parts.tsx';
+import { Badge, Button, Empty, Facts, Failed, IconButton, Panel, Switch } from '../../ui/parts.tsx';
 import { attempt, tell } from '../../ui/toast.tsx';
 import { RuleDialog } from './form.tsx';
 import { RuleTrial } from './trial.tsx';
@@ -161,22 +162,19 @@ export function RulesPage() {
         />
       )}
       {removing !== null && (
-        <Confirm
+        <ConfirmRemove
           title={t('Remove rule {n}?', { n: removing.name })}
-          action={t('Remove')}
+          path={() => kept(`/rules/${escaped(removing.name)}`)}
           onClose={() => setRemoving(null)}
-          onYes={async () => {
-            await call('DELETE', kept(`/rules/${escaped(removing.name)}`));
+          onRemoved={() => {
             tell(t('Rule {n} removed.', { n: removing.name }));
             list.reload();
           }}
         >
-          <p>
-            {keep === true
-              ? t('Messages that it holds back are sent first.')
-              : t('If the rule is in the configuration file, it returns with the next restart.')}
-          </p>
-        </Confirm>
+          {keep === true
+            ? t('Messages that it holds back are sent first.')
+            : t('If the rule is in the configuration file, it returns with the next restart.')}
+        </ConfirmRemove>
       )}
     </>
   );

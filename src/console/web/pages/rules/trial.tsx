@@ -1,13 +1,13 @@
 // Dry run of a rule on a sample or on a few seconds of live messages. The gateway evaluates it with the production code
 // (POST /rules/test); nothing is published.
 import { useEffect, useState } from 'preact/hooks';
+import type { LiveOutcomeJson, RuleOutcomeJson } from '../../../api/rules.ts';
 import { ApiError, call, textOf } from '../../lib/api.ts';
 import { asText, encodeText, fromBase64, toBase64 } from '../../lib/bytes.ts';
 import { delayed } from '../../lib/delayed.ts';
 import { literalOptions } from '../../lib/form.ts';
 import { short } from '../../lib/format.ts';
 import { sampleTopic } from '../../lib/rule-doc.ts';
-import type { RuleOutcome } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { Alert, Badge, Button, SelectField, TextField } from '../../ui/parts.tsx';
 import { ScrollTable } from '../../ui/table.tsx';
@@ -22,12 +22,8 @@ interface Sample {
 }
 
 interface Tried {
-  readonly outcome: RuleOutcome | null;
+  readonly outcome: RuleOutcomeJson | null;
   readonly problem: string | null;
-}
-
-interface Seen extends RuleOutcome {
-  readonly from: { readonly topic: string; readonly payload_base64: string };
 }
 
 /** A name, or the document of a rule that is not active. */
@@ -44,7 +40,7 @@ function useOutcome(rule: Subject, sample: Sample): Tried {
       qos: Number(sample.qos),
     };
     return delayed(DELAY_MS, (current) => {
-      call<{ data: RuleOutcome }>('POST', '/rules/test', body).then(
+      call<{ data: RuleOutcomeJson }>('POST', '/rules/test', body).then(
         ({ data }) => current() && setTried({ outcome: data, problem: null }),
         (error: unknown) => current() && setTried({ outcome: null, problem: problemOf(error) }),
       );
@@ -62,7 +58,7 @@ function shown(base64: string | undefined): string {
   return asText(bytes) ?? t('{n} bytes', { n: bytes.length });
 }
 
-function Outcome({ outcome }: { readonly outcome: RuleOutcome }) {
+function Outcome({ outcome }: { readonly outcome: RuleOutcomeJson }) {
   if (outcome.outcome !== 'passed')
     return (
       <p>
@@ -86,14 +82,18 @@ function Outcome({ outcome }: { readonly outcome: RuleOutcome }) {
 
 /** The rule's result for each message in the next few seconds. */
 function Live({ rule }: { readonly rule: Subject }) {
-  const [state, setState] = useState<{ busy: boolean; seen: readonly Seen[] | null; problem: string | null }>({
+  const [state, setState] = useState<{
+    busy: boolean;
+    seen: readonly LiveOutcomeJson[] | null;
+    problem: string | null;
+  }>({
     busy: false,
     seen: null,
     problem: null,
   });
   const watch = (): void => {
     setState({ busy: true, seen: null, problem: null });
-    call<{ data: readonly Seen[] }>('POST', '/rules/test', { rule, live: LIVE }).then(
+    call<{ data: readonly LiveOutcomeJson[] }>('POST', '/rules/test', { rule, live: LIVE }).then(
       ({ data }) => setState({ busy: false, seen: data, problem: null }),
       (error: unknown) => setState({ busy: false, seen: null, problem: problemOf(error) }),
     );

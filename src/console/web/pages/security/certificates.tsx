@@ -1,24 +1,18 @@
 // Overview alerts for certificates that are expired, expire within 30 days or are unreadable. Renders nothing if there
 // are none.
+
+import type { CertificateJson } from '../../../api/admin.ts';
 import { fetchData } from '../../lib/api.ts';
 import { date } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';
 import { answerText, t } from '../../lib/words.ts';
 import { Badge } from '../../ui/parts.tsx';
 
-interface Certificate {
-  readonly key: string;
-  readonly file: string;
-  readonly subject?: string;
-  readonly valid_to?: number;
-  readonly error?: string;
-}
-
 const DAY_MS = 86_400_000;
 const SOON_MS = 30 * DAY_MS;
 const LOOK_MS = 600_000;
 
-function Alarm({ certificate, nowMs }: { readonly certificate: Certificate; readonly nowMs: number }) {
+function Alarm({ certificate, nowMs }: { readonly certificate: CertificateJson; readonly nowMs: number }) {
   const { key, file, subject, valid_to: end, error } = certificate;
   const over = error !== undefined || (end !== undefined && end <= nowMs);
   return (
@@ -37,7 +31,7 @@ function Alarm({ certificate, nowMs }: { readonly certificate: Certificate; read
 }
 
 export function Certificates() {
-  const list = useLoaded(() => fetchData<readonly Certificate[]>('/certificates'), 'certificates', LOOK_MS);
+  const list = useLoaded(() => fetchData<readonly CertificateJson[]>('/certificates'), 'certificates', LOOK_MS);
   const nowMs = Date.now();
   const bad = (list.value ?? []).filter(
     ({ error, valid_to: end }) => error !== undefined || (end !== undefined && end - nowMs < SOON_MS),

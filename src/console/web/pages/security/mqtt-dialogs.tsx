@@ -2,15 +2,8 @@
 // below the fields.
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import {
-  ACL_TYPES,
-  type Acl,
-  type MqttGroup,
-  type MqttRole,
-  type MqttUser,
-  namesOf,
-  usesOf,
-} from '../../lib/accounts.ts';
+import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../api/accounts.ts';
+import { ACL_TYPES, namesOf, usesOf } from '../../lib/accounts.ts';
 import { ApiError, call, escaped } from '../../lib/api.ts';
 import { bindForm } from '../../lib/form.ts';
 import { t } from '../../lib/words.ts';
@@ -62,7 +55,7 @@ function NamesField({
 }
 
 /** @param user null for a new one */
-export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: MqttUser | null }) {
+export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: MqttUserJson | null }) {
   const [password, setPassword] = useState('');
   const [clientId, setClientId] = useState(user?.clientid ?? '');
   const [roles, setRoles] = useState(namesOf(user?.roles).join('\n'));
@@ -103,7 +96,7 @@ export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: 
   );
 }
 
-export function MqttGroupDialog({ group, ...closing }: Closing & { readonly group: MqttGroup | null }) {
+export function MqttGroupDialog({ group, ...closing }: Closing & { readonly group: MqttGroupJson | null }) {
   const [roles, setRoles] = useState(namesOf(group?.roles).join('\n'));
   const [members, setMembers] = useState(namesOf(group?.clients).join('\n'));
   const send = (name: string): Promise<unknown> =>
@@ -144,7 +137,7 @@ export function aclWords(acltype: string): string {
   }
 }
 
-interface AclText extends Omit<Acl, 'priority'> {
+interface AclText extends Omit<AclJson, 'priority'> {
   readonly priority: string;
 }
 
@@ -190,7 +183,7 @@ function AclFields({
 
 const EMPTY_ACL: AclText = { acltype: 'publishClientSend', topic: '', allow: true, priority: '' };
 
-export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: MqttRole | null }) {
+export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: MqttRoleJson | null }) {
   const [acls, setAcls] = useState<readonly AclText[]>(
     (role?.acls ?? [EMPTY_ACL]).map((acl) => ({ ...acl, priority: String(acl.priority ?? '') })),
   );

@@ -1,29 +1,26 @@
 // MQTT users page: users, groups, roles and default access. Admins only. Requires auth.dynamic_security, and shows a
 // hint if that is missing.
 import { useState } from 'preact/hooks';
-import { type MqttGroup, type MqttRole, type MqttUser, namesOf, type Uses } from '../../lib/accounts.ts';
+import type {
+  AssignmentJson,
+  DefaultAccessJson,
+  MqttGroupJson,
+  MqttRoleJson,
+  MqttUserJson,
+} from '../../../api/accounts.ts';
+import { namesOf } from '../../lib/accounts.ts';
 import { ApiError, call, escaped, fetchData, query } from '../../lib/api.ts';
 import { useLoaded } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
-import type { Closing } from '../../ui/form.tsx';
-import {
-  Badge,
-  Button,
-  Choice,
-  Confirm,
-  Empty,
-  Failed,
-  IconButton,
-  Panel,
-  SearchBox,
-  Switch,
-} from '../../ui/parts.tsx';
+import type { Closing, Removing } from '../../ui/form.tsx';
+import { ConfirmRemove } from '../../ui/form.tsx';
+import { Badge, Button, Choice, Empty, Failed, IconButton, Panel, SearchBox, Switch } from '../../ui/parts.tsx';
 import { ScrollTable } from '../../ui/table.tsx';
 import { attempt } from '../../ui/toast.tsx';
 import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog } from './mqtt-dialogs.tsx';
 
 type Kind = 'users' | 'groups' | 'roles';
-type Row = MqttUser | MqttGroup | MqttRole;
+type Row = MqttUserJson | MqttGroupJson | MqttRoleJson;
 
 /** The error code of a gateway without auth.dynamic_security. */
 const NOT_CONFIGURED = 210;
@@ -34,12 +31,12 @@ function nameOf(row: Row): string {
   return 'groupname' in row ? row.groupname : row.rolename;
 }
 
-function Names({ list }: { readonly list: readonly Uses[] | undefined }) {
+function Names({ list }: { readonly list: readonly AssignmentJson[] | undefined }) {
   const names = namesOf(list);
   return names.length === 0 ? <span class="muted">–</span> : <span>{names.join(', ')}</span>;
 }
 
-function UserCells({ user, onChanged }: { readonly user: MqttUser; readonly onChanged: () => void }) {
+function UserCells({ user, onChanged }: { readonly user: MqttUserJson; readonly onChanged: () => void }) {
   const flip = (on: boolean): void => {
     const done = on ? t('{n} may log in.', { n: user.username }) : t('{n} may not log in.', { n: user.username });
     void attempt(() => call('PUT', `/mqtt/users/${escaped(user.username)}`, { disabled: !on }), done).then(onChanged);
@@ -60,7 +57,7 @@ function UserCells({ user, onChanged }: { readonly user: MqttUser; readonly onCh
   );
 }
 
-function GroupCells({ group }: { readonly group: MqttGroup }) {
+function GroupCells({ group }: { readonly group: MqttGroupJson }) {
   return (
     <>
       <td>
@@ -73,7 +70,7 @@ function GroupCells({ group }: { readonly group: MqttGroup }) {
   );
 }
 
-function RoleCells({ role }: { readonly role: MqttRole }) {
+function RoleCells({ role }: { readonly role: MqttRoleJson }) {
   return (
     <td>
       <ul class="plain">
@@ -112,9 +109,9 @@ function AccountTable({
           <td class="name-cell">
             <code>{nameOf(row)}</code>
           </td>
-          {kind === 'users' && <UserCells user={row as MqttUser} onChanged={onChanged} />}
-          {kind === 'groups' && <GroupCells group={row as MqttGroup} />}
-          {kind === 'roles' && <RoleCells role={row as MqttRole} />}
+          {kind === 'users' && <UserCells user={row as MqttUserJson} onChanged={onChanged} />}
+          {kind === 'groups' && <GroupCells group={row as MqttGroupJson} />}
+          {kind === 'roles' && <RoleCells role={row as MqttRoleJson} />}
           <td class="cell-tools">
             <IconButton icon="edit" label={t('Change {n}', { n: nameOf(row) })} onClick={() => onEdit(row)} />
             <IconButton icon="trash" label={t('Remove {n}', { n: nameOf(row) })} onClick={() => onRemove(row)} />
@@ -125,11 +122,9 @@ function AccountTable({
   );
 }
 
-type Defaults = Readonly<Record<string, boolean | string | null>>;
-
 /** Default access, used when no role matches. */
 function DefaultAccess() {
-  const loaded = useLoaded(() => fetchData<Defaults>('/mqtt/default_access'), 'defaults');
+  const loaded = useLoaded(() => fetchData<DefaultAccessJson>('/mqtt/default_access'), 'defaults');
   const flags = Object.entries(loaded.value ?? {}).filter(([, value]) => typeof value === 'boolean');
   const words: Readonly<Record<string, string>> = {
     publishClientSend: t('publish'),
@@ -155,40 +150,25 @@ function DefaultAccess() {
   );
 }
 
-function RemoveDialog({
-  kind,
-  row,
-  onClose,
-  onRemoved,
-}: {
-  readonly kind: Kind;
-  readonly row: Row;
-  readonly onClose: () => void;
-  readonly onRemoved: () => void;
-}) {
+function RemoveDialog({ kind, row, onClose, onRemoved }: Removing & { readonly kind: Kind; readonly row: Row }) {
   return (
-    <Confirm
+    <ConfirmRemove
       title={t('Remove {n}?', { n: nameOf(row) })}
-      action={t('Remove')}
+      path={() => `/mqtt/${kind}/${escaped(nameOf(row))}`}
       onClose={onClose}
-      onYes={async () => {
-        await call('DELETE', `/mqtt/${kind}/${escaped(nameOf(row))}`);
-        onRemoved();
-      }}
+      onRemoved={onRemoved}
     >
-      <p>
-        {kind === 'users'
-          ? t('Its connections end immediately.')
-          : t('Its members lose these rights immediately; they stay connected.')}
-      </p>
-    </Confirm>
+      {kind === 'users'
+        ? t('Its connections end immediately.')
+        : t('Its members lose these rights immediately; they stay connected.')}
+    </ConfirmRemove>
   );
 }
 
 function EditDialog({ kind, row, ...closing }: Closing & { readonly kind: Kind; readonly row: Row | null }) {
-  if (kind === 'users') return <MqttUserDialog user={row as MqttUser | null} {...closing} />;
-  if (kind === 'groups') return <MqttGroupDialog group={row as MqttGroup | null} {...closing} />;
-  return <MqttRoleDialog role={row as MqttRole | null} {...closing} />;
+  if (kind === 'users') return <MqttUserDialog user={row as MqttUserJson | null} {...closing} />;
+  if (kind === 'groups') return <MqttGroupDialog group={row as MqttGroupJson | null} {...closing} />;
+  return <MqttRoleDialog role={row as MqttRoleJson | null} {...closing} />;
 }
 
 function NotConfigured() {

@@ -1,24 +1,19 @@
 // Security page: authentication and authorization per listener, permission check, audit log.
 import { useState } from 'preact/hooks';
+import type { AuditEntry } from '../../../access/audit.ts';
+import type { ExplainedJson } from '../../../api/admin.ts';
+import type { ListenerJson } from '../../../api/security.ts';
 import { fetchData, query, textOf } from '../../lib/api.ts';
 import { useForm } from '../../lib/form.ts';
 import { date } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';
-import type { AccessRow, AuditJson } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { Alert, Badge, Button, Empty, Failed, Panel, SearchBox, SelectField, TextField } from '../../ui/parts.tsx';
 import { ScrollTable } from '../../ui/table.tsx';
 import { WebUsers } from './web-users.tsx';
 
-interface Verdict {
-  readonly allowed: boolean;
-  readonly rule: string;
-  readonly connected: boolean;
-  readonly as: { readonly username: string | null; readonly address: string; readonly listener: string };
-}
-
 /** The identity assumed for a client that is not connected. */
-function JudgedAs({ verdict }: { readonly verdict: Verdict }) {
+function JudgedAs({ verdict }: { readonly verdict: ExplainedJson }) {
   const { username, address, listener } = verdict.as;
   return (
     <p class="note">
@@ -35,11 +30,11 @@ const EMPTY_QUESTION = { clientid: '', username: '', topic: '', action: 'publish
 
 function Explain() {
   const { values, field } = useForm(EMPTY_QUESTION);
-  const [verdict, setVerdict] = useState<Verdict | null>(null);
+  const [verdict, setVerdict] = useState<ExplainedJson | null>(null);
   const [problem, setProblem] = useState<string | null>(null);
   const submit = (event: Event): void => {
     event.preventDefault();
-    fetchData<Verdict>(`/access/explain${query(values)}`).then(
+    fetchData<ExplainedJson>(`/access/explain${query(values)}`).then(
       (found) => {
         setVerdict(found);
         setProblem(null);
@@ -92,13 +87,13 @@ function listenerName(name: string): string {
   return name === '' ? t('all listeners without their own settings') : name;
 }
 
-function rightsOf(row: AccessRow): string {
+function rightsOf(row: ListenerJson): string {
   const parts = [row.acl_file ?? '', row.rules ? 'auth.acl.rules' : ''].filter((part) => part !== '');
   if (row.sources.includes('dynamic_security')) parts.push('auth.dynamic_security');
   return parts.length === 0 ? t('no ACL: all actions are allowed') : parts.join(', ');
 }
 
-function Listeners({ rows }: { readonly rows: readonly AccessRow[] }) {
+function Listeners({ rows }: { readonly rows: readonly ListenerJson[] }) {
   return (
     <Panel title={t('Listeners and authentication')}>
       <ScrollTable
@@ -125,7 +120,7 @@ function Listeners({ rows }: { readonly rows: readonly AccessRow[] }) {
 
 const DRAWN = 200;
 
-function Users({ rows }: { readonly rows: readonly AccessRow[] }) {
+function Users({ rows }: { readonly rows: readonly ListenerJson[] }) {
   const [search, setSearch] = useState('');
   const names = [...new Set(rows.flatMap((row) => row.users ?? []))].sort((a, b) => a.localeCompare(b));
   const found = names.filter((name) => name.toLowerCase().includes(search.toLowerCase()));
@@ -203,7 +198,7 @@ function Rules({ auth }: { readonly auth: AuthConfig }) {
 }
 
 function Audit() {
-  const list = useLoaded(() => fetchData<readonly AuditJson[]>('/audit'), 'audit', 5000);
+  const list = useLoaded(() => fetchData<readonly AuditEntry[]>('/audit'), 'audit', 5000);
   const rows = list.value ?? [];
   return (
     <Panel title={t('Changes made in the console and through the API')}>
@@ -237,7 +232,7 @@ function Audit() {
 }
 
 export function SecurityPage() {
-  const access = useLoaded(() => fetchData<readonly AccessRow[]>('/access'), 'access', 10_000);
+  const access = useLoaded(() => fetchData<readonly ListenerJson[]>('/access'), 'access', 10_000);
   const config = useLoaded(() => fetchData<{ auth?: AuthConfig }>('/config'), 'config');
   const rows = access.value ?? [];
   return (

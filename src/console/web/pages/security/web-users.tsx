@@ -1,16 +1,17 @@
 // Security page: listing, adding, editing and removing console and API users. Admins only.
 import { useState } from 'preact/hooks';
-import { ApiError, call, escaped, me, textOf, type UserRole } from '../../lib/api.ts';
+import type { WebUserJson, WebUsersJson } from '../../../api/users.ts';
+import type { Role } from '../../../console.ts';
+import { ApiError, call, escaped, me, textOf } from '../../lib/api.ts';
 import { kept } from '../../lib/keep.ts';
 import { useLoaded } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
-import { type Closing, SaveFooter, SecretField, useSave } from '../../ui/form.tsx';
+import { type Closing, ConfirmRemove, SaveFooter, SecretField, useSave } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
 import {
   Alert,
   Badge,
   Button,
-  Confirm,
   Dialog,
   Empty,
   Failed,
@@ -21,21 +22,9 @@ import {
 } from '../../ui/parts.tsx';
 import { ScrollTable } from '../../ui/table.tsx';
 
-interface WebUser {
-  readonly username: string;
-  readonly role: UserRole;
-  readonly hashed: boolean;
-  /** Defined by http_server.username; editable only in the configuration. */
-  readonly fixed: boolean;
-}
-interface Users {
-  readonly data: readonly WebUser[];
-  readonly auth_type: 'basic' | 'jwt' | 'no_auth';
-}
+const TONES: Readonly<Record<Role, string>> = { viewer: 'off', operator: 'info', admin: 'good' };
 
-const TONES: Readonly<Record<UserRole, string>> = { viewer: 'off', operator: 'info', admin: 'good' };
-
-function roles(): readonly (readonly [UserRole, string])[] {
+function roles(): readonly (readonly [Role, string])[] {
   return [
     ['viewer', t('viewer: read only')],
     ['operator', t('operator: also manages clients, messages and switches')],
@@ -45,15 +34,15 @@ function roles(): readonly (readonly [UserRole, string])[] {
 
 /** PUT also overwrites, so the name of a new user is looked up first. */
 async function putUser(name: string, isNew: boolean, body: object): Promise<void> {
-  if (isNew && (await call<Users>('GET', '/users')).data.some(({ username }) => username === name))
+  if (isNew && (await call<WebUsersJson>('GET', '/users')).data.some(({ username }) => username === name))
     throw new Error(t('This name is taken.'));
   await call('PUT', kept(`/users/${escaped(name)}`), body);
 }
 
 /** @param user null for a new one */
-function UserDialog({ user, onClose, onSaved }: Closing & { readonly user: WebUser | null }) {
+function UserDialog({ user, onClose, onSaved }: Closing & { readonly user: WebUserJson | null }) {
   const [name, setName] = useState(user?.username ?? '');
-  const [role, setRole] = useState<UserRole>(user?.role ?? 'viewer');
+  const [role, setRole] = useState<Role>(user?.role ?? 'viewer');
   const [password, setPassword] = useState('');
   const [problem, setProblem] = useState<{ field: string; text: string } | null>(null);
   const at = (field: string): string | undefined => (problem?.field === field ? problem.text : undefined);
@@ -91,7 +80,7 @@ function UserDialog({ user, onClose, onSaved }: Closing & { readonly user: WebUs
 }
 
 /** Explains how access works when there are no users or they do not apply. */
-function Note({ users }: { readonly users: Users }) {
+function Note({ users }: { readonly users: WebUsersJson }) {
   if (users.auth_type === 'jwt')
     return (
       <p class="note">
@@ -107,7 +96,7 @@ function Note({ users }: { readonly users: Users }) {
 }
 
 interface RowProps {
-  readonly user: WebUser;
+  readonly user: WebUserJson;
   readonly onEdit: () => void;
   readonly onRemove: () => void;
 }
@@ -135,9 +124,9 @@ function UserRow({ user, onEdit, onRemove }: RowProps) {
 }
 
 export function WebUsers() {
-  const list = useLoaded(() => call<Users>('GET', '/users'), 'webusers', 10_000);
-  const [editing, setEditing] = useState<{ user: WebUser | null } | null>(null);
-  const [removing, setRemoving] = useState<WebUser | null>(null);
+  const list = useLoaded(() => call<WebUsersJson>('GET', '/users'), 'webusers', 10_000);
+  const [editing, setEditing] = useState<{ user: WebUserJson | null } | null>(null);
+  const [removing, setRemoving] = useState<WebUserJson | null>(null);
   const users = list.value;
   return (
     <Panel
@@ -168,17 +157,14 @@ export function WebUsers() {
       )}
       {editing !== null && <UserDialog user={editing.user} onClose={() => setEditing(null)} onSaved={list.reload} />}
       {removing !== null && (
-        <Confirm
+        <ConfirmRemove
           title={t('Remove user {n}?', { n: removing.username })}
-          action={t('Remove')}
+          path={() => kept(`/users/${escaped(removing.username)}`)}
           onClose={() => setRemoving(null)}
-          onYes={async () => {
-            await call('DELETE', kept(`/users/${escaped(removing.username)}`));
-            list.reload();
-          }}
+          onRemoved={list.reload}
         >
-          <p>{t('Sessions of this user end immediately.')}</p>
-        </Confirm>
+          {t('Sessions of this user end immediately.')}
+        </ConfirmRemove>
       )}
     </Panel>
   );

@@ -1,12 +1,14 @@
 // Details of one topic: traffic, retained value and subscribers. For a topic filter, only its subscribers.
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { SubscriptionJson } from '../../../api/clients.ts';
+import type { PageJson } from '../../../api/paging.ts';
+import type { RetainedJson } from '../../../api/retained.ts';
 import { call, can, escaped, fetchData, query } from '../../lib/api.ts';
 import { bytes, count, date } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';
 import { SampleSeries } from '../../lib/rates.ts';
 import { hrefOf } from '../../lib/route.ts';
 import type { TopicNode } from '../../lib/topic-tree.ts';
-import type { Meta, Retained, SubscriptionJson } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { BYTE_STEPS, Chart } from '../../ui/chart.tsx';
 import { Button, Confirm, Empty, Facts, Failed, Panel } from '../../ui/parts.tsx';
@@ -85,7 +87,7 @@ function TrafficFacts({ node, time }: { readonly node: TopicNode; readonly time:
 
 function Value({ topic, onCleared }: { readonly topic: string; readonly onCleared: () => void }) {
   const [asking, setAsking] = useState(false);
-  const loaded = useLoaded(() => fetchData<Retained>(`/retained/${escaped(topic)}`), topic, VALUE_MS);
+  const loaded = useLoaded(() => fetchData<RetainedJson>(`/retained/${escaped(topic)}`), topic, VALUE_MS);
   const message = loaded.value;
   if (message === null) return loaded.error === null ? null : <Empty>{t('No retained message.')}</Empty>;
   return (
@@ -132,7 +134,7 @@ function Value({ topic, onCleared }: { readonly topic: string; readonly onCleare
 function Subscribers({ topic, wild }: { readonly topic: string; readonly wild: boolean }) {
   const asked = wild ? { topic, limit: SHOWN } : { matches: topic, limit: SHOWN };
   const loaded = useLoaded(
-    () => call<{ data: SubscriptionJson[]; meta: Meta }>('GET', `/subscriptions${query(asked)}`),
+    () => call<PageJson<SubscriptionJson>>('GET', `/subscriptions${query(asked)}`),
     topic,
     SUBSCRIBERS_MS,
   );

@@ -1,26 +1,29 @@
 // A topic's recorded messages, and a chart of one numeric field. Part of detail.tsx; renders nothing if the topic
 // has no recording.
 import { useState } from 'preact/hooks';
+import type { RecordedMessageJson, RecordedTopicJson } from '../../../api/recordings.ts';
 import { call, fetchData, query } from '../../lib/api.ts';
 import { literalOptions } from '../../lib/form.ts';
 import { leavesOf } from '../../lib/json-leaves.ts';
 import { useLoaded } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { Choice, SelectField } from '../../ui/parts.tsx';
-import { Messages, type Recorded, Series } from '../recording.tsx';
+import { Messages, Series } from '../recording.tsx';
 
 const SINCE = ['1h', '24h', '7d'] as const;
 type Since = (typeof SINCE)[number];
 
 /** The newest recorded message; null where there is none, or no recording. */
-async function newestOf(topic: string): Promise<Recorded | null> {
-  const { data: topics } = await call<{ data: readonly { newest: number }[] }>(
+async function newestOf(topic: string): Promise<RecordedMessageJson | null> {
+  const { data: topics } = await call<{ data: readonly RecordedTopicJson[] }>(
     'GET',
     `/recording/topics${query({ topic })}`,
   );
   const newest = topics[0]?.newest;
   if (newest === undefined) return null;
-  const found = await fetchData<readonly Recorded[]>(`/recording/messages${query({ topic, from: newest, limit: 1 })}`);
+  const found = await fetchData<readonly RecordedMessageJson[]>(
+    `/recording/messages${query({ topic, from: newest, limit: 1 })}`,
+  );
   return found[0] ?? null;
 }
 

@@ -1,12 +1,12 @@
 // A topic's last message: payload, changed JSON values and a chart of one number. Part of detail.tsx. Starts with
 // the message cached by the gateway, then follows live ones.
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { LastMessageJson } from '../../../api/topics.ts';
 import { escaped, fetchData } from '../../lib/api.ts';
 import { asText, fromBase64 } from '../../lib/bytes.ts';
 import { bytes, count, date } from '../../lib/format.ts';
 import { type Leaf, leavesOf } from '../../lib/json-leaves.ts';
 import { Stream } from '../../lib/live.ts';
-import type { LiveMessage } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { Chart } from '../../ui/chart.tsx';
 import { Empty, Facts, Scroll } from '../../ui/parts.tsx';
@@ -21,10 +21,7 @@ interface Seen {
   readonly leaves: readonly Leaf[];
 }
 
-type Last = Omit<LiveMessage, 'from' | 'bridge' | 'content_type'> & {
-  readonly from: string | null;
-  readonly newer?: number;
-};
+type Last = Omit<LastMessageJson, 'newer' | 'cut'> & Partial<LastMessageJson>;
 
 function useTopic(topic: string, held: boolean): { readonly last: Last | null; readonly seen: readonly Seen[] } {
   const [last, setLast] = useState<Last | null>(null);

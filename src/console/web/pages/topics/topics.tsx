@@ -1,5 +1,9 @@
 // Topics page: traffic, retained messages and subscriptions in one tree, with branch rates.
 import { useEffect, useMemo, useState } from 'preact/hooks';
+import type { SubscriptionJson } from '../../../api/clients.ts';
+import type { PageJson } from '../../../api/paging.ts';
+import type { RetainedJson } from '../../../api/retained.ts';
+import type { TopicMetaJson } from '../../../api/topics.ts';
 import { ApiError, call, can, query } from '../../lib/api.ts';
 import { bytes, count } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';
@@ -12,7 +16,7 @@ import {
   sorted,
   type TopicNode,
 } from '../../lib/topic-tree.ts';
-import type { Meta, Retained, SubscriptionJson, Topic, TopicMeta } from '../../lib/types.ts';
+import type { Topic } from '../../lib/types.ts';
 import { t } from '../../lib/words.ts';
 import { Icon } from '../../ui/icons.tsx';
 import { Check, Empty, Failed, Panel, SearchBox } from '../../ui/parts.tsx';
@@ -28,7 +32,7 @@ const RATES_MS = 3000;
 const MANY_TOPICS = 2000;
 
 interface Everything {
-  readonly retained: readonly Retained[];
+  readonly retained: readonly RetainedJson[];
   readonly subscriptions: readonly SubscriptionJson[];
   readonly cut: boolean;
 }
@@ -36,11 +40,9 @@ interface Everything {
 async function load(search: string, system: boolean): Promise<Everything> {
   const narrowed = { search, limit: LOADED };
   const lists = await Promise.all([
-    call<{ data: Retained[]; meta: Meta }>('GET', `/retained${query(narrowed)}`),
-    system
-      ? call<{ data: Retained[]; meta: Meta }>('GET', `/retained${query({ ...narrowed, filter: '$SYS/#' })}`)
-      : null,
-    call<{ data: SubscriptionJson[]; meta: Meta }>('GET', `/subscriptions${query(narrowed)}`),
+    call<PageJson<RetainedJson>>('GET', `/retained${query(narrowed)}`),
+    system ? call<PageJson<RetainedJson>>('GET', `/retained${query({ ...narrowed, filter: '$SYS/#' })}`) : null,
+    call<PageJson<SubscriptionJson>>('GET', `/subscriptions${query(narrowed)}`),
   ]);
   const [plain, sys, subscriptions] = lists;
   return {
@@ -52,7 +54,7 @@ async function load(search: string, system: boolean): Promise<Everything> {
 
 interface Published {
   readonly topics: readonly Topic[];
-  readonly meta: TopicMeta;
+  readonly meta: TopicMetaJson;
   /** When it was fetched. */
   readonly time: number;
 }
@@ -63,7 +65,7 @@ async function loadTraffic(search: string, system: boolean): Promise<Published |
   const path = can('operator') ? '/values' : '/topics';
   try {
     const [plain, sys] = await Promise.all([
-      call<{ data: Topic[]; meta: TopicMeta }>('GET', `${path}${query(asked)}`),
+      call<PageJson<Topic, TopicMetaJson>>('GET', `${path}${query(asked)}`),
       system ? call<{ data: Topic[] }>('GET', `${path}${query({ ...asked, filter: '$SYS/#' })}`) : null,
     ]);
     return { topics: [...plain.data, ...(sys?.data ?? [])], meta: plain.meta, time: Date.now() };
