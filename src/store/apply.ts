@@ -2,7 +2,7 @@
 // by the writer thread (worker.ts) and by `tidegate store import`. The journal (log.ts) has ordered the events and
 // elided those that cancel out, so no batch both writes and deletes a row of `queued`. Applying a batch twice gives the
 // same rows.
-import type { Database, Statement, Value } from './driver.ts';
+import type { Database, Row, Statement, Value } from './driver.ts';
 import {
   DONE,
   INBOUND_DELETE,
@@ -22,6 +22,7 @@ import {
   WILL_PUT,
 } from './event.ts';
 import { FrameReader } from './frame.ts';
+import { SESSION, SUBSCRIPTION, WILL } from './records.ts';
 
 /** Rows per INSERT: a driver call costs as much as four rows (3.6 us for one row, 0.9 us per row for 32). */
 const GROUP = 32;
@@ -74,9 +75,6 @@ class Inserter {
 const PUBLISHERS = 4096;
 export const LOOSE_PUBLISHERS =
   'DELETE FROM publisher WHERE id NOT IN (SELECT publisher FROM retained WHERE publisher IS NOT NULL)';
-
-/** Stored expiresAt of a session that never expires, since Infinity is not an integer. */
-export const NEVER = -1;
 
 export class Applier {
   private readonly db: Database;
@@ -232,45 +230,21 @@ export class Applier {
 
   private sessionEvent(kind: number, slot: number, r: FrameReader): void {
     switch (kind) {
-      case SESSION_PUT: {
-        const clientId = r.text();
-        const username = r.text();
-        const expiresAt = r.f64();
-        const expiryInterval = r.f64();
-        const version = r.u8();
-        const arrival = r.text();
-        const ends = expiresAt === Infinity ? NEVER : expiresAt;
-        this.prepared('INSERT OR REPLACE INTO session VALUES (?, ?, ?, ?, ?, ?, ?, ?)').run([
-          slot,
-          clientId,
-          username,
-          ends,
-          expiryInterval,
-          version,
-          arrival,
-          r.f64(),
-        ]);
+      case SESSION_PUT:
+        this.prepared(SESSION.insert).run(SESSION.readRow(r, slot));
         return;
-      }
       case SESSION_DELETE:
         this.deleteSession(slot);
         return;
-      case SUBSCRIPTION_PUT: {
-        const filter = r.text();
-        const options = r.u8();
-        this.prepared('INSERT OR REPLACE INTO subscription VALUES (?, ?, ?, ?)').run([slot, filter, options, r.f64()]);
+      case SUBSCRIPTION_PUT:
+        this.prepared(SUBSCRIPTION.insert).run(SUBSCRIPTION.readRow(r, slot));
         return;
-      }
       case SUBSCRIPTION_DELETE:
         this.prepared('DELETE FROM subscription WHERE session = ? AND topic_filter = ?').run([slot, r.text()]);
         return;
-      case WILL_PUT: {
-        const dueAt = r.f64();
-        const [topic, flags, expiresAt, properties, origin, payload] = readMessage(r);
-        const values = [slot, dueAt, topic, payload, flags, expiresAt, properties, origin];
-        this.prepared('INSERT OR REPLACE INTO will VALUES (?, ?, ?, ?, ?, ?, ?, ?)').run(values);
+      case WILL_PUT:
+        this.prepared(WILL.insert).run(WILL.readRow(r, slot).concat(readMessage(r)));
         return;
-      }
       case WILL_DELETE:
         this.prepared('DELETE FROM will WHERE session = ?').run([slot]);
         return;
@@ -282,7 +256,7 @@ export class Applier {
   private message(r: FrameReader): void {
     this.countUses();
     this.current = this.nextMessage++;
-    const [topic, flags, expiresAt, properties, origin, payload] = readMessage(r);
+    const [topic, payload, flags, expiresAt, properties, origin] = readMessage(r);
     this.messages.add(this.current, topic, payload, flags, expiresAt, properties, origin);
   }
 
@@ -296,7 +270,7 @@ export class Applier {
   }
 
   private retained(r: FrameReader): void {
-    const [topic, flags, expiresAt, properties, origin, payload] = readMessage(r);
+    const [topic, payload, flags, expiresAt, properties, origin] = readMessage(r);
     this.prepared(
       `INSERT INTO retained VALUES (?, ?, ?, ?, ?, ?, ?) ON CONFLICT (topic) DO UPDATE
        SET payload = excluded.payload, flags = excluded.flags, expires_at = excluded.expires_at,
@@ -368,13 +342,12 @@ export class Applier {
   }
 }
 
-type MessageFields = [topic: Value, flags: number, expiresAt: number, properties: Value, origin: Value, payload: Value];
-
-function readMessage(r: FrameReader): MessageFields {
+/** A message, in the order of its columns. */
+function readMessage(r: FrameReader): Row {
   const topic = r.text();
   const flags = r.u8();
   const expiresAt = r.f64();
   const properties = r.blob();
   const origin = r.blob();
-  return [topic, flags, expiresAt, properties, origin, r.blob()];
+  return [topic, r.blob(), flags, expiresAt, properties, origin];
 }

@@ -1,8 +1,9 @@
 // Encodes events for the writer thread, where apply.ts decodes them. Called by log.ts when a batch closes.
 import type { Message } from '../mqtt/message.ts';
 import * as kinds from './event.ts';
-import { type FrameWriter, messageFlags, subscriptionOptions } from './frame.ts';
-import type { StoredMessage, StoredSession, StoredSubscription, StoredWill } from './store.ts';
+import { type FrameWriter, messageFlags } from './frame.ts';
+import { SESSION, SUBSCRIPTION, WILL } from './records.ts';
+import type { SparseSession, StoredMessage, StoredSubscription, StoredWill } from './store.ts';
 
 /** See frame.ts for the layouts. */
 export function writeEvent(frame: FrameWriter, event: kinds.Event): void {
@@ -29,15 +30,11 @@ export function writeEvent(frame: FrameWriter, event: kinds.Event): void {
       frame.f64(event.sequence);
       return;
     case kinds.SESSION_PUT:
-      writeSession(frame, event.body as StoredSession);
+      SESSION.write(frame, event.body as SparseSession);
       return;
-    case kinds.SUBSCRIPTION_PUT: {
-      const subscription = event.body as StoredSubscription;
-      frame.text(subscription.topicFilter);
-      frame.u8(subscriptionOptions(subscription));
-      frame.f64(subscription.subscriptionIdentifier);
+    case kinds.SUBSCRIPTION_PUT:
+      SUBSCRIPTION.write(frame, event.body as StoredSubscription);
       return;
-    }
     case kinds.SUBSCRIPTION_DELETE:
     case kinds.RETAINED_DELETE:
       frame.text(event.body as string);
@@ -48,7 +45,7 @@ export function writeEvent(frame: FrameWriter, event: kinds.Event): void {
       return;
     case kinds.WILL_PUT: {
       const will = event.body as StoredWill;
-      frame.f64(will.dueAt);
+      WILL.write(frame, will);
       frame.message(will.message);
       return;
     }
@@ -64,14 +61,4 @@ export function writeEvent(frame: FrameWriter, event: kinds.Event): void {
     default:
       throw new RangeError(`event ${event.kind} has no layout`);
   }
-}
-
-function writeSession(frame: FrameWriter, session: StoredSession): void {
-  frame.text(session.clientId);
-  frame.text(session.username);
-  frame.f64(session.expiresAt);
-  frame.f64(session.expiryInterval);
-  frame.u8(session.version);
-  frame.arrival(session.arrival);
-  frame.f64(session.validUntil);
 }

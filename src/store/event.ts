@@ -1,7 +1,7 @@
 // Journal events waiting for their batch, and per-session bookkeeping (Slot). Made by sqlite.ts, ordered and written by
 // log.ts. All kinds share one class, so the code that handles them stays monomorphic.
 import type { Hold, Message } from '../mqtt/message.ts';
-import type { StoredMessage, StoredSession, StoredSubscription, StoredWill } from './store.ts';
+import type { SparseSession, StoredMessage, StoredSubscription, StoredWill } from './store.ts';
 
 export const SESSION_PUT = 1;
 export const SESSION_DELETE = 2;
@@ -32,7 +32,7 @@ export const POSTED = 1;
 export const GONE = 2;
 
 export type Body =
-  | StoredSession
+  | SparseSession
   | StoredSubscription
   | StoredMessage
   | Message

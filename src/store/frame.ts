@@ -3,10 +3,9 @@
 // followed by little-endian fields:
 //
 //   u8 kind | u32 slot | fields        f64 = number, text/bytes = u32 length + bytes (length FFFFFFFF = null)
-//   SESSION_PUT          text clientId, text username, f64 expiresAt, f64 expiryInterval, u8 version, text arrival,
-//                        f64 validUntil
+//   SESSION_PUT          record
 //   SESSION_DELETE       -
-//   SUBSCRIPTION_PUT     text topicFilter, u8 options, f64 identifier
+//   SUBSCRIPTION_PUT     record
 //   SUBSCRIPTION_DELETE  text topicFilter
 //   MESSAGE              message   (slot is 0; the following QUEUED events refer to it)
 //   QUEUED               f64 sequence, u8 flags, u8 state, u32 packetId, bytes identifiers (u32 each), text share
@@ -14,19 +13,18 @@
 //   DONE                 f64 sequence
 //   INBOUND_PUT/DELETE   f64 packetId
 //   RETAINED_PUT         message, text arrival of its publisher      RETAINED_DELETE  text topic
-//   WILL_PUT             f64 dueAt, message WILL_DELETE      -
+//   WILL_PUT             record, message                             WILL_DELETE      -
 //   SPOOL_PUT            text bridge, f64 sequence, bytes    SPOOL_DELETE  text bridge, f64 upToSequence
+//   record = its fields in records.ts, each a text or an f64
 //   message = text topic, u8 flags, f64 expiresAt, bytes properties, bytes origin, bytes payload
 //
-// flags: bits 0-1 qos, bit 2 retain. options: bits 0-1 qos, 2 noLocal, 3 retainAsPublished, 4-5 retainHandling (MQTT
-// 5.0 3.8.3.1).
+// flags: bits 0-1 qos, bit 2 retain.
 
 import { packArrival } from '../mqtt/arrival.ts';
 import { packProperties } from '../mqtt/codec/property.ts';
 import type { Arrival, Message, Origin } from '../mqtt/message.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
-import type { StoredSubscription } from './store.ts';
 
 const NULL = 0xffffffff;
 /** Initial frame size, enough for 1,000 small messages; doubled as needed. */
@@ -38,10 +36,6 @@ const ORIGIN_KINDS = ['client', 'bridge', 'api', 'server'] as const;
 
 export function messageFlags(qos: Qos, retain: boolean): number {
   return qos | (retain ? 4 : 0);
-}
-
-export function subscriptionOptions(s: StoredSubscription): number {
-  return s.qos | (s.noLocal ? 4 : 0) | (s.retainAsPublished ? 8 : 0) | (s.retainHandling << 4);
 }
 
 export class FrameWriter {

@@ -5,10 +5,10 @@
 import { unpackArrival } from '../mqtt/arrival.ts';
 import { unpackProperties } from '../mqtt/codec/property.ts';
 import { type Arrival, Message, type Origin } from '../mqtt/message.ts';
-import type { Qos, Version } from '../mqtt/packet.ts';
-import { LOOSE_PUBLISHERS, NEVER } from './apply.ts';
+import { LOOSE_PUBLISHERS } from './apply.ts';
 import type { Database, Row, Value } from './driver.ts';
 import { FrameReader, FrameWriter, unpackOrigin } from './frame.ts';
+import { SESSION, SUBSCRIPTION, WILL } from './records.ts';
 import type {
   QueuedState,
   Restored,
@@ -19,6 +19,7 @@ import type {
   StoredSubscription,
   StoredWill,
 } from './store.ts';
+import { bytes, KINDS, string, whole } from './values.ts';
 
 /** In dependency order. */
 export const TABLES = [
@@ -39,12 +40,10 @@ const ORIGIN = 'CASE WHEN origin IS NOT NULL AND origin IS lag(origin) OVER (ORD
 const SAME = 0;
 
 const SELECT: Record<Table, string> = {
-  session:
-    'SELECT id, client_id, username, expires_at, expiry_interval, protocol, arrival, valid_until ' +
-    'FROM session WHERE id > ? ORDER BY id LIMIT ?',
-  subscription: 'SELECT session, topic_filter, options, identifier FROM subscription ORDER BY session, topic_filter',
+  session: `${SESSION.select} WHERE id > ? ORDER BY id LIMIT ?`,
+  subscription: `${SUBSCRIPTION.select} ORDER BY session, topic_filter`,
   inbound: 'SELECT session, packet_id FROM inbound ORDER BY session, packet_id',
-  will: 'SELECT session, due_at, topic, payload, flags, expires_at, properties, origin FROM will ORDER BY session',
+  will: `${WILL.select} ORDER BY session`,
   message:
     `SELECT id, topic, payload, flags, expires_at, properties, ${ORIGIN} id) THEN ${SAME} ELSE origin END ` +
     'FROM message WHERE id > ? ORDER BY id LIMIT ?',
@@ -198,13 +197,13 @@ export class Restorer {
         this.session(row);
         return;
       case 'subscription':
-        this.draft(row).subscriptions.push(subscription(row));
+        this.draft(row).subscriptions.push(SUBSCRIPTION.restore(row));
         return;
       case 'inbound':
         this.draft(row).inbound.push(whole(row[1], 0xffff));
         return;
       case 'will':
-        this.draft(row).will = { dueAt: integer(row[1]), message: this.message(row, 2) };
+        this.draft(row).will = { ...WILL.restore(row), message: this.message(row, WILL.columns.indexOf('topic')) };
         return;
       case 'message':
         this.messages.set(whole(row[0]), this.message(row, 1));
@@ -232,17 +231,7 @@ export class Restorer {
 
   private session(row: Row): void {
     const id = whole(row[0], 0xffff_ffff);
-    const version = whole(row[5], 5);
-    if (version < 3) throw new RangeError('no such version');
-    const session: StoredSession = {
-      clientId: string(row[1]),
-      username: row[2] === null ? null : string(row[2]),
-      expiresAt: row[3] === NEVER ? Number.POSITIVE_INFINITY : whole(row[3]),
-      expiryInterval: whole(row[4], 0xffff_ffff),
-      version: version as Version,
-      arrival: row[6] === null ? null : unpackArrival(string(row[6])),
-      validUntil: row[7] === null ? 0 : whole(row[7]),
-    };
+    const session = SESSION.restore(row);
     this.sessionIds.set(session.clientId, id);
     this.drafts.set(id, { session, subscriptions: [], queue: [], inbound: [], will: null });
   }
@@ -274,7 +263,7 @@ export class Restorer {
     return new Message(
       string(row[at]),
       payload === null ? NO_BYTES : Buffer.from(payload),
-      qosOf(flags),
+      KINDS.upToTwo(flags & 3),
       (flags & 4) !== 0,
       properties === null ? null : unpackProperties(properties),
       whole(row[at + 3]),
@@ -289,12 +278,12 @@ export class Restorer {
     this.draft(row).queue.push({
       sequence: whole(row[1]),
       message,
-      qos: qosOf(flags),
+      qos: KINDS.upToTwo(flags & 3),
       retain: (flags & 4) !== 0,
       state: STATES[whole(row[4], 2)],
       packetId: whole(row[5], 0xffff),
       subscriptionIdentifiers: identifiers(bytes(row[6])),
-      share: row[7] === null ? null : string(row[7]),
+      share: KINDS.textOrNull(row[7]),
     });
   }
 
@@ -305,48 +294,6 @@ export class Restorer {
     if (list === undefined) this.spools.set(bridge, [entry]);
     else list.push(entry);
   }
-}
-
-function string(value: Value): string {
-  if (typeof value !== 'string') throw new RangeError('not a text');
-  return value;
-}
-
-function bytes(value: Value): Uint8Array | null {
-  if (value !== null && !(value instanceof Uint8Array)) throw new RangeError('not bytes');
-  return value;
-}
-
-function whole(value: Value, most = Number.MAX_SAFE_INTEGER): number {
-  if (typeof value !== 'number' || !Number.isSafeInteger(value) || value < 0 || value > most) {
-    throw new RangeError('not a number in range');
-  }
-  return value;
-}
-
-function integer(value: Value): number {
-  if (!Number.isSafeInteger(value)) throw new RangeError('not an integer');
-  return value as number;
-}
-
-function qosOf(flags: number): Qos {
-  const qos = flags & 3;
-  if (qos === 3) throw new RangeError('no such QoS');
-  return qos as Qos;
-}
-
-function subscription(row: Row): StoredSubscription {
-  const options = whole(row[2], 0x3f);
-  const retainHandling = options >> 4;
-  if (retainHandling === 3) throw new RangeError('no such Retain Handling');
-  return {
-    topicFilter: string(row[1]),
-    qos: qosOf(options),
-    noLocal: (options & 4) !== 0,
-    retainAsPublished: (options & 8) !== 0,
-    retainHandling: retainHandling as 0 | 1 | 2,
-    subscriptionIdentifier: whole(row[3], 268_435_455),
-  };
 }
 
 function identifiers(stored: Uint8Array | null): readonly number[] {

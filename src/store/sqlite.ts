@@ -36,8 +36,8 @@ import type {
   Journal,
   QueuedState,
   Restored,
+  SparseSession,
   StoredMessage,
-  StoredSession,
   StoredSubscription,
   StoredWill,
 } from './store.ts';
@@ -95,7 +95,7 @@ class SqliteJournal implements Journal {
 
   // ---- events
 
-  sessionPut(session: StoredSession): void {
+  sessionPut(session: SparseSession): void {
     this.add(SESSION_PUT, this.slot(session.clientId), 0, session);
   }
 

@@ -14,6 +14,7 @@
 //   frame.ts     The binary format that carries a batch of events to the writer thread
 //   header.ts    Validates the 100-byte header of a database file
 //   inspect.ts   Reads a store file without changing it, for `tidegate store check` and `export`
+//   layout.ts    Derives a record's type, SQL and conversions from its table of fields
 //   link.ts      The main thread's link to the writer thread
 //   log.ts       The open batch: events not yet sent to the writer, and the holds that wait for them
 //   memory.ts    The no-op journal of a gateway without persistence
@@ -23,6 +24,7 @@
 //   options.ts   Options of the durable journal
 //   place.ts     Detects and restores store files that were deleted or replaced while open
 //   protocol.ts  Messages between the main thread (link.ts) and the writer thread (worker.ts)
+//   records.ts   The fields of stored sessions, subscriptions and wills
 //   restore.ts   Loads a whole store: rows to packs (writer thread), packs to a Restored (main thread)
 //   schema.ts    The store's schema, as a list of migrations
 //   sqlite.ts    The SQLite Journal: turns changes into events and elides those undone before writing
@@ -30,36 +32,13 @@
 //   thread.ts    The writer thread's lifecycle: start, load, open failure, crash and stop
 //   time.ts      Continues the expiry clock across restarts by estimating the downtime
 //   upkeep.ts    Database maintenance in the writer thread
+//   values.ts    The kinds of stored values, and their checks when a row is read back
 //   worker.ts    The writer thread: owns the database file and applies batches in order
-import type { Arrival, Hold, Message } from '../mqtt/message.ts';
-import type { Qos, SubscriptionRequest } from '../mqtt/packet.ts';
+import type { Hold, Message } from '../mqtt/message.ts';
+import type { Qos } from '../mqtt/packet.ts';
+import type { SparseSession, StoredSession, StoredSubscription, StoredWill } from './records.ts';
 
-export interface StoredSubscription extends SubscriptionRequest {
-  readonly subscriptionIdentifier: number;
-}
-
-export interface StoredWill {
-  readonly message: Message;
-  /**
-   * When to publish it, in steady milliseconds. Zero or negative while the client is connected: the negated grace
-   * period in which it may reconnect after a gateway restart.
-   */
-  readonly dueAt: number;
-}
-
-export interface StoredSession {
-  readonly clientId: string;
-  readonly username: string | null;
-  /** Steady milliseconds when it ends, 0 while connected, Infinity = never. */
-  readonly expiresAt: number;
-  /** Session Expiry Interval in seconds, 0xFFFFFFFF = never. */
-  readonly expiryInterval: number;
-  readonly version: 3 | 4 | 5;
-  /** How its client last connected; null if unknown or the session is unclaimed. */
-  readonly arrival: Arrival | null;
-  /** When the client's credentials expire, in wall-clock milliseconds; 0 = never. */
-  readonly validUntil: number;
-}
+export type { SparseSession, StoredSession, StoredSubscription, StoredWill };
 
 /** State of one outgoing message of a session. */
 export type QueuedState = 'queued' | 'sent' | 'received';
@@ -115,7 +94,7 @@ export interface Journal {
   close(): Promise<void>;
 
   /** Must precede all other calls for a client id. */
-  sessionPut(session: StoredSession): void;
+  sessionPut(session: SparseSession): void;
   /** With its subscriptions, queue, inbound ids and will. */
   sessionDelete(clientId: string): void;
   subscriptionPut(clientId: string, subscription: StoredSubscription): void;

@@ -13,6 +13,7 @@ import { Hold, Message, type Origin } from '../../src/mqtt/message.ts';
 import type { Qos } from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import type { SqliteOptions } from '../../src/store/options.ts';
+import { SESSION } from '../../src/store/records.ts';
 import { sqliteJournal } from '../../src/store/sqlite.ts';
 import type { Journal, QueuedState, StoredMessage, StoredSession, StoredSubscription } from '../../src/store/store.ts';
 import type { FakeClock } from './clock.ts';
@@ -141,16 +142,7 @@ export function message(
 }
 
 export function session(clientId: string, more: Partial<StoredSession> = {}): StoredSession {
-  return {
-    clientId,
-    username: null,
-    expiresAt: 0,
-    expiryInterval: 3600,
-    version: 5,
-    arrival: null,
-    validUntil: 0,
-    ...more,
-  };
+  return { ...SESSION.defaults, clientId, username: null, expiresAt: 0, expiryInterval: 3600, version: 5, ...more };
 }
 
 export function subscription(topicFilter: string, more: Partial<StoredSubscription> = {}): StoredSubscription {

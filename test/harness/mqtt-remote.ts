@@ -16,7 +16,7 @@ import { type Hold, Message, Publication } from '../../src/mqtt/message.ts';
 import type { AckPacket, ConnectPacket, ControlPacket, Qos, SubscribePacket, Version } from '../../src/mqtt/packet.ts';
 import { CONNACK, CONNECT, PUBACK, PUBCOMP, PUBLISH, PUBREC, SUBACK, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
-import type { RestoredSession, SpoolEntry, StoredSession } from '../../src/store/store.ts';
+import type { RestoredSession, SparseSession, SpoolEntry } from '../../src/store/store.ts';
 import { Backoff } from '../../src/transport/backoff.ts';
 import { memoryPair } from '../../src/transport/memory.ts';
 import type { Connection, DialTarget } from '../../src/transport/transport.ts';
@@ -149,7 +149,7 @@ export class SpoolStub {
   readonly entries: SpoolEntry[] = [];
   readonly marks: number[] = [];
   readonly inbound = new Set<number>();
-  readonly sessions: StoredSession[] = [];
+  readonly sessions: SparseSession[] = [];
   /** What belongs together, in the order told; tests may add to it. */
   readonly together: string[] = [];
   private waiting: Hold[] = [];
@@ -165,7 +165,7 @@ export class SpoolStub {
     (bridge.startsWith('mqtt:') ? this.entries : this.marks).splice(0, gone);
   }
 
-  sessionPut(session: StoredSession): void {
+  sessionPut(session: SparseSession): void {
     this.sessions.push(session);
   }
 

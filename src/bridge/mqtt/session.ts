@@ -13,13 +13,7 @@ export type SessionJournal = Pick<
 >;
 
 /** Never expires; ends only with its bridge. */
-const ENDLESS = {
-  expiresAt: Number.POSITIVE_INFINITY,
-  expiryInterval: 0xffff_ffff,
-  version: 5,
-  arrival: null,
-  validUntil: 0,
-} as const;
+const ENDLESS = { expiresAt: Number.POSITIVE_INFINITY, expiryInterval: 0xffff_ffff, version: 5 } as const;
 
 export class RemoteSession {
   readonly patience: Patience = { factor: 1 };

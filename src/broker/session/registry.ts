@@ -265,7 +265,7 @@ export class Registry {
       version: session.version,
       arrival: session.unclaimed ? null : (session.origin.arrival ?? null),
       validUntil: session.identity.validUntil ?? 0,
-    });
+    } satisfies StoredSession);
   }
 }
 

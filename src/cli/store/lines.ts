@@ -5,7 +5,10 @@ import * as v from 'valibot';
 import { arrivalFields, arrivalOf } from '../../mqtt/arrival.ts';
 import { type Arrival, Message } from '../../mqtt/message.ts';
 import { PROPERTIES, type Properties, type PropertyType } from '../../mqtt/property.ts';
+import type { RecordFields, RecordOf } from '../../store/layout.ts';
+import { SESSION, SUBSCRIPTION, WILL } from '../../store/records.ts';
 import type { Journal, Restored } from '../../store/store.ts';
+import type { StoredKind, ValueOfKind } from '../../store/values.ts';
 
 const LINES_FORMAT = 1;
 
@@ -75,28 +78,36 @@ const message = v.pipe(
   v.transform((m) => new Message(m.topic, m.payload, m.qos, m.retain, m.properties, m.expiresAt, m.origin)),
 );
 
+const BY_KIND: { [K in StoredKind]: v.GenericSchema<unknown, ValueOfKind<K>> } = {
+  text,
+  textOrNull: v.nullable(text),
+  arrival,
+  flag: v.boolean(),
+  upToTwo: qos,
+  version: v.picklist([3, 4, 5]),
+  varint,
+  uint32,
+  count,
+  integer: v.pipe(v.number(), v.safeInteger()),
+  deadline: v.pipe(
+    v.nullable(count),
+    v.transform((ms) => ms ?? Number.POSITIVE_INFINITY),
+  ),
+};
+
+/** The schemas of a record's fields; those with a default may be absent. */
+function schemasOf<F extends RecordFields>(fields: F): { [K in keyof F]: v.GenericSchema<unknown, RecordOf<F>[K]> } {
+  const entries = Object.entries(fields).map(([key, { kind, default: fallback }]) => [
+    key,
+    fallback === undefined ? BY_KIND[kind] : v.optional(BY_KIND[kind], fieldJson(kind, fallback)),
+  ]);
+  return Object.fromEntries(entries);
+}
+
 const line = v.variant('type', [
   v.strictObject({ type: v.literal('tidegate-store'), format: v.literal(LINES_FORMAT) }),
-  v.strictObject({
-    type: v.literal('session'),
-    clientId: text,
-    username: v.nullable(text),
-    expiresAt: v.nullable(count),
-    expiryInterval: uint32,
-    version: v.picklist([3, 4, 5]),
-    arrival,
-    validUntil: v.optional(count, 0),
-  }),
-  v.strictObject({
-    type: v.literal('subscription'),
-    clientId: text,
-    topicFilter: text,
-    qos,
-    noLocal: v.boolean(),
-    retainAsPublished: v.boolean(),
-    retainHandling: qos,
-    subscriptionIdentifier: varint,
-  }),
+  v.strictObject({ type: v.literal('session'), ...schemasOf(SESSION.fields) }),
+  v.strictObject({ type: v.literal('subscription'), clientId: text, ...schemasOf(SUBSCRIPTION.fields) }),
   v.strictObject({
     type: v.literal('queued'),
     clientId: text,
@@ -111,12 +122,21 @@ const line = v.variant('type', [
     message,
   }),
   v.strictObject({ type: v.literal('inbound'), clientId: text, packetId: uint16 }),
-  v.strictObject({ type: v.literal('will'), clientId: text, dueAt: v.pipe(v.number(), v.safeInteger()), message }),
+  v.strictObject({ type: v.literal('will'), clientId: text, ...schemasOf(WILL.fields), message }),
   v.strictObject({ type: v.literal('retained'), message }),
   v.strictObject({ type: v.literal('spool'), bridge: text, sequence: count, bytes: base64 }),
 ]);
 
 type Json = Readonly<Record<string, unknown>>;
+
+function recordJson(fields: RecordFields, record: Json): Json {
+  return Object.fromEntries(Object.entries(fields).map(([key, { kind }]) => [key, fieldJson(kind, record[key])]));
+}
+
+function fieldJson(kind: StoredKind, value: unknown): unknown {
+  if (kind === 'arrival') return arrivalJson(value as Arrival | null);
+  return value === Number.POSITIVE_INFINITY ? null : value;
+}
 
 function messageJson(m: Message): Json {
   const correlationData = m.properties?.correlationData;
@@ -144,13 +164,13 @@ function base64Of(bytes: Uint8Array): string {
 export function* linesOf(restored: Restored): Iterable<Json> {
   yield { type: 'tidegate-store', format: LINES_FORMAT };
   for (const { session, subscriptions, queue, inbound, will } of restored.sessions) {
-    const { clientId, expiresAt } = session;
-    const ends = expiresAt === Number.POSITIVE_INFINITY ? null : expiresAt;
-    yield { type: 'session', ...session, expiresAt: ends, arrival: arrivalJson(session.arrival) };
-    for (const subscription of subscriptions) yield { type: 'subscription', clientId, ...subscription };
+    const { clientId } = session;
+    yield { type: 'session', ...recordJson(SESSION.fields, session) };
+    for (const one of subscriptions) yield { type: 'subscription', clientId, ...recordJson(SUBSCRIPTION.fields, one) };
     for (const entry of queue) yield { type: 'queued', clientId, ...entry, message: messageJson(entry.message) };
     for (const packetId of inbound) yield { type: 'inbound', clientId, packetId };
-    if (will !== null) yield { type: 'will', clientId, dueAt: will.dueAt, message: messageJson(will.message) };
+    if (will !== null)
+      yield { type: 'will', clientId, ...recordJson(WILL.fields, will), message: messageJson(will.message) };
   }
   for (const retained of restored.retained) yield { type: 'retained', message: messageJson(retained) };
   for (const [bridge, entries] of restored.spools) {
@@ -177,36 +197,22 @@ export function tellLine(journal: Journal, json: string, known: Set<string>): vo
   switch (it.type) {
     case 'tidegate-store':
       return;
-    case 'session': {
-      const { clientId, username, expiryInterval, version, validUntil } = it;
-      journal.sessionPut({
-        clientId,
-        username,
-        expiresAt: it.expiresAt ?? Number.POSITIVE_INFINITY,
-        expiryInterval,
-        version,
-        arrival: it.arrival,
-        validUntil,
-      });
+    case 'session':
+      journal.sessionPut(it);
       return;
-    }
-    case 'subscription': {
-      const { type: _, clientId, ...subscription } = it;
-      journal.subscriptionPut(clientId, subscription);
+    case 'subscription':
+      journal.subscriptionPut(it.clientId, it);
       return;
-    }
-    case 'queued': {
-      const { type: _, clientId, ...entry } = it;
-      journal.messageQueued(clientId, entry);
+    case 'queued':
+      journal.messageQueued(it.clientId, it);
       return;
-    }
     case 'inbound':
       // Do not group this id with the unrelated messages just imported.
       journal.gather(false);
       journal.inboundPut(it.clientId, it.packetId);
       return;
     case 'will':
-      journal.willPut(it.clientId, { message: it.message, dueAt: it.dueAt });
+      journal.willPut(it.clientId, it);
       return;
     case 'retained':
       journal.retainedPut(it.message);

@@ -14,6 +14,7 @@ import { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { PUBLISH } from '../../mqtt/packet-type.ts';
 import { isTopicFilter, isTopicName, matches, parseShare } from '../../mqtt/topic.ts';
+import { SESSION } from '../../store/records.ts';
 import type { Restored, RestoredSession, StoredMessage, StoredSession, StoredSubscription } from '../../store/store.ts';
 
 export const MAGIC: Buffer = Buffer.from('00b5006d6f7371756974746f206462', 'hex');
@@ -134,13 +135,12 @@ class Reader {
       return;
     }
     const session: StoredSession = {
+      ...SESSION.defaults,
       clientId,
       username: user === 0 ? null : body.toString('utf8', 24 + id, 24 + id + user),
       expiresAt: ends === 0 ? Math.round(this.time.steadyMs + interval * 1000) : ends,
       expiryInterval: interval,
       version: 4,
-      arrival: null,
-      validUntil: 0,
     };
     this.sessions.set(clientId, { session, subscriptions: [], queue: [], inbound: [], will: null });
   }

@@ -12,6 +12,7 @@ import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import type { Hold } from '../../../src/mqtt/message.ts';
 import { DISCONNECT, PINGREQ, PUBREL, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
+import { SESSION } from '../../../src/store/records.ts';
 import type { StoredSession } from '../../../src/store/store.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import {
@@ -711,13 +712,12 @@ describe('remote to local', () => {
 
   test('after a restart the remote repeats a QoS 2 message, and it is acknowledged and not published again', async () => {
     const session: StoredSession = {
+      ...SESSION.defaults,
       clientId: '\u0001mqtt:up',
       username: 'gw mqtt-tcp://remote.test:1883',
       expiresAt: Number.POSITIVE_INFINITY,
       expiryInterval: 0xffff_ffff,
       version: 5,
-      arrival: null,
-      validUntil: 0,
     };
     const stored = { session, subscriptions: [], queue: [], inbound: [7], will: null };
     const b = bench({ ...FETCH, cleanStart: false }, [], true, [], stored);

@@ -94,7 +94,6 @@ export class Delayed {
       expiryInterval: NEVER,
       version: 5,
       arrival: origin.arrival ?? null,
-      validUntil: 0,
     });
     journal.willPut(key, { message, dueAt });
     publication.stored = true;
