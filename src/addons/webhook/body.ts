@@ -15,7 +15,22 @@ function bytes(body: object): Buffer {
   return Buffer.from(JSON.stringify(body));
 }
 
-export function connackBody({ version, keepAlive, username, clientId }: ClientView): Buffer {
+/** The body that reports an event of the broker; null for events of other kinds. */
+type BodyOf = (event: BrokerEvent) => Buffer | null;
+
+/** The events that are sent besides on_message_publish, by configured name. NanoMQ also accepts more than it sends. */
+export const BROKER_EVENTS: ReadonlyMap<string, BodyOf> = new Map([
+  ['on_client_connack', connackBody],
+  ['on_client_connected', connackBody],
+  ['on_client_disconnected', disconnectedBody],
+]);
+
+function connackBody(event: BrokerEvent): Buffer | null {
+  if (event.kind === 'connected') return acceptedBody(event.client);
+  return event.kind === 'refused' ? refusedBody(event) : null;
+}
+
+function acceptedBody({ version, keepAlive, username, clientId }: ClientView): Buffer {
   return bytes({
     proto_ver: version,
     keepalive: keepAlive,
@@ -26,7 +41,7 @@ export function connackBody({ version, keepAlive, username, clientId }: ClientVi
   });
 }
 
-export function refusedBody({ clientId, username, reason }: Extract<BrokerEvent, { kind: 'refused' }>): Buffer {
+function refusedBody({ clientId, username, reason }: Extract<BrokerEvent, { kind: 'refused' }>): Buffer {
   return bytes({
     conn_ack: reason.slice(0, REASON_CHARS),
     username: username ?? NOBODY,
@@ -35,7 +50,8 @@ export function refusedBody({ clientId, username, reason }: Extract<BrokerEvent,
   });
 }
 
-export function disconnectedBody(event: Extract<BrokerEvent, { kind: 'disconnected' }>): Buffer {
+function disconnectedBody(event: BrokerEvent): Buffer | null {
+  if (event.kind !== 'disconnected') return null;
   const { client, reason, reasonCode } = event;
   return bytes({
     reason: reasonCode === 0 ? 'normal' : reason.slice(0, REASON_CHARS),

@@ -12,10 +12,10 @@ import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell, MetricSpec, Metrics } from '../../base/metrics.ts';
 import { type PostAnswer, Poster } from '../../base/post.ts';
 import type { Service } from '../../base/service.ts';
-import type { Broker, BrokerEvent, LocalClient, LocalReceiver } from '../../broker/broker.ts';
+import type { Broker, LocalClient, LocalReceiver } from '../../broker/broker.ts';
 import { isTopicFilter } from '../../mqtt/topic.ts';
 import type { TlsClientOptions } from '../../transport/transport.ts';
-import { connackBody, disconnectedBody, type Encoding, publishBody, refusedBody } from './body.ts';
+import { BROKER_EVENTS, type Encoding, publishBody } from './body.ts';
 import { batchBody, type Item, WebhookQueue } from './queue.ts';
 
 /** The `webhook` settings; the configuration's WebhookConfig is compatible. */
@@ -84,14 +84,6 @@ const ATTEMPTS = 5;
 const WARN_EVERY_MS = 10_000;
 const DRAIN_MS = 20;
 
-/** Events that are actually sent; NanoMQ also accepts more names than it sends. */
-const SENT: ReadonlySet<string> = new Set([
-  'on_client_connack',
-  'on_client_connected',
-  'on_client_disconnected',
-  'on_message_publish',
-]);
-
 /** Delivered, rejected permanently, retryable, or unreachable. */
 type Outcome = 'taken' | 'refused' | 'busy' | 'away';
 
@@ -138,12 +130,9 @@ export class Webhook implements Service, LocalReceiver {
   async start(): Promise<void> {
     this.parts.metrics.read(WEBHOOK_METRICS.queued, () => this.queue.length + this.sending);
     const wanted = new Set(this.settings.events.map((event) => event.event));
-    const silent = [...wanted].filter((event) => !SENT.has(event));
+    const silent = [...wanted].filter((event) => event !== 'on_message_publish' && !BROKER_EVENTS.has(event));
     if (silent.length > 0) this.parts.log('warn', 'HOOK-SILENT', { events: silent });
-    const connack = wanted.has('on_client_connack') || wanted.has('on_client_connected');
-    const disconnected = wanted.has('on_client_disconnected');
-    if (connack || disconnected)
-      this.forget = this.parts.broker.onEvent((event) => this.happened(event, connack, disconnected));
+    this.listen([...wanted]);
     this.subscribe();
   }
 
@@ -191,10 +180,16 @@ export class Webhook implements Service, LocalReceiver {
     }
   }
 
-  private happened(event: BrokerEvent, connack: boolean, disconnected: boolean): void {
-    if (event.kind === 'connected' && connack) this.add(connackBody(event.client));
-    else if (event.kind === 'refused' && connack) this.add(refusedBody(event));
-    else if (event.kind === 'disconnected' && disconnected) this.add(disconnectedBody(event));
+  private listen(names: readonly string[]): void {
+    // A set, so that an event configured under both of its names is sent once.
+    const bodies = new Set(names.flatMap((name) => BROKER_EVENTS.get(name) ?? []));
+    if (bodies.size === 0) return;
+    this.forget = this.parts.broker.onEvent((event) => {
+      for (const bodyOf of bodies) {
+        const body = bodyOf(event);
+        if (body !== null) this.add(body);
+      }
+    });
   }
 
   private full(bytes: number): boolean {
