@@ -6,11 +6,15 @@ import { RULE_METRICS } from '../src/addons/rules/metrics.ts';
 import { SPARKPLUG_METRICS } from '../src/addons/sparkplug/metrics.ts';
 import { TRACING_METRICS } from '../src/addons/tracing/metrics.ts';
 import { WEBHOOK_METRICS } from '../src/addons/webhook/webhook.ts';
+import { HOOK_FAILURES } from '../src/auth/hooks.ts';
 import type { MetricSpec } from '../src/base/metrics.ts';
 import { BRIDGE_METRICS } from '../src/bridge/counters.ts';
 import { REDIS_METRICS } from '../src/broker/aedes/metrics.ts';
+import { PAYLOAD_CHECKS } from '../src/broker/policy/payload.ts';
+import { QUOTA_COUNTER } from '../src/broker/policy/quota.ts';
 import { CERTIFICATE_METRICS } from '../src/gateway/certificates.ts';
 import type { Gateway } from '../src/gateway/gateway.ts';
+import { PLUGIN_CALLS, PLUGIN_TIME } from '../src/gateway/plugins/plugins.ts';
 import { PROXY_METRICS, UPSTREAM_METRICS } from '../src/proxy/metrics.ts';
 import { withGateway } from './sample-gateway.ts';
 
@@ -23,6 +27,11 @@ const LABELS: Readonly<Record<string, readonly string[]>> = {
   [SPARKPLUG_METRICS.online.name]: ['group', 'node', 'device'],
   [SPARKPLUG_METRICS.value.name]: ['group', 'node', 'device', 'metric'],
   [CERTIFICATE_METRICS.expires.name]: ['key'],
+  [HOOK_FAILURES.name]: ['hook', 'why'],
+  [PAYLOAD_CHECKS.name]: ['check', 'outcome'],
+  [QUOTA_COUNTER.name]: ['quota', 'what', 'outcome'],
+  [PLUGIN_CALLS.name]: ['plugin', 'hook'],
+  [PLUGIN_TIME.name]: ['plugin', 'hook'],
 };
 
 const CONF = `listeners.tcp { bind = "127.0.0.1:0" }
@@ -37,6 +46,7 @@ bridges.nng {
   sub.b { enable = true, sub_url = "inproc://b", subscription = [ { remote_topic = "b", local_topic = "b" } ] }
 }
 bridges.mqtt.c { server = "mqtt-tcp://127.0.0.1:1", enable = true, forwards = [ { local_topic = "c/#" } ] }
+record { topics = ["r/#"] }
 rules.r { from = "r/#", to = "s" }
 upstreams.u { servers = [ { addr = "127.0.0.1:1" } ], health { type = tcp } }
 proxy.p { bind = "127.0.0.1:0", default = u }
@@ -63,6 +73,7 @@ function collect(gateway: Gateway): Row[] {
     PROXY_METRICS,
     UPSTREAM_METRICS,
     REDIS_METRICS,
+    { HOOK_FAILURES, PAYLOAD_CHECKS, QUOTA_COUNTER, PLUGIN_CALLS, PLUGIN_TIME },
   ];
   for (const spec of tables.flatMap((table): MetricSpec[] => Object.values(table)))
     if (!rows.has(spec.name)) rows.set(spec.name, { spec, labels: LABELS[spec.name] ?? [] });

@@ -82,7 +82,7 @@ export type Judgement = 'allowed' | 'refused' | 'failed' | RefusalCode;
 export const HOOK_LIMIT_MS = 5000;
 const LOG_PERIOD_MS = 10_000;
 
-const FAILURES = {
+export const HOOK_FAILURES = {
   name: 'tidegate_hook_failures_total',
   text: 'Hook calls that threw, rejected, timed out or returned an invalid result',
   type: 'counter',
@@ -221,7 +221,7 @@ export class Hooks implements UserSource {
   }
 
   private failed(hook: string, why: 'error' | 'timeout' | 'wrong-answer', error: unknown): 'failed' {
-    this.deps.metrics.cell(FAILURES, { hook, why }).value++;
+    this.deps.metrics.cell(HOOK_FAILURES, { hook, why }).value++;
     this.warn('error', 'HOOK-FAILED', { hook, why, error: safeText(error) });
     return 'failed';
   }

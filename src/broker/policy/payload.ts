@@ -16,7 +16,7 @@ export type PayloadRuleOptions = Omit<ValidationConfig, 'enable' | 'schema' | 's
   readonly schema: SchemaCheck | null;
 };
 
-const CHECKS = {
+export const PAYLOAD_CHECKS = {
   name: 'tidegate_payload_checks_total',
   text: 'Messages checked by a validation rule, by outcome',
   type: 'counter',
@@ -35,7 +35,7 @@ class Rule {
 
   constructor(options: PayloadRuleOptions, metrics: Metrics) {
     this.options = options;
-    const cell = (outcome: string): Cell => metrics.cell(CHECKS, { check: options.name, outcome });
+    const cell = (outcome: string): Cell => metrics.cell(PAYLOAD_CHECKS, { check: options.name, outcome });
     this.passed = cell('passed');
     this.failed = cell(OUTCOMES[options.action]);
   }

@@ -17,7 +17,7 @@ const SHOWN = 100;
 /** Characters of a client id or user name that a scope keeps for display. */
 const SHOWN_CHARACTERS = 128;
 
-const COUNTER = {
+export const QUOTA_COUNTER = {
   name: 'tidegate_quota_total',
   text: 'Times a quota was exceeded, by what was done: connections, publishes or requests delayed, dropped or refused',
   type: 'counter',
@@ -158,7 +158,7 @@ class Quota {
     const key = `${what} ${outcome}`;
     let cell = this.cells.get(key);
     if (cell === undefined) {
-      cell = this.metrics.cell(COUNTER, { quota: this.options.name, what, outcome });
+      cell = this.metrics.cell(QUOTA_COUNTER, { quota: this.options.name, what, outcome });
       this.cells.set(key, cell);
     }
     return cell;

@@ -14,13 +14,13 @@ import { trusted } from './trust.ts';
 const SLOW_MS = 50;
 const LOG_PERIOD_MS = 10_000;
 
-const CALLS = {
+export const PLUGIN_CALLS = {
   name: 'tidegate_plugin_calls_total',
   text: 'Plugin hook calls',
   type: 'counter',
   unit: 'items',
 } as const;
-const TIME = {
+export const PLUGIN_TIME = {
   name: 'tidegate_plugin_seconds_total',
   text: 'Event loop time spent in plugin hooks',
   type: 'counter',
@@ -93,8 +93,8 @@ function measured(
   warn: Log,
 ): GatewayHooks {
   const entries = Object.entries(hooks).map(([hook, call]: [string, (...args: unknown[]) => unknown]) => {
-    const calls = metrics.cell(CALLS, { plugin, hook });
-    const time = metrics.cell(TIME, { plugin, hook });
+    const calls = metrics.cell(PLUGIN_CALLS, { plugin, hook });
+    const time = metrics.cell(PLUGIN_TIME, { plugin, hook });
     const timed = (...args: unknown[]): unknown => {
       const beganMs = mono();
       try {
