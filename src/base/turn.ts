@@ -50,11 +50,19 @@ export class Turn {
     this.measured = { clock, seconds };
   }
 
-  /** Begins a turn; must be paired with leave(). */
-  enter(): void {
-    if (this.depth++ > 0) return;
+  /** Begins a turn; must be paired with leave(). Returns the depth of nesting before it, for unwind(). */
+  enter(): number {
+    const outside = this.depth++;
+    if (outside > 0) return outside;
     this.number++;
     if (--this.untilMeasured === 0) this.begin();
+    return 0;
+  }
+
+  /** After a throw: ends the turns deeper than `depth`, whose leave() it has skipped. Their output follows later. */
+  unwind(depth: number): void {
+    this.depth = depth;
+    this.schedule();
   }
 
   /** Ends a turn; the outermost leave() flushes everything touched. */
@@ -122,16 +130,21 @@ export class Turn {
   private flush(): void {
     const waiting = this.waiting;
     this.flushing = true;
+    let next = 0;
     try {
       // The list can grow during iteration: a flush may call touch() (a synchronous sink) or run nested turns.
-      for (let i = 0; i < waiting.length; i++) {
-        const f = waiting[i];
+      while (next < waiting.length) {
+        const f = waiting[next++];
         f.dirty = false;
         f.flush();
       }
-    } finally {
       // pop() keeps the array's storage; setting length to 0 would free it through a runtime call.
       while (waiting.length > 0) waiting.pop();
+    } catch (error) {
+      // The others are still dirty, so they must stay in the list.
+      waiting.splice(0, next);
+      throw error;
+    } finally {
       this.joinedBytes = 0;
       this.flushing = false;
       this.source.clear();

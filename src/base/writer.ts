@@ -5,15 +5,18 @@ import type { SharedBytes } from './shared-bytes.ts';
 import type { Flushable, Turn } from './turn.ts';
 import { copyWords, WordView } from './words.ts';
 
-/** The destination. `done` is called once the bytes may be reused (written, or lost with the connection). */
+/** Called once the bytes may be reused. Without `error` the OS has accepted them; with it they may be lost. */
+export type WriteDone = (error?: Error | null) => void;
+
+/** The destination. */
 export interface ByteSink {
-  write(bytes: Uint8Array, done: () => void): void;
+  write(bytes: Uint8Array, done: WriteDone): void;
   /** Batches the following writes into one system call if possible. */
   cork(): void;
   uncork(): void;
   /**
-   * A write() without callback. Returns true if the OS accepted these and all earlier bytes, or the connection has
-   * ended. On false the rest is queued, and the bytes must not change until the next write completes. Between cork()
+   * A write() without callback. Returns true if the OS accepted these and all earlier bytes. On false the rest is
+   * queued or lost, as the next write will tell, and the bytes must not change until that completes. Between cork()
    * and uncork() the result is meaningless; check `taken` afterwards.
    */
   offer?(bytes: Uint8Array): boolean;

@@ -2,6 +2,7 @@
 // routes to "local". With `inspect`, packets in both directions pass through the client's filter; otherwise nothing is
 // changed.
 
+import type { WriteDone } from '../base/writer.ts';
 import type { CloseReason, Connection, TlsInfo, TransportKind } from '../transport/transport.ts';
 import type { FilterGuard } from './inspect/guard.ts';
 import type { Out } from './inspect/packet-stream.ts';
@@ -69,7 +70,7 @@ export class Tap implements Connection {
     this.handler = handler;
   }
 
-  write(bytes: Uint8Array, done: () => void): void {
+  write(bytes: Uint8Array, done: WriteDone): void {
     if (this.guard === null) {
       this.bytesOut += bytes.length;
       this.below.write(bytes, done);

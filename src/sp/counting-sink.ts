@@ -24,7 +24,7 @@ export class CountingSink implements ByteSink {
   write(bytes: Uint8Array, done: () => void): void {
     const size = this.offeredBytes + bytes.length;
     this.offeredBytes = 0;
-    this.connection.write(bytes, (error?: unknown) => {
+    this.connection.write(bytes, (error) => {
       this.took(size, error);
       done();
     });

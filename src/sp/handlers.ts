@@ -1,9 +1,11 @@
 // The callbacks that the owner of an SP socket registers: the common base of both drivers' sockets.
-import type { OnMessage, SpEvent } from './sp.ts';
+import { errorText } from '../base/errors.ts';
+import { noStats, type OnMessage, type PipeView, type SpEvent, type SpStats } from './sp.ts';
 
 function ignore(): void {}
 
 export class SocketHandlers {
+  readonly stats: SpStats = noStats();
   protected handler: OnMessage = ignore;
   protected tell: (event: SpEvent) => void = ignore;
   protected room: () => void = ignore;
@@ -18,5 +20,11 @@ export class SocketHandlers {
 
   onRoom(handler: () => void): void {
     this.room = handler;
+  }
+
+  /** Reports that a handler has thrown on a message from this peer. */
+  handlerFailed({ url, remote }: PipeView, error: unknown): void {
+    this.stats.refused++;
+    this.tell({ kind: 'refused', url, remote, reason: 'internal-error', error: errorText(error) });
   }
 }

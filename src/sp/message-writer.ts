@@ -32,7 +32,7 @@ export class MessageWriter {
   write(message: Buffer): void {
     const bytes = message.length + TCP_HEADER_BYTES;
     this.pendingBytes += bytes;
-    this.connection.write(message, (error?: unknown) => {
+    this.connection.write(message, (error) => {
       this.pendingBytes -= bytes;
       this.confirmed(bytes, error);
     });

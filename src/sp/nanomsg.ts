@@ -13,18 +13,7 @@ import { SocketHandlers } from './handlers.ts';
 import { hasProtocol, type Library, loadLibrary, protocolNumber } from './libnanomsg.ts';
 import { Prefixes } from './prefixes.ts';
 import { PROTOCOLS } from './protocol.ts';
-import {
-  type EndpointState,
-  type EndpointView,
-  noStats,
-  type PipeView,
-  type Protocol,
-  type Receipt,
-  type SpDriver,
-  type SpOptions,
-  type SpSocket,
-  type SpStats,
-} from './sp.ts';
+import type { EndpointState, EndpointView, PipeView, Protocol, Receipt, SpDriver, SpOptions, SpSocket } from './sp.ts';
 
 const SCHEMES: readonly string[] = ['tcp', 'ipc', 'inproc', 'ws'];
 const FIRST_RETRY_MS = 100;
@@ -76,7 +65,6 @@ class NanomsgEndpoint implements EndpointView {
 class NanomsgSocket extends SocketHandlers implements SpSocket {
   readonly protocol: Protocol;
   readonly knowsPeers = false;
-  readonly stats: SpStats = noStats();
   private readonly nn: Library;
   private readonly parts: NanomsgParts;
   private readonly options: SpOptions;
@@ -274,8 +262,19 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
   }
 
   private receive(): void {
-    const { nn, parts } = this;
-    parts.turn.enter();
+    const { turn } = this.parts;
+    const outside = turn.enter();
+    try {
+      this.deliver();
+      turn.leave();
+    } catch (error) {
+      turn.unwind(outside);
+      this.handlerFailed(this.pipe, error);
+    }
+  }
+
+  private deliver(): void {
+    const { nn } = this;
     for (let i = 0; i < RECEIVE_AT_ONCE && this.reading !== null; i++) {
       const body = nn.Recv(this.socket, nn.NN_DONTWAIT);
       if (typeof body === 'number') break;
@@ -284,7 +283,6 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
       if (this.prefixes === null || this.prefixes.matches(body, 0, body.length))
         this.handler(body, 0, body.length, this.pipe);
     }
-    parts.turn.leave();
   }
 
   private waitForRoom(): void {

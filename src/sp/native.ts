@@ -15,20 +15,18 @@ import type { Host, Pattern, ProtocolRow, SpPeer } from './pattern.ts';
 import { Pipe } from './pipe.ts';
 import type { Framing, PipeContext, PipeOwner } from './pipe-owner.ts';
 import { PROTOCOLS } from './protocol.ts';
-import {
-  type EndpointView,
-  noStats,
-  type OnRequest,
-  type OnRun,
-  type Overflow,
-  type PipeView,
-  type Protocol,
-  type Receipt,
-  type ReplyHandler,
-  type SpDriver,
-  type SpOptions,
-  type SpSocket,
-  type SpStats,
+import type {
+  EndpointView,
+  OnRequest,
+  OnRun,
+  Overflow,
+  PipeView,
+  Protocol,
+  Receipt,
+  ReplyHandler,
+  SpDriver,
+  SpOptions,
+  SpSocket,
 } from './sp.ts';
 import type { Transports } from './transports.ts';
 
@@ -70,7 +68,6 @@ export function nativeDriver(parts: NativeParts): SpDriver {
 class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
   readonly protocol: Protocol;
   readonly knowsPeers = true;
-  readonly stats: SpStats = noStats();
   waiting = false;
   private state: 'open' | 'stopping' | 'stopped' = 'open';
   readonly clock: Clock;
@@ -142,7 +139,12 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     if (endpoint === undefined) return;
     this.byUrl.delete(url);
     const stopped = endpoint.stop();
+    // A waiting sender must not be offered the pipes that are about to go.
+    const { waiting } = this;
+    this.waiting = false;
     for (const [pipe, owner] of [...this.all]) if (owner === endpoint) pipe.destroy('stopped');
+    this.waiting ||= waiting;
+    this.pipeRoom();
     await stopped;
   }
 
@@ -226,18 +228,20 @@ class NativeSocket extends SocketHandlers implements SpSocket, PipeOwner, Host {
     this.pipeRoom();
   }
 
+  pipeLeft(pipe: Pipe, reason: string): void {
+    const at = this.peers.indexOf(pipe);
+    if (at < 0) return;
+    this.peers.splice(at, 1);
+    this.tell({ kind: 'pipe-down', pipe, reason });
+    if (this.state === 'open') this.pattern.peerGone?.(pipe);
+    // Its full queue may have been blocking sends to the others.
+    this.pipeRoom();
+  }
+
   pipeDown(pipe: Pipe, reason: string): void {
     const endpoint = this.all.get(pipe);
     this.all.delete(pipe);
-    const at = this.peers.indexOf(pipe);
-    if (at >= 0) {
-      this.peers.splice(at, 1);
-      this.tell({ kind: 'pipe-down', pipe, reason });
-      if (this.state === 'open') this.pattern.peerGone?.(pipe);
-    }
     if (endpoint instanceof DialEndpoint) endpoint.pipeDown(reason);
-    // Its full queue may have been blocking sends to the others.
-    this.pipeRoom();
     if (this.all.size === 0) this.emptied?.();
   }
 

@@ -16,9 +16,12 @@ export interface PipeOwner {
   /** Whether a sender is waiting for pipeRoom(). */
   readonly waiting: boolean;
   pipeUp(pipe: Pipe): void;
+  /** The pipe takes no more messages, although its connection may take a while to close. May be called again. */
+  pipeLeft(pipe: Pipe, reason: string): void;
   /** Called exactly once, from any state. */
   pipeDown(pipe: Pipe, reason: string): void;
   pipeRefused(pipe: Pipe, reason: string, size?: number): void;
+  handlerFailed(pipe: Pipe, error: unknown): void;
   pipeMessage(pipe: Pipe, bytes: Uint8Array, start: number, end: number): void;
   /** `count` messages of `length` bytes, `stride` bytes apart. Returns false to receive them one by one. */
   pipeRun(pipe: Pipe, bytes: Uint8Array, start: number, length: number, stride: number, count: number): boolean;

@@ -86,10 +86,7 @@ export class PipeReader {
       this.up();
     }
     if (!this.pipe.receiving) return;
-    const { turn } = this.context;
-    turn.enter();
-    const fault = this.reader.push(chunk, at);
-    turn.leave();
+    const fault = this.deliver(chunk, at);
     if (fault !== null) this.fault(fault);
     else {
       this.chunks++;
@@ -109,15 +106,29 @@ export class PipeReader {
   }
 
   private whole(chunk: Buffer): void {
-    const { options, row, turn } = this.context;
+    const { options, row } = this.context;
     if (!this.pipe.receiving) return;
     if (options.recvMaxSize > 0 && chunk.length > options.recvMaxSize + row.headerBytes) {
       this.pipe.refuse('too-large', chunk.length);
       return;
     }
-    turn.enter();
-    this.received(chunk, 0, chunk.length);
-    turn.leave();
+    this.deliver(chunk, 0);
+  }
+
+  /** Hands the messages in chunk[at, ..) to the socket, in one turn. A handler that throws costs only this peer. */
+  private deliver(chunk: Buffer, at: number): FrameFault | null {
+    const { turn } = this.context;
+    const outside = turn.enter();
+    let fault: FrameFault | null = null;
+    try {
+      if (this.framing === 'message') this.received(chunk, at, chunk.length);
+      else fault = this.reader.push(chunk, at);
+      turn.leave();
+    } catch (error) {
+      turn.unwind(outside);
+      this.pipe.fail(error);
+    }
+    return fault;
   }
 
   private fault(fault: FrameFault): void {

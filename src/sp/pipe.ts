@@ -99,6 +99,7 @@ export class Pipe implements SpPeer, Flushable {
   start(): void {
     const { connection } = this;
     connection.onClose((reason) => this.closed(reason));
+    connection.onEnd(() => this.peerEnded());
     this.reader.start(connection);
   }
 
@@ -186,6 +187,7 @@ export class Pipe implements SpPeer, Flushable {
     if (this.state === 'closed') return;
     if (this.closing === '') this.closing = reason;
     this.connection.destroy();
+    this.leave(this.closing);
   }
 
   /** Closes the peer for invalid input. */
@@ -193,7 +195,13 @@ export class Pipe implements SpPeer, Flushable {
     if (this.state === 'closed' || this.closing !== '') return;
     this.closing = reason;
     this.context.owner.pipeRefused(this, reason, size);
-    this.connection.destroy();
+    this.destroy(reason);
+  }
+
+  /** Closes the peer because the handler of its message has thrown. */
+  fail(error: unknown): void {
+    this.context.owner.handlerFailed(this, error);
+    this.destroy('internal-error');
   }
 
   pause(): void {
@@ -225,7 +233,10 @@ export class Pipe implements SpPeer, Flushable {
 
   /** @param error set if the bytes were lost with the connection */
   private took(bytes: number, error: unknown): void {
-    if (error !== undefined && error !== null) return;
+    if (error !== undefined && error !== null) {
+      this.leave('a write failed');
+      return;
+    }
     // After a local close, bytes count as taken only during a graceful finish().
     if (this.state !== 'closed' && (this.closing === '' || this.state === 'ending')) this.takenBytes += bytes;
   }
@@ -302,13 +313,28 @@ export class Pipe implements SpPeer, Flushable {
     this.context.owner.pipeDropped(count);
   }
 
-  private closed(reason: CloseReason): void {
+  /** SP has no half close: what has been written still goes out, but nothing more. */
+  private peerEnded(): void {
+    if (this.closing === '') this.closing = 'closed by peer';
+    this.writer?.flush();
+    this.connection.end();
+    this.leave(this.closing);
+  }
+
+  /** Stops being a peer as soon as writes would be lost, so that messages wait or go to others. */
+  private leave(reason: string): void {
     const lost = this.queue.frames;
+    this.queue.clear();
+    if (lost > 0) this.countDrops(lost);
+    this.context.owner.pipeLeft(this, reason);
+  }
+
+  private closed({ error, by }: CloseReason): void {
+    const reason = this.closing !== '' ? this.closing : (error ?? `closed by ${by}`);
     this.reader.close();
     this.state = 'closed';
     this.writer?.close();
-    this.queue.clear();
-    if (lost > 0) this.countDrops(lost);
-    this.context.owner.pipeDown(this, this.closing !== '' ? this.closing : (reason.error ?? `closed by ${reason.by}`));
+    this.leave(reason);
+    this.context.owner.pipeDown(this, reason);
   }
 }

@@ -84,6 +84,8 @@ export type SpEvent =
       readonly reason: string;
       readonly size?: number;
       readonly limit?: number;
+      /** For internal-error: what the handler of its message has thrown. */
+      readonly error?: string;
     };
 
 /** Counters of one socket, changed in place. */

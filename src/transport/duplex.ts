@@ -1,9 +1,11 @@
 // A Connection over any Node.js Duplex from an embedding program: tunnel, serial line, worker. Made by
 // library/library.ts. Like stream.ts, but limited to what every Duplex supports; addresses come only from the program.
 // A write completes when the stream calls back.
+
 import type { Duplex } from 'node:stream';
 import { systemClock, type Timer } from '../base/clock.ts';
-import { errorName, GRACE_MS } from './stream.ts';
+import type { WriteDone } from '../base/writer.ts';
+import { errorName, GRACE_MS, WRITE_LOST, writeTo } from './stream.ts';
 import type { CloseReason, Connection } from './transport.ts';
 
 /** Polling interval: a stream with `emitClose: false` emits nothing when the program destroys it. */
@@ -48,12 +50,9 @@ export class DuplexConnection implements Connection {
     return this.stream.writableLength;
   }
 
-  write(bytes: Uint8Array, done: () => void): void {
-    if (this.state !== 'open' || !this.stream.writable) {
-      queueMicrotask(done);
-      return;
-    }
-    this.stream.write(bytes, () => done());
+  write(bytes: Uint8Array, done: WriteDone): void {
+    if (this.state === 'open' && this.stream.writable) writeTo(this.stream, bytes, done);
+    else process.nextTick(done, WRITE_LOST);
   }
 
   cork(): void {

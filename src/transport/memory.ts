@@ -1,10 +1,12 @@
 // In-process connections: a pair for tests, and named endpoints for inproc:// and memory. Built by gateway/ (inproc),
 // cli/ and tests. As with a socket, delivery is never synchronous with the write. Bytes are not copied: the reader sees
 // the writer's buffer, and done() is called after the reader returns.
+
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
-import { GRACE_MS, LINGER_MS } from './stream.ts';
+import type { WriteDone } from '../base/writer.ts';
+import { GRACE_MS, LINGER_MS, WRITE_LOST } from './stream.ts';
 import type { Bound, CloseReason, Connection, Listener, ListenerOptions } from './transport.ts';
 
 export interface MemoryOptions {
@@ -16,7 +18,7 @@ export interface MemoryOptions {
 
 interface Piece {
   bytes: Buffer;
-  readonly done: () => void;
+  readonly done: WriteDone;
 }
 
 type State = 'open' | 'shut' | 'ending' | 'closed';
@@ -74,9 +76,9 @@ class MemoryConnection implements Connection {
     if (this.state === 'closed') setImmediate(() => this.tellClosed());
   }
 
-  write(bytes: Uint8Array, done: () => void): void {
+  write(bytes: Uint8Array, done: WriteDone): void {
     if (this.state !== 'open') {
-      process.nextTick(done);
+      process.nextTick(done, WRITE_LOST);
       return;
     }
     this.queuedBytes += bytes.length;
@@ -209,7 +211,7 @@ class MemoryConnection implements Connection {
     this.queue = [];
     this.queuedBytes = 0;
     setImmediate(() => {
-      for (const piece of queue) piece.done();
+      for (const piece of queue) piece.done(WRITE_LOST);
       this.onGone?.();
       this.tellClosed();
     });

@@ -2,6 +2,7 @@
 // proxy/, for preread clients routed to the built-in broker. No overhead once the bytes are delivered: the reader is
 // then attached to the underlying connection.
 
+import type { WriteDone } from '../base/writer.ts';
 import { ConnectionLayer } from './layer.ts';
 import type { CloseReason, Connection, TransportKind } from './transport.ts';
 
@@ -46,7 +47,7 @@ class Pushback extends ConnectionLayer<Connection> implements Connection {
     });
   }
 
-  write(bytes: Uint8Array, done: () => void): void {
+  write(bytes: Uint8Array, done: WriteDone): void {
     this.below.write(bytes, done);
   }
 

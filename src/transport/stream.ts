@@ -1,10 +1,13 @@
 // A Connection over a Node socket; tcp, tls and unix differ only in their kind. Built by the listeners and by dial.ts
 // after their handshakes. Must not interpret the bytes or add work per chunk: the reader is attached directly to the
-// socket, and writes pass the caller's own `done`. Source: RFC 9293 section 3.6 (half close), RFC 1122 section 4.2.2.13
-// (why closing with unread bytes loses sent data).
+// socket. Source: RFC 9293 section 3.6 (half close), RFC 1122 section 4.2.2.13 (why closing with unread bytes loses
+// sent data).
+
 import type { Socket } from 'node:net';
+import type { Writable } from 'node:stream';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
+import type { WriteDone } from '../base/writer.ts';
 import { formatHostPort, plainAddress } from './address.ts';
 import { ReadBuffer, readInto } from './read-buffers.ts';
 import { FULL_READ_BYTES, ReadShare } from './read-share.ts';
@@ -33,6 +36,14 @@ export function peerOf(socket: Socket): PeerAddress {
 export function errorName(error: Error): string {
   const code = (error as NodeJS.ErrnoException).code;
   return typeof code === 'string' && code !== '' ? code : error.name;
+}
+
+/** What a write reports if the connection ended before its bytes were sent. */
+export const WRITE_LOST: Error = Object.assign(new Error('the connection has ended'), { code: 'EPIPE' });
+
+/** Like stream.write(), which reports success for a write that was under way when its socket was destroyed. */
+export function writeTo(stream: Writable, bytes: Uint8Array, done: WriteDone): void {
+  stream.write(bytes, (error) => done(error ?? (stream.destroyed ? WRITE_LOST : null)));
 }
 
 export const GRACE_MS = 5000;
@@ -93,7 +104,7 @@ export class StreamConnection implements Connection {
 
   get taken(): boolean {
     // A write that failed synchronously does not count as taken; the next write reports the failure.
-    if (this.state !== 'open') return true;
+    if (this.state !== 'open') return false;
     const { socket } = this;
     return socket.writableLength === 0 && socket.errored === null && !socket.destroyed;
   }
@@ -150,13 +161,13 @@ export class StreamConnection implements Connection {
     if (this.state === 'closed') process.nextTick(() => this.tellClosed());
   }
 
-  write(bytes: Uint8Array, done: () => void): void {
-    if (this.state === 'open') this.socket.write(bytes, done);
-    else process.nextTick(done);
+  write(bytes: Uint8Array, done: WriteDone): void {
+    if (this.state === 'open') writeTo(this.socket, bytes, done);
+    else process.nextTick(done, WRITE_LOST);
   }
 
   offer(bytes: Uint8Array): boolean {
-    if (this.state !== 'open') return true;
+    if (this.state !== 'open') return false;
     // Without a callback: Node then schedules nothing for after the write.
     this.socket.write(bytes);
     return this.taken;

@@ -132,8 +132,8 @@ export interface Connection extends ByteSink {
   pause(): void;
   resume(): void;
   /**
-   * Half close: flushes, then signals the end of output; reading continues. Later writes are discarded (done() is still
-   * called). Same as end() on carriers without half close (ws, wss).
+   * Half close: flushes, then signals the end of output; reading continues. Later writes are discarded (done() gets an
+   * error). Same as end() on carriers without half close (ws, wss).
    */
   shutdown(): void;
   /** Flushes, then closes; destroys the connection after `graceMs` (default 5000). Further input is discarded. */

@@ -113,6 +113,15 @@ export function spContract(contract: SpContract): void {
       const texts = Array.from({ length: 20_000 }, (_, i) => String(i).padStart(64, '.'));
       expect(await deliver(pub, sub, texts)).toEqual(texts);
     });
+    test('a message handler that throws is reported, and later messages arrive', async () => {
+      const [pub, sub] = await pair('pub0', 'sub0');
+      sub.socket.onMessage(() => {
+        throw new Error('broken');
+      });
+      sendText(pub.socket, 'x');
+      await sub.watch.until(() => sub.watch.refused().includes('internal-error'));
+      await linked(pub, { socket: sub.socket, watch: new Watch(sub.socket) });
+    });
     test('send puts head and body into one message', async () => {
       const [pub, sub] = await pair('pub0', 'sub0');
       pub.socket.send(Buffer.from('topic:'), Buffer.from('__payload__'), 2, 9);

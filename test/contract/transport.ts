@@ -2,6 +2,7 @@
 // Run by test/transport/*.test.ts. Must not know the carrier beyond what its traits say.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { CloseReason, Connection } from '../../src/transport/transport.ts';
+import { testWriteOutcomes } from './write-outcomes.ts';
 
 /** Two ends of one connection. */
 export interface Ends {
@@ -100,7 +101,7 @@ export async function turns(until: () => boolean): Promise<void> {
 }
 
 function written(connection: Connection, bytes: Uint8Array): Promise<void> {
-  return new Promise((done) => connection.write(bytes, done));
+  return new Promise((done) => connection.write(bytes, () => done()));
 }
 
 export function describeTransport(name: string, traits: Traits, carrier: Carrier): void {
@@ -120,6 +121,8 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       }
       await carrier.stop();
     });
+
+    testWriteOutcomes(connect);
 
     it('shows its kind and the names of both ends', async () => {
       const { near, far } = await connect();

@@ -134,6 +134,12 @@ export class RemoteCall {
     this.connection.write(bytes, () => {});
   }
 
+  /** Sends its last byte and reads no more. */
+  halfClose(): void {
+    this.connection.pause();
+    this.connection.shutdown();
+  }
+
   /** The connection breaks. */
   drop(): void {
     this.connection.destroy();

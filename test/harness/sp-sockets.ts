@@ -19,9 +19,9 @@ export const SP_DEFAULTS: SpOptions = {
   tlsClient: null,
 };
 
-export function testDriver(network = new MemoryNetwork()): SpDriver {
+export function testDriver(network = new MemoryNetwork(), turn = new Turn()): SpDriver {
   const transports = spTransports(network);
-  return nativeDriver({ transports, clock: systemClock, turn: new Turn(), pool: new BlockPool() });
+  return nativeDriver({ transports, clock: systemClock, turn, pool: new BlockPool() });
 }
 
 /** Everything that a socket has told so far, and promises for what it will tell. */

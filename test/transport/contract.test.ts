@@ -1,14 +1,19 @@
 // Runs the transport contract over every carrier there is.
+
+import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
+import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe } from 'vitest';
+import { afterAll, describe, onTestFinished } from 'vitest';
+import { DuplexConnection } from '../../src/transport/duplex.ts';
 import { listenMemory, MemoryNetwork, memoryPair } from '../../src/transport/memory.ts';
 import { listenTcp } from '../../src/transport/tcp.ts';
 import { listenTls } from '../../src/transport/tls/tls.ts';
 import { listenUnix } from '../../src/transport/unix.ts';
 import { listenWs } from '../../src/transport/ws/listener.ts';
 import { describeTransport } from '../contract/transport.ts';
+import { testWriteOutcomes } from '../contract/write-outcomes.ts';
 import { carrierOf } from '../harness/carrier.ts';
 import { Authority, clientTls, hasOpenssl, serverTls } from '../harness/certificates.ts';
 
@@ -71,6 +76,21 @@ describeTransport(
     stop: async () => {},
   },
 );
+
+describe('duplex connection', () => {
+  testWriteOutcomes(async () => {
+    const place = join(folder, 'duplex.sock');
+    const server = createServer().listen(place);
+    const near = new DuplexConnection(connect(place), 'far', '');
+    const far = new DuplexConnection((await once(server, 'connection'))[0], 'near', '');
+    server.close();
+    onTestFinished(() => {
+      near.destroy();
+      far.destroy();
+    });
+    return { near, far };
+  });
+});
 
 const PLACE = { host: '127.0.0.1', port: 0 };
 describeTransport(

@@ -165,6 +165,11 @@ export class Remote implements OutLink {
 
   start(connect: ConnectPacket): void {
     this.connection.onClose((reason) => this.gone(reason));
+    // Without waiting for the close: what is written until then would be lost.
+    this.connection.onEnd(() => {
+      this.connection.end();
+      this.gone({ by: 'peer' });
+    });
     this.connection.onData((chunk) => this.data(chunk));
     this.send(connect);
     this.timer = this.parts.clock.every(TICK_MS, () => this.check());

@@ -124,7 +124,7 @@ export class Reader implements Intake {
     this.heardMs = core.clock.mono(); // Any packet, whole or not, is a sign of life [MQTT-3.1.2-22].
     core.pace.watch(this.heardMs);
     core.stats.bytesIn += bytes;
-    core.turn.enter();
+    const outside = core.turn.enter();
     try {
       if (this.state === 'suspended') {
         this.keep(buffer, 0, bytes);
@@ -133,6 +133,7 @@ export class Reader implements Intake {
       else this.read(buffer, bytes);
       if (this.state === 'reading') this.slowDown();
     } catch (error) {
+      core.turn.unwind(outside + 1);
       this.handler.fail(error);
     } finally {
       if (this.connection.kind === 'memory') core.turn.leave();
@@ -295,7 +296,7 @@ export class Reader implements Intake {
     const { turn } = this.core;
     const beganMs = this.core.clock.mono();
     this.core.pace.watch(beganMs);
-    turn.enter();
+    const outside = turn.enter();
     try {
       this.state = 'reading';
       this.heardMs = beganMs;
@@ -304,6 +305,7 @@ export class Reader implements Intake {
       if (this.state === 'reading' && !this.ended) this.connection.resume();
       if (this.state === 'reading' && !this.ended) this.slowDown();
     } catch (error) {
+      turn.unwind(outside + 1);
       this.handler.fail(error);
     } finally {
       turn.leave();

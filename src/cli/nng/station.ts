@@ -50,7 +50,8 @@ export class Station {
         this.told.clear();
       }
       if (event.kind === 'pipe-down') this.peers--;
-      if (event.kind === 'refused') this.note(`${event.remote}: ${REFUSALS.get(event.reason) ?? event.reason}`);
+      if (event.kind === 'refused')
+        this.note(`${event.remote}: ${event.error ?? REFUSALS.get(event.reason) ?? event.reason}`);
       if (event.kind === 'endpoint') this.noteEndpoint(event.endpoint.lastError);
       this.wake();
     });

@@ -83,9 +83,12 @@ class Req implements Pattern {
     if (request === undefined) return;
     this.close(request);
     this.source = peer;
-    request.asking.reply(bytes, at, end);
-    this.source = null;
-    request.asking.ended('answered');
+    try {
+      request.asking.reply(bytes, at, end);
+    } finally {
+      this.source = null;
+      request.asking.ended('answered');
+    }
   }
 
   peerReady(): void {

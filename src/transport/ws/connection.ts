@@ -1,7 +1,9 @@
 // A Connection over an open WebSocket, client or server. Built by listener.ts and dial.ts on the underlying stream.
 // Incoming payload is delivered as chunks: packets may span frames [MQTT-6.0.0-2]. Each write is sent as one binary
 // message. The peer's Close frame ends its input; we cannot half-close (RFC 6455 sections 1.4 and 5.5.1).
+
 import { createHash } from 'node:crypto';
+import type { WriteDone } from '../../base/writer.ts';
 import { ConnectionLayer } from '../layer.ts';
 import type { StreamConnection } from '../stream.ts';
 import type { CloseReason, Connection, Intake, LentReader, ReadBuffers, TransportKind } from '../transport.ts';
@@ -121,7 +123,7 @@ export class WebSocketConnection extends ConnectionLayer<StreamConnection> imple
     });
   }
 
-  write(bytes: Uint8Array, done: () => void): void {
+  write(bytes: Uint8Array, done: WriteDone): void {
     const { below } = this;
     below.cork();
     below.write(this.frame(bytes), done);
