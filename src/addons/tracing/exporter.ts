@@ -204,6 +204,7 @@ function isTemporary({ status, unsendable }: PostAnswer): boolean {
 /** The number of items rejected in a partial success response. */
 function rejectedOf(body: string, key: 'rejectedSpans' | 'rejectedDataPoints'): number {
   const answer = parseJson(body) as { partialSuccess?: Record<string, unknown> | null } | null | undefined;
-  const rejected = Number(answer?.partialSuccess?.[key] ?? 0);
+  const given = answer?.partialSuccess?.[key];
+  const rejected = typeof given === 'object' ? 0 : Number(given);
   return Number.isSafeInteger(rejected) && rejected > 0 ? rejected : 0;
 }

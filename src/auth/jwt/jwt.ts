@@ -190,7 +190,9 @@ export class JwtAuth implements UserSource, Rights {
     if (Object.hasOwn(payload, aclClaim)) {
       const rules = rulesOf(payload[aclClaim]);
       if (typeof rules === 'string') return refuse(rules);
-      claims.set(ACL, payload[aclClaim]);
+      // Only what has been checked: other members may be nested too deeply to be stored.
+      const { pub, sub, all } = Object(payload[aclClaim]);
+      claims.set(ACL, { pub, sub, all });
       this.rules.set(claims, rules);
     }
     const accepted = { kind: 'accept', username, claims, via: 'token' } as const;

@@ -115,6 +115,13 @@ test('what the collector refuses is dropped and counted, and the next batch goes
   expect(value('exported_total')).toBe(3);
 });
 
+test('a count of rejected spans that is no number is ignored', async () => {
+  const one = start({ batch: 1 });
+  collector.answers.push({ status: 200, body: '{"partialSuccess":{"rejectedSpans":{"toString":1}}}' });
+  one.take(span());
+  await expect.poll(() => value('exported_total')).toBe(1);
+});
+
 test('spans past the queue are dropped and counted, those that wait at the stop too', async () => {
   const one = start({ queue: 5, batch: 100, intervalMs: 100_000 });
   for (let i = 0; i < 8; i++) one.take(span());

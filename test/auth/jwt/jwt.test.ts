@@ -1,9 +1,10 @@
 // Tokens in the password field: keys, claims, rights, expiry, reload; what must never pass.
 import { createSecretKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
-import { exportJWK, SignJWT } from 'jose';
+import { CompactSign, exportJWK, SignJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../../src/auth/chain.ts';
 import type { JwtOptions } from '../../../src/auth/jwt/jwt.ts';
+import { packArrival } from '../../../src/mqtt/arrival.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { JWT_DEFAULTS } from '../../harness/jwt-defaults.ts';
 import { build, credentials, deps, Folder, line7, OFF, word } from '../support.ts';
@@ -225,6 +226,14 @@ describe('token rights', () => {
       expect(await login(of, null, await sign({ acl }))).toBe('token-acl');
     },
   );
+
+  it('can be stored whatever else the acl claim holds', async () => {
+    const of = await control({ secret: SECRET });
+    const claims = Buffer.from(`{"acl":{"pub":["a"],"x":${'['.repeat(6000)}${']'.repeat(6000)}}}`);
+    const token = await new CompactSign(claims).setProtectedHeader({ alg: 'HS256' }).sign(secretKey);
+    const result = await of.access('tcp').authenticator.authenticate(credentials(null, token));
+    expect(result.accepted && packArrival(result.identity)).toContain('{"pub":["a"]}');
+  });
 
   it('end with the token', async () => {
     const of = await control({ secret: SECRET });
