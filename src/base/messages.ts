@@ -70,6 +70,7 @@ export const MESSAGES = {
   'NNG-PEER': 'SP peer connected or disconnected',
   'NNG-REFUSED': 'SP peer disconnected for invalid input',
   'NNG-UNMATCHED': 'SP message matches no rule',
+  'NNG-RESPONSE-TOPIC': 'request dropped: its Response Topic is not allowed, see response_filter',
   'NNG-DROPPED': 'NNG bridge drops messages',
   'NNG-SPOOL': 'frames for an NNG bridge were found in the store',
   'MQB-RULES': 'rules of a bridge to a remote MQTT broker',

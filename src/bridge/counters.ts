@@ -111,7 +111,7 @@ export const DROPS = {
   /** Requests to a local process. */
   ask: ['no-response-topic', 'timeout', 'stopped', 'queue-full', 'denied', 'invalid-topic', 'refused'],
   /** Requests from a local process. */
-  answer: ['no-peer', 'refused'],
+  answer: ['no-peer', 'queue-full', 'refused'],
   /** To a remote broker. */
   forward: [
     ...(['loop', 'invalid-topic', 'missing-field', 'slow', 'away', 'queue-full', 'store-full', 'expired'] as const),

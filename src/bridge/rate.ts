@@ -16,12 +16,10 @@ export class RateLimit {
 
   /** Takes one token; returns false if the bucket is empty. */
   allow(): boolean {
-    if (this.left < 1) {
-      const nowMs = this.mono();
-      this.left = Math.min(Math.max(1, this.perSecond), this.left + ((nowMs - this.atMs) * this.perSecond) / 1000);
-      this.atMs = nowMs;
-      if (this.left < 1) return false;
-    }
+    const nowMs = this.mono();
+    this.left = Math.min(Math.max(1, this.perSecond), this.left + ((nowMs - this.atMs) * this.perSecond) / 1000);
+    this.atMs = nowMs;
+    if (this.left < 1) return false;
     this.left--;
     return true;
   }

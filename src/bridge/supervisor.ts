@@ -20,6 +20,8 @@ interface Entry {
   options: BridgeOptions;
   /** null while disabled. */
   worker: BridgeWorker | null;
+  /** Takes the messages while `worker` is being replaced. */
+  successor?: BridgeWorker | null;
   /** Tail of the queue of changes. */
   busy: Promise<void>;
 }
@@ -75,7 +77,8 @@ export class Supervisor implements Service {
   /** Sends a message through the named NNG bridge; returns false if no such sending bridge is running. */
   inject(name: string, publication: Publication, qos: Qos): boolean {
     for (const type of ['pub', 'push', 'pair'] as const) {
-      const worker = this.entries.get(`${type}:${name}`)?.worker;
+      const entry = this.entries.get(`${type}:${name}`);
+      const worker = entry?.successor ?? entry?.worker;
       if (worker instanceof NngBridge && worker.inject(publication, qos)) return true;
     }
     return false;
@@ -147,8 +150,10 @@ export class Supervisor implements Service {
     // Switch synchronously, so that exactly one worker gets each message.
     worker?.leave();
     next?.take();
+    entry.successor = next;
     await worker?.stop(next === null ? REMOVE_DEADLINE_MS : CHANGE_DEADLINE_MS, next !== null);
     entry.worker = next;
+    entry.successor = null;
     await next?.start();
   }
 

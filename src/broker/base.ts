@@ -1,7 +1,7 @@
 // The base class of both engines. Provides shared state (Core), pre-CONNECT limits, events, local clients,
 // introspection, kicks, revocation, $SYS and periodic checks. Extended by native/engine.ts and aedes/engine.ts, which
 // define sessions and serve connections. Contains no MQTT protocol logic.
-import type { Absentees, Access, Identity } from '../auth/auth.ts';
+import type { Absentees, Access, Identity, Verdict } from '../auth/auth.ts';
 import { Absence, type Clock, type Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { Ledger } from '../base/ledger.ts';
@@ -10,8 +10,8 @@ import type { Metrics } from '../base/metrics.ts';
 import { Slab } from '../base/slab.ts';
 import type { Turn } from '../base/turn.ts';
 import type { BlockPool } from '../base/writer.ts';
-import type { Message, Via } from '../mqtt/message.ts';
-import type { SubscriptionRequest } from '../mqtt/packet.ts';
+import type { Message, Origin, Via } from '../mqtt/message.ts';
+import type { Qos, SubscriptionRequest } from '../mqtt/packet.ts';
 import { ADMINISTRATIVE_ACTION, NOT_AUTHORIZED } from '../mqtt/reason.ts';
 import type { Journal } from '../store/store.ts';
 import type { Connection } from '../transport/transport.ts';
@@ -30,6 +30,7 @@ import { NativeLocalClient } from './local.ts';
 import { declareBrokerMetrics } from './metrics.ts';
 import { Newcomers } from './newcomers.ts';
 import type { Policies, Quotas } from './policy/policy.ts';
+import { mayChooseResponseTopic } from './response-topic.ts';
 import { REFILL_MS } from './router/last-values.ts';
 import type { LastMessage } from './router/router.ts';
 import type { Routes } from './router/routes.ts';
@@ -227,6 +228,10 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
 
   identity(clientId: string): Identity | undefined {
     return this.sessions.get(clientId)?.identity;
+  }
+
+  mayChooseResponseTopic(origin: Origin, topic: string, qos: Qos): Verdict {
+    return mayChooseResponseTopic(this.core, origin, this.identity(origin.clientId), topic, qos);
   }
 
   *subscriptions(clientId?: string): Iterable<SubscriptionView> {

@@ -46,9 +46,9 @@
 // session/
 //   session.ts  The inbound half
 
-import type { Access, Identity } from '../auth/auth.ts';
+import type { Access, Identity, Verdict } from '../auth/auth.ts';
 import type { Service } from '../base/service.ts';
-import type { Hold, Message, Publication, Via } from '../mqtt/message.ts';
+import type { Hold, Message, Origin, Publication, Via } from '../mqtt/message.ts';
 import type { Qos, SubscriptionRequest, Version } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { Journal, Restored } from '../store/store.ts';
@@ -292,6 +292,8 @@ export interface Engine extends Broker {
   setQuotas?(quotas: Quotas | null): void;
   /** Sets the $SYS publishing interval; 0 = off. */
   setSysInterval(intervalMs: number): void;
+  /** Whether the publisher of a request may have the reply published on `topic`. */
+  mayChooseResponseTopic(origin: Origin, topic: string, qos: Qos): Verdict;
   /** Creates these sessions unless they exist. */
   preset(sessions: readonly Preset[]): void;
   /** Disconnects clients whose user has been revoked; returns the count. */

@@ -20,6 +20,8 @@ import type { Core } from './session/session.ts';
 
 /** Number of topics cached with their route and verdict. */
 const TOPICS = 4096;
+/** Their total length; each is held as text, as bytes and as words. */
+const TOPIC_BYTES = 1 << 20;
 
 interface LocalTopic extends EncodedTopic {
   route: Route;
@@ -44,6 +46,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
   private held: Hold | null = null;
   private readonly targets = new Map<LocalSubscription, LocalTarget>();
   private readonly topics = new Map<string, LocalTopic>();
+  private topicBytes = 0;
   private verdictVersion = -1;
   private policies: Policies | null = null;
   private readonly batch = new PublishBatch();
@@ -349,7 +352,8 @@ export class NativeLocalClient implements LocalClient, Flushable {
     const { authorizer } = this.access();
     const most = limits.maxTopicLevels;
     if (!isTopicName(asked) || (most > 0 && exceedsLevels(asked, most))) return null;
-    if (this.topics.size >= TOPICS) this.topics.clear();
+    if (this.topics.size >= TOPICS || this.topicBytes > TOPIC_BYTES) this.topics.clear();
+    if (this.topics.size === 0) this.topicBytes = 0;
     const plan = policies?.planInside(asked) ?? null;
     const topic = plan?.topic ?? asked;
     const utf8 = Buffer.from(topic);
@@ -366,6 +370,7 @@ export class NativeLocalClient implements LocalClient, Flushable {
       may,
     };
     this.topics.set(asked, made);
+    this.topicBytes += utf8.length;
     // Until a remote authorizer responds, messages are refused.
     if (typeof verdict !== 'boolean') {
       verdict.then(

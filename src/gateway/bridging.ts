@@ -44,9 +44,13 @@ export function makeBridges(config: Config, parts: BridgingParts): Supervisor {
   );
   const spools = new Spools(journal, clock, log, kept, nngBridges(config.bridges.nng));
   const retained: Engine['retained'] = (filter) => broker.retained(filter);
+  const mayChooseResponseTopic = broker.mayChooseResponseTopic.bind(broker);
   const driver = (name: SpDriver['name']): SpDriver | Promise<SpDriver> =>
     name === 'native' ? native : foreignDriver(parts);
-  return new Supervisor({ ...shared, retained, driver, spools, mqtt, taps }, bridgeOptions(config));
+  return new Supervisor(
+    { ...shared, retained, mayChooseResponseTopic, driver, spools, mqtt, taps },
+    bridgeOptions(config),
+  );
 }
 
 /** The C library's driver, loaded on first use; a failure shows in that bridge's state. */

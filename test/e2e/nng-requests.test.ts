@@ -116,6 +116,17 @@ describe('type req', () => {
     });
     expect(gateway.gateway.bridges.get('req', 'r')?.rules[0].dropped).toEqual({ timeout: 1 });
   });
+  test('Correlation Data counts against send_buffer until the request ends', async () => {
+    gateway = await testGateway(CONF.replace('requests =', 'send_buffer = 100KB, requests ='));
+    const { ask, client } = await requester();
+    const properties = { responseTopic: 'answers/mine', correlationData: Buffer.alloc(40_000) };
+    const ignored = { ...properties, responseTopic: 'elsewhere' };
+    for (let i = 0; i < 2; i++) await client.publishAsync('framed/x', '', { qos: 1, properties: ignored });
+    expect((await ask('rpc/k/ask', '', properties)).text).toBe('{"error":"busy"}');
+    await peer('req', 'r', (_bytes, _start, _end, answer) => answer(Buffer.from('done')));
+    await expect.poll(() => gateway.gateway.bridges.get('req', 'r')?.rules[1].forwarded).toBe(2);
+    expect((await ask('framed/x', '', properties)).text).toBe('done');
+  });
   test('a request that nobody can be told the answer of is dropped and counted', async () => {
     gateway = await testGateway(CONF);
     const { client } = await requester();

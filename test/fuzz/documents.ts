@@ -1,4 +1,4 @@
-// Fuzz targets for JSON: payloads, accounts, bodies of the REST API, lists of servers, exports of a store.
+// Fuzz targets for JSON: payloads, rep requests, accounts, bodies of the REST API, lists of servers, exports of a store.
 // Each holds that nothing is thrown but the reader's own refusal, and what its comment says.
 import assert from 'node:assert/strict';
 import { numberIn } from '../../src/addons/archive/number.ts';
@@ -17,6 +17,7 @@ import { isRecord } from '../../src/proxy/discovery/found.ts';
 import { listedServers } from '../../src/proxy/discovery/listed.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import { type ByteTarget, unless } from '../harness/fuzz.ts';
+import { RepBench } from '../harness/rep-bench.ts';
 
 function texts(...documents: unknown[]): string[] {
   return documents.map((document) => JSON.stringify(document));
@@ -26,6 +27,17 @@ const FIELDS = new Set(['a', 'b']);
 const fields = PayloadFieldReader.of(FIELDS);
 const TOPIC = parseTemplate('t/{json:a}', 0, ['json']);
 
+/** A rep bridge answers each request once, and neither reads nor publishes outside its topics. */
+function askRepBridge(request: string | Buffer): void {
+  const rep = new RepBench();
+  rep.broker.store('state/a', '1');
+  rep.broker.store('other', 'hidden');
+  rep.request(request);
+  assert.equal(rep.replies.length, 1);
+  assert.doesNotMatch(rep.replies[0], /hidden/);
+  for (const { topic } of rep.broker.published) assert.match(topic, /^state(\/|$)/);
+}
+
 /** The quick reader of fields agrees with JSON.parse; a field becomes one level of a topic and no wildcard. */
 export const json: ByteTarget = {
   seeds: () => [
@@ -33,6 +45,10 @@ export const json: ByteTarget = {
     '{"a":"x/\\u002b","b":12345678901234567890}',
     '{"payload":"AA==","encoding":"base64"}',
     ' 1.5e3',
+    '1e999',
+    'state/a',
+    '{"topic":"#"}',
+    '{"topic":"state/a","payload":[1],"qos":1,"retain":true}',
   ],
   read(bytes) {
     const plain = parseJson(bytes.toString(), false);
@@ -46,6 +62,8 @@ export const json: ByteTarget = {
     assert.match(fillFromJson(TOPIC, '', '', [], exact) ?? 't/none', /^t\/[^/+#\0]+$/);
     for (const field of ['', 'a']) assert(Number.isFinite(numberIn(bytes, field) ?? 0));
     for (const form of ['json', 'base64'] as const) decodePayload(form, bytes, 0, bytes.length);
+    askRepBridge(bytes);
+    askRepBridge(`{"topic":"state/a","payload":${bytes}}`);
   },
 };
 

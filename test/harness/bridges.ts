@@ -35,7 +35,7 @@ export function taking(
   return { enable: true, remoteTopic, nngDelimiter, localTopic, qos: 0, retain: false, match: 'prefix', ...more };
 }
 
-const COMMON = {
+export const COMMON = {
   enable: true,
   mode: 'listen',
   clientId: null,

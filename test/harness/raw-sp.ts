@@ -70,6 +70,7 @@ export class RawSp {
 export const HELLO = {
   pub: '0053500000200000',
   sub: '0053500000210000',
+  pull: '0053500000510000',
   pair1: '0053500000110000',
 } as const;
 

@@ -13,18 +13,25 @@ import type { Qos } from '../../mqtt/packet.ts';
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
 import type { SendReply, SpSocket } from '../../sp/sp.ts';
 import type { RepBridgeOptions, RuleView } from '../bridge.ts';
-import { DROPS, RuleCounters } from '../counters.ts';
+import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import type { BridgeParts } from './link.ts';
+import { SocketThrottle } from './throttle.ts';
 
 /** Limits per reply. */
 const MOST_MESSAGES = 1000;
 const MOST_BYTES = 1 << 20;
+/** Bytes read in one round of the event loop beyond which reads are answered with "busy": tens of milliseconds. */
+const ROUND_BYTES = 4 << 20;
+/** Looking at a retained message takes about as long as replying with this many bytes. */
+const VISIT_BYTES = 64;
 
 export class NngAnswer {
   private options: RepBridgeOptions;
   private readonly parts: BridgeParts;
   private readonly counters: RuleCounters;
+  private readonly throttle = new SocketThrottle();
   private client: LocalClient | null = null;
+  private roundBytes = 0;
 
   constructor(options: RepBridgeOptions, parts: BridgeParts) {
     this.options = options;
@@ -37,6 +44,7 @@ export class NngAnswer {
   }
 
   attach(socket: SpSocket): void {
+    this.throttle.attach(this.client, socket);
     socket.onRequest?.((bytes, start, end, answer) => this.request(bytes.subarray(start, end), answer));
   }
 
@@ -44,7 +52,13 @@ export class NngAnswer {
     this.options = options;
   }
 
+  /** Stops reading. */
+  quiet(): void {
+    this.throttle.quiet();
+  }
+
   stop(): void {
+    this.throttle.stop();
     this.client = null;
   }
 
@@ -59,6 +73,7 @@ export class NngAnswer {
 
   private request(body: Uint8Array, answer: SendReply): void {
     this.counters.matched.value++;
+    this.throttle.count(1, body.length);
     if (!isUtf8(body)) {
       this.refuse(answer, 'the request is not UTF-8 text');
       return;
@@ -86,8 +101,10 @@ export class NngAnswer {
       this.refuse(answer, 'the request is neither a topic nor a JSON object');
       return;
     }
+    if (this.refuseIfBusy(answer)) return;
     for (const message of this.kept(topic)) {
       if (message.topic === topic) {
+        this.spend(message.payload.length);
         this.give(answer, message.payload);
         return;
       }
@@ -100,6 +117,7 @@ export class NngAnswer {
       this.refuse(answer, 'topic is not a topic filter');
       return;
     }
+    if (this.refuseIfBusy(answer)) return;
     const rows: string[] = [];
     let bytes = 0;
     let more = false;
@@ -108,9 +126,11 @@ export class NngAnswer {
         more = true;
         break;
       }
-      rows.push(shown(message));
-      bytes += message.payload.length;
+      const row = shown(message);
+      rows.push(row);
+      bytes += row.length;
     }
+    this.spend(bytes);
     this.give(answer, Buffer.from(`{"messages":[${rows.join(',')}]${more ? ',"more":true' : ''}}`));
   }
 
@@ -132,7 +152,11 @@ export class NngAnswer {
     retain: boolean,
     answer: SendReply,
   ): void {
-    const bytes = Buffer.from(typeof payload === 'string' ? payload : writeJson(payload));
+    const bytes = bytesOf(payload);
+    if (bytes === null) {
+      this.refuse(answer, 'the payload cannot be written as JSON');
+      return;
+    }
     const outcome = client.publish(topic, bytes, 0, bytes.length, qos, retain);
     if (outcome !== 'accepted' && outcome !== 'no-subscribers') {
       this.refuse(answer, outcome);
@@ -144,12 +168,29 @@ export class NngAnswer {
     };
     const hold = qos > 0 ? client.lastHold() : null;
     if (hold === null) settled(0);
-    else hold.whenDone(settled);
+    else this.throttle.track(hold, topic.length + bytes.length, settled);
   }
 
   /** Matching retained messages that `topics` allows. */
   private *kept(filter: string): Generator<Message> {
-    for (const message of this.parts.retained?.(filter) ?? []) if (this.allows(message.topic)) yield message;
+    for (const message of this.parts.retained?.(filter) ?? []) {
+      this.spend(VISIT_BYTES);
+      if (this.allows(message.topic)) yield message;
+    }
+  }
+
+  private spend(bytes: number): void {
+    if (this.roundBytes === 0 && bytes > 0)
+      setImmediate(() => {
+        this.roundBytes = 0;
+      });
+    this.roundBytes += bytes;
+  }
+
+  private refuseIfBusy(answer: SendReply): boolean {
+    const busy = this.roundBytes > ROUND_BYTES;
+    if (busy) this.refuse(answer, 'busy', 'queue-full');
+    return busy;
   }
 
   private allows(topic: string): boolean {
@@ -166,9 +207,18 @@ export class NngAnswer {
     turn.leave();
   }
 
-  private refuse(answer: SendReply, error: string): void {
-    this.counters.drop('refused');
+  private refuse(answer: SendReply, error: string, reason: DropReason = 'refused'): void {
+    this.counters.drop(reason);
     answer(Buffer.from(JSON.stringify({ error })));
+  }
+}
+
+/** Returns null for what can be parsed but not written: 1e999, or nesting that exhausts the stack. */
+function bytesOf(payload: unknown): Buffer | null {
+  try {
+    return Buffer.from(typeof payload === 'string' ? payload : writeJson(payload));
+  } catch {
+    return null;
   }
 }
 

@@ -1,18 +1,23 @@
 // Relays MQTT requests to a local process (type req). A message with a Response Topic becomes a request to an SP peer
 // (req0); the reply goes to the Response Topic with the Correlation Data. Used by bridge.ts. On timeout the requester
 // gets an error. Source: MQTT 5.0 section 4.10 (request / response), docs/local-analytics.md.
+import { textBytes } from '../../base/ledger.ts';
+import { type Log, limitLog } from '../../base/log.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
-import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { capturesOf, fillTemplate, parseTemplate, wildcardCount } from '../../mqtt/template.ts';
 import { matches } from '../../mqtt/topic.ts';
-import type { SpSocket } from '../../sp/sp.ts';
+import type { ReplyHandler, SpSocket } from '../../sp/sp.ts';
 import type { ReqBridgeOptions, RequestOptions, RuleView } from '../bridge.ts';
 import { DROPS, RuleCounters } from '../counters.ts';
 import type { BridgeParts } from './link.ts';
 import { Outgoing } from './outgoing.ts';
 import { joinFrame } from './rules.ts';
+
+/** Objects, closures and timers of a pending request. */
+const REQUEST_BYTES = 1024;
+const WARN_EVERY_MS = 1000;
 
 interface Running {
   readonly rule: RequestOptions;
@@ -21,16 +26,30 @@ interface Running {
   readonly subscription: LocalSubscription;
 }
 
+interface Request {
+  readonly rule: RequestOptions;
+  readonly counters: RuleCounters;
+  /** Topic and properties of the reply. */
+  readonly topic: string;
+  readonly correlation: Properties | null;
+  /** What it counts against send_buffer. */
+  readonly bytes: number;
+}
+
 export class NngAsk {
   private options: ReqBridgeOptions;
   private readonly parts: BridgeParts;
   private client: LocalClient | null = null;
   private socket: SpSocket | null = null;
   private rules: Running[] = [];
+  private readonly warn: Log;
+  /** Memory of the requests that await a verdict or a reply. */
+  private pendingBytes = 0;
 
   constructor(options: ReqBridgeOptions, parts: BridgeParts) {
     this.options = options;
     this.parts = parts;
+    this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
   }
 
   start(client: LocalClient): void {
@@ -80,43 +99,82 @@ export class NngAsk {
   private ask({ rule, counters, outgoing }: Running, publication: Publication): void {
     if (publication.origin.bridge === `nng:${this.options.name}`) return;
     counters.matched.value++;
-    const topic = responseTopic(rule, publication);
+    const topic = publication.properties?.responseTopic || ruleTopic(rule, publication);
     if (topic === '') {
       counters.drop('no-response-topic');
       return;
     }
-    // The requester chooses this topic, but the reply is published with the rights of the bridge.
-    if (publication.properties?.responseTopic === topic && !matches(rule.responseFilter, topic)) {
-      counters.drop('denied');
-      return;
-    }
+    const { clientId } = publication.origin;
     const correlationData = publication.properties?.correlationData;
-    const correlation: Properties = correlationData === undefined ? {} : { correlationData };
+    const correlation = correlationData === undefined ? null : { correlationData };
     outgoing.make(publication);
     const body = joinFrame(outgoing.head, outgoing.bytes, outgoing.start, outgoing.end);
-    const { qos } = rule;
-    const cancel = this.socket?.request?.(body, rule.timeoutMs, {
-      reply: (bytes, start, end) => this.answer(counters, topic, bytes, start, end, qos, correlation),
-      ended: (how) => {
-        if (how !== 'answered') this.fail(counters, topic, how, qos, correlation);
-      },
-    });
-    if (cancel === null || cancel === undefined) this.fail(counters, topic, 'busy', qos, correlation);
+    const bytes = REQUEST_BYTES + body.length + textBytes(topic) + (correlationData?.length ?? 0);
+    const request: Request = { rule, counters, topic, correlation, bytes };
+    const verdict = this.mayReplyOn(topic, rule, publication);
+    if (verdict === true) this.send(request, body);
+    else if (verdict === false) this.deny(request, clientId);
+    else
+      void this.sendIfAllowed(
+        request,
+        body,
+        clientId,
+        verdict.catch(() => false),
+      );
   }
 
-  private answer(
-    counters: RuleCounters,
-    topic: string,
-    bytes: Uint8Array,
-    start: number,
-    end: number,
-    qos: Qos,
-    properties: Properties,
-  ): void {
+  /** The requester may choose the topic, but the reply is published with the rights of the bridge. */
+  private mayReplyOn(topic: string, rule: RequestOptions, publication: Publication): boolean | Promise<boolean> {
+    if (topic !== publication.properties?.responseTopic) return true;
+    if (rule.responseFilter !== null) return matches(rule.responseFilter, topic);
+    if (topic === ruleTopic(rule, publication)) return true;
+    return this.parts.mayChooseResponseTopic?.(publication.origin, topic, rule.qos) ?? false;
+  }
+
+  private async sendIfAllowed(
+    request: Request,
+    body: Buffer,
+    clientId: string,
+    verdict: Promise<boolean>,
+  ): Promise<void> {
+    if (!this.fits(request)) {
+      // Not even "busy" may be published without the verdict.
+      request.counters.drop('queue-full');
+      return;
+    }
+    this.pendingBytes += request.bytes;
+    const allowed = await verdict;
+    this.pendingBytes -= request.bytes;
+    if (allowed) this.send(request, body);
+    else this.deny(request, clientId);
+  }
+
+  private fits({ bytes }: Request): boolean {
+    return this.pendingBytes === 0 || this.pendingBytes + bytes <= this.options.sendBuffer;
+  }
+
+  private send(request: Request, body: Buffer): void {
+    const handler: ReplyHandler = {
+      reply: (bytes, start, end) => this.answer(request, bytes, start, end),
+      ended: (how) => {
+        this.pendingBytes -= request.bytes;
+        if (how !== 'answered') this.fail(request, how);
+      },
+    };
+    const sent = this.fits(request) && this.socket?.request?.(body, request.rule.timeoutMs, handler);
+    if (sent) this.pendingBytes += request.bytes;
+    else this.fail(request, 'busy');
+  }
+
+  private deny({ counters, topic }: Request, clientId: string): void {
+    counters.drop('denied');
+    this.warn('warn', 'NNG-RESPONSE-TOPIC', { bridge: this.options.name, clientId, topic });
+  }
+
+  private answer({ rule, counters, topic, correlation }: Request, bytes: Uint8Array, start: number, end: number): void {
     const { client } = this;
     if (client === null) return;
-    const given = Object.keys(properties).length === 0 ? null : properties;
-    const outcome = client.publish(topic, bytes, start, end, qos, false, given);
+    const outcome = client.publish(topic, bytes, start, end, rule.qos, false, correlation);
     if (outcome !== 'accepted' && outcome !== 'no-subscribers') {
       counters.drop(outcome);
       return;
@@ -126,13 +184,7 @@ export class NngAsk {
   }
 
   /** Sends an error response to the requester. */
-  private fail(
-    counters: RuleCounters,
-    topic: string,
-    error: 'timeout' | 'stopped' | 'busy',
-    qos: Qos,
-    correlation: Properties,
-  ): void {
+  private fail({ rule, counters, topic, correlation }: Request, error: 'timeout' | 'stopped' | 'busy'): void {
     const { turn } = this.parts;
     counters.drop(error === 'busy' ? 'queue-full' : error);
     const body = Buffer.from(JSON.stringify({ error }));
@@ -143,15 +195,13 @@ export class NngAsk {
       userProperties: [['status', 'error']],
     };
     turn.enter();
-    this.client?.publish(topic, body, 0, body.length, qos, false, properties);
+    this.client?.publish(topic, body, 0, body.length, rule.qos, false, properties);
     turn.leave();
   }
 }
 
-/** The request's Response Topic, or else the rule's; "" = none. */
-function responseTopic(rule: RequestOptions, publication: Publication): string {
-  const asked = publication.properties?.responseTopic;
-  if (asked !== undefined && asked !== '') return asked;
+/** The rule's response_topic for this request; "" = none. */
+function ruleTopic(rule: RequestOptions, publication: Publication): string {
   if (rule.responseTopic === '') return '';
   const captures = wildcardCount(rule.localTopic);
   const template = parseTemplate(rule.responseTopic, captures, ['topic']);

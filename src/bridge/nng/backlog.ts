@@ -11,7 +11,7 @@ import { Fifo } from '../../base/queue.ts';
 import type { Hold } from '../../mqtt/message.ts';
 import type { Receipt, SpSocket } from '../../sp/sp.ts';
 import type { RuleCounters } from '../counters.ts';
-import type { Spool, SpooledFrame } from './spool.ts';
+import { type Spool, type SpooledFrame, spoolCost } from './spool.ts';
 
 /** Poll interval for receipts of spooled frames; a crash within it causes a resend. */
 const LOOK_MS = 20;
@@ -47,7 +47,7 @@ export interface BacklogOptions {
 }
 
 export class FrameBacklog {
-  /** Total size of the frames that are only in memory. */
+  /** Memory used by the frames that are not spooled. */
   bytes = 0;
   /** Keep frames while no peer is connected; otherwise drop them, as a pub socket does. */
   keeps = false;
@@ -101,7 +101,7 @@ export class FrameBacklog {
   /** Queues a frame in memory; `hold` is released once it is handed to a peer. */
   keep(frame: Buffer, payloadBytes: number, counters: RuleCounters, hold: Hold | null): void {
     this.waiting.push({ frame, payloadBytes, counters, hold, spooled: null });
-    this.bytes += frame.length;
+    this.bytes += spoolCost(frame.length);
   }
 
   /** Queues a spooled frame. */
@@ -193,7 +193,7 @@ export class FrameBacklog {
 
   private take(next: Waiting): Waiting {
     this.waiting.shift();
-    if (next.spooled === null) this.bytes -= next.frame.length;
+    if (next.spooled === null) this.bytes -= spoolCost(next.frame.length);
     else this.spooledCount--;
     return next;
   }
@@ -234,7 +234,7 @@ export class FrameBacklog {
     this.handed = still;
     for (const waiting of lost.reverse()) {
       this.waiting.unshift(waiting);
-      if (waiting.spooled === null) this.bytes += waiting.frame.length;
+      if (waiting.spooled === null) this.bytes += spoolCost(waiting.frame.length);
       else this.spooledCount++;
     }
     for (const hold of confirmed) hold.done();

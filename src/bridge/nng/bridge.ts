@@ -98,6 +98,7 @@ export class NngBridge implements BridgeWorker {
 
   quiet(): void {
     this.in?.quiet();
+    this.answers?.quiet();
   }
 
   async stop(deadlineMs: number): Promise<void> {

@@ -1,6 +1,5 @@
 // The receiving half of an NNG bridge: parses frames and publishes them to MQTT. Applies the `subscription` rules. Used
-// by bridge.ts for sub, pull and pair. A frame yields at most one publish; drops are counted by reason. Reading pauses
-// while too many publishes await acknowledgement (a store commit) or the gateway is over its memory budget.
+// by bridge.ts for sub, pull and pair. A frame yields at most one publish; drops are counted by reason.
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';
@@ -14,13 +13,8 @@ import { RateLimit } from '../rate.ts';
 import { Incoming, needsWork } from './incoming.ts';
 import type { BridgeParts } from './link.ts';
 import { Extractor } from './rules.ts';
+import { SocketThrottle } from './throttle.ts';
 
-/** Unacknowledged publishes (count and bytes) at which reading pauses; it resumes at half. */
-const MOST_HELD = 4096;
-const MOST_HELD_BYTES = 16 << 20;
-/** Frames or bytes between checks of the memory budget. */
-const LOOK_FRAMES = 64;
-const LOOK_BYTES = 65_536;
 const SHOWN_BYTES = 32;
 const WARN_EVERY_MS = 1000;
 const EVERYTHING = new Uint8Array(0);
@@ -38,7 +32,6 @@ export class NngIn {
   private readonly parts: BridgeParts;
   private readonly warn: Log;
   private client: LocalClient | null = null;
-  private socket: SpSocket | null = null;
   private extractor: Extractor;
   private readonly incoming = new Incoming();
   private rules: SubRule[] = [];
@@ -47,19 +40,7 @@ export class NngIn {
   /** 0.25.5: counts frames sent to the fallback topic `nng`. */
   private readonly fallback: RuleCounters | null;
   private readonly takers: readonly Taker[];
-  private held = 0;
-  private heldBytes = 0;
-  private paused = false;
-  private ended = false;
-  private framesUntilLook = LOOK_FRAMES;
-  private bytesUntilLook = LOOK_BYTES;
-  /** Lets the memory budget pause the socket. It does not resume while paused for another reason. */
-  private readonly source = {
-    pause: (): void => this.socket?.pause(),
-    resume: (): void => {
-      if (!this.paused && !this.ended) this.socket?.resume();
-    },
-  };
+  private readonly throttle = new SocketThrottle();
 
   constructor(options: ReceivingBridgeOptions, parts: BridgeParts) {
     const { name: bridge, type, compat } = options;
@@ -79,7 +60,7 @@ export class NngIn {
 
   /** The socket is open. */
   attach(socket: SpSocket): void {
-    this.socket = socket;
+    this.throttle.attach(this.client, socket);
     // Subscribe to everything, so that unmatched frames are counted.
     if (socket.protocol === 'sub0') socket.subscribe(EVERYTHING);
     socket.onMessage((bytes, start, end, pipe) => this.received(bytes, start, end, pipe));
@@ -88,8 +69,7 @@ export class NngIn {
 
   /** Stops reading. */
   quiet(): void {
-    this.ended = true;
-    this.socket?.pause();
+    this.throttle.quiet();
   }
 
   change(options: ReceivingBridgeOptions): void {
@@ -99,9 +79,8 @@ export class NngIn {
 
   /** The socket has been stopped. */
   stop(): void {
-    this.client?.relieved(this.source);
+    this.throttle.stop();
     this.client = null;
-    this.socket = null;
   }
 
   views(): RuleView[] {
@@ -132,8 +111,7 @@ export class NngIn {
 
   /** One frame; called within the turn of its chunk. */
   private received(bytes: Uint8Array, start: number, end: number, pipe: PipeView): void {
-    this.bytesUntilLook -= end - start;
-    if (--this.framesUntilLook <= 0 || this.bytesUntilLook <= 0) this.look();
+    this.throttle.count(1, end - start);
     const { extractor } = this;
     const outcome = extractor.extract(bytes, start, end);
     if (outcome === 'match') {
@@ -171,9 +149,7 @@ export class NngIn {
   private handMany(bytes: Uint8Array, start: number, end: number, stride: number, count: number): void {
     const { client, extractor } = this;
     const { counters } = this.rules[extractor.index];
-    this.framesUntilLook -= count;
-    this.bytesUntilLook -= stride * count;
-    if (this.framesUntilLook <= 0 || this.bytesUntilLook <= 0) this.look();
+    this.throttle.count(count, stride * count);
     counters.matched.value += count;
     if (client === null) return;
     const outcome = client.publishSoon(extractor.topic, bytes, start, end, count, stride);
@@ -236,38 +212,13 @@ export class NngIn {
     }
     counters.forwarded.value++;
     counters.bytes.value += end - start;
-    if (qos > 0) this.hold(client, end - start);
+    const hold = qos > 0 ? client.lastHold() : null;
+    if (hold?.open === true) this.throttle.track(hold, end - start);
     if (this.takers.length > 0) this.tell(topic, bytes, start, end, qos, retain);
   }
 
   private tell(topic: string, bytes: Uint8Array, start: number, end: number, qos: Qos, retain: boolean): void {
     for (let i = 0; i < this.takers.length; i++) this.takers[i](topic, bytes, start, end, qos, retain);
-  }
-
-  /** Throttles this source, like any client, while the gateway is over its memory budget. */
-  private look(): void {
-    this.framesUntilLook = LOOK_FRAMES;
-    this.bytesUntilLook = LOOK_BYTES;
-    this.client?.relieve(this.source);
-  }
-
-  private hold(client: LocalClient, bytes: number): void {
-    const hold = client.lastHold();
-    if (hold === null || !hold.open) return;
-    this.held++;
-    this.heldBytes += bytes;
-    hold.whenDone(() => this.released(bytes));
-    if (this.paused || (this.held < MOST_HELD && this.heldBytes < MOST_HELD_BYTES)) return;
-    this.paused = true;
-    this.socket?.pause();
-  }
-
-  private released(bytes: number): void {
-    this.held--;
-    this.heldBytes -= bytes;
-    if (!this.paused || this.held > MOST_HELD / 2 || this.heldBytes > MOST_HELD_BYTES / 2) return;
-    this.paused = false;
-    if (!this.ended) this.socket?.resume();
   }
 
   private lost(bytes: Uint8Array, start: number, end: number, pipe: PipeView): void {

@@ -5,7 +5,7 @@ import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Turn } from '../../base/turn.ts';
-import type { Broker } from '../../broker/broker.ts';
+import type { Broker, Engine } from '../../broker/broker.ts';
 import type { Protocol, SpDriver, SpEvent, SpOptions, SpSocket } from '../../sp/sp.ts';
 import type {
   NngBridgeOptions as BridgeOptions,
@@ -24,6 +24,8 @@ export interface BridgeParts {
   readonly broker: Pick<Broker, 'attach'>;
   /** Stored retained messages, for bridges that answer requests. */
   readonly retained?: Broker['retained'];
+  /** For bridges that relay requests; absent = never. */
+  readonly mayChooseResponseTopic?: Engine['mayChooseResponseTopic'];
   /** Throws or rejects with SP-DRIVER if the driver is unavailable. */
   readonly driver: (name: BridgeOptions['driver']) => SpDriver | Promise<SpDriver>;
   readonly clock: Clock;
@@ -49,7 +51,7 @@ const WARN_EVERY_MS = 1000;
 /** Reasons for closing an SP peer. Their counters start at 0, so that an alert catches the first one. */
 const REFUSALS = [
   ...['bad-greeting', 'wrong-protocol', 'greeting-timeout', 'frame-timeout'],
-  ...['too-large', 'bad-frame', 'unexpected-message', 'second-peer'],
+  ...['too-large', 'bad-frame', 'unexpected-message', 'second-peer', 'internal-error'],
 ];
 
 export class SpLink {
@@ -66,7 +68,7 @@ export class SpLink {
   private failure: string | null = null;
   private stopped = false;
   private triedAll: (() => void) | null = null;
-  /** Called when a peer connects. */
+  /** Called when a peer connects; once at the start if the driver does not report peers. */
   private readonly onPeer: () => void;
 
   constructor(options: BridgeOptions, parts: BridgeParts, outboxBytes: () => number, onPeer: () => void) {
@@ -143,9 +145,10 @@ export class SpLink {
     if (this.stopped) return;
     const socket = driver.open(protocolOf(options), spOptions(options));
     socket.onEvent((event) => this.happened(event));
-    prepare(socket);
     this.socket = socket;
+    prepare(socket);
     this.connect(options);
+    if (!socket.knowsPeers) this.onPeer();
   }
 
   private connect(options: BridgeOptions): void {
@@ -190,12 +193,13 @@ export class SpLink {
         break;
       }
       case 'refused': {
-        const { url, remote, reason, size, limit } = event;
+        const { url, remote, reason, size, limit, error } = event;
         this.parts.metrics.cell(BRIDGE_METRICS.refused, { ...this.labels, reason }).value++;
         // A length beyond 2^53 is shown as text: JSON has no infinity.
         const bytes =
           size === undefined ? {} : { size: Number.isFinite(size) ? size : '2^53 or more', recv_max_size: limit };
-        this.warn('warn', 'NNG-REFUSED', { ...this.labels, peer: remote, url, reason, ...bytes });
+        if (error !== undefined) this.warn('error', 'GW-INTERNAL', { ...this.labels, peer: remote, error });
+        else this.warn('warn', 'NNG-REFUSED', { ...this.labels, peer: remote, url, reason, ...bytes });
         break;
       }
       case 'endpoint':

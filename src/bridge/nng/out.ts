@@ -79,8 +79,6 @@ export class NngOut implements Forwarding {
     socket.onRoom(() => this.backlog.drain());
     this.socket = socket;
     this.backlog.socket = socket;
-    // If the driver does not report peers, send retained messages immediately.
-    if (!socket.knowsPeers) this.peerUp();
   }
 
   /** Called when a peer connects. */
@@ -236,10 +234,10 @@ export class NngOut implements Forwarding {
 
   private keepInMemory(rule: ForwardRule, { head, bytes, start, end }: FrameBytes, from: Publication, qos: Qos): void {
     const { backlog } = this;
-    const size = head.length + end - start;
+    const cost = spoolCost(head.length + end - start);
     const { sendBuffer } = this.options;
     const bound = qos === 0 ? sendBuffer : Math.max(HELD_BYTES, sendBuffer * HELD_FACTOR);
-    if (backlog.length > 0 && backlog.bytes + size > bound) {
+    if (backlog.length > 0 && backlog.bytes + cost > bound) {
       this.dropped(rule, 'overflow', qos);
       refuse(from, qos);
       return;

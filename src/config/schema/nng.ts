@@ -233,8 +233,10 @@ export const REQUEST = block(
       example: 'rpc/{1}/response',
     }),
     response_filter: text({
-      default: '#',
-      text: 'Topic filter that the Response Topic of a request must match; other requests are dropped.',
+      default: null,
+      text:
+        'Topic filter that the Response Topic of a request must match; other requests are dropped. ' +
+        'If unset, the rights of the requester decide.',
       check: checkRuleFilter,
       example: 'response/#',
     }),

@@ -1,8 +1,13 @@
 // push, pull and pair bridges: src/bridge/nng/bridge.ts with its halves over a stub broker and in-process SP peers.
 import { afterEach, expect, test } from 'vitest';
 import type { PairBridgeOptions } from '../../../src/bridge/bridge.ts';
+import { Supervisor } from '../../../src/bridge/supervisor.ts';
+import { Publication } from '../../../src/mqtt/message.ts';
+import type { SpDriver } from '../../../src/sp/sp.ts';
 import { BridgeBench, forward, pairBridge, pubBridge, subBridge, taking } from '../../harness/bridges.ts';
-import { sendText } from '../../harness/sp-sockets.ts';
+import { HELLO, RawSp } from '../../harness/raw-sp.ts';
+import { sendText, testDriver } from '../../harness/sp-sockets.ts';
+import { CLIENT } from '../../harness/stub-broker.ts';
 
 let bench: BridgeBench;
 afterEach(() => bench.stop());
@@ -122,4 +127,46 @@ test('a bridge changes rules without losing its peer, and its protocol with anot
   await bench.supervisor.change({ ...first, protocol: 'pair1' });
   await peer.watch.until(() => peer.watch.count('pipe-down') === 1);
   expect(bench.supervisor.get('pair', 'd')?.peers).toHaveLength(0);
+});
+test.each([0, 64 << 20])('a peer that half-closes loses no frames (spool = %d)', async (spool) => {
+  bench = new BridgeBench(push(undefined, { spool, urls: ['tcp://127.0.0.1:0'] }));
+  await bench.supervisor.start();
+  const status = () => bench.supervisor.get('push', 'p');
+  // 10,000 bytes each on the wire.
+  for (let i = 0; i < 3000; i++) bench.broker.publish('a', 'x'.repeat(9990), 1);
+  const peer = new RawSp(Number(status()?.endpoints[0].bound?.split(':')[2]));
+  peer.socket.end(Buffer.from(HELLO.pull, 'hex'));
+  await peer.closed();
+  const got = Math.floor(peer.bytes.length / 10_000);
+  await expect.poll(() => got + (status()?.waiting?.frames ?? 0)).toBeGreaterThanOrEqual(3000);
+});
+test('empty frames count against send_buffer', async () => {
+  bench = new BridgeBench(push([forward('a', '', ':', { frame: 'payload' })], { sendBuffer: 1500 }));
+  await bench.supervisor.start();
+  for (let i = 0; i < 100; i++) bench.broker.publish('a', '');
+  expect(bench.supervisor.get('push', 'p')?.rules[0].dropped).toEqual({ overflow: 90 });
+});
+test('frames that waited for a driver that does not report peers are sent', async () => {
+  bench = new BridgeBench();
+  const native = testDriver();
+  const driver = (): SpDriver => {
+    bench.broker.publish('a', 'early', 1);
+    const blind = { knowsPeers: false, send: () => true };
+    return { ...native, open: (...given) => Object.assign(native.open(...given), blind) };
+  };
+  const supervisor = new Supervisor({ ...bench.parts, driver }, [push()]);
+  await supervisor.start();
+  expect(supervisor.get('push', 'p')?.rules[0].forwarded).toBe(1);
+  await supervisor.stop(0);
+});
+test('what a gateway rule sends while the worker is replaced reaches the next peer', async () => {
+  bench = new BridgeBench(push(undefined, { spool: 1 << 20 }));
+  await bench.supervisor.start();
+  const changed = bench.supervisor.change(push(undefined, { spool: 1 << 20, sendBuffer: 1 << 20 }));
+  while (bench.broker.attached.length < 2) await Promise.resolve();
+  bench.broker.publish('a', 'forwarded', 1);
+  bench.supervisor.inject('p', new Publication(CLIENT), 1);
+  await changed;
+  const { watch } = await bench.peer('pull0', 'inproc://p-pub');
+  await expect.poll(() => watch.bodies).toEqual(['r:forwarded', 'r:']);
 });

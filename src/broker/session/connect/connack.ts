@@ -53,7 +53,7 @@ function limitsFor(limits: SessionLimits, accepted: Accepted): Properties {
   if (accepted.keepAlive !== accepted.packet.keepAlive) properties.serverKeepAlive = accepted.keepAlive;
   // The prefix for response topics, sent only on request [MQTT-3.1.2-28].
   if (asked?.requestResponseInformation === true)
-    properties.responseInformation = `response/${accepted.packet.clientId}/`;
+    properties.responseInformation = responseInformation(accepted.packet.clientId);
   if (accepted.authenticationMethod !== null) properties.authenticationMethod = accepted.authenticationMethod;
   if (accepted.authenticationData !== null) properties.authenticationData = accepted.authenticationData;
   return properties;
@@ -68,4 +68,9 @@ export function encodeRefused(version: Version, refusal: Refusal): Buffer {
   // Bad user, bad password and refused anonymous look the same to the peer.
   const reasonCode = version === 5 ? refusal.reasonCode : returnCode(refusal.reasonCode);
   return encodeConnack(version, { type: CONNACK, sessionPresent: false, reasonCode, properties: null });
+}
+
+/** The prefix that a client is told to use for its Response Topics. */
+export function responseInformation(clientId: string): string {
+  return `response/${clientId}/`;
 }

@@ -83,8 +83,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Time allowed for the reply; after that, the requester gets an error.': '应答允许的时间；超时后请求者得到错误。',
   'Topic for replies to requests without Response Topic; {1} is the level matched by the first wildcard. Empty = such requests are dropped.':
     '没有 Response Topic 的请求的应答主题；{1} 为第一个通配符匹配的层级。空 = 丢弃这样的请求。',
-  'Topic filter that the Response Topic of a request must match; other requests are dropped.':
-    '请求的 Response Topic 必须匹配的主题过滤器；其他请求将被丢弃。',
+  'Topic filter that the Response Topic of a request must match; other requests are dropped. If unset, the rights of the requester decide.':
+    '请求的 Response Topic 必须匹配的主题过滤器；其他请求将被丢弃。未设置时，由请求者的权限决定。',
   'QoS of the reply.': '应答的 QoS。',
   'URLs on which the rep socket listens or which it dials: one or several.': 'rep 套接字监听或连接的 URL：一个或多个。',
   'Topics that requests may read or publish to.': '请求可以读取或发布的主题。',

@@ -1,0 +1,40 @@
+// Hostile requests to a rep bridge: src/bridge/nng/answer.ts.
+import { expect, test } from 'vitest';
+import { RepBench } from '../../harness/rep-bench.ts';
+
+test.each([
+  ['an infinite number', '1e999'],
+  ['deep nesting', '['.repeat(19_000) + ']'.repeat(19_000)],
+])('a payload with %s is refused', (_what, payload) => {
+  const rep = new RepBench();
+  rep.request(`{"topic":"state/a","payload":${payload}}`);
+  expect(rep.replies).toEqual(['{"error":"the payload cannot be written as JSON"}']);
+});
+test.each([
+  ['long lists', 'state', 1000, 1000, '{"topic":"#"}'],
+  ['searches that find nothing', 'secret', 5000, 1, '{"topic":"#"}'],
+  ['large values', 'state', 1, 500_000, 'state/0'],
+])('a flood of %s is answered with busy until others have had their turn', async (_what, root, count, bytes, body) => {
+  const rep = new RepBench();
+  for (let i = 0; i < count; i++) rep.broker.store(`${root}/${i}`, 'x'.repeat(bytes));
+  for (let i = 0; i < 30; i++) rep.request(body);
+  await new Promise(setImmediate);
+  rep.request(body);
+  expect([0, 29, 30].map((i) => rep.replies[i] === '{"error":"busy"}')).toEqual([false, true, false]);
+});
+test('topics count towards the size of a list', () => {
+  const rep = new RepBench();
+  for (let i = 0; i < 100; i++) rep.broker.store(`state/${i}/${'t'.repeat(60_000)}`, 'x');
+  rep.request('{"topic":"#"}');
+  expect(rep.replies[0].length).toBeLessThan(1_200_000);
+});
+test('reading pauses while many publishes await the store, and at shutdown', () => {
+  const rep = new RepBench();
+  rep.broker.holds = [];
+  for (let i = 0; i < 4096; i++) rep.request('{"topic":"state/a","payload":1,"qos":1}');
+  expect([rep.paused, rep.replies.length]).toEqual([true, 0]);
+  for (const hold of rep.broker.holds) hold.done();
+  expect([rep.paused, rep.replies.length]).toEqual([false, 4096]);
+  rep.half.quiet();
+  expect(rep.paused).toBe(true);
+});

@@ -1,0 +1,40 @@
+// The answering half of a rep bridge over a stub broker, without a network: requests are function calls.
+import { NngAnswer } from '../../src/bridge/nng/answer.ts';
+import type { OnRequest, SpSocket } from '../../src/sp/sp.ts';
+import { BridgeBench, COMMON } from './bridges.ts';
+import type { StubBroker } from './stub-broker.ts';
+
+export class RepBench {
+  readonly broker: StubBroker;
+  readonly half: NngAnswer;
+  readonly replies: string[] = [];
+  paused = false;
+  private handler: OnRequest | null = null;
+
+  constructor() {
+    const { broker, parts } = new BridgeBench();
+    this.broker = broker;
+    this.half = new NngAnswer(
+      { ...COMMON, type: 'rep', name: 'r', urls: [], topics: ['state/#'], publish: true },
+      { ...parts, retained: () => broker.retained.values() },
+    );
+    const socket: Partial<SpSocket> = {
+      onRequest: (handler) => {
+        this.handler = handler;
+      },
+      pause: () => {
+        this.paused = true;
+      },
+      resume: () => {
+        this.paused = false;
+      },
+    };
+    this.half.start(broker.attach({ clientId: 'r', username: null, kind: 'bridge', bridge: 'nng:r', trusted: false }));
+    this.half.attach(socket as SpSocket);
+  }
+
+  request(body: string | Uint8Array): void {
+    const bytes = Buffer.from(body);
+    this.handler?.(bytes, 0, bytes.length, (reply) => this.replies.push(Buffer.from(reply).toString()) > 0);
+  }
+}
