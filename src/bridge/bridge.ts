@@ -58,6 +58,7 @@
 //   rules.ts      NNG bridge rule semantics: from message to frame, and from frame to topic and payload
 //   spool.ts      Frames that NNG bridges keep for offline peers, in memory and in the journal if durable
 //   taps.ts       Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
+//   throttle.ts   Back-pressure on a socket whose peers publish
 //   transform.ts  Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS
 
 import type * as keys from '../config/config.ts';

@@ -3,14 +3,15 @@
 // introspection). Both pass the same contract suite (test/contract/broker.ts).
 //
 // Map (made by `make docs`):
-//   base.ts          The base class of both engines
-//   batch.ts         Batches a local client's consecutive QoS 0 publishes that have the same receivers
-//   client-views.ts  The ClientView of each kind of session, side by side so that a field means the same in all
-//   local-target.ts  A local client's subscription as the router sees it
-//   local.ts         Local (in-process) clients, for bridges and REST
-//   metrics.ts       Exposes the counters of session/, router/ and delivery/ as metrics
-//   newcomers.ts     Limits on new connections: rate, number awaiting admission, and total memory
-//   sys.ts           The $SYS tree: mosquitto's topics, NanoMQ's client status events, and bridges
+//   base.ts            The base class of both engines
+//   batch.ts           Batches a local client's consecutive QoS 0 publishes that have the same receivers
+//   client-views.ts    The ClientView of each kind of session, side by side so that a field means the same in all
+//   local-target.ts    A local client's subscription as the router sees it
+//   local.ts           Local (in-process) clients, for bridges and REST
+//   metrics.ts         Exposes the counters of session/, router/ and delivery/ as metrics
+//   newcomers.ts       Limits on new connections: rate, number awaiting admission, and total memory
+//   response-topic.ts  Whether a requester may choose a Response Topic
+//   sys.ts             The $SYS tree: mosquitto's topics, NanoMQ's client status events, and bridges
 // aedes/
 //   elsewhere.ts   Lists a shared broker's sessions that are on other gateways or offline
 //   engine.ts      The aedes 1.x engine behind broker/broker.ts (MQTT 3.1 and 3.1.1)

@@ -1,5 +1,5 @@
 // Whether a requester may choose a Response Topic. The responder publishes there with its own rights, so the choice
-// must gain the requester nothing. The right to read a topic is not enough: whoever may watch commands could give them.
+// must gain the requester nothing. The right to read a topic is not enough: a reader of commands could then send them.
 // Used by base.ts for req bridges. Source: MQTT 5.0 section 4.10.
 import type { Identity, Verdict } from '../auth/auth.ts';
 import type { Origin } from '../mqtt/message.ts';

@@ -70,7 +70,7 @@ export function encodeRefused(version: Version, refusal: Refusal): Buffer {
   return encodeConnack(version, { type: CONNACK, sessionPresent: false, reasonCode, properties: null });
 }
 
-/** The prefix that a client is told to use for its Response Topics. */
+/** The prefix that a client should use for its Response Topics. */
 export function responseInformation(clientId: string): string {
   return `response/${clientId}/`;
 }
