@@ -1,4 +1,4 @@
-# Every target does its own set-up: on a fresh machine with Node.js >= 20 `make start` or `make test` is all there is to type.
+# Every target runs its own setup: on a fresh machine with Node.js >= 20, `make start` or `make test` is all you need.
 SHELL := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := help

@@ -1,12 +1,12 @@
 import { defineConfig } from 'vitest/config';
 
-// One worker a core; every test file stands alone (own ports, own folders), so files may run side by side.
+// One worker per core. Each test file has its own ports and folders, so files can run in parallel.
 export default defineConfig({
   test: {
     include: ['test/**/*.test.ts'],
     testTimeout: 20_000,
     hookTimeout: 20_000,
-    // What is waited for comes in its time, on a busy machine too.
+    // Long enough for a busy machine.
     expect: { poll: { timeout: 10_000 } },
     reporters: ['default'],
   },

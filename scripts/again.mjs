@@ -1,6 +1,7 @@
-// The second look at a failed test run: the files that failed are run once more, alone, and the report takes their second result. A test that
-// fails twice fails the run; one that passes alone is named as unsteady, with its first error. More than MOST_FILES failed files are no
-// accident and are not run again; nor is a run with errors outside of tests (unhandled.mjs counts them). Run by `make test` in CI; plain JavaScript.
+// Reruns the failed files of a test run, one at a time, and puts their second result in the report. A test that fails
+// twice fails the run; one that passes alone is listed as unsteady, with its first error. Nothing is rerun if more than
+// MOST_FILES files failed or if errors occurred outside tests (unhandled.mjs counts them). Run by `make test` in CI;
+// plain JavaScript.
 // Usage: again.mjs REPORT [COMMAND instead of npx]. Changes REPORT in place.
 import { spawnSync } from 'node:child_process';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,7 +16,7 @@ const isBad = (file) => file.status === 'failed' || failedOf(file).length > 0;
 const nameOf = (file) => file.name.replace(`${process.cwd()}/`, '');
 const titleOf = (test) => [...test.ancestorTitles, test.title].join(' > ');
 
-/** What went wrong, without colours, in a few lines. */
+/** The first lines of the error, without colours. */
 function errorOf(messages) {
   const lines = stripVTControlCharacters(messages.join('\n'))
     .split('\n')
@@ -34,7 +35,7 @@ function print(heading, files) {
   }
 }
 
-/** The report of a run of these files alone, one after the other, or null when it did not come to an end. */
+/** Runs these files one at a time. Returns the report, or null if the run did not finish. */
 function runAlone(files, reportFile) {
   const again = `${reportFile}.again`;
   rmSync(again, { force: true });
@@ -53,7 +54,7 @@ function runAlone(files, reportFile) {
   }
 }
 
-/** Sums of the tests' states, as vitest writes them. */
+/** Test counts by state, in vitest's format. */
 function recount(report) {
   const count = (...states) =>
     report.testResults.flatMap((file) => file.assertionResults).filter(({ status }) => states.includes(status)).length;
@@ -62,7 +63,7 @@ function recount(report) {
   report.success = !report.testResults.some(isBad);
 }
 
-/** How many errors nobody handled, by the file that unhandled.mjs writes; without it, at least one. */
+/** The number of unhandled errors, from the file that unhandled.mjs writes; at least one if the file is missing. */
 function unhandled(reportFile) {
   try {
     return Number(readFileSync(`${reportFile}.unhandled`, 'utf8'));

@@ -1,6 +1,6 @@
-// Bundles src/ into dist/: main.js (the command), index.js (the library), one file for each worker, and chunks for what
-// is imported on demand. Run by `make build`. Writes beside the old files first, so that a running gateway never sees
-// half a build. Sources: esbuild's documentation of code splitting; package.json `bin` and `exports`.
+// Bundles src/ into dist/: main.js (the command), index.js (the library), one file for each worker, and chunks for lazy
+// imports. Run by `make build`. Writes next to the old files first, so that a running gateway never sees a partial
+// build. Sources: esbuild's documentation of code splitting; package.json `bin` and `exports`.
 import { spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -17,7 +17,7 @@ const out = path.join(root, 'dist');
 const fresh = path.join(root, `dist.${process.pid}`);
 const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { version: string };
 
-/** Native, optional or replaceable by the user: found in node_modules at run time, and only when asked for. */
+/** Native, optional or user-replaceable packages: loaded from node_modules on demand. */
 const EXTERNAL = [
   'nanomsg',
   'koffi',
@@ -39,7 +39,7 @@ function sourcesOf(folder: string): string[] {
 }
 
 /**
- * Names of the bundles: src/store/worker.ts is dist/worker.js, beside the chunk that starts it; of other folders
+ * Bundle names: src/store/worker.ts becomes dist/worker.js, next to the chunk that starts it; other workers become
  * <folder>-worker.js.
  */
 function entryPoints(): Record<string, string> {
@@ -56,10 +56,10 @@ function entryPoints(): Record<string, string> {
   return entries;
 }
 
-/** Gives the files that went into the bundles. */
+/** Returns the input files of the bundles. */
 async function bundle(): Promise<string[]> {
   const { main, index, ...workers } = entryPoints();
-  // A worker is one file, which shares nothing with the others: it must not load what only the gateway needs.
+  // Each worker is one self-contained file, so that it loads no code that only the gateway needs.
   const inputs: string[] = [];
   for (const [name, file] of Object.entries(workers)) inputs.push(...(await bundled({ [name]: file }, [lazyBuiltins])));
   inputs.push(...(await bundled({ run: CORE }, [lazyBuiltins, oneCore])));
@@ -81,7 +81,7 @@ async function bundled(entryPoints: Record<string, string>, plugins: Plugin[]): 
     external: EXTERNAL,
     plugins,
     banner: { js: BANNER },
-    // Names stay readable in stack traces; white space and syntax do not help anybody at run time.
+    // Minify whitespace and syntax only, so that names stay readable in stack traces.
     minifyWhitespace: true,
     minifySyntax: true,
     keepNames: false,
@@ -98,7 +98,7 @@ function declarations(): void {
   const types = path.join(fresh, 'types');
   const tsc = path.join(root, 'node_modules/.bin/tsc');
   const { status } = spawnSync(tsc, ['-p', 'tsconfig.build.json', '--outDir', types], { cwd: root, stdio: 'inherit' });
-  // They are written all the same; types are what `make check` fails for.
+  // Declarations are written despite type errors; `make check` reports those.
   if (status !== 0) console.error('build: the types have errors');
   for (const file of sourcesOf(types)) {
     if (!file.endsWith('.d.ts')) continue;
@@ -107,10 +107,10 @@ function declarations(): void {
   }
 }
 
-/** The pages of the console and of the documentation go straight to their folders, by scripts of their own. */
+/** The console and the documentation have their own scripts, which write directly to their folders. */
 const PAGES = ['web', 'docs'];
 
-/** Moves the new files in, then removes what the new build does not have. */
+/** Moves the new files in, then removes stale ones. */
 function swap(): void {
   mkdirSync(out, { recursive: true });
   const made = new Set<string>();

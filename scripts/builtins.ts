@@ -1,8 +1,7 @@
-// Modules of Node.js that cost more than what most starts use of them: an import statement loads the whole module and
-// evaluates every export, also those that load half a library when they are read (node:http: fetch and WebSocket, 40 ms
-// and 10 MB). In the bundles each export is looked up where it is used. Called by build.ts.
-// Must not change what the modules export. Measured on Node.js 20 and 22 with /proc/self/status around an import.
-// Source: https://esbuild.github.io/plugins/.
+// Lazy access to Node.js modules that are expensive to import. An import statement evaluates every export, including
+// getters that load large libraries (node:http: fetch and WebSocket, 40 ms and 10 MB), so the bundles look up each
+// export where it is used. Called by build.ts. Must not change the modules' exports. Measured on Node.js 20 and 22 by
+// reading /proc/self/status around an import. Source: https://esbuild.github.io/plugins/.
 import { createRequire } from 'node:module';
 import type { Plugin } from 'esbuild';
 

@@ -1,6 +1,6 @@
-// Writes docs/conformance.md: every normative statement of MQTT 3.1.1 and 5.0, where it is obeyed and which tests hold
-// it. Run: tsx scripts/conformance.ts [--check]. With --check nothing is written; exit code 1 when a statement has no
-// line, a tag names no statement, or the file is not what it should be.
+// Writes docs/conformance.md: every normative statement of MQTT 3.1.1 and 5.0, where it is implemented and which tests
+// cover it. Run: tsx scripts/conformance.ts [--check]. --check writes nothing and exits 1 if a statement is not
+// covered, a tag matches no statement, or the file is out of date.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -18,7 +18,7 @@ const FILE = join(ROOT, 'docs/conformance.md');
 
 const WHO: Readonly<Record<Clause['who'], string>> = { server: 'server', client: 'client', both: 'both' };
 
-/** "connect.ts session.ts" with the folder only where it is needed to tell. */
+/** "connect.ts session.ts"; the folder is added only to ambiguous names. */
 function listed(map: ReadonlyMap<string, number>): string {
   return [...map].map(([name, count]) => (count > 1 ? `${short(name)} (${count})` : short(name))).join(', ');
 }

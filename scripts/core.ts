@@ -1,7 +1,7 @@
-// The bundle of `tidegate start`: one file with everything that each start loads, and files for features on demand. With
-// the files that all commands share, a start read 77 of them, and finding a file takes longer than reading it.
-// Used by build.ts for the entry src/cli/run.ts. Each feature on demand imports that entry, which costs nothing by then;
-// so all modules of the entry have the same users, and esbuild keeps them together.
+// The bundle for `tidegate start`: one file with everything that every start loads, plus files for lazy features. With
+// chunks shared by all commands, a start read 77 files, and resolving a file takes longer than reading it. Used by
+// build.ts for the entry src/cli/run.ts. Each lazy feature imports that entry, which is already loaded by then; so all
+// its modules have the same importers and esbuild keeps them together.
 // Source: https://esbuild.github.io/api/#splitting.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -11,7 +11,7 @@ const src = path.join(path.dirname(import.meta.dirname), 'src');
 export const CORE = path.join(src, 'cli/run.ts');
 const COMMANDS = path.join(src, 'cli/cli.ts');
 
-/** In the bundle of all commands: `start` has a bundle of its own, `name`. */
+/** For the main bundle: `start` lives in a separate bundle, `name`. */
 export function coreApart(name: string): Plugin {
   return {
     name: 'core-apart',
@@ -23,7 +23,7 @@ export function coreApart(name: string): Plugin {
   };
 }
 
-/** In the bundle of `start`: what is loaded on demand uses the core, and the other commands are not in it. */
+/** For the `start` bundle: lazy modules import the core, and the other commands are left out. */
 export const oneCore: Plugin = {
   name: 'one-core',
   setup(build) {

@@ -1,5 +1,6 @@
-// Prints "N passed, N failed, N skipped" from a vitest JSON report, for .ci/run. Plain JavaScript, so that it works when the set-up has failed.
-// A test file that could not even be loaded counts as one failed test. Exits 1 when something failed or nothing ran.
+// Prints "N passed, N failed, N skipped" from a vitest JSON report, for .ci/run. Plain JavaScript, so that it works
+// when the set-up has failed. A test file that could not even be loaded counts as one failed test. Exits 1 when
+// something failed or nothing ran.
 import { readFileSync } from 'node:fs';
 
 const report = JSON.parse(readFileSync(process.argv[2], 'utf8'));

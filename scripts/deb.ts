@@ -1,8 +1,8 @@
-// Builds Debian packages into release/: tidegate_<version>_<arch>.deb brings its own Node.js and needs nothing else,
-// tidegate-slim_<version>_all.deb uses the nodejs of the system. Run by `make deb`, after `make build`; needs dpkg-deb
-// and the npm registry. Equal sources give equal bytes: times are those of the last commit, names are sorted, owners
-// are root. Sources: Debian Policy 4.6, deb(5), https://reproducible-builds.org/docs/source-date-epoch/.
-// XZ_LEVEL=0 packs much faster, for packages that are only tested.
+// Builds Debian packages into release/: tidegate_<version>_<arch>.deb includes Node.js and needs nothing else,
+// tidegate-slim_<version>_all.deb uses the system's nodejs. Run by `make deb`, after `make build`; needs dpkg-deb and
+// the npm registry. Reproducible: timestamps are those of the last commit, names are sorted, owners are root. Sources:
+// Debian Policy 4.6, deb(5), https://reproducible-builds.org/docs/source-date-epoch/. XZ_LEVEL=0 packs much faster, for
+// packages that are only tested.
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
@@ -26,14 +26,14 @@ import { manualPages } from './manual.ts';
 
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 const release = path.join(root, 'release');
-/** What was fetched from the registry, by name and version; kept between builds. */
+/** Registry downloads by name and version, cached between builds. */
 const cache = path.join(root, 'node_modules/.cache/tidegate-deb');
 const { version } = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8')) as { version: string };
 const HOMEPAGE = 'https://www.npmjs.com/package/tidegate';
 const MAINTAINER = 'Tidegate maintainers <tidegate@localhost.localdomain>';
 
 interface Target {
-  /** Debian's name of the architecture; "all" = no Node.js of its own. */
+  /** The Debian architecture name; "all" = no bundled Node.js. */
   readonly arch: 'amd64' | 'arm64' | 'armhf' | 'all';
   /** The npm package that holds Node.js. Newer ones have SQLite built in; armhf has none that new. */
   readonly node: string | null;
@@ -74,7 +74,7 @@ function run(command: string, words: readonly string[], cwd = root): string {
   return execFileSync(command, words, { cwd, encoding: 'utf8', stdio: ['ignore', 'pipe', 'inherit'] }).trim();
 }
 
-/** Seconds of the last commit; outside a repository those of the changelog's file. */
+/** Unix time of the last commit or, outside a repository, of the changelog file. */
 function epoch(): number {
   if (process.env.SOURCE_DATE_EPOCH !== undefined) return Number(process.env.SOURCE_DATE_EPOCH);
   if (existsSync(path.join(root, '.git'))) return Number(run('git', ['log', '-1', '--format=%ct']));
@@ -169,7 +169,7 @@ function debianChangelog(name: string): string {
   return `${name} (${version}) unstable; urgency=medium\n\n  * What is new: NEWS.gz.\n\n -- ${MAINTAINER}  ${date}\n`;
 }
 
-/** What lintian would find and why it stays. */
+/** Lintian overrides, each with its reason. */
 function overrides(target: Target): string {
   const name = packageName(target);
   const rows = [
@@ -197,7 +197,7 @@ function overrides(target: Target): string {
   return `${rows.map((row) => (row.startsWith('#') || row.startsWith(name) ? row : `${name}: ${row}`)).join('\n')}\n`;
 }
 
-/** gzip without a time in its header. */
+/** gzip without a timestamp in its header. */
 function packed(text: string): Buffer {
   return gzipSync(text, { level: 9 });
 }
@@ -241,7 +241,7 @@ Description: edge gateway between MQTT and NNG
 ${slim ? ' .\n This package uses the Node.js of the system.\n' : ' .\n This package brings its own Node.js.\n'}`;
 }
 
-/** Every path below `folder`, sorted, folders before what is in them. */
+/** Every path below `folder`, sorted, folders before their contents. */
 function walk(folder: string): string[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .sort()

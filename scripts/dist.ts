@@ -1,6 +1,6 @@
-// Packs release/tidegate-<version>.tgz: the files of package.json, with a manifest that names only what the command
-// itself can use. Run by `make dist`, after `make build`. Without the development packages in it, `npm install PACKAGE`
-// inside the unpacked folder brings that one package and nothing else.
+// Packs release/tidegate-<version>.tgz: the files of package.json, with a manifest that lists only run-time packages.
+// Run by `make dist`, after `make build`. Without the development packages in it, `npm install PACKAGE` inside the
+// unpacked folder installs that one package and nothing else.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, cpSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -9,14 +9,14 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 const release = path.join(root, 'release');
 
-/** package.json as it is installed: what a build or a test needs is left out. */
+/** package.json as installed, without build and test entries. */
 export function installedManifest(): string {
   const manifest = JSON.parse(readFileSync(path.join(root, 'package.json'), 'utf8'));
   for (const key of ['scripts', 'devDependencies', 'allowScripts']) delete manifest[key];
   return `${JSON.stringify(manifest, null, 2)}\n`;
 }
 
-/** Gives files and folders the rights they have in a release, whatever the umask of the checkout was. */
+/** Sets release permissions on files and folders, regardless of the checkout's umask. */
 export function evenRights(folder: string): void {
   for (const name of readdirSync(folder, { recursive: true, encoding: 'utf8' })) {
     const file = path.join(folder, name);

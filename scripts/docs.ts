@@ -1,6 +1,6 @@
-// `make docs`: writes the files that are made from tables in the code (configuration schema, errors, log messages,
-// metrics, commands, REST routes).
-// `--check` writes nothing and ends with 1 when a file is not what it should be; `make check` calls that.
+// `make docs`: writes the files generated from tables in the code (configuration schema, errors, log messages, metrics,
+// commands, REST routes).
+// `--check` writes nothing and exits 1 if a file is out of date; `make check` calls that.
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';

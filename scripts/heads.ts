@@ -1,9 +1,9 @@
-// Checks what the heads of files in src/ say about other files: every file they name is there, and every "called by
-// X.ts", "made by X.ts" or "used by folder/" is backed by an import. Called by layers.ts. Pure. A head is the block of
-// // lines a file opens with.
+// Checks file references in the head comments of src/: every file they name exists, and every "called by X.ts", "made
+// by X.ts" or "used by folder/" is backed by an import. Called by layers.ts. Pure. A head is the block of // lines a
+// file opens with.
 import path from 'node:path';
 
-/** What the check needs of one file of src/. */
+/** One file of src/, as the check sees it. */
 export interface Headed {
   /** Path below src/. */
   readonly file: string;
@@ -21,10 +21,10 @@ export interface HeadBreach {
 /** Verbs whose "by" names importers. "Asked by" is for calls through an interface of a seam, which no import shows. */
 const CLAIM =
   /\b(?:[Cc]alled|[Uu]sed|[Mm]ade|[Bb]uilt|[Rr]ead|[Oo]pened|[Oo]wned|[Ll]oaded|[Ss]tarted)(?: (?:only|once|whole|at [a-z-]+))* by ([^.;:()]*?)(?=[;:()]|\. |\.$|$| with |,? (?:and )?\w+ by |, (?:which|who|loaded|not|never|when|and nothing|for|whose)\b)/g;
-/** A file or a folder with a slash at its end. */
+/** A file name, or a folder name with a trailing slash. */
 const NAME = /(?:[a-z0-9-]+\/)*[a-z0-9-]+~ts\b|(?:[a-z0-9-]+\/)+(?![\w*])/g;
 
-/** The head without the map of a folder, which is made from other heads. */
+/** The head without the folder map, which is generated from other heads. */
 function headOf(source: string): { readonly line: number; readonly text: string }[] {
   const lines = source.split('\n');
   const head: { line: number; text: string }[] = [];
@@ -35,7 +35,7 @@ function headOf(source: string): { readonly line: number; readonly text: string 
   return head;
 }
 
-/** The file of src/ that a name in the head of `from` means, or null. */
+/** Resolves a name in the head of `from` to a file of src/, or null. */
 export function fileNamed(name: string, from: string, files: ReadonlySet<string>): string | null {
   for (let folder = path.posix.dirname(from); ; folder = path.posix.dirname(folder)) {
     const candidate = path.posix.join(folder, name);
@@ -46,8 +46,8 @@ export function fileNamed(name: string, from: string, files: ReadonlySet<string>
 }
 
 /**
- * All breaches in `modules`. `others` are files outside src/ that heads may name (tests, scripts), as paths of the
- * project.
+ * All violations in `modules`. `others` are files outside src/ that heads may name (tests, scripts), relative to the
+ * project root.
  */
 export function checkHeads(modules: readonly Headed[], others: ReadonlySet<string> = new Set()): HeadBreach[] {
   const files = new Set(modules.map((m) => m.file));

@@ -1,6 +1,6 @@
 // Checks how the folders of src/ depend on each other, in `make check`: values only from lower layers, types of other
 // stages only from their seam file, no cycles, no barrels, no state and no effects at import time, no two exported
-// types of one name. Prints file:line for each breach and exits 1. The table is the architecture in one place; a new
+// types of one name. Prints file:line for each violation and exits 1. The table is the architecture in one place; a new
 // folder needs a row here.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
@@ -70,12 +70,12 @@ const UNWRAPPED = /^console\/web\/chinese\/keys\//;
 /** Files that may depend on each other through types. */
 const TYPE_CYCLE_FILES = 3;
 
-/** What runs at import time by design: the command, and worker threads. */
+/** Files that run at import time by design: the command, and worker threads. */
 function isEntry(file: string): boolean {
   return file === 'main.ts' || path.posix.basename(file) === 'worker.ts';
 }
 
-/** The console's pages are a program of their own: of these rules, those for names, width and cycles apply. */
+/** The console's pages are a separate program: only the rules for names, width and cycles apply. */
 function isPage(file: string): boolean {
   return file.startsWith('console/web/');
 }
@@ -88,7 +88,7 @@ export interface Violation {
   readonly text: string;
 }
 
-/** The part of an ESTree node that is looked at here. */
+/** The part of an ESTree node that is used here. */
 interface Node {
   readonly type: string;
   readonly start: number;
@@ -282,7 +282,7 @@ class Check {
       if (node.type === 'ExportDefaultDeclaration') this.add(module, node.start, 'has a default export');
       const from = importOf(module.file, node);
       if (from === null || node.type === 'ImportDeclaration') continue;
-      // A seam may name what of its own folder others may use; nothing else is passed on.
+      // A seam may re-export from its own folder; no other re-exports are allowed.
       const seam = module.file === seamOf(folder) && layerOf(from.target) === folder;
       if (node.type === 'ExportAllDeclaration' || !seam) {
         this.add(module, node.start, 're-exports another file; import from where a thing is made');
@@ -322,7 +322,7 @@ class Check {
     }
   }
 
-  /** Cycles of values between files; lazy imports and types close none. */
+  /** Cycles of value imports between files; lazy and type imports do not count. */
   private cycles(): void {
     const byFile = new Map(this.modules.map((m) => [m.file, m]));
     const state = new Map<string, 'open' | 'done'>();
@@ -344,7 +344,7 @@ class Check {
   }
 }
 
-/** Whether a declaration says Readonly... of its type, by itself or by the name of a type of the same file. */
+/** Whether the declared type is Readonly..., directly or through an alias in the same file. */
 function isReadonly(declared: string, source: string): boolean {
   const type = declared.slice(declared.indexOf(':') + 1).match(/\w+/)?.[0] ?? '';
   return type.startsWith('Readonly') || source.includes(`type ${type} = Readonly`);
@@ -358,7 +358,7 @@ function isEmptyCollection(init: Node): boolean {
   );
 }
 
-/** Functions of Node that only compute. */
+/** Node.js functions without side effects. */
 const PURE = new Set([
   'promisify',
   'fileURLToPath',
@@ -394,7 +394,7 @@ function effectIn(init: Node, fromNode: ReadonlySet<string>): string | null {
   return null;
 }
 
-/** All breaches in `files`: path below src/ to source text. `others` are files outside src/ that heads may name. */
+/** All violations in `files`: path below src/ to source text. `others` are files outside src/ that heads may name. */
 export function checkLayers(files: ReadonlyMap<string, string>, others: ReadonlySet<string> = new Set()): Violation[] {
   const modules = [...files].map(([file, source]) => read(file, source));
   const check = new Check(modules);

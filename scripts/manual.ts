@@ -1,6 +1,6 @@
 // Manual pages from the definitions of the commands and the configuration schema: tidegate(1), one page for each
-// command, and tidegate.conf(5). Called by deb.ts and by `npx tsx scripts/manual.ts FOLDER`. Equal sources give equal
-// bytes. Sources: man-pages(7), groff_man(7).
+// command, and tidegate.conf(5). Called by deb.ts and by `npx tsx scripts/manual.ts FOLDER`. The output is
+// reproducible. Sources: man-pages(7), groff_man(7).
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -12,7 +12,7 @@ import { SECTIONS } from '../src/config/schema/schema.ts';
 
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 
-/** Text as roff shows it: backslashes, hyphens and leading dots as they are. */
+/** Escapes backslashes, hyphens and leading dots for roff. */
 function roff(text: string): string {
   const safe = text.replaceAll('\\', '\\e').replaceAll('-', '\\-');
   return safe.replace(/^([.'])/gm, '\\&$1');

@@ -1,6 +1,6 @@
-// Writes the map of each folder of src/ into its seam file (folder/folder.ts): one line a file, taken from the first
-// sentence of its head, so that both say the same. Run by `make docs`; with --check, as in `make check`, it fails when
-// a map is out of date.
+// Writes the map of each folder of src/ into its seam file (folder/folder.ts): one line per file, taken from the first
+// sentence of its head, so that the two agree. Run by `make docs`; with --check, as in `make check`, it fails when a
+// map is out of date.
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -9,7 +9,7 @@ import { LAYERS, layerOf, seamOf } from './layers.ts';
 const WIDTH = 120;
 const OPEN = '// Map (made by `make docs`):';
 
-/** The first lines of a file that are comments, without their marks. */
+/** The leading comment lines of a file, without comment markers. */
 function headOf(source: string): string[] {
   const lines = source.split('\n');
   const end = lines.findIndex((line) => !line.startsWith('//'));
@@ -17,7 +17,7 @@ function headOf(source: string): string[] {
 }
 
 /**
- * What a file is, in at most `room` characters: its first sentence, cut where a clause ends. Throws when even that is
+ * Summarises a file in at most `room` characters: its first sentence, cut where a clause ends. Throws when even that is
  * too long.
  */
 export function phraseOf(source: string, room: number): string {

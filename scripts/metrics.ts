@@ -1,6 +1,6 @@
-// docs/metrics.md: every metric with its type, unit, labels and meaning. Called by docs.ts.
-// A gateway with all features is started on loopback ports; what its registry holds is the page. Series that only come
-// with traffic or an engine that is loaded on demand are added from their tables.
+// docs/metrics.md: every metric with its type, unit, labels and meaning. Called by docs.ts. A gateway with all features
+// is started on loopback ports; the page lists its registry. Series that only appear with traffic or with a lazily
+// loaded engine are added from their tables.
 
 import { RULE_METRICS } from '../src/addons/rules/metrics.ts';
 import { SPARKPLUG_METRICS } from '../src/addons/sparkplug/metrics.ts';
@@ -18,7 +18,7 @@ import { PLUGIN_CALLS, PLUGIN_TIME } from '../src/gateway/plugins/plugins.ts';
 import { PROXY_METRICS, UPSTREAM_METRICS } from '../src/proxy/metrics.ts';
 import { withGateway } from './sample-gateway.ts';
 
-/** Labels of series that the gateway below has not made. */
+/** Labels of series that the gateway below does not create. */
 const LABELS: Readonly<Record<string, readonly string[]>> = {
   [BRIDGE_METRICS.dropped.name]: ['bridge', 'type', 'rule', 'reason'],
   [BRIDGE_METRICS.refused.name]: ['bridge', 'type', 'reason'],

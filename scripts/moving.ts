@@ -1,5 +1,5 @@
-// Makes docs/from-mosquitto.md out of the tables that the import obeys, and docs/from-nanomq.md out of the schema, so
-// that pages and program cannot differ. Called by docs.ts.
+// Generates docs/from-mosquitto.md from the importer's tables and docs/from-nanomq.md from the schema, so that the
+// pages always match the program. Called by docs.ts.
 import { MOSQUITTO_CHOICES } from '../src/config/mosquitto/choices.ts';
 import type { Option, OptionVerdict } from '../src/config/mosquitto/option.ts';
 import { OPTIONS } from '../src/config/mosquitto/options.ts';

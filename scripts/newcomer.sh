@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# The first ten minutes of somebody new, in a fresh clone: README's `make start` up to GW-READY, then every session of getting-started.md
-# with what it prints compared. Run by `make newcomer`. Needs git and the npm registry; the sessions run in a network of their own.
+# A new user's first ten minutes in a fresh clone: runs README's `make start` up to GW-READY, then every session of
+# getting-started.md, and compares the output. Run by `make newcomer`. Needs git and the npm registry; the sessions run
+# in their own network namespace.
 set -eu
 cd "$(dirname "$0")/.."
 work=$(mktemp -d /tmp/newcomer.XXXXXX)
@@ -13,7 +14,7 @@ trap cleanup EXIT
 begin=$(date +%s)
 git clone -q . "$work/tidegate"
 cd "$work/tidegate"
-# Ports of this machine may be taken; where the page is a newcomer's, the network is too.
+# The default ports may be in use on this machine, so use a separate network namespace.
 sed 's/127.0.0.1:[0-9]*"/127.0.0.1:0"/g; s/port = 8081/port = 0/; s#/tmp/tidegate-#'"$work"'/#' etc/tidegate.conf >"$work/my.conf"
 set -m
 make start CONF="$work/my.conf" >"$work/log" 2>&1 &

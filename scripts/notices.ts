@@ -1,4 +1,4 @@
-// What the build contains of other projects: dist/THIRD-PARTY-NOTICES with the licence of each bundled package, and
+// Lists the third-party code in the build: dist/THIRD-PARTY-NOTICES with the licence of each bundled package, and
 // dist/sbom.cdx.json, a software bill of materials. Called by build.ts with the files that went into the bundles; fails
 // for a package without a licence text. Sources: CycloneDX 1.6 (https://cyclonedx.org/docs/1.6/json/), package URLs
 // (https://github.com/package-url/purl-spec).
@@ -15,7 +15,7 @@ export interface BundledPackage {
   readonly texts: readonly string[];
 }
 
-/** Licences whose texts may be passed on with a binary. */
+/** Licences that allow redistribution in a binary. */
 const PERMISSIVE = new Set(['MIT', 'ISC', 'BSD-2-Clause', 'BSD-3-Clause', 'Apache-2.0', '0BSD', 'BlueOak-1.0.0']);
 
 /** The folder of the package a bundled file belongs to, or null for a file of this project. */
@@ -27,8 +27,8 @@ function packageFolder(file: string): string | null {
 }
 
 /**
- * The packages that `files` (paths below `root`) belong to, by name and version. Throws for one that may not be passed
- * on.
+ * The packages that `files` (paths below `root`) belong to, by name and version. Throws for one that may not be
+ * redistributed.
  */
 export function bundledPackages(files: Iterable<string>, root: string): BundledPackage[] {
   const folders = new Set<string>();
@@ -74,7 +74,7 @@ export function noticesText(packages: readonly BundledPackage[]): string {
   return [head, ...parts].join(`\n${'-'.repeat(80)}\n`);
 }
 
-/** A CycloneDX document; equal packages give equal bytes. */
+/** A reproducible CycloneDX document. */
 export function billOfMaterials(version: string, packages: readonly BundledPackage[]): string {
   const components = packages.map((one) => ({
     type: 'library',

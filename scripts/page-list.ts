@@ -1,5 +1,5 @@
-// The list of files that the console serves from a folder (pages.json) and a packed copy of each that gets smaller by it.
-// Called by web.ts for the console and by site.ts for the documentation; read by src/console/http/pages.ts.
+// Writes the list of files that the console serves from a folder (pages.json) and a compressed copy of each file that
+// compresses. Called by web.ts for the console and by site.ts for the documentation; read by src/console/http/pages.ts.
 import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -13,7 +13,7 @@ const TYPES: Readonly<Record<string, string>> = {
   '.svg': 'image/svg+xml',
   '.webp': 'image/webp',
 };
-/** Files whose name changes with what is in them. */
+/** Files with a content hash in their name. */
 const HASHED = /-[\w-]{8}\.(js|css|svg)$/;
 
 /** Writes pages.json; addresses begin with `prefix`, which stands for index.html. */

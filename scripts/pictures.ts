@@ -1,6 +1,6 @@
-// `make pictures`: the pictures of docs/console.md, one for each page of the console, as WebP in docs/console/. A
-// gateway with bridges, clients and traffic is started on loopback ports and looked at with Chromium. Not part of
-// `make docs`: pictures differ from run to run.
+// `make pictures`: the screenshots of docs/console.md, one for each page of the console, as WebP in docs/console/. A
+// gateway with bridges, clients and traffic is started on loopback ports and opened in Chromium. Not part of
+// `make docs`: screenshots differ from run to run.
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -16,7 +16,7 @@ import { PLANT } from '../test/harness/sparkplug.ts';
 const ROOT = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 const FOLDER = path.join(ROOT, 'docs/console');
 const WIDE = { width: 1440, height: 900 };
-/** Two screens of a phone. */
+/** Two phone screens. */
 const NARROW = { width: 390, height: 1688 };
 /** Seconds of traffic before the first picture, so that charts show something. */
 const WARM_S = Number(process.env.PICTURES_WARM ?? 40);
@@ -65,7 +65,7 @@ async function start(folder: string, name: string, conf: string): Promise<{ gate
   return { gateway, http };
 }
 
-/** Devices that publish until they are ended. */
+/** Devices that publish until stopped. */
 async function devices(port: number): Promise<{ clients: MqttClient[]; timer: NodeJS.Timeout }> {
   const clients: MqttClient[] = [];
   for (const clientId of ['pump-1', 'pump-2', 'oven-7', 'd3c5a8f0-52a7-4f6e-9b0b-6f2f5b1f3a11']) {
@@ -113,7 +113,7 @@ const PACK = `async (data, quality) => {
   return canvas.toDataURL('image/webp', quality);
 }`;
 
-/** What the page shows, as WebP: Chromium itself packs it. */
+/** A screenshot as WebP, encoded by Chromium. */
 async function picture(page: Page, name: string): Promise<void> {
   const png = (await page.screenshot()).toString('base64');
   const webp = String(await page.evaluate(`(${PACK})(${JSON.stringify(png)}, ${QUALITY})`));
@@ -128,7 +128,7 @@ async function pages(http: string, shot: (page: Page, name: string) => Promise<v
   await page.getByLabel('User').fill('admin');
   await page.getByLabel('Password').fill('right-Pw');
   await page.getByRole('button', { name: 'Log in' }).click();
-  // The documents open in a window of their own.
+  // The documentation opens in a separate window.
   const links = page.getByRole('navigation', { name: 'Pages', exact: true }).locator('a:not([target])');
   // This link comes last, once the pools are known.
   await links.filter({ hasText: 'Proxy' }).waitFor();
@@ -150,7 +150,7 @@ async function pages(http: string, shot: (page: Page, name: string) => Promise<v
   await browser.close();
 }
 
-/** The form of a bridge with a test of its connection. */
+/** The bridge form with a connection test. */
 async function bridgeForm(page: Page, shot: (page: Page, name: string) => Promise<void>): Promise<void> {
   await page.getByRole('button', { name: 'Change bridge central' }).click();
   const form = page.getByRole('dialog');
@@ -171,7 +171,7 @@ await accounts(near.http);
 const { clients, timer } = await devices(near.gateway.bound[0].port);
 await new Promise((resolve) => setTimeout(resolve, WARM_S * 1000));
 await pages(near.http, picture);
-// Phones are looked at, not kept.
+// Phone screenshots are for review only and are not kept.
 const phones = process.env.PICTURES_PHONE;
 if (phones !== undefined) {
   mkdirSync(phones, { recursive: true });

@@ -1,6 +1,6 @@
 // Turns the configuration schema into its reference: files in HOCON and TOML that load to exactly the defaults, and
-// Markdown tables. Called by scripts/docs.ts and by tests. Pure. In the files "##" explains and "#" is a key that is
-// off or has no default.
+// Markdown tables. Called by scripts/docs.ts and by tests. Pure. In the files "##" starts a description and "#" marks a
+// key that is off or has no default.
 import type { TreeValue } from '../src/config/config.ts';
 import type { BlockKeys, Key } from '../src/config/schema/key.ts';
 import { SECTIONS } from '../src/config/schema/schema.ts';
@@ -32,7 +32,7 @@ function explain(key: Key<unknown>): string {
   return notes.length === 0 ? text : `${text} (${notes.join('; ')})`;
 }
 
-/** What stands in the file: the default, else the example; `isDefault` tells which. */
+/** The value to print: the default or, if there is none, the example; see `isDefault`. */
 function sample(key: Key<unknown>): { value: TreeValue; isDefault: boolean } {
   const { default: fallback, example, type } = key.doc;
   if (
@@ -64,7 +64,7 @@ function shown(fields: BlockKeys): [string, Key<unknown>][] {
   return Object.entries(fields).filter(([, key]) => !key.doc.ignored);
 }
 
-/** Whether the block is there without being written. */
+/** Whether the block exists by default. */
 function isActive(key: Key<unknown>, path: string): boolean {
   if (path === 'listeners.tcp') return true;
   return key.inside?.kind === 'fields' && !key.inside.optional;
@@ -83,7 +83,7 @@ function wrap(text: string, indent: string): string[] {
   return [...lines, line];
 }
 
-/** Unquoted where the dialect allows it: numbers, truth values, sizes and durations in HOCON. */
+/** Unquoted where the dialect allows it: numbers, booleans, sizes and durations in HOCON. */
 function literal(value: TreeValue, dialect: 'hocon' | 'toml'): string {
   if (typeof value === 'number' || typeof value === 'boolean') return String(value);
   if (Array.isArray(value)) return `[${value.map((item: TreeValue) => literal(item, dialect)).join(', ')}]`;
@@ -98,8 +98,7 @@ function literal(value: TreeValue, dialect: 'hocon' | 'toml'): string {
   return bare ? value : JSON.stringify(value);
 }
 
-// --- HOCON
-// ------------------------------------------------------------------------------------------------------------------
+// ---- HOCON
 
 function hoconKey(name: string, key: Key<unknown>, path: string, indent: string): string[] {
   const text = wrap(explain(key), indent);
@@ -131,10 +130,9 @@ export function referenceHocon(): string {
   return `${[HEAD('HOCON').join('\n'), ...parts].join('\n\n')}\n`;
 }
 
-// --- TOML
-// -------------------------------------------------------------------------------------------------------------------
+// ---- TOML
 
-/** Single keys first, then tables, as TOML wants it. */
+/** Single keys first, then tables, as TOML requires. */
 function tomlTable(title: string, key: Key<unknown>, path: string, active: boolean, isList: boolean): string[] {
   const named = key.inside?.kind === 'named' ? key.inside : null;
   const text = wrap(explain(key), '');
@@ -168,7 +166,7 @@ function tomlKey(name: string, key: Key<unknown>): string[] {
 /** etc/tidegate.reference.toml */
 export function referenceToml(): string {
   const sections = shown(SECTIONS);
-  // A key beside the sections would belong to the table before it.
+  // A top-level key written between sections would belong to the preceding table.
   const single = sections.filter(([, key]) => !isBlock(key)).map(([name, key]) => tomlKey(name, key).join('\n'));
   const tables = sections
     .filter(([, key]) => isBlock(key))
@@ -177,8 +175,7 @@ export function referenceToml(): string {
   return `${[HEAD('TOML').join('\n'), ...parts].join('\n\n')}\n`;
 }
 
-// --- Markdown
-// ---------------------------------------------------------------------------------------------------------------
+// ---- Markdown
 
 function cell(text: string): string {
   return text.replace(/\|/g, '\\|').replace(/</g, '&lt;');

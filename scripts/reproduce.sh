@@ -1,7 +1,7 @@
 #!/bin/bash
-# `make reproduce`: builds the release in two folders under different circumstances and compares every file byte by byte.
-# ARCHS as for `make deb`. What a build may not depend on: the folder, the umask, the time zone, the language, what was built
-# before, the time. Uses the files that git knows as they are here; leaves its folders where it fails, to be compared.
+# `make reproduce`: builds the release in two folders under different conditions and compares every file byte by byte.
+# ARCHS as for `make deb`. A build must not depend on the folder, umask, time zone, locale, earlier builds or the time.
+# Uses the working copies of the files that git tracks. On failure, both folders are kept for comparison.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 place=$(mktemp -d /tmp/reproduce-XXXXXX)
@@ -11,7 +11,7 @@ export SOURCE_DATE_EPOCH
 copy() { # FOLDER
   mkdir -p "$1"
   git -C "$root" ls-files -z --cached --others --exclude-standard | tar -C "$root" --null --files-from=- --ignore-failed-read -cf - | tar -C "$1" -xf -
-  # Links to the same files: a package that is found elsewhere is named by another path.
+  # Link the files: a package resolved from another location would get a different path.
   cp -al "$root/node_modules" "$1/" 2>/dev/null || cp -a "$root/node_modules" "$1/"
 }
 
@@ -27,7 +27,7 @@ one() { # FOLDER: runs in a subshell of its own
 }
 
 (umask 022; export TZ=UTC LC_ALL=C; one "$place/a")
-# One processor: compressors that cut their work by processors would show.
+# Use one CPU, to expose compressors whose output depends on the number of CPUs.
 (umask 077; export TZ=Asia/Kathmandu LC_ALL=C.UTF-8; taskset -pc 0 $BASHPID > /dev/null 2>&1 || true; one "$place/another-folder/b")
 
 cd "$place/a/release"

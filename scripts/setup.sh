@@ -1,23 +1,23 @@
 #!/usr/bin/env bash
-# Brings what a target needs, and nothing that is already there. Called by the Makefile:
-#   setup.sh packages   the npm packages of package-lock.json; fails when they cannot be had
-#   setup.sh peers      Debian packages of programs that tests and benchmarks talk to; without root, apt or network the tests
-#                       that need one are skipped, so this never fails
-# Must not stop or start any service, and must not reinstall what fits.
+# Installs the missing prerequisites of a target. Called by the Makefile:
+#   setup.sh packages   the npm packages of package-lock.json; fails if they are unavailable
+#   setup.sh peers      Debian packages of programs that tests and benchmarks talk to. Never fails: without root,
+#                       apt or network, the tests that need them are skipped
+# Must not stop or start any service, or reinstall anything that is up to date.
 set -u
 cd "$(dirname "$0")/.."
 
-# program:package, in the order they are asked for
+# program:package, in the order they are checked
 peers=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients nngcat:nng-utils nanocat:nanomsg-utils openssl:openssl redis-server:redis-server
   chromium:chromium promtool:prometheus gcc:gcc groff:groff fish:fish zsh:zsh faketime:faketime slapd:slapd)
-# files that stand for a package without a program
+# files that identify packages without a program
 headers=(/usr/include/nng/nng.h:libnng-dev)
 policy=/usr/sbin/policy-rc.d
 
 say() { echo "setup: $*" >&2; }
 
-# Whether node_modules holds what package-lock.json asks for: every package in its version; optional ones may be missing.
-# npm itself keeps the list of what it has installed.
+# Whether node_modules has every package of package-lock.json in the right version; optional ones may be missing. Uses
+# npm's own list of installed packages.
 fits() {
   [ -f node_modules/.package-lock.json ] || return 1
   node -e '
@@ -38,14 +38,14 @@ packages() {
   if ((major < 20 || (major == 20 && minor < 19))); then say "Node.js 20.19 or newer is needed, this is $(node -v)"; exit 1; fi
   if fits; then return 0; fi
   say "npm ci"
-  # Addons are compiled against the headers that came with this Node.js, where it brought them; nothing is downloaded for it.
+  # Compile addons against the headers shipped with this Node.js, if any, to avoid a download.
   local prefix
   prefix=$(node -p 'require("node:path").dirname(require("node:path").dirname(fs.realpathSync(process.execPath)))')
   if [ -f "$prefix/include/node/node.h" ]; then export npm_config_nodedir="$prefix"; fi
   npm ci --no-audit --no-fund --loglevel=error </dev/null || { say "npm ci failed"; exit 1; }
 }
 
-# Debian starts a service as soon as its package is installed; a policy file that says 101 forbids it for that while.
+# Debian starts a service as soon as its package is installed; a temporary policy script that exits 101 prevents that.
 hold_services() {
   [ -e "$policy" ] && return 0
   printf '#!/bin/sh\nexit 101\n' >"$policy" && chmod 755 "$policy" && trap 'rm -f "$policy"' EXIT
@@ -69,12 +69,12 @@ peers() {
   {
     timeout 180 "${apt[@]}" update
     timeout 600 "${apt[@]}" install -y --no-install-recommends "${missing[@]}" ||
-      # One package that cannot be had must not take the others with it.
+      # One unavailable package must not block the others.
       for row in "${missing[@]}"; do timeout 120 "${apt[@]}" install -y --no-install-recommends "$row"; done
   } </dev/null >apt.log 2>&1
   for row in "${missing[@]}"; do
     if ! dpkg -s "$row" >/dev/null 2>&1; then say "$row could not be installed (apt.log); tests that need it are skipped"; continue; fi
-    # Servers are wanted as programs to start in tests, not as services that take their ports at the next boot.
+    # Tests start these servers themselves; they must not run as services and occupy ports after the next boot.
     if [[ "$row" =~ ^(mosquitto|slapd)$ ]] && command -v systemctl >/dev/null; then systemctl disable --quiet "$row" 2>/dev/null || true; fi
   done
   return 0

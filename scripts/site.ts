@@ -1,7 +1,7 @@
 // The documentation as a site: docs/*.md and README.md become dist/docs, which the console serves at /docs without any
-// other host: pages, styles, search and its index. Run by `make site` and by scripts/build.ts. Equal Markdown gives equal
-// bytes; no page holds a script or a style of its own, so that the policy of the console holds.
-// Sources: https://www.11ty.dev/docs/programmatic/ (Markdown to HTML), https://lucaong.github.io/minisearch/ (index).
+// other host: pages, styles, search and its index. Run by `make site` and by scripts/build.ts. The output is
+// reproducible. Pages have no inline scripts or styles, which the console's content security policy forbids. Sources:
+// https://www.11ty.dev/docs/programmatic/ (Markdown to HTML), https://lucaong.github.io/minisearch/ (index).
 import {
   cpSync,
   existsSync,
@@ -46,7 +46,7 @@ function places(): Place[] {
         if (!unlisted.delete(name) && name !== 'index') continue;
         const file = name === 'index' ? path.join(root, 'README.md') : path.join(docs, `${name}.md`);
         const text = readFileSync(file, 'utf8');
-        // README.md names pages by the way from the root.
+        // Links in README.md are relative to the project root.
         const markdown = name === 'index' ? text.replaceAll('](docs/', '](') : text;
         found.push({ name, chapter, title: name === 'index' ? 'Overview' : titleOf(markdown), markdown });
       }
@@ -56,7 +56,7 @@ function places(): Place[] {
 
 /** The HTML of each page's Markdown, by name. */
 async function bodies(all: readonly Place[], headings: Map<string, Heading[]>): Promise<Map<string, string>> {
-  // All templates are given; the input folder has none of its own.
+  // All templates are passed in; the input folder has none.
   const empty = mkdtempSync(path.join(tmpdir(), 'site-'));
   const eleventy = new Eleventy(empty, path.join(empty, 'out'), {
     quietMode: true,
@@ -78,7 +78,7 @@ async function bodies(all: readonly Place[], headings: Map<string, Heading[]>): 
   return made;
 }
 
-/** Gives the files that went in. */
+/** Returns the input files. */
 async function searchScript(folder: string): Promise<string[]> {
   const { metafile } = await build({
     entryPoints: [path.join(web, 'search.ts')],
@@ -110,7 +110,7 @@ function searchIndex(all: readonly Place[], headings: ReadonlyMap<string, readon
   return JSON.stringify(index);
 }
 
-/** Builds beside `folder` and takes its place only when all of it is there. Gives the files of packages that went in. */
+/** Builds next to `folder` and replaces it only when complete. Returns the package files that were bundled. */
 export async function buildSite(folder: string): Promise<string[]> {
   const fresh = `${folder}.${process.pid}`;
   try {

@@ -1,10 +1,11 @@
-// What a test run skipped, and why: one table from a vitest JSON report, with the command that brings what was missing. Run by
-// `make test`. With --strict, as in CI, it exits 1 for a skip without a reason, or whose reason does not hold on this machine.
-// A reason stands in parentheses in the name of the test or of a group around it. Plain JavaScript: it must work without node_modules.
+// Lists the skipped tests of a vitest JSON report, with the reason and the command that installs the missing program.
+// Run by `make test`. With --strict, as in CI, it exits 1 if a skip has no reason or the reason does not apply to this
+// machine. Put the reason in parentheses in the title of the test or of an enclosing group. Plain JavaScript: it must
+// work without node_modules.
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
-/** Word in a reason, the program it is about, the Debian package that brings it. */
+/** Keyword in a reason, the program it refers to, and the Debian package that provides it. */
 const PROGRAMS = [
   ['openssl', 'openssl', 'openssl'],
   ['chromium', 'chromium', 'chromium'],
@@ -28,12 +29,12 @@ function has(program) {
   return spawnSync('sh', ['-c', `command -v ${program}`], { env }).status === 0;
 }
 
-/** All texts in parentheses of the names around a test, its own last. */
+/** All parenthesised texts in the titles of a test's groups, then in its own. */
 function reasonsOf(names) {
   return names.flatMap((name) => [...name.matchAll(/\(([^()]*)\)/g)].map(([, text]) => text));
 }
 
-/** What is to be said of one skipped test. */
+/** The verdict on one skipped test. */
 function judge(names) {
   const reasons = reasonsOf(names);
   for (const reason of reasons) {

@@ -1,6 +1,6 @@
 // docs/reference-sys.md: every topic below $SYS with its meaning. Called by docs.ts. A gateway with bridges is started
-// on loopback ports; what it retains below $SYS is the page. A topic without a text here, or a text without its topic,
-// is an error, so that neither can be forgotten.
+// on loopback ports; the page lists the topics it retains below $SYS. A topic without a description here, or a
+// description without its topic, is an error, so that neither can be forgotten.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -66,7 +66,7 @@ const BRIDGES: Readonly<Record<string, string>> = {
   'bridges/<type>/<name>/dropped': 'Messages that queues of peers dropped.',
 };
 
-/** A topic with its variable parts as gaps. */
+/** A topic with placeholders for its variable parts. */
 function general(topic: string): string {
   return topic
     .replace(/^\$SYS\/broker\/load\/(.+)\/\d+min$/, '$$SYS/broker/load/$1/<n>min')
@@ -83,7 +83,7 @@ async function topics(): Promise<Set<string>> {
   try {
     await gateway.start();
     const found = (): Set<string> => new Set([...gateway.broker.retained('$SYS/#')].map(({ topic }) => general(topic)));
-    // Bridges are there with the first interval after the start.
+    // Bridge topics appear after the first interval.
     while (!found().has('$SYS/bridges/<type>/<name>/state')) await new Promise((resolve) => setTimeout(resolve, 50));
     return found();
   } finally {

@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
-# The life of the service under systemd. Runs at both boots of the machine of tryboot.sh, and nowhere else: it resets it.
+# Tests the service's life cycle under systemd, on both boots of tryboot.sh's virtual machine.
+# Do not run it anywhere else: it resets the machine.
 set -eu
 say() { echo "tryboot: $*"; }
 failed() { say "FAILED: $*"; journalctl -u tidegate -n 20 -o cat --no-pager; exit 1; }
@@ -29,7 +30,7 @@ if [ ! -e $conf ]; then
   sync
   receive -E
   seq 500 | mosquitto_pub -h 127.0.0.1 -q 1 -t queue/a -l
-  # Resets the machine at once: what is only in the page cache is lost, as in a power cut.
+  # Resets the machine at once: data that is only in the page cache is lost, as in a power cut.
   echo b >/proc/sysrq-trigger
 fi
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The life of a package, from install to purge. Called by trydeb.sh, inside its namespaces: trydeb-steps.sh DEB SEED ROOT
+# Tests a package, from install to purge. Called by trydeb.sh, inside its namespaces: trydeb-steps.sh DEB SEED ROOT
 # SEED is the output of debootstrap, ROOT the copy to work in. systemd does not run there: its tools read the unit, and
 # the gateway is started with the unit's command and user.
 set -eu

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Builds the image of etc/docker/Dockerfile and tries it: start as its user on a read-only root, no way in without a password, MQTT and
-# both ipc bridges, kill and restart, health check. Run by `make tryimage`; needs root, buildah (apt) and debootstrap, no registry of
-# images: where the base image is not there, one of the same name is made from Debian 12 and the Node.js of npm's registry.
+# Builds and tests the image of etc/docker/Dockerfile: start as its user on a read-only root, no access without a
+# password, MQTT and both ipc bridges, kill and restart, health check. Run by `make tryimage`. Needs root, buildah (apt)
+# and debootstrap, but no image registry: if the base image is missing, a substitute of the same name is built from
+# Debian 12 and the Node.js package on npm.
 set -eu
 cd "$(dirname "$0")/.."
 work=${TRYIMAGE_DIR:-/var/tmp/tidegate-tryimage}
@@ -33,7 +34,7 @@ if ! buildah inspect --type image "$base" >/dev/null 2>&1; then
   rm -rf "$root"
 fi
 
-# npm in the build asks the registry that npm asks here, and trusts what this machine trusts.
+# npm in the build uses this machine's registry and trusted certificates.
 npmrc="$work/npmrc"; echo "registry=$(npm config get registry)" >"$npmrc"
 volumes=(-v "$npmrc:/usr/local/etc/npmrc:ro")
 if [ -e /etc/ssl/certs/ca-certificates.crt ]; then
@@ -45,7 +46,7 @@ buildah bud --pull-never --network host "${volumes[@]}" -f etc/docker/Dockerfile
 container=$(buildah from --pull-never "$image")
 mounted=$(buildah mount "$container")
 say "size: $(du -sm "$mounted" | cut -f1) MB, of it /usr/lib/tidegate $(du -sm "$mounted/usr/lib/tidegate" | cut -f1) MB"
-# What every runtime puts into a container.
+# Every container runtime provides these.
 [ -s "$mounted/etc/hosts" ] || echo "127.0.0.1 localhost" >"$mounted/etc/hosts"
 root="$work/root-$$"
 mkdir -p "$root" "$work/state-$$" "$work/run-$$"
@@ -61,7 +62,7 @@ cleanup() {
   buildah umount "$container" >/dev/null; buildah rm "$container" >/dev/null
 }
 trap cleanup EXIT
-# What the runtime would do: the user, the variables and the words of the image's configuration.
+# Like a runtime, apply the user, environment and command from the image's configuration.
 enter=(chroot --userspec=10001:10001 "$root" /usr/bin/env -i PATH=/usr/local/bin:/usr/bin:/bin HOME=/var/lib/tidegate)
 inside() { "${enter[@]}" "$@"; }
 words=$(buildah inspect --type image --format '{{range .OCIv1.Config.Entrypoint}}{{.}} {{end}}{{range .OCIv1.Config.Cmd}}{{.}} {{end}}' "$image")
@@ -79,7 +80,8 @@ stop() { kill "-$1" "$gateway"; wait "$gateway" 2>/dev/null || true; gateway=0; 
 
 start TIDEGATE_LISTEN=0.0.0.0; wait "$gateway" && failed "starts without a password" || say "ok: TIDEGATE_LISTEN without a password: $(tail -1 "$log")"
 gateway=0
-# The entry sets the listener's address itself: the port of the image cannot be taken here, so only its refusals and rights are tried.
+# The entry point sets the listener's address itself, and that port cannot be bound here, so only its refusals and
+# permissions are tested.
 start TIDEGATE_PASSWORD=unused; ready
 inside tidegate pub -p $port -q 1 -r -t keep/a -m stored
 expect "a message over MQTT" "$(timeout 60 "${enter[@]}" tidegate sub -p $port -t keep/a -C 1)" stored

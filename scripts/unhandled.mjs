@@ -1,4 +1,4 @@
-// A vitest reporter: writes the number of errors that no test handled beside the JSON report, for again.mjs. Used by `make test`.
+// A vitest reporter: writes the number of unhandled errors next to the JSON report, for again.mjs. Used by `make test`.
 import { writeFileSync } from 'node:fs';
 
 export default class Unhandled {

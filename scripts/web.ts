@@ -1,6 +1,6 @@
-// Builds the pages of the console (src/console/web) with vite, and lists what came out in pages.json with a packed copy
-// of each file. Run by scripts/build.ts and by `npx tsx scripts/web.ts`; writes dist/web. What is built asks nothing of
-// any other host.
+// Builds the pages of the console (src/console/web) with vite, and lists the output in pages.json with a compressed
+// copy of each file. Run by scripts/build.ts and by `npx tsx scripts/web.ts`; writes dist/web. The pages load nothing
+// from other hosts.
 import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -10,8 +10,8 @@ import { writeList } from './page-list.ts';
 const root = path.dirname(path.dirname(fileURLToPath(import.meta.url)));
 
 /**
- * Gives the files that went into the pages, as paths below the project. Whatever NODE_ENV says here: under a test runner
- * vite would build for development, with the paths of this machine in the pages.
+ * Returns the input files, relative to the project root. Overrides NODE_ENV: under a test runner, vite would make a
+ * development build with local paths in the pages.
  */
 async function buildInto(folder: string): Promise<string[]> {
   const before = process.env.NODE_ENV;
@@ -37,7 +37,7 @@ async function bundleInto(folder: string): Promise<string[]> {
       outDir: folder,
       emptyOutDir: false,
       target: ['chrome123', 'firefox121', 'safari17.5'],
-      // Small pictures stay files of their own: the pages' policy allows no more than it must.
+      // Do not inline small images, so that the content security policy can stay strict.
       assetsInlineLimit: 0,
       modulePreload: false,
       sourcemap: false,
@@ -51,7 +51,7 @@ async function bundleInto(folder: string): Promise<string[]> {
     .map((id) => path.relative(root, id.replace(/^\0/, '').split('?')[0]));
 }
 
-/** Builds beside `folder` and takes its place only when all of it is there. Gives the files that went in. */
+/** Builds next to `folder` and replaces it only when complete. Returns the input files. */
 export async function buildPages(folder: string): Promise<string[]> {
   const fresh = `${folder}.${process.pid}`;
   try {

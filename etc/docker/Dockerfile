@@ -4,7 +4,7 @@
 # How to run it: docs/containers.md.
 ARG NODE=22
 
-# The build runs on the builder's own architecture: its result is JavaScript, and npm fetches native packages for the target.
+# The build runs on the builder's architecture: it produces JavaScript, and npm fetches the target's native packages.
 FROM --platform=$BUILDPLATFORM docker.io/library/node:${NODE}-bookworm-slim AS build
 ARG TARGETARCH=amd64
 WORKDIR /build
@@ -24,7 +24,7 @@ FROM docker.io/library/node:${NODE}-bookworm-slim
 LABEL org.opencontainers.image.title="tidegate" \
       org.opencontainers.image.description="Edge gateway that bridges MQTT and NNG pub/sub" \
       org.opencontainers.image.licenses="MIT"
-# Node.js is started directly; npm and yarn are of no use here.
+# Node.js is started directly; npm and yarn are not needed.
 RUN groupadd --gid 10001 tidegate \
  && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /var/lib/tidegate --shell /usr/sbin/nologin tidegate \
  && install -d -o 10001 -g 10001 -m 0750 /var/lib/tidegate /run/tidegate \

@@ -1,7 +1,7 @@
 # The gateway with Prometheus and Grafana:
 #   docker compose -f compose.yaml -f compose.monitoring.yaml up -d
-# Prometheus: http://127.0.0.1:9090. Grafana: http://127.0.0.1:3000 (set GRAFANA_PASSWORD), dashboard "Tidegate". The metrics of the
-# gateway are readable without a password inside the network of these three only.
+# Prometheus: http://127.0.0.1:9090. Grafana: http://127.0.0.1:3000 (set GRAFANA_PASSWORD), dashboard "Tidegate". The
+# gateway's metrics need no password but are only reachable on the network of these three containers.
 services:
   tidegate:
     environment:

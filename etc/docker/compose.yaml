@@ -1,5 +1,5 @@
-# One gateway, reachable at ports 1883 (MQTT) and 8081 (console) of this machine only; drop "127.0.0.1:" to open them to the network.
-# Run it from this folder:
+# One gateway, reachable at ports 1883 (MQTT) and 8081 (console) of this machine only; drop "127.0.0.1:" to open them to
+# the network. Run it from this folder:
 #   printf %s 'a long password' > password.txt
 #   docker compose up -d
 # MQTT and the console then require user "tidegate" and that password. More: docs/containers.md.

@@ -1,7 +1,8 @@
 #!/bin/sh
-# Start of the container. TIDEGATE_LISTEN=ADDRESS (0.0.0.0, or :: for IPv6 as well) opens MQTT (1883) and the console (8081) to the
-# container's network. That needs a password: TIDEGATE_PASSWORD, or TIDEGATE_PASSWORD_FILE=/run/secrets/NAME, for the user
-# TIDEGATE_USERNAME (default: tidegate). Without it the container does not start. Any argument other than "start" runs that command.
+# Container entry point. TIDEGATE_LISTEN=ADDRESS (0.0.0.0, or :: for IPv6 as well) opens MQTT (1883) and the console
+# (8081) to the container's network. That needs a password: TIDEGATE_PASSWORD, or
+# TIDEGATE_PASSWORD_FILE=/run/secrets/NAME, for the user TIDEGATE_USERNAME (default: tidegate). Without it the container
+# does not start. Any argument other than "start" runs that command.
 set -eu
 refuse() { echo "tidegate: $*" >&2; exit 78; }
 

@@ -1,4 +1,5 @@
-# Scrapes one gateway and loads the alert rules beside this file. The gateway needs `metrics { bind = "127.0.0.1:9100" }`.
+# Scrapes one gateway and loads the alert rules beside this file. The gateway needs
+# `metrics { bind = "127.0.0.1:9100" }`.
 global:
   scrape_interval: 15s
 

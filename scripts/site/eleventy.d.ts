@@ -1,4 +1,5 @@
-// The part of Eleventy that scripts/site.ts uses; the package has no types. Source: https://www.11ty.dev/docs/programmatic/.
+// The part of Eleventy that scripts/site.ts uses; the package has no types. Source:
+// https://www.11ty.dev/docs/programmatic/.
 declare module '@11ty/eleventy' {
   interface Config {
     addTemplate(name: string, content: string, data: Readonly<Record<string, unknown>>): void;

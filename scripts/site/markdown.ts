@@ -1,6 +1,6 @@
-// How the site reads Markdown: headings get the anchors that the pages link to (GitHub's), links between pages become links
-// between HTML files, what lies outside of the site is named and not linked. Called by scripts/site.ts.
-// Nothing of it may need a style or script in the page: alignment is a class.
+// Markdown rendering for the site: headings get GitHub-style anchors, links between pages point to HTML files, and
+// targets outside the site are shown as text. Called by scripts/site.ts. Must not emit inline styles or scripts;
+// alignment uses a class.
 import MarkdownIt from 'markdown-it';
 import anchors from 'markdown-it-anchor';
 
@@ -9,7 +9,7 @@ type Token = ReturnType<ReturnType<typeof MarkdownIt>['parse']>[number];
 export interface Heading {
   readonly anchor: string;
   readonly text: string;
-  /** Words below it, for the search. */
+  /** The text below the heading, for the search index. */
   body: string;
 }
 
@@ -18,7 +18,7 @@ export function titleOf(markdown: string): string {
   return /^# (.+)$/m.exec(markdown)?.[1].replaceAll(/[`*]/g, '') ?? '';
 }
 
-/** As GitHub makes them. */
+/** GitHub-style anchors. */
 export function anchorOf(heading: string): string {
   return heading
     .trim()
@@ -36,7 +36,7 @@ function nameOf(env: Env): string {
   return (env.page?.url ?? '/index.html').replace(/^\//, '').replace(/\.html$/, '');
 }
 
-/** Where a link of a page leads in the site; null: nowhere. `names` are the pages. */
+/** Resolves a link within the site; null if the target is outside it. `names` are the pages. */
 export function siteLink(from: string, href: string, names: ReadonlySet<string>): string | null {
   if (/^(?:https?:|mailto:|#)/.test(href)) return href;
   const [file, anchor] = href.split('#');
@@ -48,7 +48,7 @@ export function siteLink(from: string, href: string, names: ReadonlySet<string>)
   return `${up}${page}.html${anchor === undefined ? '' : `#${anchor}`}`;
 }
 
-/** The library as Eleventy calls it; `headings` takes what the search finds. */
+/** The Markdown library for Eleventy; `headings` collects the entries of the search index. */
 export function markdownOf(
   names: ReadonlySet<string>,
   headings: Map<string, Heading[]>,
@@ -84,7 +84,7 @@ export function markdownOf(
   return md;
 }
 
-/** Without the marks of Markdown. */
+/** Strips Markdown syntax. */
 function plain(text: string): string {
   return text
     .replaceAll(/\]\([^)]*\)/g, ' ')

@@ -1,5 +1,5 @@
-// What is around the text of each page of the site: navigation, search, the pages before and after. Called by
-// scripts/site.ts. Holds no script and no style of its own.
+// The layout around each page: navigation, search, links to the previous and next page. Called by scripts/site.ts. Has
+// no inline scripts or styles.
 
 export interface Place {
   /** "guide-tls", "zh/index". */
@@ -29,7 +29,7 @@ function navigation(all: readonly Place[], here: Place, up: string): string {
     .join('\n');
 }
 
-/** The whole page number `at`. */
+/** Renders the page at index `at`. */
 export function pageHtml(all: readonly Place[], at: number, body: string): string {
   const here = all[at];
   const up = here.name.includes('/') ? '../' : '';

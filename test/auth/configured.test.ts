@@ -1,4 +1,4 @@
-// From the text of a configuration file to who gets in: the keys of `auth` reach the chain, and wrong ones are told with their place.
+// From configuration text to login result: `auth` keys reach the chain, and errors are reported with their location.
 import { createSecretKey } from 'node:crypto';
 import { SignJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';

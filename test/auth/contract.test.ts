@@ -1,4 +1,4 @@
-// Every source of users and rights under the same contract.
+// Runs the contract suites on every authenticator and authorizer.
 import { createSecretKey } from 'node:crypto';
 import { createServer, type Server } from 'node:http';
 import { SignJWT } from 'jose';

@@ -1,8 +1,8 @@
-// The gate: slots, lines that take turns, work that nobody needs any more.
+// The gate: slots, round-robin queues, and abandoned work.
 import { expect, it } from 'vitest';
 import { Gate } from '../../src/auth/gate.ts';
 
-/** Jobs that end when they are told to. */
+/** Jobs that finish on request. */
 class Jobs {
   readonly began: string[] = [];
   private readonly ends: (() => void)[] = [];

@@ -1,4 +1,4 @@
-// What a program's own functions decide beside the configured sources: who they are asked about, and what they can never do.
+// An embedding program's hooks alongside the configured sources: when they are called, and their limits.
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import type { Identity, Verdict } from '../../src/auth/auth.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
@@ -37,7 +37,7 @@ function failures(hook: string, why: string): number | undefined {
   return metrics.value('tidegate_hook_failures_total', { hook, why });
 }
 
-/** A hook that notes whom it was asked about and gives one answer. */
+/** A hook that records its calls and returns a fixed answer. */
 function noting(answer: boolean): { asked: unknown[][]; hook: (...args: unknown[]) => boolean } {
   const asked: unknown[][] = [];
   return {

@@ -1,4 +1,4 @@
-// auth.ldap against OpenLDAP's slapd, and against servers that misbehave: who gets in, with which groups, over what.
+// auth.ldap against OpenLDAP's slapd, and against servers that misbehave: logins, groups and transports.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { Client } from 'ldapts';
@@ -38,7 +38,7 @@ async function source(text: string) {
   return { control, authorizer, result, identity, login, reasons };
 }
 
-/** A server of the test's own that keeps what it was sent. */
+/** A fake server that records the data it receives. */
 async function serve(onSocket: (socket: Socket) => void) {
   const seen = { url: '', text: '', sockets: [] as Socket[] };
   const server = createServer((socket) => {

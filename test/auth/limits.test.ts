@@ -1,4 +1,4 @@
-// Limits against guessing passwords, on a clock of the test.
+// Limits on password guessing, with a fake clock.
 import { describe, expect, it } from 'vitest';
 import { FailureLimits, type LimitOptions, REMEMBERED } from '../../src/auth/limits.ts';
 import { nullLog } from '../../src/base/log.ts';

@@ -1,4 +1,5 @@
-// A few MQTT 5.0 packets over a plain socket: enough to log in, publish at QoS 1 and see what arrives. Independent of src/ on purpose.
+// A few MQTT 5.0 packets over a plain socket: enough to log in, publish at QoS 1 and see what arrives. Independent of
+// src/ on purpose.
 import { connect, type Socket } from 'node:net';
 
 function text(value: string): Buffer {
@@ -80,7 +81,7 @@ export class RawClient {
     return ack === null ? [] : [...ack.body.subarray(3)];
   }
 
-  /** Payloads that have arrived until the answer to a PINGREQ. */
+  /** Payloads received before the response to a PINGREQ. */
   async received(): Promise<string[]> {
     this.socket.write(Buffer.from([0xc0, 0]));
     const found: string[] = [];

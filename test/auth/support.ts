@@ -1,4 +1,4 @@
-// What the tests of auth/ share: credentials, identities, hashes of known passwords, options with everything off.
+// Shared fixtures for auth/ tests: credentials, identities, hashes of known passwords, options with everything off.
 import { createHash, pbkdf2Sync } from 'node:crypto';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -96,7 +96,7 @@ export async function word(result: AuthResult | Promise<AuthResult>): Promise<st
 export class Folder {
   readonly path = mkdtempSync(join(tmpdir(), 'auth-'));
 
-  /** Writes a file and gives its path. */
+  /** Writes a file and returns its path. */
   put(name: string, text: string | Uint8Array, mode = 0o600): string {
     const path = join(this.path, name);
     writeFileSync(path, text, { mode });

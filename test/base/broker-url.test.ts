@@ -1,4 +1,4 @@
-// One grammar for the URLs of brokers: what it takes is dialled as it says, what it refuses is not dialled.
+// One grammar for broker URLs: valid ones are dialled as written, invalid ones are never dialled.
 import { describe, expect, test } from 'vitest';
 import { parseBrokerUrl } from '../../src/base/broker-url.ts';
 import { remoteTarget } from '../../src/bridge/mqtt/connect.ts';

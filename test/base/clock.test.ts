@@ -1,9 +1,9 @@
-// The system's clock when the loop is late: what waits to be read comes first. And what tells that the loop was away.
+// The system clock when the event loop is late: pending input is read first, and stalls are detected.
 import { createConnection, createServer } from 'node:net';
 import { expect, test } from 'vitest';
 import { Absence, systemClock } from '../../src/base/clock.ts';
 
-/** Stands still, loop and all. */
+/** Blocks the event loop. */
 function stall(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
@@ -26,7 +26,7 @@ test.each(['after', 'every'] as const)(
         resolve();
       });
     });
-    // One turn, so that the socket is being read when the loop stands still.
+    // One turn, so that the socket is being read when the loop blocks.
     await new Promise((resolve) => setImmediate(resolve));
     peer.write('x');
     stall(300);
@@ -43,7 +43,7 @@ test('a late timer that is cancelled by what came meanwhile does not run', async
   const timer = systemClock.after(10, () => {
     ran = true;
   });
-  // Comes due in the same turn, behind it.
+  // Due in the same turn, after the first timer.
   const cancelled = new Promise<void>((resolve) => {
     setTimeout(() => {
       timer.cancel();

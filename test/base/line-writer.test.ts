@@ -1,4 +1,4 @@
-// Lines to a descriptor: src/base/line-writer.ts. /dev/full is a disk without room, a FIFO a reader that may be slow.
+// Lines to a descriptor: src/base/line-writer.ts. /dev/full is a full disk, a FIFO a reader that may be slow.
 import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

@@ -1,4 +1,4 @@
-// Patterns on texts of strangers: bounded in steps of the engine, so in time, whatever the pattern and the text.
+// Patterns on untrusted text: engine steps, and therefore time, are bounded for any pattern and text.
 import { describe, expect, test } from 'vitest';
 import { LinearPattern, StepBudget, statesOf, TextTooLong } from '../../src/base/linear-pattern.ts';
 import { compilePattern } from '../../src/config/pattern.ts';

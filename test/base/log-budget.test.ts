@@ -1,4 +1,4 @@
-// What any stranger can cause is logged a bounded number of times, and that lines are left out is told.
+// Log lines that any peer can trigger are rate-limited, and the suppression is reported.
 import { expect, it } from 'vitest';
 import { budgetLog, type Fields } from '../../src/base/log.ts';
 import type { MsgId } from '../../src/base/messages.ts';

@@ -1,4 +1,4 @@
-// Bytes that several writers send: their memory is used again when all are done with them, and not before.
+// Bytes shared by several writers: their memory is reused only after all writers are done.
 import { expect, it } from 'vitest';
 import { SharedBytes, SpareBuffers } from '../../src/base/shared-bytes.ts';
 import { Turn } from '../../src/base/turn.ts';
@@ -10,7 +10,7 @@ function make(spare: SpareBuffers, bytes = 20_000): SharedBytes {
   return new SharedBytes(memory.subarray(0, bytes), spare, memory);
 }
 
-/** A sink that confirms when it is asked to. */
+/** A sink that confirms writes on request. */
 function slowSink() {
   const parts: Buffer[] = [];
   const dones: (() => void)[] = [];

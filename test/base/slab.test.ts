@@ -1,4 +1,4 @@
-// Slabs: pieces are copies, stay apart from each other, and large ones have memory of their own.
+// Slabs: pieces are copies and do not overlap; large ones get their own allocation.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Slab } from '../../src/base/slab.ts';

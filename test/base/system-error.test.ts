@@ -1,4 +1,4 @@
-// Texts of failures: what people read in one line instead of what Node.js and OpenSSL write.
+// Readable one-line messages for Node.js and OpenSSL errors.
 import { describe, expect, it } from 'vitest';
 import { errorText } from '../../src/base/errors.ts';
 import { listenErrorText, systemErrorText } from '../../src/base/system-error.ts';

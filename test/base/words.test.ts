@@ -4,7 +4,7 @@ import { copyWords, WordView } from '../../src/base/words.ts';
 
 test('copyWords copies any number of bytes from and to any place, whether views are there or not', () => {
   const source = Buffer.from(Array.from({ length: 1000 }, (_, i) => (i * 7) & 255));
-  // Not at the beginning of its memory, as buffers mostly are.
+  // At a non-zero offset in its memory, like most buffers.
   const target = Buffer.alloc(2000).subarray(100, 1100);
   const from = new WordView();
   const to = new WordView();

@@ -1,10 +1,9 @@
-// The lower bound of this runtime: the least that a broker in TypeScript can do, with the gateway's own reading and writing
-// and nothing else. Run by run.ts, or by hand:
+// A baseline for this runtime: a minimal broker that uses only the gateway's I/O code. Run by run.ts, or by hand:
 //   npx tsx test/bench/bare.ts PORT [chained]
 // It answers CONNECT, SUBSCRIBE and PINGREQ, acknowledges QoS 1 and 2 and copies every PUBLISH to every subscriber: no
-// topics, no rights, no sessions, no limits. What lies between it and the gateway is what MQTT costs; what lies between
-// it and such a loop in C is the runtime. `chained`, for one publisher and one subscriber: PUBACK waits for that of the
-// subscriber, as it must where a message for a durable session is to be acknowledged without a commit.
+// topics, permissions, sessions or limits. The gap to the gateway is the cost of MQTT; the gap to the same loop in C is
+// the cost of the runtime. With `chained` (one publisher, one subscriber), PUBACK waits for the subscriber's PUBACK, as
+// is required to acknowledge a message for a durable session without a commit.
 import net from 'node:net';
 import { SHARE_BYTES } from '../../src/base/shared-bytes.ts';
 import { Slab } from '../../src/base/slab.ts';
@@ -25,7 +24,7 @@ const subscribers: Peer[] = [];
 const chained = process.argv[3] === 'chained';
 let publisher: Peer | null = null;
 
-/** The 5.0 form of an answer has properties or a reason more. */
+/** In 5.0, a response also has properties or a reason code. */
 const CONNACK = [Buffer.from([0x20, 2, 0, 0]), Buffer.from([0x20, 3, 0, 0, 0])];
 const PINGRESP = Buffer.from([0xd0, 0]);
 
@@ -73,7 +72,7 @@ class Peer {
 
   private packets(buffer: Buffer, start: number, end: number, shared: Parameters<Writer['refer']>[0] | null): number {
     let at = start;
-    // QoS 0 packets in a row go on in one piece.
+    // Consecutive QoS 0 packets are forwarded in one write.
     let runAt = start;
     while (at < end && readFrame(buffer, at, end, frame, Number.POSITIVE_INFINITY) === 1) {
       const quiet = frame.type === 3 && (frame.flags & 6) === 0;

@@ -1,9 +1,8 @@
-// `make bench-check COMMIT=...`: the working tree against an older commit, the same loads in turns, so that no change makes
-// the gateway slower unseen.
+// `make bench-check COMMIT=...`: compares the working tree with an older commit to catch performance regressions.
 //   npx tsx test/bench/check.ts COMMIT [--only NAME[,NAME]] [--rounds N] [--seconds N] [--least RATIO]
-// Both are built, the commit in a worktree of its own below the system's folder for temporary files, and measured
-// alternately. A load fails when throughput and processor time a message are both below the least ratio: what is really
-// slower is worse in both, and a busy machine rarely spoils the medians of both.
+// Both are built, the commit in a temporary worktree, and measured alternately. A load fails if the ratios for
+// throughput and for CPU time per message are both below the minimum: a real regression affects both, while a busy
+// machine rarely distorts both medians.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import os from 'node:os';
@@ -15,7 +14,7 @@ import { Server } from './server.ts';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
 
-/** What is checked without --only: one of each kind. */
+/** The default loads: one of each kind. */
 const CHECKED = [
   'one',
   'topics',
@@ -34,7 +33,7 @@ const CHECKED = [
   'nng2mqtt',
 ];
 
-/** Builds `commit` in a worktree of its own; returns its folder and what removes it. */
+/** Builds `commit` in its own worktree; returns the folder and a cleanup function. */
 function checkout(commit: string): { folder: string; remove: () => void } {
   const parent = mkdtempSync(path.join(os.tmpdir(), 'tidegate-check-'));
   const folder = path.join(parent, 'tree');
@@ -45,7 +44,7 @@ function checkout(commit: string): { folder: string; remove: () => void } {
   };
   git('worktree', 'add', '--detach', '--quiet', folder, commit);
   try {
-    // The packages of now: what the commit needs beyond them fails its build, and is said there.
+    // Uses the current packages; if the commit needs others, its build fails and says so.
     symlinkSync(path.join(root, 'node_modules'), path.join(folder, 'node_modules'));
     execFileSync('npx', ['tsx', 'scripts/build.ts'], { cwd: folder, stdio: 'inherit' });
   } catch (error) {
@@ -76,7 +75,7 @@ async function rounds(
 ): Promise<Verdict> {
   const samples: Sample[][] = servers.map(() => []);
   for (let round = 0; round < count; round++)
-    // Whoever comes second finds warmer caches and a busier machine: they take turns.
+    // Alternate the order: the second run gets warmer caches and a busier machine.
     for (const n of round % 2 === 0 ? [0, 1] : [1, 0]) samples[n].push(await measure(servers[n], scenario, seconds));
   return compare(samples[0], samples[1]);
 }

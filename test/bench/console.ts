@@ -2,7 +2,8 @@
 // a second on 20,000 topics, all recorded. Linux only; needs more than 10,000 file descriptors.
 //   npx tsx test/bench/console.ts [--rounds N] [--seconds N] [--recorded MESSAGES] [--rate N] [--root OTHER BUILD]
 // Gateways without and with console and recording take turns. Each is measured under that load alone, and with the
-// flood `topics` of scenarios.ts on top. An open console is the event stream and the polls of Topics, its dearest page.
+// flood `topics` of scenarios.ts on top. An open console is the event stream and the polls of Topics, its most
+// expensive page.
 import { once } from 'node:events';
 import net from 'node:net';
 import path from 'node:path';
@@ -73,7 +74,7 @@ async function underLoad<T>(web: boolean, work: (server: Server, api: string) =>
     const began = performance.now();
     let sent = 0;
     timer = setInterval(() => {
-      // A machine that falls behind catches up in pieces, or this process would answer nothing else.
+      // A machine that falls behind catches up in batches, or this process would answer nothing else.
       const due = Math.min(sent + RATE / 20, ((performance.now() - began) * RATE) / 1000);
       for (; sent < due; sent++) sockets[sent % CLIENTS].write(PACKETS[sent % TOPICS]);
     }, 10);
@@ -93,7 +94,7 @@ async function underLoad<T>(web: boolean, work: (server: Server, api: string) =>
   }
 }
 
-/** Milliseconds until the whole answer is there. Throws unless it is 200. */
+/** Milliseconds until the response is complete. Throws unless it is 200. */
 async function timed(url: string): Promise<number> {
   const began = performance.now();
   const answer = await fetch(url);
@@ -102,7 +103,7 @@ async function timed(url: string): Promise<number> {
   return performance.now() - began;
 }
 
-/** Does what an open page does, until the function that is returned is called. */
+/** Simulates an open page until the returned function is called. */
 async function openPage(api: string): Promise<() => Promise<unknown>> {
   const events = await fetch(`${api}events`);
   const asked: Promise<number>[] = [];

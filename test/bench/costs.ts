@@ -1,6 +1,7 @@
-// What features cost: the built gateway against itself, the same load with and without each, interleaved, medians.
+// Measures the cost of features in the built gateway: the same load with and without each, interleaved, medians.
 //   npx tsx test/bench/costs.ts [--only NAME[,NAME]] [--rounds N] [--seconds N]
-// Throughput says what a client sees; processor time a message says the same with less noise. Run by hand and before a release.
+// Throughput is the client's view; CPU time per message shows the same with less noise. Run by hand and before a
+// release.
 import { spawn } from 'node:child_process';
 import net from 'node:net';
 import path from 'node:path';
@@ -21,7 +22,7 @@ const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.ur
 const FILTERS = 100_000;
 const FILTERS_A_PACKET = 1000;
 
-/** Rules that have to be passed before the one that grants. */
+/** Rules that are evaluated before the one that grants access. */
 const RULES = 100;
 const ACL = [
   'user bench',
@@ -29,9 +30,9 @@ const ACL = [
   'topic readwrite bench/#',
 ].join('\n');
 
-/** `sync = ack` is what a path means. */
+/** Setting a path implies `sync = ack`. */
 const STORE = 'persistence { enable = true, path = "{dir}/store.db" }';
-/** Publishers beside one subscriber: a thousand clients. */
+/** With the one subscriber, a thousand clients. */
 const CROWD = ['-q', '0', '--pubs', '999', '--window', '20000'];
 const CHROMIUM = '/usr/bin/chromium';
 const consolePort = await freePort();
@@ -42,7 +43,7 @@ const watched: Side = {
   prepare: openConsoles,
 };
 
-/** Takes back what prepare() has made. */
+/** Undoes prepare(). */
 export type Undo = () => Promise<void> | void;
 
 export interface Cost {
@@ -52,9 +53,9 @@ export interface Cost {
   readonly featured: Side;
 }
 export interface Side {
-  /** Starts what the gateway talks to; gives more of its configuration. */
+  /** Starts the gateway's peers; returns additional configuration. */
   readonly peer?: () => Promise<{ conf: string; undo: Undo }>;
-  /** In the place of `tidegate bench`. */
+  /** Replaces `tidegate bench`. */
   readonly load?: Load;
   readonly conf?: string;
   readonly files?: Readonly<Record<string, string>>;
@@ -63,7 +64,7 @@ export interface Side {
   readonly prepare?: (server: Server) => Promise<Undo>;
 }
 
-/** What docs/topics.md and docs/quotas.md have: where it concerns the topics of the load, and where it does not. */
+/** The features of docs/topics.md and docs/quotas.md, both matching and not matching the topics of the load. */
 const POLICIES: readonly Cost[] = [
   {
     name: 'policies-elsewhere',
@@ -158,7 +159,7 @@ async function openConsoles(): Promise<Undo> {
   return () => browser.close();
 }
 
-/** A client with a great many subscriptions that stays; says how long it took to make and, once, to end them. */
+/** A long-lived client with many subscriptions; reports the time to subscribe and, once, to unsubscribe. */
 async function manySubscriptions(server: Server): Promise<Undo> {
   const socket = net.connect(server.port, '127.0.0.1');
   let answers = 0;
@@ -209,7 +210,7 @@ async function manySubscriptions(server: Server): Promise<Undo> {
 
 interface Sample {
   readonly perSecond: number;
-  /** Microseconds of processor time a message. */
+  /** Microseconds of CPU time per message. */
   readonly cpuUs: number;
 }
 
@@ -257,7 +258,7 @@ async function compare(cost: Cost, rounds: number, seconds: number): Promise<str
       servers.push(server);
       await server.start();
       if (side.prepare !== undefined) undo.push(await side.prepare(server));
-      // Not counted: the compiler works during the first load.
+      // Warm-up for the JIT compiler; not counted.
       await measure(server, side, seconds);
     }
     for (let round = 0; round < rounds; round++) {

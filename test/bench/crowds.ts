@@ -1,5 +1,5 @@
-// `make bench`, the rows of many connections: memory of each, processor time at rest, storms of connects and of retained
-// messages; the gateway beside mosquitto, a fresh process for each row. Called by run.ts (--only crowds).
+// The `make bench` rows for many connections: memory per connection, idle CPU time, and bursts of connects and retained
+// messages. Compares the gateway with mosquitto, in a fresh process per row. Called by run.ts (--only crowds).
 import { setTimeout as pause } from 'node:timers/promises';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import type { DialTarget } from '../../src/transport/transport.ts';
@@ -40,7 +40,7 @@ async function memory(server: Server, target: DialTarget, subscribed = false, th
   return `${text}; ${(server.rssMb() / baseMb).toFixed(2)} of the base after they left`;
 }
 
-/** Time by the clock, and the broker's processor time for each of `count` things. */
+/** Elapsed time, and the broker's CPU time for each of `count` operations. */
 async function timed(server: Server, count: number, work: () => Promise<unknown>): Promise<string> {
   const [beganMs, cpu] = [performance.now(), server.cpuSeconds()];
   await work();
@@ -60,7 +60,7 @@ async function idle(server: Server): Promise<string> {
   return `${(100 * share).toFixed(1)} % of a core`;
 }
 
-/** The old connections are still there, as after an outage of the network. */
+/** The old connections are still open, as after a network outage. */
 async function reconnects(server: Server): Promise<string> {
   let crowd = await devices(local(server.port), 5000, true);
   const text = await timed(server, 5000, async () => {
@@ -89,7 +89,7 @@ async function retained(server: Server): Promise<string> {
   return text;
 }
 
-/** The table. `program` is mosquitto, where it is to be measured too. */
+/** Builds the table. Pass mosquitto as `program` to measure it too. */
 export async function crowdLines(root: string, program: string | null): Promise<string[]> {
   const { authority, ...tlsListener } = secured();
   const tls = clientTls(authority.ca);

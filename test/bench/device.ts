@@ -1,5 +1,5 @@
-// An MQTT 3.1.1 client light enough to be there fourteen thousand times: it counts the packets that it gets. Used by
-// crowds.ts, variants.ts and rest.ts.
+// An MQTT 3.1.1 client light enough for 14,000 instances; it counts received packets. Used by crowds.ts, variants.ts
+// and rest.ts.
 import { Wire } from '../../src/cli/bench/wire.ts';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
@@ -36,7 +36,7 @@ export class Device {
     return device;
   }
 
-  /** Resolves with SUBACK and `retained` messages behind it. */
+  /** Resolves after SUBACK and the `retained` messages that follow it. */
   subscribe(filters: readonly string[], retained = 0): Promise<void> {
     const options = { qos: 1, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
     const subscriptions = filters.map((topicFilter) => ({ topicFilter, ...options }));
@@ -72,7 +72,7 @@ export class Device {
   }
 }
 
-/** Connects `count` devices, `atOnce` at a time; with `subscribed` each subscribes to a topic of its own. */
+/** Connects `count` devices, `atOnce` at a time; with `subscribed` each subscribes to its own topic. */
 export async function devices(target: DialTarget, count: number, subscribed: boolean, atOnce = 20): Promise<Device[]> {
   const all: Device[] = [];
   let next = 0;

@@ -1,4 +1,4 @@
-// Rows of costs.ts for what others build on: hooks, sources of users, payload formats, Sparkplug B, tracing.
+// Rows of costs.ts for integration features: hooks, sources of users, payload formats, Sparkplug B, tracing.
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { exportJWK, generateKeyPair, SignJWT } from 'jose';
@@ -18,7 +18,7 @@ const TOKEN = await new SignJWT({ sub: 'bench', acl: { all: ['bench/#'] } })
   .sign(privateKey);
 const LOGIN = ['-u', 'bench', '-P', 'secret'];
 
-/** Serves the keys of tokens, and takes traces. */
+/** Serves token keys and accepts traces. */
 async function webServer(): Promise<Undo> {
   const keys = JSON.stringify({ keys: [await exportJWK(publicKey)] });
   const server = createServer((request, response) => request.resume().on('end', () => response.end(keys)));

@@ -1,7 +1,7 @@
-// A load for rules: one MQTT client publishes 64-byte JSON objects on 1,000 topics in turn, another one takes what the
-// rule makes of them. Run by scenarios.ts as a process of its own; prints the figures `tidegate bench --json` prints.
+// A load for rules: one MQTT client publishes 64-byte JSON objects on 1,000 topics in turn, another one receives the
+// rule's output. Run by scenarios.ts as its own process; prints the figures `tidegate bench --json` prints.
 //   npx tsx test/bench/json.ts PORT SECONDS
-// Closed loop. Results have one length each, so they are counted by their bytes; the first of each read is looked at.
+// Closed loop. All results have the same length, so they are counted by bytes; the first of each read is checked.
 import net from 'node:net';
 import type { LoadResult } from '../../src/cli/bench/run.ts';
 import { encodeConnect } from '../../src/mqtt/codec/connect.ts';
@@ -17,7 +17,7 @@ const WARMUP_SECONDS = 1;
 const CONNACK_BYTES = 4;
 const SUBACK_BYTES = 5;
 
-/** What the rule of run.ts makes of every message; the topics it publishes on have one length. */
+/** The rule's output for every message (see run.ts); its topics all have the same length. */
 const RESULT = encodePublish(4, {
   topic: 'rules/out/000',
   payload: Buffer.from('{"device":"k1","temp":100.5,"hot":true}'),
@@ -43,7 +43,7 @@ function messages(): Buffer[] {
   return blocks;
 }
 
-/** A client that is in, its socket past the `bytes` of the broker's first answers. */
+/** A connected client whose socket has consumed the `bytes` of the broker's first responses. */
 async function client(port: number, clientId: string, more: Buffer, bytes: number): Promise<net.Socket> {
   const socket = net.connect({ port, host: '127.0.0.1', noDelay: true });
   const connect = { type: CONNECT, version: 4, clientId, cleanStart: true, keepAlive: 0, bridge: false } as const;

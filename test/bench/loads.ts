@@ -1,4 +1,5 @@
-// Loads that `tidegate bench` cannot make: messages with a payload of a given format, and logins. Used by features.ts.
+// Loads that `tidegate bench` cannot generate: messages with a payload of a given format, and logins. Used by
+// features.ts.
 import { once } from 'node:events';
 import net from 'node:net';
 import { connectAsync, type IClientOptions } from 'mqtt';
@@ -8,7 +9,7 @@ import { encodeSubscribe } from '../../src/mqtt/codec/subscribe.ts';
 import { CONNECT, SUBSCRIBE } from '../../src/mqtt/packet-type.ts';
 import type { Server } from './server.ts';
 
-/** Runs for about that long; gives how many messages or logins went through. */
+/** Runs for about that long; returns the number of messages or logins. */
 export type Load = (server: Server, seconds: number) => Promise<number>;
 
 /** CONNACK and SUBACK of MQTT 3.1.1. */

@@ -1,10 +1,10 @@
-// What the proxy costs: the same load on a mosquitto directly, through nginx's stream module and through the proxy of the built gateway,
-// interleaved in one run, medians. Latencies are of messages that pass the proxy twice (publisher to broker, broker to subscriber).
-//   npx tsx test/bench/proxy.ts [--rounds N] [--seconds N] [--only NAME[,NAME]] [--dist FOLDER] [--plain: preread = false too] [--inspect]
-//     [--topics] [--web: WebSocket in front] [--before FOLDER: the proxy of another build too]
-//     [--bare: a bare loop in the place of mosquitto, which leaves the processor to the proxy]
-// Needs mosquitto, and nginx with its stream module for the comparison; the load generator is `tidegate bench`. The processor time a
-// message is that of the proxy alone, for both passes.
+// Measures the proxy's overhead: the same load on mosquitto directly, through nginx's stream module and through the
+// built gateway's proxy; interleaved in one run, medians. Each message passes the proxy twice (publisher to broker,
+// broker to subscriber); latency and the proxy's CPU time per message cover both passes.
+//   npx tsx test/bench/proxy.ts [--rounds N] [--seconds N] [--only NAME[,NAME]] [--dist FOLDER] [--inspect] [--topics]
+//     [--plain: also preread = false] [--web: WebSocket in front] [--before FOLDER: also another build's proxy]
+//     [--bare: a bare loop instead of mosquitto, which leaves the CPU to the proxy]
+// Needs mosquitto, and nginx with its stream module for the comparison; the load generator is `tidegate bench`.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
@@ -117,7 +117,7 @@ proxy.bench { bind = "127.0.0.1:${port}", default = brokers, ${more} }
   return run(name, port, process.execPath, [path.join(dist, 'main.js'), 'start', '-c', write(`${name}.conf`, conf)]);
 }
 
-/** Seconds of processor time of a process and its children, 0 where the system does not tell. */
+/** CPU seconds of a process and its children; 0 if unavailable. */
 function cpuSeconds(place: Place): number {
   if (place.child === null) return 0;
   const ids = [String(place.child.pid)];

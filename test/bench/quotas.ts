@@ -1,6 +1,6 @@
-// Quotas under attack: for each limit a flooder in a process of its own beside 50 well-behaved clients of a gateway in
-// another one. Prints the latency of the well-behaved ones, what they lost, and how busy the gateway was.
-// Run: npx tsx test/bench/quotas.ts [SECONDS [CASE,CASE [FOLDER OF ANOTHER BUILD]]]   (needs `make build`)
+// Quotas under attack: for each limit, a flooder runs alongside 50 well-behaved clients; flooder and gateway have their
+// own processes. Prints the latency and losses of those clients, and the gateway's load. Needs `make build`.
+//   npx tsx test/bench/quotas.ts [SECONDS [CASE,CASE [FOLDER OF ANOTHER BUILD]]]
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
@@ -18,7 +18,7 @@ const root = process.argv[4] ?? path.resolve(import.meta.dirname, '../..');
 /** Messages are in flight only while their acknowledgement waits for something: retained ones, for the disk. */
 const STORE = 'persistence { enable = true, path = "{dir}/db" }';
 
-/** What is flooded, and the quota against it; the flooder is the user "bad". */
+/** The kind of flood and the quota against it; the flooder is the user "bad". */
 const CASES: Readonly<Record<string, string>> = {
   'no flooder': '',
   none: '',
@@ -28,7 +28,7 @@ const CASES: Readonly<Record<string, string>> = {
   bytes: 'bytes = 64KB',
   inflight: 'inflight = 20',
   'inflight not reached': 'inflight = 20',
-  // Four connections with one client id: each ends another, so this floods with connections too.
+  // Four connections with one client id: they take over from each other, so this floods with connections too.
   'publishes, takeovers': 'publishes = 200',
   connects: 'connects = 20',
   'connects refused': 'connects = 20, action = disconnect',
@@ -118,7 +118,7 @@ function flood(port: number, what: string): void {
   process.send?.('flooding');
 }
 
-/** One well-behaved client: publishes to itself at QoS 1, reads the time it was sent from what comes back. */
+/** One well-behaved client: publishes to itself at QoS 1 and reads the send time from each payload. */
 class Citizen {
   readonly latencies: number[] = [];
   sent = 0;
@@ -162,7 +162,7 @@ async function run(name: string, seconds: number): Promise<void> {
   await server.start();
   const citizens = Array.from({ length: CLIENTS }, (_, i) => new Citizen(server.port, i));
   const bad = fork(import.meta.filename, ['flood', String(server.port), name], { execArgv: process.execArgv });
-  // Compiling the flooder takes a core, which is not what is measured.
+  // Compiling the flooder occupies a core; keep that out of the measurement.
   await once(bad, 'message');
   const [beganMs, before] = [performance.now(), server.loopSeconds()];
   const timer = setInterval(() => {

@@ -1,5 +1,5 @@
-// `make bench`, the rows of memory: until ready, at rest, with clients at rest, and under a steady rate; the built gateway as
-// the service of the packages starts it. Called by run.ts; alone:
+// The `make bench` rows for memory: at startup, idle, with idle clients and under a steady rate. The built gateway is
+// started like the packaged service. Called by run.ts; standalone:
 //   npx tsx test/bench/rest.ts [--rounds N] [--node PROGRAM] [--sizing] [--write]
 // Rounds are interleaved, figures are medians. --sizing measures the table of docs/limits.md, --write puts it there.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
@@ -13,7 +13,7 @@ import { devices, local } from './device.ts';
 import { median } from './scenarios.ts';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
-/** From ready, or from the last client, to the look at memory. */
+/** Delay between readiness, or the last client, and the memory reading. */
 const REST_MS = 5000;
 const CLIENTS = 1000;
 
@@ -40,10 +40,10 @@ export const SETUPS: readonly Setup[] = [
   { text: 'the service, `profile = small`', conf: `${LISTENER}${SERVICE}broker.profile = small\n${BRIDGES}` },
 ];
 
-/** One gateway process in a folder of its own. */
+/** One gateway process in its own folder. */
 class Resting {
   readyMs = 0;
-  /** Of the processor, until ready. */
+  /** CPU time until ready. */
   startCpuMs = 0;
   port = 0;
   private readonly folder = mkdtempSync(path.join(os.tmpdir(), 'bench-rest-'));
@@ -79,14 +79,14 @@ class Resting {
     return this.ready;
   }
 
-  /** Of the processor so far, all threads. */
+  /** CPU time so far, all threads. */
   cpuMs(): number {
     const text = readFileSync(`/proc/${this.child.pid}/stat`, 'utf8');
     const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
     return (Number(fields[11]) + Number(fields[12])) * 10;
   }
 
-  /** Resident memory, and what of it is the process's own, not files. */
+  /** Resident memory, and the part of it that is not file-backed. */
   rssMb(): { readonly all: number; readonly own: number } {
     const text = readFileSync(`/proc/${this.child.pid}/status`, 'utf8');
     const of = (key: string): number => Number(new RegExp(`${key}:\\s+(\\d+)`).exec(text)?.[1] ?? 0) / 1024;
@@ -123,7 +123,7 @@ async function measure(program: string, { conf }: Setup): Promise<Rest> {
   return { readyMs, startCpuMs, restMb: rest.all, ownMb: rest.own, crowdMb };
 }
 
-/** The table of starts and rests. */
+/** The table of startup and idle figures. */
 export async function restLines(program: string, rounds: number): Promise<string[]> {
   const found = SETUPS.map((): Rest[] => []);
   for (let round = 0; round < rounds; round++)
@@ -140,7 +140,7 @@ export async function restLines(program: string, rounds: number): Promise<string
   ];
 }
 
-/** Clients that publish together at a rate; one subscriber takes all. */
+/** Clients that publish at a combined rate; one subscriber receives everything. */
 const LOADS: readonly (readonly [clients: number, perSecond: number])[] = [
   [10, 100],
   [100, 1000],

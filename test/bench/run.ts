@@ -1,8 +1,9 @@
-// `make bench`: the built gateway, the bare loop (bare.ts) and mosquitto side by side on this machine, the same load for
-// all, interleaved, several rounds, medians.
-//   npx tsx test/bench/run.ts [--only NAME[,NAME]] [--rounds N] [--seconds N] [--gateway-only] [--node "ARGS"] [--write]
-// --node passes options to the gateway's node (--cpu-prof); --write puts the tables into docs/benchmarks.md.
-// The load generator is `tidegate bench` in a process of its own; its own use of the processor is shown, because it must not be the limit.
+// `make bench`: the built gateway, the bare loop (bare.ts) and mosquitto side by side on this machine, the same load
+// for all, interleaved, several rounds, medians.
+//   npx tsx test/bench/run.ts [--only NAME[,NAME]] [--rounds N] [--seconds N] [--gateway-only] [--node "ARGS"]
+//   [--write]
+// --node passes options to the gateway's node (--cpu-prof); --write puts the tables into docs/benchmarks.md. The load
+// generator is `tidegate bench` in its own process; its CPU usage is shown, because it must not be the bottleneck.
 import { readFileSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -27,8 +28,8 @@ function share(samples: readonly Sample[], of: (sample: Sample) => number): stri
 }
 
 /**
- * One line of the table: the gateway, its processor time, the bare loop of the same runtime and the share of it that the
- * gateway reaches, mosquitto and how many times faster the gateway is, and what was lost.
+ * One table row: the gateway and its CPU time, the bare loop and the gateway's share of its speed, mosquitto and the
+ * gateway's speed-up over it, and losses.
  */
 function row(scenario: Scenario, ours: readonly Sample[], bare: readonly Sample[], theirs: readonly Sample[]): string {
   if (ours.length === 0) return `| ${scenario.text} | no figures | | | | | | | |`;
@@ -52,7 +53,7 @@ function row(scenario: Scenario, ours: readonly Sample[], bare: readonly Sample[
   return `| ${cells.join(' | ')} |`;
 }
 
-/** What ran where, and how busy the machine was before: on a busy one figures are low and ratios rough. */
+/** Describes the programs, the machine and its prior load: on a busy machine, figures are low and ratios imprecise. */
 function machine(load: number): string {
   const cpu = os.cpus()[0]?.model.trim() ?? 'unknown processor';
   return `${os.cpus().length} cores (${cpu}), ${Math.round(os.totalmem() / 2 ** 30)} GB, Linux ${os.release().split('-')[0]}, Node.js ${process.version}, load average ${load.toFixed(1)} before`;
@@ -80,7 +81,7 @@ function named(name: string): Scenario {
   return found;
 }
 
-/** What a rule costs topics that it does not take from: the same load on two gateways. */
+/** The cost of a rule for topics it does not match: the same load on two gateways. */
 function unchanged(without: readonly Sample[], withRule: readonly Sample[]): string[] {
   if (without.length === 0 || withRule.length === 0) return [];
   const rate = (samples: readonly Sample[]): number => median(samples.map(({ result }) => result.receivedPerSecond));
@@ -91,9 +92,9 @@ function unchanged(without: readonly Sample[], withRule: readonly Sample[]): str
   ];
 }
 
-/** The name of the rows of start and rest for --only. */
+/** The --only name of the startup and idle rows. */
 const REST = 'rest';
-/** And of those of many connections. */
+/** The --only name of the rows for many connections. */
 const CROWDS = 'crowds';
 
 async function main(): Promise<void> {
@@ -174,7 +175,7 @@ async function main(): Promise<void> {
       `${rest.join('; ')}${rest.length > 0 ? '; after' : 'After'} the load the gateway holds ${gateway.rssMb().toFixed(0)} MB.`,
     ];
     lines.push(...unchanged(of(gateway, named('topics')), of(ours(named('ruleless')), named('ruleless'))));
-    // On its own: what loads the machine would be measured too.
+    // Run alone, because any other load would distort the result.
     await stop();
     if (wanted?.includes(CROWDS) ?? true) lines.push('', ...(await crowdLines(root, program)));
     if (wanted?.includes(REST) ?? true) lines.push('', ...(await restLines(process.execPath, Number(values.rounds))));

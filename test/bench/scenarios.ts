@@ -1,5 +1,5 @@
-// The loads of `make bench` and `make bench-check`, and how one of them is put on a server. 1,000 topics in turn, unless
-// said otherwise: what repeats one topic flatters a broker that remembers it.
+// The loads of `make bench` and `make bench-check`, and how to run them. By default they cycle through 1,000 topics:
+// repeating one topic would favour a broker that caches it.
 import { spawn } from 'node:child_process';
 import path from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,7 +10,7 @@ import type { VariantName } from './variants.ts';
 export interface Scenario {
   readonly name: string;
   readonly text: string;
-  /** Arguments of `tidegate bench` beside port and time. */
+  /** Arguments of `tidegate bench` other than port and time. */
   readonly args: (server: Server) => string[];
   /** Only the gateway has SP bridges and rules. */
   readonly bridge?: boolean;
@@ -37,7 +37,7 @@ function toNng(more: string): Scenario['args'] {
   return ({ outPort }) => `-t tonng/t --sub-url tcp://127.0.0.1:${outPort} -w 2000 ${more}`.split(' ');
 }
 
-/** What the gateway of `make bench` has beside server.ts: pair0 bridges of payloads. */
+/** Added to the configuration of server.ts for `make bench`: pair0 bridges that carry bare payloads. */
 export const PAIRS = `bridges.nng.pair {
   pairout { enable = true, pair_url = "tcp://127.0.0.1:{pairOut}", mode = listen, send_buffer = 16MB
             forwards = [ { local_topic = "topair/#", frame = payload } ] }
@@ -177,7 +177,7 @@ export async function measure(server: Server, scenario: Scenario, seconds: numbe
   return { result: JSON.parse(out) as LoadResult, brokerSeconds, brokerCpu };
 }
 
-/** Processor time of the broker for one message received, microseconds; warm-up is in it, which makes it a little more. */
+/** The broker's CPU microseconds per received message; slightly high, because it includes the warm-up. */
 export function perMessageUs({ brokerSeconds, result }: Sample): number {
   return (brokerSeconds * 1e6) / Math.max(1, result.received);
 }

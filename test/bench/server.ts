@@ -1,5 +1,5 @@
-// One broker under measurement: a process on free ports, its start-up time, its memory and processor time.
-// Used by run.ts and check.ts for the built gateway, the bare loop and mosquitto. Stops only what it has started.
+// One broker under measurement: a process on free ports, its start-up time, its memory and processor time. Used by
+// run.ts and check.ts for the built gateway, the bare loop and mosquitto. Stops only its own processes.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
@@ -39,7 +39,7 @@ export class Server {
   readonly inPort: number;
   readonly pairOutPort: number;
   readonly pairInPort: number;
-  /** Of listeners for TLS and WebSocket, where the configuration has them. */
+  /** Ports of the TLS and WebSocket listeners, if configured. */
   readonly tlsPort: number;
   readonly wsPort: number;
   startMs = 0;
@@ -57,8 +57,8 @@ export class Server {
   }
 
   /**
-   * `more` comes at the end of the configuration, {pairOut}, {pairIn}, {tls} and {ws} in it are free ports; `files` are written beside it,
-   * {dir} stands for their folder.
+   * `more` is appended to the configuration; {pairOut}, {pairIn}, {tls} and {ws} in it are free ports; `files` are
+   * written beside it, {dir} stands for their folder.
    */
   static async gateway(
     root: string,
@@ -95,7 +95,7 @@ ${withPorts(more, { pairOut, pairIn, tls, ws })}
     return new Server('bare loop', [port], process.execPath, () => args);
   }
 
-  /** mosquitto without its limits on what is in flight and queued, and without Nagle's delay: as fast as it goes. */
+  /** mosquitto at its fastest: no in-flight or queue limits, and Nagle's algorithm off. */
   static async mosquitto(program: string, more = ''): Promise<Server> {
     const [port, tls] = await freePorts(2);
     const conf = `listener ${port} 127.0.0.1
@@ -124,14 +124,14 @@ ${withPorts(more, { tls })}
     this.startMs = performance.now() - begin;
   }
 
-  /** Megabytes of resident memory, 0 where the system does not tell. */
+  /** Megabytes of resident memory; 0 if unavailable. */
   rssMb(): number {
     const file = `/proc/${this.child?.pid}/status`;
     if (!existsSync(file)) return 0;
     return Number(/VmRSS:\s+(\d+)/.exec(readFileSync(file, 'utf8'))?.[1] ?? 0) / 1024;
   }
 
-  /** Seconds of processor time used so far (all threads), 0 where the system does not tell. */
+  /** CPU seconds so far, all threads; 0 if unavailable. */
   cpuSeconds(): number {
     const file = `/proc/${this.child?.pid}/stat`;
     if (!existsSync(file)) return 0;

@@ -6,7 +6,7 @@ import { Server } from './server.ts';
 
 export type VariantName = 'ruled' | 'wild' | 'tls' | 'ws' | 'bridged' | 'stored';
 
-/** A gateway that runs. */
+/** A running gateway. */
 export interface Variant {
   readonly server: Server;
   /** For `tidegate bench`. */
@@ -25,7 +25,7 @@ const RULE = `rules.hot {
 
 export const WS = 'listeners.ws.bind = "127.0.0.1:{ws}/mqtt"';
 
-/** A TLS listener as each broker writes it, and the authority behind its certificate. */
+/** A TLS listener in each broker's syntax, and the CA of its certificate. */
 export function secured(): { authority: Authority; gateway: string; mosquitto: string } {
   const authority = new Authority();
   const { key, cert } = authority.issue({ name: 'localhost', alt: ['IP:127.0.0.1'] });

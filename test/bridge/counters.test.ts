@@ -1,4 +1,4 @@
-// Counters of bridge rules: which series are there before anything has happened.
+// Bridge rule counters: the series that exist before any traffic.
 import { expect, test } from 'vitest';
 import { Metrics } from '../../src/base/metrics.ts';
 import { DROPS, RuleCounters } from '../../src/bridge/counters.ts';

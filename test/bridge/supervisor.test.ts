@@ -141,7 +141,7 @@ test('a name may be taken anew right after it was removed', async () => {
 test('a driver that cannot be loaded is the state error', async () => {
   bench = new BridgeBench();
   await bench.supervisor.start();
-  // The bench has one driver for all names, so an address that the socket refuses stands for it.
+  // The fixture uses one driver for all names, so simulate this with an address that the socket refuses.
   await bench.supervisor.add(pubBridge('p', [], { urls: ['foo://x'] }));
   expect(bench.state('pub', 'p')).toBe('error');
   expect(bench.supervisor.get('pub', 'p')?.lastError).toMatch(/unknown scheme/);

@@ -1,5 +1,5 @@
-// Faults that were reported of brokers in the field, each with the smallest input that shows it: what a broker has to do instead.
-// Bytes are those of the reports. Flows of whole sessions are in test/broker/session.
+// Bugs reported against other brokers, each with a minimal input and the correct behaviour. The bytes come from the
+// reports. Full session flows are in test/broker/session.
 import { afterEach, describe, expect, it } from 'vitest';
 import { run } from '../harness/conversation.ts';
 import { type TalkLimits, talkPlace } from '../harness/talk-place.ts';
@@ -18,7 +18,7 @@ afterEach(async () => {
   stop = null;
 });
 
-/** Bytes of a text with its length in front, in hex. */
+/** A length-prefixed string, in hex. */
 function text(value: string): string {
   const bytes = Buffer.from(value);
   return Buffer.concat([Buffer.from([bytes.length >> 8, bytes.length & 255]), bytes]).toString('hex');

@@ -1,5 +1,5 @@
-// A journal that writes nothing and commits when the test says so: what waits for durability waits for commit().
-// Used with room.ts. Keeps the names of what it was told, in order.
+// A fake journal that writes nothing and commits when the test calls commit(). Used with room.ts. Records the names of
+// its calls, in order.
 import type { Hold } from '../../src/mqtt/message.ts';
 import { memoryJournal } from '../../src/store/memory.ts';
 import type { Journal, Restored } from '../../src/store/store.ts';
@@ -9,9 +9,9 @@ export class Diary implements Journal {
   accepting = true;
   writing = true;
   readonly steadyMs = null;
-  /** Every call that tells something: its name and the client id or topic. */
+  /** Every call that reports a change: its name and the client id or topic. */
   readonly told: string[] = [];
-  /** Commits come at once, at commit(), or fail. */
+  /** Commits succeed immediately, wait for commit(), or fail. */
   mode: 'at once' | 'held' | 'failing' = 'at once';
   private readonly holds: Hold[] = [];
   private readonly restored: Partial<Restored>;

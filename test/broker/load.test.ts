@@ -1,5 +1,5 @@
-// What peers may do to a broker and must not: memory, floods, readers that stop, topics of the server. And what operators need to see.
-// The tags B0nn and B1nn are rows of the casebook. Sizes are those of the reports where a test can hold them.
+// A broker under abuse (memory, floods, stalled readers, server topics) and how operators see it. The tags B0nn and
+// B1nn are rows of the casebook. Sizes match the reports where practical.
 import { afterEach, describe, expect, it } from 'vitest';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { decodeConnack } from '../../src/mqtt/codec/connect.ts';
@@ -242,7 +242,7 @@ describe('memory', () => {
 
   it('of all queues together ends at its bound, however many sessions are away; what is not taken is counted', async () => {
     const room = await begin({ limits: { outbox: { queueLength: 0, totalBytes: 1 << 20 } } });
-    // A message that many sessions wait for counts once, its place in each queue by itself.
+    // A message queued for many sessions counts once; each queue entry counts separately.
     for (let n = 0; n < 100; n++) {
       const keeper = await room.client(`keeper${n}`, KEEP);
       await keeper.subscribe('t', 1);

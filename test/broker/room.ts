@@ -1,5 +1,5 @@
-// A native broker with clients that speak packets: connections inside the process, a clock that stands still, a journal at hand.
-// Used by test/broker, test/broker/session, test/broker/delivery. Everything a test does not name is as a plain broker has it.
+// A native broker with packet-level clients, in-memory connections, a fake clock and an accessible journal. Used by the
+// tests in test/broker. Anything a test does not set has the broker's default.
 import type { Absentees, Access, Authenticator, Authorizer, Identity } from '../../src/auth/auth.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
 import type { Fields, Level } from '../../src/base/log.ts';
@@ -88,16 +88,16 @@ export interface RoomOptions {
   readonly authenticator?: Authenticator;
   readonly denyAction?: Access['denyAction'];
   readonly vouches?: Access['vouches'];
-  /** How clients that are not here are judged; as everybody unless given. */
+  /** Permissions of offline clients; by default the same as for all others. */
   readonly absentees?: Absentees;
-  /** Real rights, by listener, in the place of all of the above. */
+  /** Real permissions by listener; overrides all of the above. */
   readonly control?: AccessControl;
   readonly sysIntervalMs?: number;
   readonly clock?: FakeClock;
   readonly policies?: Policies | null;
   /** Built on the room's own metrics. */
   readonly quotas?: (metrics: Metrics) => Quotas;
-  /** Another engine in the place of the native one, for tests that ask only what the seam has. */
+  /** Replaces the native engine, for tests that use only the public interface. */
   readonly engine?: (options: EngineOptions) => NativeBroker;
 }
 
@@ -115,7 +115,7 @@ export interface Delivered {
 }
 
 export type Came = Delivered | ControlPacket;
-/** The packet of a type; the four acknowledgements are of one kind. */
+/** The packet of a type; the four acknowledgements share one shape. */
 type Packet<T> = T extends AckPacket['type'] ? AckPacket : Extract<ControlPacket, { type: T }>;
 
 interface More {
@@ -140,7 +140,7 @@ export class Room {
   readonly metrics = new Metrics();
   readonly log: { level: Level; id: MsgId; fields?: Fields }[] = [];
   readonly pool = new BlockPool();
-  /** Rights as they are now; change it and raise its version. */
+  /** The current permissions; increment the version after a change. */
   readonly authorizer: { -readonly [K in keyof Authorizer]: Authorizer[K] };
   private readonly access: Access;
   private readonly control: AccessControl | null;
@@ -189,7 +189,7 @@ export class Room {
     this.broker = options.engine?.(parts) ?? new NativeBroker(parts);
   }
 
-  /** A connection that has said nothing yet. */
+  /** A connection that has sent nothing yet. */
   open(version: Version = 5, listener = 'test', remoteAddress = ''): RoomClient {
     const [near, far] = memoryPair();
     Object.defineProperty(far, 'remoteAddress', { value: remoteAddress });
@@ -232,7 +232,7 @@ export class Room {
   }
 }
 
-/** Lets what was written before be read. */
+/** Waits until earlier writes have been read. */
 export async function settled(turns = 6): Promise<void> {
   for (let turn = 0; turn < turns; turn++) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -248,9 +248,9 @@ export class RoomClient {
   readonly connection: Connection;
   present = false;
   connack: ConnackPacket | null = null;
-  /** Bytes of the packet that next() gave last. */
+  /** Size of the last packet returned by next(). */
   lastBytes = 0;
-  /** Of the message that next() gave last. */
+  /** Of the last message returned by next(). */
   lastPayload: Buffer = Buffer.alloc(0);
   closed = false;
   private rest: Buffer = Buffer.alloc(0);
@@ -272,7 +272,7 @@ export class RoomClient {
     });
   }
 
-  // ---- what it sends
+  // ---- sending
 
   raw(bytes: Buffer | string): void {
     this.connection.write(typeof bytes === 'string' ? Buffer.from(bytes.replaceAll(' ', ''), 'hex') : bytes, () => {});
@@ -321,7 +321,7 @@ export class RoomClient {
     return suback.reasonCodes[0];
   }
 
-  /** Sends a PUBLISH; gives its packet id. */
+  /** Sends a PUBLISH; returns its packet id. */
   publish(topic: string, payload: string | Buffer, qos: Qos = 0, more: More = {}): number {
     const packetId = more.packetId ?? (qos === 0 ? 0 : this.nextPacketId++);
     this.raw(this.publishBytes(topic, payload, qos, { ...more, packetId }));
@@ -342,7 +342,7 @@ export class RoomClient {
     });
   }
 
-  /** Publishes and waits for the end of the exchange; gives the reason code of PUBACK or PUBREC. */
+  /** Publishes and waits for the end of the exchange; returns the reason code of PUBACK or PUBREC. */
   async published(
     topic: string,
     payload: string | Buffer,
@@ -366,13 +366,13 @@ export class RoomClient {
     this.send({ type: DISCONNECT, reasonCode, properties });
   }
 
-  /** The connection is lost without a word. */
+  /** Drops the connection without DISCONNECT. */
   async drop(): Promise<void> {
     this.connection.destroy(true);
     await settled();
   }
 
-  // ---- what it gets
+  // ---- receiving
 
   /** The next packet, null when the broker has closed. */
   async next(): Promise<Came | null> {
@@ -392,7 +392,7 @@ export class RoomClient {
     return packet as Packet<T>;
   }
 
-  /** The next message; acknowledged to the end unless `ack` is false. */
+  /** The next message; fully acknowledged unless `ack` is false. */
   async message(ack = true): Promise<Delivered> {
     const packet = await this.next();
     if (packet === null || packet.type !== PUBLISH)
@@ -420,14 +420,14 @@ export class RoomClient {
     }
   }
 
-  /** Reads so many messages of QoS 0; gives how many of the packets that came were messages. */
+  /** Reads the given number of packets at QoS 0; returns how many were messages. */
   async messagesCount(count: number): Promise<number> {
     let messages = 0;
     for (let n = 0; n < count; n++) if ((await this.next())?.type === PUBLISH) messages++;
     return messages;
   }
 
-  /** Packets that are here and have not been read. */
+  /** Packets received but not yet read. */
   async arrived(): Promise<number> {
     if (this.chunks.length > 0) this.rest = Buffer.concat([this.rest, ...this.chunks.splice(0)]);
     let count = 0;

@@ -1,4 +1,4 @@
-// What the native engine tells of topics: what was accepted is counted once, whoever published it, by payload bytes.
+// Topic statistics of the native engine: each accepted message counts once, by payload bytes, for any publisher.
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import type { TopicView } from '../../src/broker/router/router.ts';

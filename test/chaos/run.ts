@@ -1,7 +1,7 @@
-// The long form of the chaos test: `npx tsx test/chaos/run.ts [--rounds 300] [--seed N] [--faults kill,stop] [--report FILE]`, or `make chaos`.
-// --engine native or --engine aedes (two gateways over Redis) runs only that one.
-// --source DIR builds the gateway of another checkout, --go-on does not end with the first broken promise: to compare.
-// Exit code 1 when a promise was broken; the line before says which, and the seed that brings the same faults again.
+// The long form of the chaos test: `npx tsx test/chaos/run.ts [--rounds 300] [--seed N] [--faults kill,stop] [--report
+// FILE]`, or `make chaos`. --engine native or --engine aedes (two gateways over Redis) runs only that one.
+// --source DIR builds the gateway of another checkout, --go-on continues after a violation; both are for comparisons.
+// Exit code 1 if a guarantee was violated; the output names it and the seed that reproduces the faults.
 import { appendFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { Chaos, type ChaosOptions, FAULTS, type Outcome } from '../harness/chaos.ts';
@@ -28,7 +28,7 @@ const tell = (line: object): void => {
   process.stdout.write(`${text}\n`);
   if (values.report !== undefined) appendFileSync(values.report, `${text}\n`);
 };
-/** Runs the rounds of one engine, if it is asked for and has any of the faults that are. */
+/** Runs the rounds of one engine, if it is selected and supports any of the selected faults. */
 async function run<F extends string>(
   engine: string,
   all: readonly F[],

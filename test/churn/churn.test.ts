@@ -1,4 +1,4 @@
-// The soak test in its short form: after a crowd of all kinds has gone, nothing of a connection can be reached.
+// The short soak test: after clients of all kinds have left, no connection object is still reachable.
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
 import { Random } from '../harness/random.ts';

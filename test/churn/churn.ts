@@ -1,5 +1,5 @@
-// Load that comes and goes, and what the gateway has kept of it: connections of all kinds on thousands of topics,
-// beside the bridges, rules and console of neighbours.ts. Used by run.ts (minutes to hours) and churn.test.ts
+// Generates connection churn and measures the memory it leaves behind: connections of all kinds on thousands of topics,
+// alongside the bridges, rules and console of neighbours.ts. Used by run.ts (minutes to hours) and churn.test.ts
 // (seconds).
 import { once } from 'node:events';
 import { readdirSync, statSync } from 'node:fs';
@@ -21,33 +21,33 @@ import { reachable } from './snapshot.ts';
 export interface ChurnOptions {
   readonly program: Program;
   readonly random: Random;
-  /** Connections a second. A slow machine makes as many, and takes longer. */
+  /** Connections per second. A slow machine makes the same total but takes longer. */
   readonly rate: number;
-  /** Caches fill over about twice as many connections: that must be over before the second half. */
+  /** Caches take about twice this many connections to fill, which must happen in the first half. */
   readonly topicCount: number;
   readonly sampleCount: number;
   /** Time between two samples. */
   readonly sampleMs: number;
-  /** How long everything rests before the end is judged. */
+  /** Idle time before the final measurement. */
   readonly restMs: number;
-  /** Of the gateway's clocks; absent = real time. */
+  /** Speed of the gateway's clocks; absent = real time. */
   readonly speed?: number;
   readonly onSample?: (samples: readonly Sample[], connections: number) => void;
 }
 
 export interface ChurnReport {
   readonly connections: number;
-  /** Before connections come, with all topics known. */
+  /** Before the first connection, with all topics cached. */
   readonly idle: Sample;
   readonly samples: readonly Sample[];
   readonly rested: Sample;
-  /** What the parts of the gateway have done, by name. */
+  /** Activity of each part of the gateway, by name. */
   readonly work: Readonly<Record<string, number>>;
-  /** Objects of connections that can still be reached, none of which is there any more. */
+  /** Objects of closed connections that are still reachable. */
   readonly left: readonly { readonly name: string; readonly count: number; readonly path: string }[];
-  /** Sessions that are kept, and those that may be. */
+  /** Sessions in memory, and how many are allowed. */
   readonly sessions: number;
-  /** Through what one of them is reached. */
+  /** The retaining path of one of them. */
   readonly sessionPath: string;
   readonly kept: number;
 }
@@ -58,11 +58,11 @@ export interface ChurnReport {
  */
 const OF_CONNECTIONS = ['Client', 'Reader', 'StreamConnection', 'Inbound', 'Acks', 'Admission'];
 const KEPT_SESSIONS = 50;
-/** Filters of each of them: no more than what they have after a minute, so that nothing but a leak grows later. */
+/** Filters per client: capped at the number reached after a minute, so that any later growth is a leak. */
 const KEPT_FILTERS = 8;
 const RETAINED = 200;
 const ALIVE = 60;
-/** Connections that come together. */
+/** Connections per burst. */
 const BURST = 10;
 /** The links of bridges are cut this often. */
 const TURN_MS = 1400;
@@ -118,7 +118,7 @@ export class Churn {
     this.neighbours.stop();
   }
 
-  /** Goes by the time at which a connection is due, so that equal work lies between any two samples. */
+  /** Uses each connection's scheduled time, so that the work between any two samples is equal. */
   private async load(gateway: KillGateway): Promise<Sample[]> {
     const { rate, sampleCount, sampleMs, onSample } = this.options;
     const samples: Sample[] = [];
@@ -139,7 +139,7 @@ export class Churn {
     return samples;
   }
 
-  /** Publishes once on every topic: what the gateway remembers of topics is there before the first window. */
+  /** Publishes once on every topic, to fill the topic caches before the first window. */
   private async warmUp(port: number): Promise<void> {
     const socket = await this.connect(port, 4, 'warm', true, null);
     const answered = once(socket, 'data');
@@ -224,7 +224,7 @@ export class Churn {
     else socket.end(Buffer.from([0xe0, 0]));
   }
 
-  /** Where the gateway has written its heap. */
+  /** Path of the gateway's heap snapshot. */
   private async snapshot(gateway: KillGateway): Promise<string> {
     gateway.signal('SIGUSR2');
     for (let size = -1; ; ) {

@@ -1,5 +1,5 @@
-// Everything around a gateway but its MQTT clients: a remote broker and NNG peers that come and go, a webhook's server,
-// and an operator with the console open. Used by churn.ts; the configuration that they belong to is here too.
+// Everything around a gateway except its MQTT clients: a remote broker and NNG peers that come and go, a webhook's
+// server, and an operator with the console open. Used by churn.ts; also has the matching configuration.
 import { once } from 'node:events';
 import http from 'node:http';
 import { connect, createServer, type Socket } from 'node:net';
@@ -79,7 +79,7 @@ export class Neighbours {
       }`;
   }
 
-  /** Cuts all links of bridges, brings new NNG peers, and looks at the next page of the console. */
+  /** Cuts all bridge links, starts new NNG peers and requests the next console page. */
   async turn(): Promise<void> {
     const turn = this.turns++;
     for (const socket of this.sockets.splice(0)) socket.destroy();

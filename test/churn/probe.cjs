@@ -7,10 +7,10 @@ const { monitorEventLoopDelay } = require('node:perf_hooks');
 const { getHeapStatistics } = require('node:v8');
 const { isMainThread } = require('node:worker_threads');
 
-/** Of the process's clock. Delays are reported in real time. */
+/** Speed of the process's clock. Delays are reported in real time. */
 const SPEED = Number(process.env.FAKETIME?.split('x')[1] ?? 1);
 const RESOLUTION_MS = Math.round(20 * SPEED);
-/** Async ids of the timers that run. */
+/** Async ids of active timers. */
 const timers = new Set();
 let hours = 0;
 
@@ -47,7 +47,7 @@ if (isMainThread) {
   delay.enable();
   const server = createServer((socket) => {
     socket.end(JSON.stringify(measure(delay)));
-    // The time of measuring is not the gateway's delay.
+    // Do not count the measurement itself as event loop delay.
     delay.reset();
   });
   server.listen('probe.sock').unref();

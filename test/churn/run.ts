@@ -1,6 +1,6 @@
-// The soak test: tsx test/churn/run.ts [--minutes N] [--rate CONNECTIONS_A_SECOND] [--topics N] [--seed N].
-// With --hours N, that many hours pass meanwhile on the gateway's clocks (libfaketime).
-// Ends with exit code 1 when something keeps growing or a connection that is gone can still be reached.
+// The soak test: tsx test/churn/run.ts [--minutes N] [--rate CONNECTIONS_A_SECOND] [--topics N] [--seed N]. With
+// --hours N, that many hours pass meanwhile on the gateway's clocks (libfaketime). Exits 1 if something keeps growing
+// or a closed connection is still reachable.
 import { parseArgs } from 'node:util';
 import { gatewayProgram } from '../harness/kill-gateway.ts';
 import { Random } from '../harness/random.ts';

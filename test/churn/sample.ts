@@ -1,4 +1,4 @@
-// What a gateway holds at one moment, as probe.cjs measures it from inside. Used by churn.ts and verdict.ts.
+// A gateway's resource usage at one moment, as probe.cjs measures it from inside. Used by churn.ts and verdict.ts.
 import { connect } from 'node:net';
 import path from 'node:path';
 import { json } from 'node:stream/consumers';

@@ -1,5 +1,5 @@
-// Counts the objects of some classes that can still be reached in a heap snapshot of V8, and says through what.
-// Used by churn.ts on the snapshot that a gateway writes on SIGUSR2 (node --heapsnapshot-signal). Layout: v8/include/v8-profiler.h.
+// Counts the reachable objects of given classes in a V8 heap snapshot and reports a retaining path. Used by churn.ts on
+// the snapshot that a gateway writes on SIGUSR2 (node --heapsnapshot-signal). Layout: v8/include/v8-profiler.h.
 import { readFileSync } from 'node:fs';
 
 interface Raw {
@@ -21,7 +21,7 @@ const SHOWN = 14;
 
 export interface Found {
   readonly count: number;
-  /** From one of them up to what keeps it, nearest first. */
+  /** The retainers of one of them, nearest first. */
   readonly path: string;
 }
 

@@ -1,5 +1,5 @@
-// What is wrong with a churn: anything that keeps growing, connections that are still held, memory that stays taken.
-// Used by run.ts and churn.test.ts on the report of churn.ts. Pure.
+// Finds leaks in a churn run: steady growth, retained connections, memory that is not released. Used by run.ts and
+// churn.test.ts on the report of churn.ts. Pure.
 import type { ChurnReport } from './churn.ts';
 import { lowest, type Sample, WINDOW_SAMPLES } from './sample.ts';
 
@@ -16,7 +16,7 @@ const NOISE: readonly (readonly [keyof Sample, number])[] = [
   ['timers', 30],
   ['delayMs', 20],
 ];
-/** Resident memory after a rest, of what an idle gateway has: measured 1.5 after 568,000 connections. */
+/** Resident memory after idling, relative to an unused gateway: measured 1.5 after 568,000 connections. */
 const RESTED = 1.8;
 
 function median(values: readonly number[]): number {
@@ -41,7 +41,7 @@ export function trends(samples: readonly Sample[]): { field: string; median: num
   });
 }
 
-/** How far apart the lowest heaps of the windows of the second half are, as a share of the smallest. */
+/** Spread of the per-window heap minima in the second half, relative to the smallest. */
 export function heapSpread(samples: readonly Sample[]): number {
   const half = secondHalf(samples);
   const lows: number[] = [];

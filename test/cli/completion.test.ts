@@ -1,4 +1,4 @@
-// Completion scripts: every command and option is in them, and the shells that are here complete with them.
+// Completion scripts cover every command and option, and work in the installed shells.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

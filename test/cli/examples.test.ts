@@ -16,7 +16,7 @@ function all(command: Command, path: string): Found[] {
   return [{ path: name, command }, ...inner.flatMap((child) => all(child, `${path} ${child.name()}`.trim()))];
 }
 
-/** The words of the last command of a line, as a shell has them; what follows > is the shell's. */
+/** Splits the last command of a line into shell words, ignoring redirection. */
 function words(line: string): string[] {
   const last = line.split(' | ').at(-1)?.split(' > ')[0] ?? '';
   return [...last.matchAll(/'([^']*)'|(\S+)/g)].map((found) => found[1] ?? found[2]);

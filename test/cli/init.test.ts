@@ -1,4 +1,4 @@
-// `tidegate init`: what it writes passes the checks and starts.
+// `tidegate init`: the generated configuration passes the checks and starts.
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

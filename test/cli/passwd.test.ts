@@ -1,4 +1,4 @@
-// `tidegate passwd`: every option; nothing of a file is lost; mosquitto takes what it writes.
+// `tidegate passwd`: every option, preservation of existing content, and compatibility with mosquitto.
 import { execFileSync } from 'node:child_process';
 import { chmodSync, readdirSync, readFileSync, statSync, symlinkSync } from 'node:fs';
 import { PassThrough } from 'node:stream';
@@ -22,7 +22,7 @@ beforeEach(() => {
 });
 afterEach(() => folder.done());
 
-/** Runs the command line and gives its exit code. */
+/** Runs the command line and returns its exit code. */
 async function tool(words: readonly string[], input = ''): Promise<number> {
   const program = new Command('tidegate')
     .exitOverride()

@@ -1,4 +1,4 @@
-// `tidegate start` with a stand-in for the gateway: signals, exit codes, the last resort.
+// `tidegate start` with a stand-in for the gateway: signals, exit codes, last-resort error handling.
 import { EventEmitter, once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
@@ -16,7 +16,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(folder, { recursive: true, force: true }));
 
-/** A gateway that only says what was asked of it. */
+/** A fake gateway that records its calls. */
 class StandIn extends EventEmitter implements RunnableGateway {
   readonly calls: string[] = [];
   parts: GatewayParts | null = null;

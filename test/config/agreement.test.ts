@@ -1,4 +1,4 @@
-// What the configuration accepts means the same to the stage that uses it.
+// Each stage interprets accepted values in the same way as the configuration.
 import { expect, test } from 'vitest';
 import { compilePattern } from '../../src/config/pattern.ts';
 import { checkNetwork, checkNngUrl } from '../../src/config/values.ts';

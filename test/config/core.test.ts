@@ -1,4 +1,5 @@
-// From file to Config: listeners, auth, mqtt, persistence, http_server, metrics, log, webhook, broker; what is refused or doubted.
+// From file to Config: listeners, auth, mqtt, persistence, http_server, metrics, log, webhook, broker; errors and
+// warnings.
 import { describe, expect, test } from 'vitest';
 import { config, load, problems, warnings } from '../harness/config-files.ts';
 

@@ -1,4 +1,4 @@
-// tidegate.d beside the main file: what is read, in which order, and what happens when it cannot be.
+// tidegate.d next to the main file: which files are read, their order, and read errors.
 import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';

@@ -1,6 +1,6 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: substitutions of HOCON are written like this
-// Whatever lines a file of mosquitto or NanoMQ has: an import that succeeds has written what `check` accepts, and what starts by itself is
-// no more open than `convert` says. Random lines over every option there is, with the values people really write and odd ones.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is HOCON here
+// For any mosquitto or NanoMQ file, a successful import passes `check`, and a file that starts directly is no more
+// permissive than `convert` reports. Uses random lines over all options, with realistic and odd values.
 // IMPORT_FILES=100000 IMPORT_SEED=7 for a long run.
 import { describe, expect, test } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
@@ -195,7 +195,7 @@ describe('imports of random files', () => {
           expect('error' in loaded ? String(loaded.error) : '', at).toBe('');
         }
       }
-      // Files of which none is accepted would show nothing.
+      // The test proves nothing unless some files are accepted.
       expect(accepted).toBeGreaterThan(FILES / 50);
     },
     120_000,

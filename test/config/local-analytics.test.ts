@@ -1,4 +1,5 @@
-// Keys for local analytics processes: presets and what they fill in, frame, trace and fallback_topic, delimiters of any length.
+// Keys for local analytics processes: presets and their defaults, frame, trace and fallback_topic, delimiters of any
+// length.
 import { describe, expect, test } from 'vitest';
 import type { NngPairConfig } from '../../src/config/bridges.ts';
 import type { Loaded } from '../../src/config/config.ts';

@@ -1,5 +1,5 @@
-// Imports of mosquitto.conf: what its lines become, what is told, what is refused. Expected values are those of mosquitto 2.0.11 on the wire
-// (test/e2e/move-in.test.ts compares with the broker itself where it is installed).
+// Imports of mosquitto.conf: converted lines, warnings and refusals. Expected values are those of mosquitto 2.0.11 on
+// the wire (test/e2e/move-in.test.ts compares with the broker itself where it is installed).
 import { describe, expect, test } from 'vitest';
 import type { Config } from '../../src/config/config.ts';
 import { loadConfig } from '../../src/config/load.ts';
@@ -209,7 +209,7 @@ describe('listeners', () => {
     const named = of(`${head}require_certificate true\nuse_identity_as_username true`).listeners;
     expect(named).toMatchObject([{ proxyCertificate: true, identity: 'cn' }]);
     expect(of(`${head}use_identity_as_username true`).listeners).toMatchObject([{ proxyCertificate: true }]);
-    // Version 1 tells of no certificate: there the options mean nothing without TLS.
+    // Version 1 carries no certificate, so these options have no effect without TLS.
     expect(of(`${head.replace('protocol 2', 'protocol 1')}require_certificate true`).listeners).toMatchObject([
       { proxyCertificate: false },
     ]);

@@ -1,4 +1,4 @@
-// Files as NanoMQ ships them, its documentation shows them and older releases wrote them: all start or are converted, and mean the same.
+// NanoMQ files as shipped, as documented and from older releases: all start or convert, and keep their meaning.
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';

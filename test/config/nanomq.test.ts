@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import { config, load, problems, warnings } from '../harness/config-files.ts';
 
-/** As people keep it: blocks of everything, includes for users and rights. */
+/** A typical file: all kinds of blocks, with includes for users and permissions. */
 const FILE = `
 # NanoMQ style
 system { num_taskq_thread = 0, max_taskq_thread = 0, parallel = 0, daemon = false }

@@ -1,4 +1,4 @@
-// bridges.nng.push, pull and pair: what a configuration makes of them, and what it refuses.
+// bridges.nng.push, pull and pair: valid and invalid configurations.
 import { describe, expect, test } from 'vitest';
 import { diffConfig } from '../../src/config/reload.ts';
 import { config, load, problems, warnings } from '../harness/config-files.ts';

@@ -1,4 +1,4 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
 import { describe, expect, test } from 'vitest';
 import { config, problems, warnings } from '../harness/config-files.ts';
 

@@ -1,4 +1,5 @@
-// The generated reference says what the schema says, loads to the defaults, and every file in etc/ is a valid configuration.
+// The generated reference matches the schema and loads to the defaults, and every file in etc/ is a valid
+// configuration.
 import { readdirSync, readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { referenceHocon, referenceMarkdown, referenceToml } from '../../scripts/reference.ts';
@@ -8,7 +9,7 @@ import type { BlockKeys, Key } from '../../src/config/schema/key.ts';
 import { SECTIONS } from '../../src/config/schema/schema.ts';
 import { config, load, warnings } from '../harness/config-files.ts';
 
-/** Takes the "#" before keys away, again and again; "##" stays. */
+/** Repeatedly strips the "#" before keys; "##" stays. */
 function switchedOn(text: string): string {
   let before = '';
   while (before !== text) {
@@ -38,7 +39,7 @@ describe('the reference', () => {
     });
 
     test(`as .${ext} knows every key it names, those that are off too`, () => {
-      // Persistence that is on needs a path, which has none by default.
+      // Enabled persistence needs a path, which has no default.
       const text = switchedOn(make()).replace('path = ""', 'path = "x"');
       const found = told(text, ext);
       expect(found.filter((m) => /unknown|expected|is missing|syntax/.test(m))).toEqual([]);

@@ -1,4 +1,5 @@
-// NanoMQ's rule SQL: src/config/text/rule-sql.ts. The statements of its documentation, and what is refused by name.
+// NanoMQ's rule SQL: src/config/text/rule-sql.ts. The statements of its documentation, and errors that name unsupported
+// features.
 import { describe, expect, test } from 'vitest';
 import { readSql } from '../../src/config/text/rule-sql.ts';
 

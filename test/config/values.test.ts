@@ -1,4 +1,4 @@
-// The small texts of a configuration: sizes, durations, addresses, URLs, topic filters, words, patterns.
+// Scalar configuration values: sizes, durations, addresses, URLs, topic filters, keywords, patterns.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LinearPattern } from '../../src/base/linear-pattern.ts';

@@ -1,4 +1,4 @@
-// http_server.users: what is taken, what is refused and where, what is masked.
+// http_server.users: valid entries, errors with their location, and masking.
 import { expect, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { ConfigError, formatProblem } from '../../src/config/problem.ts';

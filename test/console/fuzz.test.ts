@@ -1,4 +1,4 @@
-// Whatever comes from outside: the parts that read it never throw, and a server never lets in or breaks.
+// Arbitrary input: parsers never throw, and the server neither grants access nor breaks.
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { strictBase64 } from '../../src/base/base64.ts';
@@ -51,7 +51,7 @@ test('every JSON document of moderate depth is parsed as JSON.parse does', () =>
 test('nothing printable changes a terminal', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (text) => {
-      // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is looked for
+      // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern searches for them
       expect(printable(text)).not.toMatch(/[\x00-\x1f\x7f-\x9f]/);
     }),
   );

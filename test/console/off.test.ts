@@ -1,18 +1,19 @@
-// With the console off nothing of it is loaded: what gateway/gateway.ts imports at once leads to no file of console/, nor to the HTTP router.
+// A disabled console is not loaded: the static imports of gateway/gateway.ts reach neither console/ nor the HTTP
+// router.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { expect, test } from 'vitest';
 
 const SRC = path.join(import.meta.dirname, '../../src');
 
-/** What a file imports when it is loaded: types and `await import()` are not. */
+/** A file's static imports, excluding types and `await import()`. */
 function imports(file: string): string[] {
   const text = readFileSync(file, 'utf8');
   const found = text.matchAll(/^import (?!type )(?:[^'";]* from )?'([^']+)';$/gm);
   return [...found].map(([, from]) => from);
 }
 
-/** All files below src/ and all packages that come with loading one. */
+/** All files below src/ and all packages that a file loads transitively. */
 function closure(start: string): Set<string> {
   const seen = new Set<string>();
   const waiting = [start];

@@ -1,4 +1,4 @@
-// HTTP as a client of the console tests speaks it: one request with JSON, and raw bytes for what no client library would send.
+// HTTP clients for console tests: JSON requests, and raw bytes for input that no client library would send.
 import { type IncomingHttpHeaders, request } from 'node:http';
 import { connect } from 'node:net';
 import type { WebUser } from '../../src/console/console.ts';
@@ -23,7 +23,7 @@ export function basic({ username, password }: Pick<WebUser, 'username' | 'passwo
   return `Basic ${Buffer.from(`${username}:${password}`).toString('base64')}`;
 }
 
-/** One request on a connection of its own, as admin unless told; a body that is no text is sent as JSON. */
+/** One request on its own connection, as admin by default; a non-string body is sent as JSON. */
 export function ask(port: number, method: string, path: string, asked: Asked = {}): Promise<Reply> {
   const { user = ADMIN, body } = asked;
   const headers: Record<string, string> = {
@@ -56,7 +56,7 @@ function parsed(text: string): unknown {
   }
 }
 
-/** Sends raw text and gives everything that comes until the server closes, or until `until` fits; `last`: nothing follows, as TCP says it. */
+/** Sends raw text and returns all data until the server closes or `until` matches; `last` half-closes after sending. */
 export function raw(port: number, text: string | Buffer, until: RegExp | null = null, last = false): Promise<string> {
   return new Promise((resolve, reject) => {
     const socket = connect(port, '127.0.0.1', () => (last ? socket.end(text) : socket.write(text)));

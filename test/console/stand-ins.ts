@@ -1,4 +1,5 @@
-// Stand-ins for everything console/ is handed: a broker of plain lists, bridges in a map, a configuration. Used by test/console only.
+// Stand-ins for the dependencies of console/: a broker of plain lists, bridges in a map, a configuration. Used by
+// test/console only.
 import { systemClock } from '../../src/base/clock.ts';
 import type { Level, Log } from '../../src/base/log.ts';
 import { Metrics } from '../../src/base/metrics.ts';
@@ -333,7 +334,7 @@ export interface Logged {
   readonly fields: Readonly<Record<string, unknown>>;
 }
 
-/** Rules that are none: for the list of routes. */
+/** Stub rules, for the list of routes. */
 export const NO_RULES: RuleControl = {
   list: () => [],
   put: async () => ({ ok: true }),
@@ -342,7 +343,7 @@ export const NO_RULES: RuleControl = {
   watch: async () => ({ ok: true, results: [] }),
 };
 
-/** A console server on a free port with all its stand-ins at hand. */
+/** A console server on a free port and its stand-ins. */
 export class ConsoleStage {
   readonly broker = new BrokerStandIn();
   readonly bridges = new BridgesStandIn();

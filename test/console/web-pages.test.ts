@@ -1,4 +1,4 @@
-// Pages as the server gives them: packed for whoever takes it, and a clear word where they are not built.
+// Serving pages: compression for clients that accept it, and a clear error if the pages are not built.
 
 import { request } from 'node:http';
 import { gunzipSync, gzipSync } from 'node:zlib';
@@ -13,7 +13,7 @@ afterEach(() => stage.stop());
 const body = Buffer.from('<!doctype html>'.repeat(50));
 const PAGE: PageFile = { body, contentType: 'text/html', etag: '"1"', immutable: false, gzip: gzipSync(body) };
 
-/** The head and the bytes of the body as they came. */
+/** The headers and the raw body. */
 function fetchBytes(accepts: string | null): Promise<{ encoding: string | undefined; vary: unknown; bytes: Buffer }> {
   return new Promise((resolve, reject) => {
     const headers = accepts === null ? {} : { 'accept-encoding': accepts };

@@ -1,4 +1,4 @@
-// Payloads as the pages take them apart: values of JSON by their paths, CBOR and MessagePack, User Properties of a form.
+// Payload parsing in the pages: JSON values by path, CBOR and MessagePack, User Properties of a form.
 import { expect, test } from 'vitest';
 import { unpacked } from '../../src/console/web/lib/binary.ts';
 import { leavesOf } from '../../src/console/web/lib/json-leaves.ts';

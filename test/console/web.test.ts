@@ -1,4 +1,4 @@
-// The parts of the console pages that only compute: figures, payloads, frames, rates, trees, documents, words.
+// The pure functions of the console pages: figures, payloads, frames, rates, trees, documents, words.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import fc from 'fast-check';

@@ -1,5 +1,5 @@
-// What every source of users owes session/, run for each of them: the user `known` with `password` gets in as itself, everything else
-// is a refusal with a reason code and a stable word, given at once or by a promise that never rejects.
+// The contract between session/ and every authenticator: the user `known` with `password` is accepted under that name.
+// Anything else is refused with a reason code and a stable keyword, synchronously or by a promise that never rejects.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { AuthResult, Credentials } from '../../src/auth/auth.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
@@ -7,7 +7,7 @@ import { credentials } from '../auth/support.ts';
 
 export interface AuthenticatorUnderTest {
   make(): Promise<AccessControl>;
-  /** Has the source fail (server gone); absent where nothing can fail. */
+  /** Makes the source fail (server down); absent if it cannot fail. */
   fail?(): Promise<void>;
   done?(): Promise<void> | void;
   readonly known: string;

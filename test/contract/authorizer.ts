@@ -1,12 +1,12 @@
-// What every source of rights owes session/, run for each of them: the user `u` with client id `c` may publish on and read `yes/...`
-// and may neither on `no/...`. Topics of the server are refused whatever the source says; deliver() never waits.
+// The contract between session/ and every authorizer: the user `u` with client id `c` may publish to and read
+// `yes/...`, but not `no/...`. Server topics are refused regardless of the source; deliver() never waits.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Authorizer, Identity } from '../../src/auth/auth.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
 
 export interface AuthorizerUnderTest {
   make(): Promise<AccessControl>;
-  /** The client that is asked about. */
+  /** The client being checked. */
   who(control: AccessControl): Promise<Identity> | Identity;
   /** Whether deliveries are filtered by topic (a remote source decides at SUBSCRIBE only). */
   readonly filtersDelivery: boolean;

@@ -1,5 +1,6 @@
-// What every engine behind the seam broker.ts owes its users: listeners, bridges, REST and console. Run by test/broker/native.test.ts.
-// Clients speak 3.1.1, which every engine speaks; what only some engines can do is tested with them.
+// The contract between every engine (broker.ts) and its users: listeners, bridges, REST and console. Run by
+// test/broker/native.test.ts. Clients use 3.1.1, which every engine supports; engine-specific features are tested
+// elsewhere.
 import { afterEach, describe, expect, test } from 'vitest';
 import type { BrokerEvent, LocalOptions, LocalReceiver } from '../../src/broker/broker.ts';
 import { Hold } from '../../src/mqtt/message.ts';
@@ -17,10 +18,10 @@ const BRIDGE: LocalOptions = {
 const V4 = { version: 4 } as const;
 const KEEP = { version: 4, cleanStart: false } as const;
 
-/** Keeps what it gets as text. */
+/** Records received messages as text. */
 class Listener implements LocalReceiver {
   readonly heard: string[] = [];
-  /** Set: publishers of QoS 1 and 2 wait for it. */
+  /** If set, QoS 1 and 2 publishers wait for it. */
   hold: Hold | null = null;
 
   receive(publication: Parameters<LocalReceiver['receive']>[0], qos: Qos): void {
@@ -32,7 +33,7 @@ class Listener implements LocalReceiver {
   }
 }
 
-/** `open` starts a broker in a room; its clients are let in whoever they are unless the options say otherwise. */
+/** `open` starts a broker in a room; it accepts every client unless the options say otherwise. */
 export function brokerContract(name: string, open: (options?: RoomOptions) => Promise<Room>): void {
   describe(name, () => {
     let room: Room;

@@ -1,5 +1,5 @@
-// What every SP driver has to do, whatever carries it: run by test/sp/*.test.ts on each driver. A driver says what it cannot do in
-// `cannot`; those rows show up as skipped with that reason, they do not vanish.
+// The contract of every SP driver, on any transport; run by test/sp/*.test.ts. A driver lists unsupported features in
+// `cannot`; their tests are reported as skipped with that reason.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -12,7 +12,7 @@ export type Ability = 'pair1' | 'abstract' | 'pipes' | 'burst';
 export interface SpContract {
   readonly name: string;
   open(): Promise<SpDriver>;
-  /** Abilities the driver lacks, with the reason. */
+  /** Features the driver lacks, with the reason. */
   readonly cannot: ReadonlyMap<Ability, string>;
   /** A free URL of this scheme for a listener. */
   url(scheme: string, folder: string): Promise<string>;
@@ -53,16 +53,16 @@ export function spContract(contract: SpContract): void {
       await linked(left, right);
       return [left, right, url];
     };
-    /** Sends marks one way until one arrives, so that both ends are known to be up. */
+    /** Sends markers one way until one arrives, so that both ends are known to be up. */
     const linked = async (a: Side, b: Side): Promise<void> => {
       const [from, to] = ['sub0', 'pull0'].includes(b.socket.protocol) ? [a, b] : [b, a];
       const timer = setInterval(() => sendText(from.socket, MARK), 10);
       await to.watch.until(() => to.watch.bodies.includes(MARK));
       clearInterval(timer);
     };
-    /** What arrived, without marks: one of them may still have been under way. */
+    /** The received messages, without markers: one may still have been in flight. */
     const arrived = (side: Side): string[] => side.watch.bodies.filter((body) => body !== MARK);
-    /** Sends texts and waits until as many have arrived; one by one where a driver drops what comes too fast. */
+    /** Sends texts and waits for all of them; one at a time if the driver drops bursts. */
     const deliver = async (from: Side, to: Side, texts: readonly string[]): Promise<string[]> => {
       const before = arrived(to).length;
       const slowly = contract.cannot.has('burst');
@@ -140,7 +140,7 @@ export function spContract(contract: SpContract): void {
       const [pub, sub] = await pair('pub0', 'sub0');
       sub.socket.unsubscribe(new Uint8Array(0));
       for (const prefix of ['a/', '1', '2', '3']) sub.socket.subscribe(Buffer.from(prefix));
-      // A wanted one after each that is not: when it is there, the other would have been.
+      // Each unwanted message is followed by a wanted one: once that arrives, the unwanted one would have too.
       for (const [other, wanted] of [
         ['b/1', '1'],
         ['a', '2'],

@@ -1,5 +1,6 @@
-// What every durable Journal owes its users, run for each of them: after barrier() has released a hold with 0, a new instance that opens the
-// files as they are gives back what the barrier covers. `make` gives an unopened journal; `reopen` one on the files as a crash left them.
+// The contract of every durable Journal: after barrier() has released a hold with 0, a new instance opened on the same
+// files restores everything the barrier covers. `make` returns an unopened journal; `reopen` returns one on the files
+// as a crash would leave them.
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Origin } from '../../src/mqtt/message.ts';
 import type { Journal, Restored, RestoredSession } from '../../src/store/store.ts';
@@ -7,7 +8,7 @@ import { message, ORIGIN, queued, session, settled, subscription } from '../harn
 
 export interface StoreUnderTest {
   make(): Journal;
-  /** A new journal on what the first one has written by now. */
+  /** A new journal on the data the first one has written so far. */
   reopen(): Journal;
 }
 
@@ -252,7 +253,7 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       for (const n of [1, 2, 5]) journal.messageDone('c', n);
       expect(await settled(journal)).toBe(0);
       for (const n of [3, 4, 9]) journal.messageDone('c', n);
-      // messageDone is not waited for: what is told next is committed with it.
+      // Nothing waits for messageDone: it is committed together with the next change.
       journal.sessionPut(session('other'));
       expect(payloads(one(await afterCrash(), 'c'))).toEqual(['6', '7', '8', '10']);
     });

@@ -1,5 +1,5 @@
-// What every kind of Connection promises, as tests: called with a way to make connected pairs, once per carrier.
-// Run by test/transport/*.test.ts. Must not know the carrier beyond what its traits say.
+// The contract of every kind of Connection. Run once per carrier by test/transport/*.test.ts, with a factory for
+// connected pairs. Must know nothing about the carrier except its traits.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { CloseReason, Connection } from '../../src/transport/transport.ts';
 import { testWriteOutcomes } from './write-outcomes.ts';
@@ -17,12 +17,12 @@ export interface Carrier {
   stop(): Promise<void>;
 }
 
-/** Registers a test for carriers that it is about; for others there is nothing to test. */
+/** Registers a test only for the carriers it applies to. */
 const when = (applies: boolean): ((name: string, run: () => Promise<void>) => void) => (applies ? it : () => {});
 
 export interface Traits {
   readonly kind: Connection['kind'];
-  /** The carrier can end one direction alone. */
+  /** The carrier supports half-close. */
   readonly halfClose: boolean;
   /** A reset is seen as an error at the other end. */
   readonly reset: boolean;
@@ -30,7 +30,7 @@ export interface Traits {
 
 const ignore = (): void => {};
 
-/** Collects what a connection brings. */
+/** Collects the data received on a connection. */
 export class Catch {
   readonly connection: Connection;
   readonly chunks: Buffer[] = [];
@@ -95,7 +95,7 @@ function turn(): Promise<void> {
   return new Promise((next) => setImmediate(next));
 }
 
-/** Lets the event loop turn until `until` holds. */
+/** Runs the event loop until `until` returns true. */
 export async function turns(until: () => boolean): Promise<void> {
   while (!until()) await turn();
 }

@@ -1,5 +1,5 @@
-// Every configuration and every command that README.md and docs/ show: configurations load, alone or in the block their page is about;
-// commands and options exist; targets of make, paths of the REST API and links lead somewhere.
+// Every configuration and every command that README.md and docs/ show: configurations load, alone or in the block their
+// page is about; commands and options exist; make targets, REST paths and links are valid.
 import { createHash } from 'node:crypto';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
@@ -35,7 +35,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** What is around the parts that the page of the proxy shows. */
+/** The context for the fragments on the proxy page. */
 const POOLS = ['pool', 'both', 'sites', 'new', 'old', 'lab', 'europe', 'gateways', 'cloud']
   .map((name) => `upstreams.${name} { servers = [ { addr = "127.0.0.1:1" } ] }`)
   .join('\n');
@@ -50,7 +50,7 @@ const AROUND: readonly ((text: string) => string)[] = [
 function errorOf(text: string, extension: string): string | null {
   const file = path.join(mkdtempSync(path.join(folder, 'x-')), `a.${extension}`);
   writeFileSync(file, text);
-  // Variables that pages name stand for secrets.
+  // Variables in the pages are placeholders for secrets.
   const env = Object.fromEntries([...text.matchAll(/\$\{(?:env\.)?([A-Z][A-Z_]+)\}/g)].map(([, name]) => [name, 'x']));
   try {
     loadConfig({ file, env, cwd: folder });
@@ -82,7 +82,7 @@ describe('configurations', () => {
   });
 });
 
-/** The words of each `tidegate ...` of a line of shell, up to what ends a command. */
+/** The arguments of each `tidegate ...` in a shell line, up to the command separator. */
 function commandsOf(line: string): string[][] {
   const words: string[][] = [];
   const shell = line.replace(/^\(?\w*\)?\$ /, '');
@@ -99,7 +99,7 @@ const shellLines = inLanguage('sh', 'console').flatMap(({ where, text }) =>
     .flatMap((line) => commandsOf(line).map((words) => ({ where, line: line.trim(), words }))),
 );
 
-/** What is wrong with the words of a command, or null. */
+/** The error in a command's arguments, or null. */
 function wrong(program: Command, words: readonly string[]): string | null {
   let command = program;
   const rest = [...words];
@@ -145,7 +145,7 @@ describe('commands', () => {
   });
 });
 
-/** The blocks of code of a page, without comments and empty lines. */
+/** The code blocks of a page, without comments and empty lines. */
 const codeOf = (text: string): string[] =>
   [...text.matchAll(/^```\w*\n([\s\S]*?)^```$/gm)].map(([, code]) =>
     code
@@ -174,7 +174,7 @@ describe('pages in Chinese', () => {
   });
 });
 
-/** Anchors as GitHub makes them of headings. */
+/** GitHub-style heading anchors. */
 const anchorsOf = (text: string): string[] =>
   [...text.matchAll(/^#+ (.*)$/gm)].map(([, heading]) =>
     heading

@@ -1,7 +1,8 @@
-// Runs the sessions that a page shows: `console` blocks with lines "(one)$ command" or "$ command", the lines below a command being what it
-// prints. "..." stands for any text in a line, and alone for any lines. `hocon` blocks named by a first line "# file NAME" are written.
-// The commands of one terminal follow each other; one that still runs is interrupted by the next of its terminal. Used by tours.test.ts
-// and `make newcomer`, in a network of its own, so that the usual ports are free. Prints each command.
+// Runs the sessions that a page shows: `console` blocks with lines "(one)$ command" or "$ command", each followed by
+// its output. "..." stands for any text in a line, and alone for any lines. `hocon` blocks named by a first line "#
+// file NAME" are written. The commands of one terminal follow each other; one that still runs is interrupted by the
+// next of its terminal. Used by tours.test.ts and `make newcomer`, in its own network namespace, so that the usual
+// ports are free. Prints each command.
 // Usage: tsx tour.ts PAGE FOLDER [shell words that run tidegate, instead of dist/main.js]
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -10,11 +11,11 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 
 const ROOT = path.join(import.meta.dirname, '../..');
-/** How long a command may take to print what the page shows. */
+/** Timeout for a command's expected output. */
 const MOST_MS = 60_000;
-/** How long one that stays may take to connect; emulated processors need more. */
+/** Timeout for a long-running command to connect; emulated processors need more. */
 const MOST_START_MS = Number(process.env.TOUR_START_MS ?? 10_000);
-/** A command that stays is given this long after it has a connection, before the next command of another terminal. */
+/** Delay after a long-running command has connected, before the next command of another terminal. */
 const SETTLE_MS = 1000;
 
 export interface Command {
@@ -83,7 +84,7 @@ class Running {
   private readonly ended: Promise<unknown>;
   hasEnded = false;
   private interrupted = false;
-  /** It has printed what the page shows, and goes on: a gateway logs more later. */
+  /** It has printed the expected output and keeps running: a gateway logs more later. */
   private shown = false;
 
   constructor(command: Command, folder: string, env: NodeJS.ProcessEnv) {
@@ -110,7 +111,7 @@ class Running {
     return lines.filter((line) => line !== '');
   }
 
-  /** Waits until it has printed what the page shows; a command that ends must have printed just that. */
+  /** Waits for the expected output; a command that exits must have printed exactly that. */
   async asShown(): Promise<void> {
     if (this.interrupted || this.shown) return;
     const endMs = Date.now() + MOST_MS;
@@ -124,7 +125,7 @@ class Running {
     this.shown = true;
   }
 
-  /** Waits until it has ended, or has stayed: then with its first line, where the page shows one, or a connection. */
+  /** Waits until it exits or, if long-running, prints its first expected line or connects. */
   async started(connections: () => number): Promise<void> {
     // A gateway has started when it logs that it is ready; its connections prove nothing.
     if (this.command.output.some((line) => line.includes('GW-READY'))) return this.asShown();
@@ -144,7 +145,7 @@ class Running {
     await Promise.race([this.ended, pause(SETTLE_MS)]);
   }
 
-  /** Waits for the end of a command that ends, and looks at what it printed. */
+  /** Waits for a short-lived command to exit and checks its output. */
   async end(): Promise<void> {
     await Promise.race([this.ended, pause(MOST_MS, undefined, { ref: false })]);
     await this.asShown();
@@ -155,7 +156,7 @@ class Running {
     if (this.command.output.length === 0) await Promise.race([this.ended, pause(3000, undefined, { ref: false })]);
   }
 
-  /** Ends it as Ctrl-C does. What it prints then is not looked at. */
+  /** Interrupts it like Ctrl-C. Later output is ignored. */
   async interrupt(): Promise<void> {
     this.interrupted = true;
     if (!this.hasEnded && this.child.pid !== undefined) process.kill(-this.child.pid, 'SIGINT');

@@ -1,4 +1,4 @@
-// The sessions of the guides, command by command, in a network of their own: what a page shows is what is printed.
+// Runs the sessions of the guides in their own network namespace and compares the output with the page.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import os from 'node:os';

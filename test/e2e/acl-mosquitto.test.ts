@@ -1,6 +1,7 @@
-// ACL verdicts compared with a real mosquitto on random files. Known differences from 2.0.11, which the random files leave out:
-// %c and %u inside a level (text here and in 2.1, replaced in 2.0); client ids and user names with a slash (no pattern rights here and
-// in 2.1, spanning levels in 2.0). ACL_FILES sets how many files are compared, ACL_SEED the first one.
+// ACL verdicts compared with a real mosquitto on random files. Known differences from 2.0.11, which the random files
+// leave out: %c and %u inside a level (text here and in 2.1, replaced in 2.0); client ids and user names with a slash
+// (no pattern rights here and in 2.1, spanning levels in 2.0). ACL_FILES sets how many files are compared, ACL_SEED the
+// first one.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { programPath } from '../harness/mosquitto.ts';
 import { Comparison } from './acl-mosquitto.ts';

@@ -1,5 +1,5 @@
-// Compares verdicts on an ACL file with those of a real mosquitto: who may write (the v5 PUBACK) and who may read (what arrives).
-// One process serves many questions; for each file it reloads. A probe tells when the new file is in force.
+// Compares verdicts on an ACL file with those of a real mosquitto: who may write (the v5 PUBACK) and who may read
+// (deliveries). One process serves many queries and reloads for each file. A probe detects when the new file is active.
 import { AclFile } from '../../src/auth/acl/file.ts';
 import { READ, WRITE } from '../../src/auth/acl/tree.ts';
 import { textFile } from '../../src/auth/text-file.ts';
@@ -8,12 +8,12 @@ import { Mosquitto } from '../harness/mosquitto.ts';
 import { Random } from '../harness/random.ts';
 import { CLIENTS, randomAcl, randomTopic, type Who } from './acl-random.ts';
 
-/** Which file is in force is known by what this user may write; it also publishes what the others read. */
+/** This user's write permission identifies the active file; it also publishes the messages for the read checks. */
 const PROBE = 'probe-user';
 const NOT_AUTHORIZED = 0x87;
 const QUESTIONS = 12;
 
-/** The file under test with the probe's rights behind it. */
+/** The file under test with the probe's rules appended. */
 function withProbe(text: string, number: number): string {
   return `${text}\nuser ${PROBE}\ntopic readwrite probe/${number}\ntopic readwrite #\ntopic readwrite $x/#\ntopic deny probe/${number - 1}\n`;
 }
@@ -60,7 +60,7 @@ export class Comparison {
     await this.broker.stop();
   }
 
-  /** Compares one random file on random questions. */
+  /** Compares one random file on random queries. */
   async file(seed: number, most: number): Promise<void> {
     const random = new Random(seed);
     const { text, filters } = randomAcl(random, most);

@@ -1,5 +1,5 @@
-// Random ACL files and questions about them, for the comparison with mosquitto. Made so that both versions of mosquitto agree on them:
-// %c and %u stand for whole levels only, and no client id or user name holds a slash.
+// Random ACL files and queries, for the comparison with mosquitto. Generated so that both versions of mosquitto agree
+// on them: %c and %u stand for whole levels only, and no client id or user name holds a slash.
 
 import type { Random } from '../harness/random.ts';
 
@@ -8,7 +8,7 @@ export interface Who {
   readonly username: string | null;
 }
 
-/** Few and related names, so that rules and questions meet. */
+/** A few similar names, so that queries often match rules. */
 export const CLIENTS: readonly Who[] = [
   { clientId: 'c1', username: null },
   { clientId: 'c2', username: 'u1' },
@@ -54,7 +54,7 @@ function rule(random: Random, filters: string[]): string {
   const what = filter(random, pattern) || 'a';
   filters.push(what);
   const access = random.pick(['read', 'write', 'readwrite', 'deny', '']);
-  // A filter with a blank needs its access spelt out.
+  // A filter that contains a space needs an explicit access type.
   const word = access === '' && what.includes(' ') ? 'readwrite' : access;
   const indent = ' '.repeat(random.below(8) === 0 ? 2 : 0);
   return `${indent}${pattern ? 'pattern' : 'topic'} ${word === '' ? '' : `${word} `}${what}`;

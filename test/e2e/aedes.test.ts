@@ -1,4 +1,5 @@
-// Whole gateways with broker.engine = aedes: clients of mosquitto, an NNG bridge, users and rights, two gateways over one Redis.
+// Whole gateways with broker.engine = aedes: clients of mosquitto, an NNG bridge, users and rights, two gateways over
+// one Redis.
 import { spawn } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -25,7 +26,7 @@ async function gatewayWith(conf: string): Promise<TestGateway> {
   return made;
 }
 
-/** Runs a client of mosquitto to its end; gives its output and exit code. */
+/** Runs a mosquitto client to completion; returns its output and exit code. */
 function run(name: string, ...args: string[]): Promise<{ code: number; text: string }> {
   const child = spawn(name, args);
   let text = '';

@@ -1,5 +1,6 @@
-// Every path of a gateway under every fault: nothing acknowledged is lost, QoS 2 comes once, order is kept. The long form is `make chaos`.
-// A fault of its own each round: kill, orderly stop, flapping link, stalls on either side, reload, jumping clock, full store.
+// Every path of a gateway under every fault: nothing acknowledged is lost, QoS 2 arrives once, order is kept. The long
+// form is `make chaos`. A different fault each round: kill, orderly stop, flapping link, stalls on either side, reload,
+// jumping clock, full store.
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { Chaos, FAULTS } from '../harness/chaos.ts';
 import { REDIS_FAULTS, RedisChaos } from '../harness/chaos-redis.ts';

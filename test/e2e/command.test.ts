@@ -1,4 +1,5 @@
-// The built command as a process: start-up, signals, a busy port. Skipped when nothing has been built (`make test` builds first).
+// The built command as a process: start-up, signals, a busy port. Skipped when nothing has been built (`make test`
+// builds first).
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -26,7 +27,7 @@ interface Running {
   readonly child: ChildProcess;
   /** Everything it has written to both streams. */
   readonly text: () => string;
-  /** Resolves as soon as the text matches; rejects when the process ends before. */
+  /** Resolves as soon as the text matches; rejects if the process exits first. */
   readonly until: (pattern: RegExp) => Promise<RegExpExecArray>;
   readonly exit: Promise<number | null>;
 }

@@ -1,5 +1,5 @@
-// What admins change in the web console, in a real browser: a bridge to a remote broker added, seen to carry a message, changed and
-// removed; users of the console added and removed. Pictures are in the folder that harness/browser.ts names.
+// Admin tasks in a real browser: adding, using, changing and removing an MQTT bridge; adding and removing console
+// users. See harness/browser.ts for the screenshot folder.
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

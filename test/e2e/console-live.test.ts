@@ -1,4 +1,4 @@
-// The console where it matters most: names that are long, and a gateway that stops answering while somebody looks.
+// The console with long names, and with a gateway that stops responding while a page is open.
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
@@ -11,7 +11,7 @@ import { type TestGateway, testGateway } from '../harness/gateway.ts';
 const UUID = '3f2504e0-4f89-11d3-9a0c-0305e82c3301';
 const OTHER = '3f2504e0-4f89-11d3-9a0c-0305e82c3302';
 
-/** A road to the gateway that can be closed for a while: bytes wait, connections stay open. */
+/** A relay to the gateway that can be paused: bytes wait, connections stay open. */
 class Road {
   private readonly server: Server;
   private readonly sockets = new Set<Socket>();
@@ -121,7 +121,7 @@ describe.skipIf(missing !== null)(`the console in a browser (${missing ?? 'there
   test('a gateway that stops answering turns the page grey within five seconds; it comes back by itself', async () => {
     const page = await show('Overview');
     await page.getByRole('status').filter({ hasText: 'Live' }).first().waitFor();
-    // Counters have come once.
+    // The first counters have arrived.
     await page.getByText('3 sessions').waitFor();
     road.hold(true);
     const begin = Date.now();

@@ -1,5 +1,5 @@
-// What operators set up in the web console, in a real browser: a bridge over TLS to mosquitto with a private authority,
-// tested and added in the form alone; MQTT users, groups and roles; why a client that is away may do something.
+// Operator tasks in a real browser: testing and adding a TLS bridge to mosquitto with a private CA, using only the
+// form; MQTT users, groups and roles; checking the permissions of an offline client.
 import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -82,7 +82,7 @@ describe.skipIf(why !== null)(`what operators set up${why === null ? '' : `: ${w
 
   test('a bridge over TLS to a broker with a private authority is tested and added in the form alone', async () => {
     const page = await console(gateway, 'Bridges');
-    // One that is off shows where it would listen.
+    // A disabled listener still shows its address.
     await page.getByText('tcp://127.0.0.1:9955').waitFor();
     await page.getByRole('button', { name: 'Add a bridge' }).click();
     const form = page.getByRole('dialog');
@@ -120,7 +120,7 @@ describe.skipIf(why !== null)(`what operators set up${why === null ? '' : `: ${w
     const card = page.locator('section.panel', { hasText: 'central' });
     await card.getByText('connected').first().waitFor();
 
-    // It carries a message, and the session at the broker is durable under a name of its own.
+    // It carries a message, and the session at the broker is durable under its own name.
     const watcher = await mqtt.connectAsync(`mqtts://127.0.0.1:${broker.port}`, {
       ca: readFileSync(authority.ca),
       ...{ username: 'gw', password: 'secret' },
@@ -207,7 +207,7 @@ describe.skipIf(why !== null)(`what operators set up${why === null ? '' : `: ${w
     await page.getByRole('switch', { name: 'pump-7 may log in' }).click();
     await gone;
 
-    // Why: also for a client that is not connected, and as whom.
+    // The permission check also works for an offline client, and shows the identity used.
     await show(page, 'Security');
     const explain = page.locator('section.panel', { hasText: 'Check a permission' });
     await explain.getByLabel('Client id').fill('somebody');
@@ -226,7 +226,7 @@ describe.skipIf(why !== null)(`what operators set up${why === null ? '' : `: ${w
   }, 60_000);
 });
 
-/** Texts of the page, and those that are read out, without what is code or comes from outside. */
+/** Visible and screen-reader texts of the page, excluding code and external data. */
 const TEXTS = `(() => {
   const found = [];
   const walker = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
@@ -238,9 +238,9 @@ const TEXTS = `(() => {
     for (const name of ['aria-label', 'title', 'placeholder']) found.push(element.getAttribute(name) ?? '');
   return found.map((text) => text.trim()).filter((text) => text !== '');
 })()`;
-/** Two English words in a row; names of products, protocols and values of the configuration are none. */
+/** Two English words in a row; product names, protocol names and configuration values do not count. */
 const ENGLISH = /\b[a-z]{3,} [a-z]{2,}\b/i;
-/** As MQTT writes the names of its properties. */
+/** Property names as MQTT spells them. */
 const PROPERTIES = /(?:[A-Z][a-z]+ ){1,3}[A-Z][a-z]+/g;
 const NAMES =
   /Tidegate \d|Node\.js|User Property|MQTT|NNG|JSON|PEM|CEL|QoS|WebSocket|\bCN=|tidegate passwd|Basic Auth/g;
@@ -272,21 +272,21 @@ proxy.front { bind = "127.0.0.1:0", default = "pool" }
     await look('refused');
     await page.getByLabel('密码').fill('right-Pw');
     await page.getByRole('button', { name: '登录' }).click();
-    // The documents open in a window of their own.
+    // The documentation opens in a separate window.
     const links = page.getByRole('navigation', { name: '页面', exact: true }).locator('a:not([target])');
     await links.first().waitFor();
     for (const link of await links.all()) {
       const title = ((await link.textContent()) ?? '').trim();
       await link.click();
       await page.getByRole('heading', { level: 1, name: title, exact: true }).waitFor();
-      // What the page loads is there, or says that there is nothing.
+      // The page has loaded its data or shows its empty state.
       await page.locator('main .panel, main .empty, main table, main form').first().waitFor();
       if (title === '配置')
         await page.getByRole('checkbox', { name: '仅显示已修改的项' }).or(page.getByRole('checkbox')).first().uncheck();
       await look(title);
       expect(await faults(page)).toEqual([]);
     }
-    // The form of a bridge, a refusal at its field, and the steps of a test.
+    // The bridge form, a field error, and the steps of a connection test.
     await links.filter({ hasText: '桥接' }).first().click();
     await page.getByRole('button', { name: '修改桥接 far' }).click();
     const form = page.getByRole('dialog');

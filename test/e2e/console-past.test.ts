@@ -1,5 +1,5 @@
-// What the console shows of the past, in a real browser: charts over longer ranges with their values under the pointer, events, recorded
-// messages as a list and a chart, published again. Pictures are in the folder that harness/browser.ts names.
+// History in a real browser: long-range charts with tooltips, events, and recorded messages as a list, as a chart and
+// replayed. See harness/browser.ts for the screenshot folder.
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -45,7 +45,7 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     for (let i = 0; i < 30; i++)
       await client.publishAsync(`plant/${i % 2}`, JSON.stringify({ temperature: 20 + i }), { qos: 1 });
     await client.endAsync();
-    // A restart: what is shown from here on has been kept.
+    // Restart: everything shown from here on was persisted.
     await gateway.stop();
     stoppedMs = Date.now();
     await start();
@@ -135,9 +135,9 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
         return ((await (await page.request.get(url.href)).json()) as { data: unknown[] }).data.length;
       })
       .toBe(1);
-    // The history is asked for when a topic is chosen.
+    // Selecting a topic loads its history.
     await page.getByRole('searchbox').fill('plant');
-    // The branch below again/ stands before it.
+    // The branch below again/ is listed before it.
     await page
       .getByRole('button', { name: /^plant/ })
       .last()

@@ -33,7 +33,7 @@ describe.skipIf(missing !== null)('Sparkplug in the console (chromium)', { timeo
     return page;
   }
 
-  /** Data by alias alone, again and again: a page sees what comes after its stream has opened. */
+  /** Keep sending alias-only data: a page only sees messages that arrive after its stream has opened. */
   function keepSending(): void {
     const data = rawPayload(2, [{ alias: 1, floatValue: 201.3 }]);
     const timer = setInterval(() => edge.publish('spBv1.0/plant/DDATA/line1/oven', data), 1000);

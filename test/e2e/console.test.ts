@@ -1,5 +1,5 @@
-// The web console in a real browser, before a real gateway: logging in, every page, bridges, clients, messages, look and access.
-// Pictures of what was seen are in the folder that harness/browser.ts names.
+// The web console in a real browser against a real gateway: login, every page, bridges, clients, messages, appearance
+// and accessibility. See harness/browser.ts for the screenshot folder.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import mqtt, { type MqttClient } from 'mqtt';
@@ -40,7 +40,7 @@ async function logIn(page: Page, password = 'right-Pw'): Promise<void> {
   await page.getByRole('button', { name: 'Log in' }).click();
 }
 
-/** A page where admin is logged in; complaints from before that (the question who is logged in) are forgotten. */
+/** A page logged in as admin; earlier errors (from the session check) are cleared. */
 async function console(more: Parameters<typeof open>[2] = {}): Promise<Page> {
   opened = await open(browser, url, more);
   await logIn(opened.page);

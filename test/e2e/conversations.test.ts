@@ -1,5 +1,5 @@
-// Every byte conversation of test/vectors/mqtt/talk-*.json against the broker, and every malformed packet of the packet vectors:
-// after a good CONNECT it ends the connection, with the reason in 5.0.
+// Every byte conversation of test/vectors/mqtt/talk-*.json against the broker, and every malformed packet of the packet
+// vectors: after a good CONNECT it ends the connection, with the reason in 5.0.
 import { readdirSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { type Conversation, run } from '../harness/conversation.ts';
@@ -27,11 +27,11 @@ for (const file of files.sort()) {
   });
 }
 
-/** The same again with every byte alone: where packets begin and end in chunks must not matter [MQTT-4.2-1]. */
+/** Again, one byte at a time: chunk boundaries must not matter [MQTT-4.2-1]. */
 describe('byte by byte', () => {
   for (const file of files.sort()) {
     for (const conversation of loadVectors<Conversation>(file)) {
-      // A loss or a step of time right after bytes that are still on their way is another conversation.
+      // A drop or clock step while bytes are still in transit would change the conversation.
       if (conversation.steps.some((step) => step.includes(' drops') || step.startsWith('clock'))) continue;
       it(`${file}: ${conversation.name}`, () => holds(conversation, 1));
     }
@@ -44,7 +44,7 @@ const CONNECTS: Readonly<Record<number, string>> = {
   5: '10 0e 00 04 4d 51 54 54 05 02 00 00 00 00 01 61',
 };
 
-/** What is refused has to be refused by the broker as well: as first packet where it is a CONNECT, else after one. */
+/** The broker must refuse these too: a CONNECT as the first packet, anything else after a valid CONNECT. */
 function refusal(vector: PacketVector): Conversation {
   const { version, hex, error = 0 } = vector;
   const code = error.toString(16).padStart(2, '0');

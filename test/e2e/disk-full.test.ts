@@ -1,5 +1,5 @@
-// A gateway on a disk that really fills up: a small tmpfs, so root only. Nothing acknowledged is lost, what needs no disk goes on, and it
-// recovers alone when there is space.
+// A gateway on a disk that really fills up: a small tmpfs, so root only. Nothing acknowledged is lost, traffic that
+// needs no disk continues, and it recovers automatically when space is freed.
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -61,7 +61,7 @@ function numbered(n: number): Buffer {
   return Buffer.from(`${n}`.padEnd(20_000, ' '));
 }
 
-/** Payloads a client gets until `count` of them are here. */
+/** The first `count` payloads that a client receives. */
 function receive(client: MqttClient, count: number): Promise<string[]> {
   const got: string[] = [];
   return new Promise((resolve) => {
@@ -72,7 +72,7 @@ function receive(client: MqttClient, count: number): Promise<string[]> {
   });
 }
 
-/** What waits for a kept session, at least `count` messages. */
+/** The messages queued for a persistent session, at least `count`. */
 async function drain({ port }: TestGateway, clientId: string, count: number): Promise<string[]> {
   const client = open(`mqtt://127.0.0.1:${port}`, { clientId, protocolVersion: 5, reconnectPeriod: 0, ...KEEP });
   clients.push(client);
@@ -98,7 +98,7 @@ describe.skipIf(!mounted)('a full disk (skipped where a small tmpfs cannot be mo
     expect(code).toBe(0x97);
     expect(acknowledged.length).toBeGreaterThan(50);
 
-    // The last byte goes to somebody else: now writing fails, and is not only refused.
+    // Another file takes the remaining space: now writes fail instead of just being refused.
     for (let bytes = 1 << 20; bytes >= 4096; bytes >>= 1) {
       try {
         for (let i = 0; ; i++) writeFileSync(join(folder, `filler-${bytes}-${i}`), Buffer.alloc(bytes));
@@ -111,7 +111,7 @@ describe.skipIf(!mounted)('a full disk (skipped where a small tmpfs cannot be mo
     await expect(publisher.publishAsync('r/new', 'x', { qos: 1, retain: true })).rejects.toMatchObject({ code: 0x97 });
     await expect(connect(gateway, 'new', KEEP)).rejects.toMatchObject({ code: 0x97 });
 
-    // 3.1.1 cannot be told: no PUBACK, and the connection ends.
+    // 3.1.1 has no negative acknowledgement: no PUBACK, and the connection ends.
     const old = await connect(gateway, 'old', { protocolVersion: 4 });
     const closed = new Promise((resolve) => old.once('close', () => resolve('closed')));
     let puback = false;
@@ -127,7 +127,7 @@ describe.skipIf(!mounted)('a full disk (skipped where a small tmpfs cannot be mo
     await publisher.publishAsync('live', 'goes on', { qos: 0 });
     expect((await live).sort()).toEqual(['goes on', 'stays']);
 
-    // What a power cut would leave at this moment, for later: it must hold all that was acknowledged.
+    // Snapshot of the state after a power cut, checked later: it must contain everything acknowledged.
     const copies = mkdtempSync(join(tmpdir(), 'tidegate-cut-'));
     cpSync(join(folder, 'data'), join(copies, 'then'), { recursive: true });
 
@@ -145,7 +145,7 @@ describe.skipIf(!mounted)('a full disk (skipped where a small tmpfs cannot be mo
       const again = await start(join(copies, name, 't.db'));
       const got = await drain(again, 'kept', promised.length);
       expect(promised.filter((payload) => !got.includes(payload))).toEqual([]);
-      // A refused one may be there, in its place.
+      // A refused message may be present, in the right order.
       expect(got).toEqual([...got].sort((a, b) => Number(a) - Number(b)));
     }
     rmSync(copies, { recursive: true, force: true });

@@ -1,5 +1,5 @@
-// The documentation as the console serves it: read in a browser without any other host, searched, in both languages, under the
-// policy of the console; and addresses that lead out of its folder.
+// The documentation served by the console, in a browser: no external requests, search, both languages, the content
+// security policy, and path traversal.
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';

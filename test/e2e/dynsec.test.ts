@@ -1,5 +1,5 @@
-// Users at run time on the wire: mosquitto_ctrl drives the gateway, its answers stand beside those of mosquitto with the plugin, and what a
-// command takes away is gone at once.
+// Dynamic security over MQTT: mosquitto_ctrl drives the gateway, responses are compared with mosquitto's plugin, and
+// revocations take effect immediately.
 import { execFile } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
@@ -23,7 +23,7 @@ auth { allow_anonymous = true, dynamic_security { enable = true } ${more} }
 `;
 }
 
-/** A gateway whose tidegate.d holds the users that mosquitto_ctrl begins with. */
+/** A gateway whose tidegate.d holds mosquitto_ctrl's initial users. */
 async function gatewayWith(more = '', text = INITIAL): Promise<TestGateway> {
   const gateway = await testGateway(conf(more));
   const file = path.join(gateway.folder, 'tidegate.d', 'dynamic-security.json');
@@ -157,7 +157,7 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec', () => {
     await other.stop();
   });
 
-  /** Where mosquitto 2.0.11 takes what it then leaves out, or crashes: docs/from-mosquitto.md has the table. */
+  /** Input that mosquitto 2.0.11 accepts but ignores, or crashes on; docs/from-mosquitto.md has the table. */
   it.each<[string, Command | string, string | undefined, string | undefined]>([
     ['no JSON', 'x', 'Payload not valid JSON', 'Payload not valid JSON'],
     ['no commands', '{}', 'Invalid/missing commands', 'Invalid/missing commands'],
@@ -334,7 +334,7 @@ describe('a change of users over MQTT', () => {
     await admin.done({ command: 'createClient', username: 'secret', password: 'very secret' });
     await spy.subscribeAsync('$CONTROL/dynamic-security/v1');
     await spy.publishAsync(CONTROL, '{"commands":[{"command":"getClient","username":"spy"}]}', { qos: 1 });
-    // Its own answer comes behind whatever was sent before.
+    // Its response arrives after everything sent earlier.
     await expect.poll(() => seen).toEqual([`${CONTROL}/response`]);
     expect([...gateway.gateway.broker.retained('$CONTROL/#')]).toEqual([]);
     await spy.endAsync(true);

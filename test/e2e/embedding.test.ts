@@ -1,4 +1,4 @@
-// The examples of docs/embedding.md, as they stand there, against the library.
+// Runs the examples of docs/embedding.md verbatim against the library.
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import net from 'node:net';
@@ -12,7 +12,7 @@ import { createGateway, type EmbeddedGateway, GatewayError } from '../../src/lib
 const page = readFileSync(new URL('../../docs/embedding.md', import.meta.url), 'utf8');
 const examples = [...page.matchAll(/```js\n([\s\S]*?)```/g)].map((match) => match[1]);
 
-/** Runs an example: what it imports is the library under test and an MQTT client, what it prints is collected. */
+/** Runs an example with the library under test and an MQTT client as its imports, and collects its output. */
 async function run(example: string): Promise<string[]> {
   const printed: string[] = [];
   const body = example.replace(/^import .*$/gm, '');

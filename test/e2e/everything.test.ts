@@ -1,6 +1,7 @@
-// The built command with everything that is loaded on demand at once: each kind of listener, TLS, console and metrics over HTTPS, webhook,
-// rules, validation by JSON Schema, quotas, store, recording, NNG over each transport, a bridge to a broker over TLS, a proxy.
-// What a bundle has lost shows here. Skipped when nothing has been built (`make test` builds first).
+// The built command with all lazily loaded features enabled: each kind of listener, TLS, console and metrics over
+// HTTPS, webhook, rules, validation by JSON Schema, quotas, store, recording, NNG over each transport, a bridge to a
+// broker over TLS, a proxy. Detects code missing from a bundle. Skipped when nothing has been built (`make test` builds
+// first).
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';

@@ -1,5 +1,5 @@
-// What a start of the built command loads: few files of its own, and of Node.js no more than what is configured. Figures of time
-// and memory are measured by `make bench`; here it is what they depend on.
+// At startup, the built command loads few files and only the Node.js modules its configuration needs. This determines
+// the time and memory that `make bench` measures.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -13,7 +13,7 @@ const LEAN = 'listeners.tcp.bind = "127.0.0.1:0"\npersistence.enable = false\nlo
 let folder: string;
 beforeAll(() => {
   folder = mkdtempSync(path.join(os.tmpdir(), 'footprint-'));
-  // At the end of the process it says which modules of Node.js have been loaded.
+  // Prints the loaded Node.js modules when the process exits.
   writeFileSync(
     path.join(folder, 'look.cjs'),
     "process.once('exit', () => require('node:fs').writeFileSync(process.env.LOADED, process.moduleLoadList.join('\\n')));",
@@ -21,7 +21,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** Starts a gateway, does something with it, stops it, and gives the modules it has loaded. */
+/** Starts a gateway, does something with it, stops it, and returns the modules it has loaded. */
 async function loaded(
   conf: string,
   use: (ready: { http?: string }) => Promise<void> = async () => {},

@@ -1,4 +1,4 @@
-// A program's hooks in a whole gateway, with real clients: who comes in, what each packet may do, what the program is told.
+// A program's hooks in a whole gateway, with real clients: authentication, authorization and events.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -108,7 +108,7 @@ describe('hooks', () => {
     for (const qos of [0, 1, 2] as const) {
       const all = until('98', `t/${qos}`);
       const sender = await client({ clientId: `sender${qos}` });
-      // At once, so that many are read together; each second one is refused.
+      // In one burst, so that many are read together; every second one is refused.
       const sent = Array.from({ length: 100 }, (_, i) => sender.publishAsync(`t/${qos}`, String(i), { qos }));
       const codes = await Promise.allSettled(sent);
       expect(await all).toEqual(Array.from({ length: 50 }, (_, i) => String(2 * i)));
@@ -145,7 +145,7 @@ describe('hooks', () => {
       ['b', 'will/yes'],
     ]) {
       const will = { topic, payload: Buffer.from(clientId), qos: 1 as const, retain: true };
-      // After a stop the will waits until the client could have come again: one and a half times the keep alive.
+      // After a stop the will waits until the client could have reconnected: one and a half times the keep alive.
       await client({ clientId, username: clientId, clean: false, keepalive: 1, properties, will });
     }
     await gateway?.stop();

@@ -1,5 +1,6 @@
-// kill -9 in the middle of everything: nothing that was acknowledged is lost, QoS 2 comes once, order is kept, retained values are right.
-// KILL_ROUNDS=200 makes it the long run; KILL_SEED repeats one. The second test also loses every write that was not synchronised.
+// kill -9 under full load: nothing that was acknowledged is lost, QoS 2 arrives once, order is kept, retained values
+// are right. KILL_ROUNDS=200 makes it the long run; KILL_SEED repeats one. The second test also loses every write that
+// was not synchronised.
 import { appendFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { KillCrew } from '../harness/kill-crew.ts';
@@ -9,7 +10,7 @@ import type { Tally } from '../harness/tally.ts';
 
 const ROUNDS = Number(process.env.KILL_ROUNDS ?? 6);
 const SEED = Number(process.env.KILL_SEED ?? Date.now() % 1_000_000);
-/** Rounds until everything is let arrive and is checked. */
+/** Rounds between checks; traffic is drained before each check. */
 const SETTLE_EVERY = 10;
 
 let program: Program | undefined;
@@ -54,7 +55,7 @@ async function killed(surroundings: Surroundings): Promise<{ tally: Tally; fault
     for (let round = 1; round <= ROUNDS && crew.faults.length === 0; round++) {
       await crew.round();
       if (round % SETTLE_EVERY === 0 || round === ROUNDS) await crew.settle();
-      // Long runs tell how far they are.
+      // Long runs report their progress.
       const file = process.env.KILL_REPORT;
       if (file !== undefined)
         appendFileSync(file, `${JSON.stringify({ seed: SEED, ...crew.tally, faults: crew.faults })}\n`);

@@ -1,5 +1,5 @@
-// Local analytics processes: peers on libnng that speak as eKuiper, Neuron and nngproxy do, to the byte, against a gateway that is killed and
-// started again. Skipped, with the reason, where gcc or libnng-dev is missing.
+// Local analytics processes: peers on libnng that mimic eKuiper, Neuron and nngproxy byte for byte, against a gateway
+// that is killed and restarted. Skipped, with the reason, where gcc or libnng-dev is missing.
 import { setTimeout } from 'node:timers/promises';
 import mqtt from 'mqtt';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
@@ -39,11 +39,11 @@ async function firehose(): Promise<Firehose> {
 const url = (): string => `ipc://${gateway.folder}/p.ipc`;
 const numbered = (i: number): Buffer => Buffer.from(`{"n":${i},"values":{"temp":21.5},"errors":{}}`);
 const numberOf = (line: string): number => Number(/"n":(\d+)/.exec(line)?.[1] ?? -1);
-/** Each number once, in the order in which they first came. */
+/** Each number once, in order of first arrival. */
 const firsts = (lines: readonly string[]): number[] => [...new Set(lines.map(numberOf))];
 const counted = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
 
-/** Ten rounds where somebody asks for them; the short form shows the same. */
+/** Ten rounds on request; the short form checks the same behaviour. */
 const ROUNDS = Number(process.env.KILL_ROUNDS ?? 3);
 const HALF = 500;
 const MOST_HELD_MS = 1000;
@@ -61,7 +61,7 @@ withLibrary(`peers on libnng${peers.missing === null ? '' : ` (${peers.missing})
     for (let round = 0; round < ROUNDS; round++) {
       await peer?.kill();
       const client = await firehose();
-      // Nobody is there: no publisher waits for it.
+      // With no peer connected, publishers do not wait.
       const before = performance.now();
       await client.publish('out', 1, 1, () => numbered(sent));
       await client.until(() => client.acknowledged === 1);
@@ -154,7 +154,8 @@ withLibrary(`peers on libnng${peers.missing === null ? '' : ` (${peers.missing})
     await second.line('ready');
     expect(second.messages).toEqual([]);
     await first.kill();
-    // pair0 has no acknowledgements: what is written before the gateway sees that the first has gone, goes with it. The second comes in after that.
+    // pair0 has no acknowledgements: frames written before the gateway notices that the first peer is gone are lost.
+    // The second peer connects after that.
     for (let n = 1; second.messages.length === 0; n++) {
       await client.publish('out', 1, 1, () => numbered(n));
       await setTimeout(20);

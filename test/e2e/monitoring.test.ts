@@ -1,4 +1,5 @@
-// The Grafana dashboard and the alert rules of etc/: they name only metrics that a gateway has, and promtool takes them.
+// The Grafana dashboard and the alert rules of etc/: they name only metrics that a gateway has, and promtool accepts
+// them.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
@@ -29,7 +30,7 @@ upstreams.pool { servers = [ { addr = "127.0.0.1:1" } ], health { type = tcp } }
 proxy.front { bind = "127.0.0.1:0", default = "pool" }
 `;
 
-/** Names of metrics in expressions; what only Prometheus itself makes is left out. */
+/** Metric names in expressions, except those that Prometheus generates itself. */
 function namesIn(text: string): Set<string> {
   return new Set(text.match(/\b(?:tidegate|process|nodejs)_[a-z0-9_]+/g) ?? []);
 }
@@ -43,13 +44,13 @@ function panelExpressions(): string[] {
 
 test('dashboard and rules name metrics that the gateway has', async () => {
   const gateway = await testGateway(CONF);
-  // Drops of a bridge are counted by reason from the first one on; the first health check of a server is soon.
+  // A bridge's drop series appear with the first drop; a server's first health check runs shortly after the start.
   const client = await connectAsync(`mqtt://127.0.0.1:${gateway.port}`);
   await client.publishAsync('a/1', 'nobody is there', { qos: 1 });
   await client.endAsync();
   const names = (): Set<string> => namesIn(renderMetrics(gateway.gateway.metrics));
   await expect.poll(() => [...names()]).toContain('tidegate_proxy_upstream_checks_total');
-  // Only there where the configuration names a certificate; test/gateway/certificates.test.ts has it.
+  // Only present if a certificate is configured; covered by test/gateway/certificates.test.ts.
   const known = names().add(CERTIFICATE_METRICS.expires.name);
   await gateway.stop();
   const expressions = panelExpressions();

@@ -1,4 +1,4 @@
-// The gateway's MQTT clients beside the programs whose options they take: the same words give the same output and the same messages.
+// Compares the gateway's MQTT clients with mosquitto's: the same arguments give the same output and messages.
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

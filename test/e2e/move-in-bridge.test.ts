@@ -1,5 +1,6 @@
-// Bridges of mosquitto.conf run by mosquitto itself and, converted, by the gateway: what the remote broker sees is the same, or is said in the
-// report. MOVEIN_BRIDGES sets how many random files are compared, MOVEIN_SEED the first one, MOVEIN_REPORT a file for the differences.
+// Bridges of mosquitto.conf run by mosquitto itself and, converted, by the gateway: the remote broker sees the same
+// traffic, or the report lists the difference. MOVEIN_BRIDGES sets how many random files are compared, MOVEIN_SEED the
+// first one, MOVEIN_REPORT a file for the differences.
 import { writeFileSync } from 'node:fs';
 import { connect as dial } from 'node:net';
 import { describe, expect, test } from 'vitest';
@@ -46,7 +47,9 @@ interface Broker {
   stop(): Promise<void>;
 }
 
-/** Everything the remote sees of a broker that `start` starts: sorted, as order between topics is nobody's promise. */
+/**
+ * Everything the remote receives from the broker that `start` starts; sorted, as order across topics is not guaranteed.
+ */
 async function remoteView(start: () => Promise<Broker>, remotePort: number): Promise<string[]> {
   const ear = new RemoteEar();
   const broker = await start();
@@ -55,7 +58,7 @@ async function remoteView(start: () => Promise<Broker>, remotePort: number): Pro
     await ear.listen(remotePort);
     expect(await ear.until((line) => line.startsWith('CONNECT'), 20_000)).toBe(true);
     await publishAll(broker.port, 'live', false, [0, 1, 2]);
-    // A rule that always matches says that what came before has been sent.
+    // A rule that always matches signals that all earlier messages have been sent.
     const all = await ear.until((line) => line.includes(' end/ live2'));
     expect(all).toBe(true);
   } finally {

@@ -1,5 +1,6 @@
-// What a stranger sees of a broker: open addresses, who may log in, what a client may publish and receives. One list of lines for each broker,
-// so that two can be compared. Used by move-in.test.ts for mosquitto and for the gateway with the converted file.
+// Probes a broker from outside: open addresses, who may log in, publish and receive permissions. One list of lines for
+// each broker, so that two can be compared. Used by move-in.test.ts for mosquitto and for the gateway with the
+// converted file.
 import { connect as connectTcp, isIP, type Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 
@@ -56,7 +57,7 @@ function connectPacket({ version, clientId, username, password }: Login): Buffer
   return packet(0x10, Buffer.concat(parts));
 }
 
-/** Frames as they come in; ends with null when the peer closes or says nothing in time. */
+/** Incoming frames; ends with null when the peer closes or times out. */
 class Talk {
   private readonly socket: Socket;
   private bytes = Buffer.alloc(0);
@@ -131,7 +132,7 @@ function open(host: string, port: number, tls: ProbeTls | null, certificate: boo
   });
 }
 
-/** Properties of a CONNACK that both brokers speak of. */
+/** CONNACK properties that both brokers send. */
 function told(frame: Buffer): string {
   const found: string[] = [];
   const end = 5 + frame[4];
@@ -160,7 +161,7 @@ function told(frame: Buffer): string {
   return found.sort().join(' ');
 }
 
-/** A refusal or "in", and the talk where the client is in. */
+/** A refusal or "in", plus the connection if the client was accepted. */
 async function login(host: string, port: number, tls: ProbeTls | null, who: Login): Promise<[string, Talk | null]> {
   const talk = await open(host, port, tls, who.certificate === true);
   if (talk === null) return ['no connection', null];
@@ -173,7 +174,7 @@ async function login(host: string, port: number, tls: ProbeTls | null, who: Logi
   const code = frame[3];
   if (code === 0) return [`in ${who.version === 5 ? told(frame) : ''}`.trim(), talk];
   talk.close();
-  // mosquitto says "unspecified error" of an empty client id, this gateway that the client id is not valid.
+  // For an empty client id, mosquitto returns "unspecified error" and this gateway "client id not valid".
   return [`refused ${code === 0x80 && who.clientId === '' ? 0x85 : code}`, null];
 }
 
@@ -186,7 +187,7 @@ function publish(topic: string, id: number, qos: number, retain: boolean, size: 
   return packet(0x30 | (qos << 1) | (retain ? 1 : 0), Buffer.concat(head));
 }
 
-/** What a 5.0 client that is in may do. */
+/** The capabilities of a connected 5.0 client. */
 async function rights(talk: Talk): Promise<string[]> {
   const lines: string[] = [];
   talk.send(packet(0x82, Buffer.concat([Buffer.from([0, 1, 0]), field('#'), Buffer.from([2])])));
@@ -204,7 +205,7 @@ async function rights(talk: Talk): Promise<string[]> {
   return lines;
 }
 
-/** How a client fares that sends one packet. */
+/** The outcome of sending one packet. */
 async function answer(talk: Talk, bytes: Buffer): Promise<string> {
   talk.send(bytes);
   talk.send(packet(0xc0, Buffer.alloc(0)));
@@ -212,7 +213,7 @@ async function answer(talk: Talk, bytes: Buffer): Promise<string> {
     const frame = await talk.frame();
     if (frame === null) return 'closed';
     if (frame[0] === 0xd0) return 'stays';
-    // mosquitto 2.0 closes without a word where a packet is too large, 2.1 says so.
+    // On an oversized packet, mosquitto 2.0 closes silently; 2.1 sends a reason.
     if (frame[0] === 0xe0) return frame[2] === 0x95 ? 'closed' : `disconnected ${frame[2] ?? 0}`;
   }
 }
@@ -223,7 +224,7 @@ export interface ProbePlace {
   readonly tls: ProbeTls | null;
 }
 
-/** All that can be seen at one address. */
+/** All observations at one address. */
 export async function probe({ host, port, tls }: ProbePlace): Promise<string[]> {
   const where = isIP(host) === 6 ? `[${host}]:${port}` : `${host}:${port}`;
   const lines: string[] = [];
@@ -283,7 +284,7 @@ export async function verdicts(
   return lines;
 }
 
-/** The next frame of that type; others are passed over. */
+/** The next frame of that type; others are skipped. */
 async function answerOf(talk: Talk, type: number): Promise<Buffer | null> {
   for (;;) {
     const frame = await talk.frame();

@@ -1,6 +1,5 @@
-// Random files of mosquitto.conf over all options of 2.0.11 that change what a client sees, for move-in.test.ts. Every
-// file starts mosquitto. Known differences by choice are left out of the files: %c and %u inside a level, TLS below
-// 1.2.
+// Random files of mosquitto.conf over all options of 2.0.11 that affect clients, for move-in.test.ts. mosquitto starts
+// with every file. Deliberate differences are left out of the files: %c and %u inside a level, TLS below 1.2.
 import type { Random } from '../harness/random.ts';
 
 export interface MoveinPlaces {
@@ -11,7 +10,7 @@ export interface MoveinPlaces {
   readonly tls: { readonly ca: string; readonly cert: string; readonly key: string } | null;
 }
 
-/** Cosmetic and lost options: a file may have them, and no probe sees a difference. */
+/** Cosmetic and unsupported options: a file may have them, and no probe sees a difference. */
 const QUIET = [
   'autosave_interval 7',
   'autosave_on_changes true',
@@ -91,7 +90,7 @@ export function randomMosquittoConf(r: Random, places: MoveinPlaces): string {
   // Without a port line mosquitto would take 1883, which another program may have.
   if (kinds === 0) lines.push(`port ${third}`, ...some(r, ON_LISTENER.slice(0, 3), 1).map((make) => make(r)));
   if (kinds === 0 && r.below(2) > 0) lines.push('bind_address 127.0.0.1');
-  // A prefix of the default listener is forgotten by 2.0, which the report says.
+  // 2.0 ignores a prefix on the default listener, as the report notes.
   if (perListener && kinds === 0) lines.push(...security(r, places).filter((line) => !line.startsWith('auto_id')));
   if (!perListener) lines.push(...security(r, places));
   lines.push(...some(r, LIMITS, 2).map((make) => make(r)), ...some(r, QUIET, 4));

@@ -1,9 +1,9 @@
-// A remote broker that writes down what a bridge sends it, and random bridges of mosquitto.conf to compare two brokers with.
+// A remote broker that records a bridge's packets, and random bridges of mosquitto.conf to compare two brokers with.
 // Used by move-in-bridge.test.ts.
 import { createServer, type Server, type Socket } from 'node:net';
 import type { Random } from '../harness/random.ts';
 
-/** Answers everything, notes CONNECT, SUBSCRIBE and PUBLISH as lines. */
+/** Answers every packet and records CONNECT, SUBSCRIBE and PUBLISH as lines. */
 export class RemoteEar {
   readonly seen: string[] = [];
   private readonly server: Server;
@@ -24,7 +24,7 @@ export class RemoteEar {
     this.server.close();
   }
 
-  /** Resolves when a line fits, false after `ms`. */
+  /** Resolves when a line matches, false after `ms`. */
   async until(fits: (line: string) => boolean, ms = 8000): Promise<boolean> {
     for (const end = Date.now() + ms; Date.now() < end; ) {
       if (this.seen.some(fits)) return true;
@@ -180,7 +180,7 @@ export function randomBridge(r: Random, port: number): string {
   return `${lines.join('\n')}\n`;
 }
 
-/** What is published here, before and after the bridge is there. */
+/** Messages published locally, before and after the bridge connects. */
 export const LOCAL_TOPICS = [
   'a/1',
   'a',

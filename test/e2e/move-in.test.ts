@@ -1,5 +1,6 @@
-// Files of mosquitto.conf run by mosquitto itself and, converted, by the gateway: what clients see is the same, or is said in the report.
-// MOVEIN_FILES sets how many random files are compared, MOVEIN_SEED the first one, MOVEIN_REPORT a file for the differences.
+// Files of mosquitto.conf run by mosquitto itself and, converted, by the gateway: clients see the same behaviour, or
+// the report lists the difference. MOVEIN_FILES sets how many random files are compared, MOVEIN_SEED the first one,
+// MOVEIN_REPORT a file for the differences.
 import { spawn } from 'node:child_process';
 import { pbkdf2Sync, randomBytes } from 'node:crypto';
 import { chmodSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -30,7 +31,7 @@ const ACLS = {
   acl2: 'topic readwrite a/#\npattern readwrite c/%u\npattern readwrite dev/%c/#\n',
 };
 
-/** Where Debian has the plugin. */
+/** The plugin's path on Debian. */
 const PLUGIN = ['x86_64', 'aarch64', 'arm']
   .map((machine) => `/usr/lib/${machine}-linux-gnu${machine === 'arm' ? 'eabihf' : ''}/mosquitto_dynamic_security.so`)
   .find((file) => existsSync(file));
@@ -121,11 +122,11 @@ describe.skipIf(programPath('mosquitto') === null || !hasOpenssl())(
       rmSync(folder, { recursive: true, force: true });
     });
 
-    /** What a broker shows at every address and port. */
+    /** Probes a broker at every address and port. */
     async function seen(text: string, ports: readonly number[]): Promise<string[]> {
       const secure = tlsPorts(text);
       const lines: string[] = [];
-      // One after the other: client ids are the same ones, and every message counts.
+      // Sequentially: the probes share client ids, and every message counts.
       for (const port of ports)
         for (const host of HOSTS) lines.push(...(await probe({ host, port, tls: secure.has(port) ? tls : null })));
       return lines;

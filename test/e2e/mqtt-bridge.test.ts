@@ -1,4 +1,5 @@
-// Whole gateways with bridges to a real mosquitto and to each other: messages both ways, links that break, remotes that are not trusted.
+// Whole gateways with bridges to a real mosquitto and to each other: messages both ways, links that break, remotes that
+// are not trusted.
 import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
@@ -54,7 +55,7 @@ async function client(port: number, options: IClientOptions = {}, ...filters: st
   };
 }
 
-/** Waits for a state of a bridge: each is logged when it is new. */
+/** Waits for a bridge state; each change is logged. */
 async function bridgeState(gateway: TestGateway, name: string, ...states: string[]): Promise<string | null> {
   for (;;) {
     const status = gateway.gateway.bridges.get('mqtt', name);
@@ -68,7 +69,7 @@ const title = missing ? 'mosquitto (skipped: not installed, Debian package mosqu
 
 describe.skipIf(missing)(title, () => {
   for (const most of [20, 5]) {
-    // The limit of 20 is mosquitto's own; it answers what is above with an acknowledgement and drops it, which 3.1.1 cannot tell.
+    // 20 is mosquitto's limit; it acknowledges and drops any excess, which a 3.1.1 client cannot detect.
     test(`a 3.1.1 remote that bears ${most} open messages of QoS 1 and 2 gets every one, QoS 2 once`, async () => {
       const remote = await Mosquitto.start(['allow_anonymous true', `max_inflight_messages ${most}`]);
       undo.push(() => remote.stop());
@@ -169,7 +170,7 @@ describe.skipIf(missing)(title, () => {
     await bridgeState(gateway, 'up', 'retrying');
     const here = await client(gateway.port);
     for (let i = 0; i < 50; i++) await here.client.publishAsync('up/a', String(i), { qos: 1 });
-    // The subscriber has to be there first: it asks through a listener of its own while the bridge's is still closed.
+    // The subscriber must connect first: it uses a separate listener while the bridge's is still closed.
     const back = await Mosquitto.start(['allow_anonymous true', 'persistence true', 'persistence_location {dir}/']);
     undo.push(() => back.stop());
     const relay = await relayTo(back.port, port);
@@ -239,7 +240,7 @@ describe.skipIf(missing)(title, () => {
   });
 });
 
-/** One publish on each side, of each QoS: who listens to everything there and here sees each once. */
+/** One publish per side and QoS: a wildcard subscriber on either side sees each exactly once. */
 async function exactlyOne(herePort: number, therePort: number): Promise<void> {
   const here = await client(herePort, {}, 'loop/#');
   const there = await client(therePort, {}, 'loop/#');
@@ -247,7 +248,7 @@ async function exactlyOne(herePort: number, therePort: number): Promise<void> {
     await here.client.publishAsync('loop/a', `here ${qos}`, { qos });
     await there.client.publishAsync('loop/a', `there ${qos}`, { qos });
   }
-  // The last one of each side comes after anything that would come back.
+  // Each side's last message arrives after any echo would have.
   await here.client.publishAsync('loop/end', 'end here', { qos: 2 });
   await there.client.publishAsync('loop/end', 'end there', { qos: 2 });
   const wanted = ['end here', 'end there', 'here 0', 'here 1', 'here 2', 'there 0', 'there 1', 'there 2'];
@@ -258,7 +259,7 @@ async function exactlyOne(herePort: number, therePort: number): Promise<void> {
   }
 }
 
-/** Asks both sides until nothing has crossed any bridge for so many questions in a row; false when it goes on and on. */
+/** Polls both sides until nothing has crossed a bridge for several polls in a row; false if traffic never stops. */
 async function comesToRest(gateways: readonly TestGateway[], sides: readonly Inbox[]): Promise<boolean> {
   const crossings = (): number =>
     gateways
@@ -358,7 +359,7 @@ async function overBrokenLink(remotePort: number, version: number, qos: 1 | 2): 
   expect(qos === 1 ? [...new Set(there.texts())] : there.texts()).toEqual(wanted);
 }
 
-/** A port that leads to another one: a remote that comes back where it was. */
+/** A port forwarder, so that a remote can come back at the same address. */
 async function relayTo(target: number, port: number): Promise<{ cut(): void; close(): void }> {
   const { connect } = await import('node:net');
   const sockets = new Set<{ destroy(): void }>();
@@ -450,7 +451,7 @@ describe('two gateways', () => {
     await bridgeState(here, 't', 'connected');
     const local = await client(here.port, {}, 'wanted/+');
     const there = await client(remote.port);
-    // The subscription gets there soon; what is published before is not for it.
+    // The subscription takes a moment to arrive and misses messages published before then.
     const timer = setInterval(() => there.client.publish('wanted/x', 'y', { qos: 1 }), 20);
     await local.until(() => local.packets.length > 0);
     clearInterval(timer);

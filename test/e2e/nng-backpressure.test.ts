@@ -1,4 +1,5 @@
-// overflow = block from end to end: MQTT publishers feel slow SP peers as late acknowledgements; nothing is refused, nothing lost.
+// overflow = block from end to end: slow SP peers delay the acknowledgements of MQTT publishers; nothing is refused,
+// nothing lost.
 import { afterEach, expect, test } from 'vitest';
 import { Firehose } from '../harness/firehose.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
@@ -51,7 +52,7 @@ for (const [type, protocol] of [
       const total = 8000;
       const sent = client.publish('b/1', qos, total, numbered(10_000));
       const waiting = () => running.gateway.bridges.get(type, 'p')?.waiting ?? { frames: 0, bytes: 0 };
-      // 80 MB are on their way; what the gateway takes of them stays within the bound of one client, a chunk more at most.
+      // 80 MB are pending; the gateway reads at most one client's limit plus one chunk.
       await expect.poll(() => waiting().bytes, { timeout: 10_000 }).toBeGreaterThan(4_000_000);
       await expect
         .poll(async () => {

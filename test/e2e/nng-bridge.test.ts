@@ -51,7 +51,7 @@ test('rules send in the order of the configuration, whatever the filters', async
   );
   const sub = await peer('sub0', boundOf('pub', 'p'));
   const publisher = await client();
-  // The pipe may come up after the first publishes: what counts is the order once it is there.
+  // The pipe may come up after the first publishes: only the order from then on matters.
   const timer = setInterval(() => publisher.publish('end', '~'), 10);
   await sub.watch.until(() => sub.watch.bodies.some((body) => body.startsWith('end/')));
   clearInterval(timer);

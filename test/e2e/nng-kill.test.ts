@@ -1,4 +1,5 @@
-// kill -9 of the gateway and of its peers: the spool keeps what was acknowledged, the other side recovers by itself.
+// kill -9 of the gateway and of its peers: the spool keeps acknowledged messages, and the other side recovers
+// automatically.
 import { rmSync } from 'node:fs';
 import { connect } from 'node:net';
 import { afterAll, afterEach, beforeAll, expect, test } from 'vitest';
@@ -50,7 +51,7 @@ function peer(protocol: Protocol, url: string): { socket: SpSocket; watch: Watch
 const numbered = (i: number): Buffer => Buffer.from(`${String(i).padStart(8, '0')}${'.'.repeat(200)}`);
 const numbers = (bodies: readonly string[]): number[] => bodies.map((body) => Number(body.slice(2, 10)));
 const counted = (count: number): number[] => Array.from({ length: count }, (_, i) => i);
-/** Each number once, in the order in which they first came. */
+/** Each number once, in order of first arrival. */
 const firsts = (list: readonly number[]): number[] => [...new Set(list)];
 
 test('acknowledged frames survive a kill and reach the first peer in order, once', async () => {
@@ -82,7 +83,7 @@ test('a kill while the spool is being sent loses nothing and keeps the order', a
   await gateway.start();
   await watch.until(() => watch.bodies.at(-1)?.startsWith(`b:${String(total - 1).padStart(8, '0')}`) === true);
   expect(firsts(numbers(watch.bodies))).toEqual(counted(total));
-  // What had left a moment before the kill may come again, no more than that.
+  // Only frames sent just before the kill may be repeated.
   expect(watch.bodies.length - total).toBeLessThanOrEqual(before);
 }, 60_000);
 
@@ -155,7 +156,7 @@ test('a peer that is gone in the middle of a frame disturbs nobody and may come 
   await client.subscribe('l', 0);
   const other = peer('push0', `ipc://${path}`);
   await other.watch.until(() => other.watch.count('pipe-up') === 1);
-  // The greeting of push0, a whole frame, and half of one that says it has 1,000 bytes.
+  // The greeting of push0, a whole frame, and half of one that announces 1,000 bytes.
   const broken = connect(path);
   const frame = Buffer.from('0100000000000000046162', 'hex');
   const whole = Buffer.concat([Buffer.from('010000000000000004', 'hex'), Buffer.from('in:1')]);

@@ -31,11 +31,11 @@ async function firehose(): Promise<Firehose> {
   undo.push(() => client.end());
   return client;
 }
-/** A payload of `bytes` that says which one it is. */
+/** A numbered payload of `bytes` bytes. */
 function numbered(bytes: number, head = ''): (i: number) => Buffer {
   return (i) => Buffer.from(head + String(i).padStart(8, '0') + '.'.repeat(bytes - 8));
 }
-/** Index of the first one that is not in its place, -1 when all are. */
+/** Index of the first payload that is out of order, or -1. */
 function disorder(numbers: number[], count: number): number {
   for (let i = 0; i < count; i++) if (numbers[i] !== i) return i;
   return numbers.length === count ? -1 : count;
@@ -55,7 +55,7 @@ for (const { count, bytes } of BURSTS) {
         forwards = [ { local_topic = "b", remote_topic = "b", nng_delimiter = ":", qos = 1 } ] }`);
       const reader = await peer(running, type, 'p', OUT[type]);
       const client = await firehose();
-      // Not waited for: what a publisher of QoS 0 sends beyond what a peer can hold is dropped by the bound.
+      // Not awaited: QoS 0 messages beyond a peer's buffer limit are dropped.
       const sent = client.publish('b', 1, count, numbered(bytes));
       await reader.watch.until(() => reader.watch.bodies.length >= count);
       await sent;
@@ -113,7 +113,7 @@ test('NNG to MQTT: what a slow MQTT reader does not get is what the counter says
   await sendAll(writer.socket, count, numbered(1024, 'in:'));
   await expect.poll(() => rule()?.forwarded, { timeout: 10_000 }).toBe(count);
   slow.socket.resume();
-  // The bridge has passed on every frame, whoever reads: what is missing was dropped for that reader, and counted there.
+  // The bridge forwarded every frame; any missing ones were dropped for that reader and counted.
   const dropped = () => running.gateway.metrics.value('tidegate_publish_dropped_total', { reason: 'slow_reader' }) ?? 0;
   await expect
     .poll(() => slow.received.length + quick.received.length + dropped(), { timeout: 10_000 })
@@ -136,7 +136,7 @@ test('three peers, one of which never reads: the two get all, memory stays withi
       most = Math.max(most, queuedBytes);
   }, 5);
   undo.push(() => clearInterval(watch));
-  // In portions that the readers can follow: what is shown is that the third one costs them nothing.
+  // In batches that the readers can keep up with, to show that the third peer does not affect them.
   for (let from = 0; from < count; from += 500) {
     await client.publish('b', 0, 500, (i) => numbered(4096)(from + i));
     for (const one of readers) await one.watch.until(() => one.watch.bodies.length >= from + 500);
@@ -195,7 +195,7 @@ describe('peers that come and go', () => {
       await round(CYCLES);
       await expect.poll(descriptors, { timeout: 5000 }).toBeLessThanOrEqual(before + 2);
       globalThis.gc?.();
-      // What the second as many connections leave in memory: a leak of a kilobyte each would be seen in the long run.
+      // Memory growth over a second, equal batch of connections: the long run would detect a leak of 1 KB each.
       expect(process.memoryUsage().rss - rss).toBeLessThan(30 << 20);
       const reader = await peer(running, 'pub', 'p', 'sub0');
       await client.publish('b', 0, 1, () => Buffer.from('last'));

@@ -1,5 +1,5 @@
-// Native SP sockets against other programs: nngcat (nng) and nanocat (nanomsg), as publisher and subscriber, listening and dialing, over tcp
-// and ipc. Skipped, with the reason, where a program is not installed.
+// Native SP sockets against other programs: nngcat (nng) and nanocat (nanomsg), as publisher and subscriber, listening
+// and dialing, over tcp and ipc. Skipped, with the reason, where a program is not installed.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -46,7 +46,7 @@ for (const { program, debian } of PROGRAMS) {
 
     const address = async (scheme: string): Promise<string> =>
       scheme === 'tcp' ? `tcp://127.0.0.1:${await freePort()}` : `${scheme}://${folder}/s${++ipcNames}.ipc`;
-    /** Starts the program; `text` is what it has printed, looked at whenever more comes. */
+    /** Starts the program; `text` is its output, checked whenever more arrives. */
     const run = (...args: string[]): { until(pattern: RegExp): Promise<string> } => {
       const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'] });
       children.push(child);
@@ -83,7 +83,7 @@ for (const { program, debian } of PROGRAMS) {
       return { socket, watch };
     };
     const other = (mode: 'listen' | 'dial'): string => (mode === 'listen' ? '--connect' : '--bind');
-    /** Sends now and then until the program has printed it: its subscription and our pipe come up in any order. */
+    /** Sends repeatedly until the program has printed it: its subscription and our pipe come up in any order. */
     const untilSeen = async (socket: SpSocket, text: string, seen: Promise<string>): Promise<string> => {
       const timer = setInterval(() => sendText(socket, text), 20);
       try {

@@ -1,5 +1,6 @@
-// Bridges of the types req and rep: MQTT 5 clients ask a local process, local processes ask for retained values and publish. The peers are
-// sockets of the library; test/sp/requests.test.ts shows that these are libnng's requests to the byte.
+// Bridges of the types req and rep: MQTT 5 clients ask a local process, local processes ask for retained values and
+// publish. The peers are sockets of the library; test/sp/requests.test.ts shows that their requests match libnng's byte
+// for byte.
 import mqtt, { type IClientPublishOptions, type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import type { OnRequest, SpSocket } from '../../src/sp/sp.ts';

@@ -1,5 +1,5 @@
-// The truth tables of the bridges over the wire: a whole gateway, a real socket, on both drivers. What rules mean is tested in
-// test/bridge/rules.test.ts; here every row goes through sockets, router and bridge.
+// The truth tables of the bridges over the wire: a whole gateway, a real socket, on both drivers. Rule semantics are
+// tested in test/bridge/nng/rules.test.ts; here every row goes through sockets, router and bridge.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -61,7 +61,7 @@ for (const driver of ['native', 'nanomsg'] as const) {
         rmSync(folder, { recursive: true, force: true });
       });
 
-      /** Sends marks until one arrives: nobody tells when both ends are ready. */
+      /** Sends markers until one arrives: no event signals that both ends are ready. */
       const linked = async (send: () => void, arrived: Promise<void>): Promise<void> => {
         const timer = setInterval(send, 10);
         await arrived;
@@ -136,7 +136,7 @@ for (const driver of ['native', 'nanomsg'] as const) {
               if (Array.isArray(own)) expected.push([own[0], own[1], bytesOf(own[2]).toString('hex')]);
               sendText(socket, latin(row.body));
             }
-            // Marks of before may still be on their way: the one that ends it is another text.
+            // Earlier markers may still be in transit, so the end marker has a different text.
             const end = Buffer.from(`end-${MARK}`).toString('hex');
             const ended = new Promise<void>((resolve) => {
               look = () => seen.at(-1)?.[2].endsWith(end) === true && resolve();

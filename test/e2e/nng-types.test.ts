@@ -31,7 +31,7 @@ test('push, pull and pair work from a configuration, and a reload of rules keeps
   sendText(result.socket, 'result:42');
   await worker.watch.until(() => worker.watch.bodies.length === 1);
   expect(worker.watch.bodies).toEqual(['one:42']);
-  // What came in through the pair does not go back out through it, whatever its rules say.
+  // Messages received through the pair are never sent back through it, regardless of its rules.
   sendText(driver.socket, 'state:on');
   await expect.poll(() => gateway.gateway.bridges.get('pair', 'driver')?.rules[0].dropped).toEqual({ loop: 1 });
   writeFileSync(join(gateway.folder, 'test.conf'), conf('remote_topic = "two"'));

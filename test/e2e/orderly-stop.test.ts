@@ -1,5 +1,5 @@
-// Stops and changes in the order of the data: what was acknowledged when a gateway stops, or takes a bridge away, has gone to every bridge.
-// The gateway is a process of its own, with an NNG pipeline, an NNG publisher and a remote broker that all work.
+// Shutdown and reconfiguration follow the data flow: messages acknowledged before a stop or a bridge removal reach
+// every bridge. The gateway runs in its own process, with a working NNG pipeline, NNG publisher and remote broker.
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
 import { KillClient } from '../harness/kill-client.ts';
@@ -32,7 +32,7 @@ persistence { path = "{dir}/data/t.db", sync = ack }
 log { level = warn, format = json }
 `;
 
-/** All bridges, with something that only a new worker can change. */
+/** All bridges, with a setting whose change requires a new worker. */
 function bridges(port: number, keepalive: string, bytes: string): string {
   const rule = 'local_topic = "t/#", remote_topic = "", qos = 1';
   const nng = `enable = true, mode = listen, send_buffer = ${bytes}, spool = 64MB, overflow = block
@@ -47,7 +47,7 @@ bridges.nng.pub.news { pub_url = "ipc://{dir}/pub.ipc", ${nng} }
 `;
 }
 
-/** Payloads a peer has got. */
+/** The payloads a peer has received. */
 function peer(protocol: Protocol, file: string): () => string[] {
   const socket = testDriver().open(protocol, SP_DEFAULTS);
   sockets.push(socket);
@@ -86,7 +86,7 @@ function acknowledged(): Acknowledged {
   return new Map(publishers.map((client) => [client.options.clientId, new Set(client.acknowledged)]));
 }
 
-/** How many of them did not reach an end, by its name. */
+/** The number of missing messages, by destination. */
 function missing(ends: Record<string, () => readonly string[]>, promised: Acknowledged): Record<string, number> {
   const lost: Record<string, number> = {};
   for (const [name, got] of Object.entries(ends)) {
@@ -103,7 +103,7 @@ async function arrived(ends: Record<string, () => readonly string[]>, promised: 
   await expect.poll(() => missing(ends, promised), { timeout: 20_000, interval: 50 }).toEqual(none);
 }
 
-/** Every publisher goes on for a while. */
+/** Lets every publisher run for a while. */
 async function more(): Promise<void> {
   await Promise.all(
     publishers.map((client) => {

@@ -1,4 +1,4 @@
-// The built command needs nothing beside it: copied to a folder without node_modules it reads both dialects and starts.
+// The built command is self-contained: copied to a folder without node_modules it reads both dialects and starts.
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';

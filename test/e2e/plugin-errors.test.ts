@@ -1,4 +1,4 @@
-// The built command outlives whatever a plugin leaves uncaught, wherever it was thrown.
+// The built command survives any uncaught plugin error, wherever it is thrown.
 import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import path from 'node:path';

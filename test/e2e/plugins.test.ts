@@ -1,4 +1,4 @@
-// Plugins of the command, hooks that alter deliveries, and connections over streams of a program: by real clients.
+// Command plugins, hooks that alter deliveries, and connections over a program's streams, tested with real clients.
 import { chmodSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -35,7 +35,7 @@ async function client(gateway: EmbeddedGateway, clientId: string): Promise<MqttC
   return made;
 }
 
-/** Payloads that come to a client until one says "end". */
+/** The payloads a client receives up to "end". */
 function untilEnd(one: MqttClient): Promise<string[]> {
   const got: string[] = [];
   return new Promise((resolve) => {

@@ -1,5 +1,5 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// A proxy where TLS ends, and what it knows of certificates: identities, routes, and lines of the log made of them, compared with openssl.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Certificate fields in a TLS-terminating proxy, as used in identities, routes and log lines, compared with openssl.
 // Skipped without openssl.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -22,7 +22,7 @@ interface Place {
   join(pair: KeyPair | null, clientId?: string): Promise<MqttClient>;
 }
 
-/** A proxy before the built-in broker that asks for certificates and takes clients without one. */
+/** A proxy in front of the built-in broker, with optional client certificates. */
 async function proxy(authority: Authority, body: string, pool = 'local'): Promise<Place> {
   const port = await freePort();
   const own = authority.issue({ name: 'proxy.test', alt: ['DNS:proxy.test'] });
@@ -53,7 +53,7 @@ function authority(): Authority {
   return made;
 }
 
-/** What openssl says of a certificate, without the name before it. */
+/** A certificate field as openssl prints it, without its label. */
 function openssl(pair: KeyPair, ...args: string[]): string {
   const text = execFileSync('openssl', ['x509', '-noout', '-in', pair.cert, ...args], { encoding: 'utf8' });
   return text.slice(text.indexOf('=') + 1).trim();

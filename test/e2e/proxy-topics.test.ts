@@ -1,5 +1,6 @@
-// A proxy that routes by topic, in front of three real mosquitto processes, each stopped while clients talk. The short form runs always; the long
-// one is `TOPIC_CLIENTS=200 TOPIC_KILLS=3 npx vitest run test/e2e/proxy-topics.test.ts`. TOPIC_SEED repeats a run. Skipped without mosquitto.
+// A proxy that routes by topic, in front of three real mosquitto processes, each stopped while clients talk. The short
+// form runs always; the long one is `TOPIC_CLIENTS=200 TOPIC_KILLS=3 npx vitest run test/e2e/proxy-topics.test.ts`.
+// TOPIC_SEED repeats a run. Skipped without mosquitto.
 import { describe, expect, it } from 'vitest';
 import { programPath } from '../harness/mosquitto.ts';
 import { topicCrowd } from '../harness/topic-crowd.ts';
@@ -16,7 +17,8 @@ describe.skipIf(programPath('mosquitto') === null)('a crowd on a proxy with topi
       const report = await topicCrowd({ seed: SEED, clients: CLIENTS, kills: KILLS, lost, messages: 6 });
       console.info(`lost = ${lost}, seed ${SEED}: ${JSON.stringify(report)}`);
       expect(report).toMatchObject({ missing: [], unanswered: [], byProxy: [] });
-      // Stopped with thousands of messages under way mosquitto doubles and reorders some itself: `byProxy` is what it does not account for.
+      // When stopped with thousands of messages in flight, mosquitto duplicates and reorders some itself; `byProxy`
+      // counts the rest.
       if (CLIENTS <= FEW) expect(report).toMatchObject({ doubled: [], unordered: [] });
       expect(report.acknowledged).toBeGreaterThan(CLIENTS * 6);
     },

@@ -1,4 +1,5 @@
-// Whole gateways whose proxies lead to servers of our own: plain bytes, several proxies and pools, PROXY protocol in and out, TLS on both sides.
+// Whole gateways whose proxies lead to test servers: plain bytes, several proxies and pools, PROXY protocol in and out,
+// TLS on both sides.
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -28,7 +29,7 @@ async function gateway(conf: string): Promise<TestGateway> {
   return made;
 }
 
-/** Sends back what comes, with its name before it; gives its port. */
+/** An echo server that prefixes its name; returns its port. */
 async function echo(name: string): Promise<number> {
   const sockets = new Set<Socket>();
   const server = createServer((socket) => {
@@ -44,7 +45,7 @@ async function echo(name: string): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** What comes back for these bytes: the first chunk, "" for a connection that is closed. */
+/** The first chunk of the response to these bytes, or "" if the connection closes. */
 async function ask(port: number, bytes: string | Buffer): Promise<string> {
   const socket = connect(port, '127.0.0.1');
   undo.push(async () => socket.destroy());

@@ -29,7 +29,7 @@ async function client(url: string, options: IClientOptions = {}): Promise<MqttCl
   return made;
 }
 
-/** Publishes on one client what another has subscribed to; gives topic and payload as they arrive. */
+/** Publishes from one client to another; returns the received topic and payload. */
 async function across(from: MqttClient, to: MqttClient, payload: string | Buffer): Promise<Buffer> {
   await to.subscribeAsync('a/b', { qos: 1 });
   const came = new Promise<Buffer>((resolve) => to.once('message', (_, bytes) => resolve(bytes)));

@@ -1,6 +1,6 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// Whole gateways with proxies before real mosquitto processes and real clients: routing, identities, isolation, failure, reload, TLS names, UDP.
-// Skipped without mosquitto.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Whole gateways with proxies in front of real mosquitto processes and real clients: routing, identities, isolation,
+// failure, reload, TLS names, UDP. Skipped without mosquitto.
 import { pbkdf2Sync } from 'node:crypto';
 import { createSocket } from 'node:dgram';
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
@@ -69,7 +69,7 @@ describe.skipIf(!hasMosquitto)('a proxy before mosquitto', () => {
     const big = 'x'.repeat(300_000);
     for (const qos of [0, 1, 2] as const) await publisher.publishAsync(`t/${qos}`, `m${qos}`, { qos });
     await publisher.publishAsync('t/big', big, { qos: 1 });
-    // Messages of different QoS may pass each other.
+    // Messages of different QoS may overtake each other.
     expect((await got).sort()).toEqual(['t/0 m0', 't/1 m1', 't/2 m2', `t/big ${big}`]);
   });
 

@@ -1,4 +1,5 @@
-// TLS by pre-shared keys on the wire: mosquitto's clients at our listener, our bridge at mosquitto, mosquitto's bridge here, and what is refused.
+// TLS with pre-shared keys on the wire: mosquitto's clients at our listener, our bridge at mosquitto, mosquitto's
+// bridge here, and refusals.
 import { execFile } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -21,7 +22,7 @@ afterEach(async () => {
   for (let step = undo.pop(); step !== undefined; step = undo.pop()) await step();
 });
 
-/** A plain listener first, one with keys behind it. */
+/** A plain listener, followed by one with pre-shared keys. */
 async function gatewayWith(ssl = '', more = ''): Promise<{ gateway: TestGateway; port: number; file: string }> {
   const gateway = await testGateway(
     `listeners.tcp { bind = "127.0.0.1:0" }

@@ -1,4 +1,4 @@
-// What README.md shows has to work: its configurations load, the files it names exist, the targets and commands it names are there.
+// README.md must be accurate: its configurations load, and the files, targets and commands it names exist.
 import { existsSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';

@@ -1,5 +1,5 @@
-// The recipes of docs/local-analytics.md and etc/examples as they stand there, but for their addresses: eKuiper's and Neuron's side is played
-// by libnng, the workers are the page's own code in Python, C and Node.js.
+// The recipes of docs/local-analytics.md and etc/examples, verbatim except for their addresses: eKuiper's and Neuron's
+// side is played by libnng, the workers are the page's own code in Python, C and Node.js.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -35,7 +35,7 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Starts an example with its socket here and a free port; what comes on `filter` is kept. */
+/** Starts an example with a local socket and a free port; records the messages on `filter`. */
 async function start(
   conf: string,
   filter: string,
@@ -58,7 +58,7 @@ async function start(
     });
   return { client: connected, next };
 }
-/** What both recipe and example say of the bridge. */
+/** The bridge settings that recipe and example share. */
 const bridgeOf = (text: string): string => /bridges\.nng\.pair[\s\S]*?\n\}/.exec(text)?.[0] ?? '';
 
 describe.skipIf(peers.missing !== null)(`recipes${peers.missing === null ? '' : ` (${peers.missing})`}`, () => {

@@ -1,4 +1,4 @@
-// Recorded messages and what happened, over REST, across a kill and a restart of the gateway; a replay in its own time.
+// Recorded messages and events over REST, across a kill and restart; replay with the original timing.
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { gatewayProgram, KillGateway, type Program } from '../harness/kill-gateway.ts';
@@ -38,7 +38,7 @@ interface Answer {
   readonly meta?: { readonly next: string | number | null };
 }
 
-/** Asks again until it is so: recordings are written a few times a second. */
+/** Polls until the condition is met: recordings are written a few times a second. */
 async function until(path: string, so: (answer: Answer) => boolean): Promise<Answer> {
   for (;;) {
     const { status, json } = await ask(path);
@@ -68,7 +68,7 @@ test('what was recorded is there after a kill, with properties, as a list, a ser
   await client.publishAsync('plant/bin', Buffer.from([0xff, 0x00]), { qos: 1 });
   await until('recording', ({ data }) => data.messages === 21);
   await client.endAsync(true);
-  // Asking has them written: what is younger than two seconds may be lost by a kill.
+  // A query flushes them; otherwise a kill may lose the last two seconds.
   await until('happenings?kinds=gateway', ({ data }) => data.length === 1);
   await gateway.kill();
   await gateway.start();

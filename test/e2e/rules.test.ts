@@ -1,4 +1,5 @@
-// Rules in a whole gateway: from MQTT and NNG, to topics, bridges and the webhook; loops, pace, changes while running, what costs nothing.
+// Rules in a whole gateway: from MQTT and NNG, to topics, bridges and the webhook; loops, rate limits, run-time
+// changes, zero-cost cases.
 
 import { writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:http';
@@ -233,7 +234,7 @@ describe('rules', () => {
     expect(await gateway.gateway.reload()).toMatchObject({ ok: true });
     await out.client.publishAsync('s', '2', { qos: 1 });
     expect((await out.until(6)).slice(3).sort()).toEqual(['a 2', 'c 2', 's 2']);
-    // The one that is the same goes on counting.
+    // The unchanged rule keeps its counters.
     expect(status('a')).toMatchObject({ matched: 2 });
     expect(status('b')).toBeUndefined();
   });

@@ -1,5 +1,5 @@
-// A thousand peers that scan a TLS listener with everything but a good handshake: each is counted by its reason, nothing grows, and the
-// next good client is served.
+// A thousand peers that scan a TLS listener with everything but a good handshake: each is counted by its reason,
+// nothing grows, and the next good client is served.
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
@@ -17,7 +17,7 @@ const SSL3_HELLO = Buffer.from(
   'hex',
 );
 
-/** One peer: connects, does its thing, and is done when its socket is closed. */
+/** One peer: connects, sends its probe, and is done when its socket is closed. */
 async function peer(port: number, act: (socket: Socket) => void): Promise<void> {
   const socket = connect({ host: '127.0.0.1', port });
   socket.on('error', () => {});
@@ -81,7 +81,8 @@ describe.skipIf(!hasOpenssl())('TLS listener under a scanner (needs openssl)', (
       await expect
         .poll(() => [...rejected().values()].reduce((a, b) => a + b, 0), { timeout: 10_000 })
         .toBeGreaterThan(900);
-      // A peer that resets before its first whole byte record may never be seen at all; every other kind has its own word.
+      // A peer that resets before its first complete record may never be seen at all; every other kind has its own
+      // reason.
       const words = [...rejected().keys()];
       expect(words).toContain('plain-on-tls');
       expect(words.some((word) => word.startsWith('tls-'))).toBe(true);

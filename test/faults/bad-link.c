@@ -1,5 +1,5 @@
 // A bad link without netem: IPv4 packets sent to the TUN device "bad" come back with their addresses swapped, which
-// leaves all checksums valid. On the way they are delayed (and so reordered), lost, doubled or damaged.
+// leaves all checksums valid. On the way they are delayed (and so reordered), lost, duplicated or damaged.
 // Usage: badlink SEED. Input: "0" takes the link down, "1" brings it up; at its end the counts are printed as JSON.
 #include <fcntl.h>
 #include <linux/if.h>

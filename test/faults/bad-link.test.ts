@@ -1,4 +1,4 @@
-// Runs bad-link.ts in a network namespace of its own. FAULT_ROUNDS=20 makes it the long run.
+// Runs bad-link.ts in its own network namespace. FAULT_ROUNDS=20 makes it the long run.
 import { execFile, spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { promisify } from 'node:util';

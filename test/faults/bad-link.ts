@@ -1,5 +1,5 @@
 // Two gateways, a bridge between them and clients of both, all connected over the link of bad-link.c, which also goes
-// down until the bridge has given up its connection. Started by bad-link.test.ts in a network namespace of its own.
+// down until the bridge has given up its connection. Started by bad-link.test.ts in its own network namespace.
 // Argument: the number of outages. Throws unless every message arrives in order, QoS 2 once; prints the counts as JSON.
 import assert from 'node:assert/strict';
 import { execFileSync, execSync, spawn } from 'node:child_process';
@@ -9,7 +9,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { KillClient } from '../harness/kill-client.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
 
-/** What is sent to FAR arrives at NEAR. */
+/** Packets sent to FAR arrive at NEAR. */
 const NEAR = '10.0.0.1';
 const FAR = '10.0.0.2';
 const PORTS = { edge: 1883, hub: 1884 };

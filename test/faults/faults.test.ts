@@ -1,4 +1,4 @@
-// A whole gateway under load whose system calls fail, stall or do half their work. It goes on by itself afterwards, and
+// A whole gateway under load whose system calls fail, stall or complete partially. It recovers automatically, and
 // nothing acknowledged is lost, even if the power is cut during the fault. FAULT_ROUNDS=20 makes it the long run.
 import { execFileSync, spawnSync } from 'node:child_process';
 import { readdirSync } from 'node:fs';
@@ -12,8 +12,8 @@ import { Traffic } from './traffic.ts';
 
 const ROUNDS = Number(process.env.FAULT_ROUNDS ?? 1);
 /**
- * Known gap (docs/reliability.md): QoS 2 that is delivered while the store cannot write comes again after a crash in
- * that state. So the subscriber is away for these crashes; FAULT_CONNECTED=1 keeps it connected and shows the gap.
+ * Known gap (docs/reliability.md): QoS 2 that is delivered while the store cannot write is redelivered after a crash in
+ * that state. So the subscriber is offline for these crashes; FAULT_CONNECTED=1 keeps it connected and shows the gap.
  */
 const CONNECTED = process.env.FAULT_CONNECTED === '1';
 const CONF = `
@@ -130,7 +130,7 @@ describe.skipIf(!canShim())('faults by plan (needs gcc)', { timeout: 120_000 * R
     const { gateway, traffic } = await loaded();
     const limit = (count: number) => execFileSync('prlimit', [`--pid=${gateway.pid}`, `--nofile=${count}:`]);
     limit(readdirSync(`/proc/${gateway.pid}/fd`).length + 5);
-    // Being reset is what they are there for.
+    // These connections are expected to be reset.
     const crowd = Array.from({ length: 50 }, () =>
       connect(gateway.port, '127.0.0.1')
         .on('error', () => {})

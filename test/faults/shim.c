@@ -1,6 +1,7 @@
-/* Faults by plan, as a library in front of the C library (glibc). Built and used by shim.ts.
- * $FAULT_PLAN names a file that holds one `struct plan`. It is mapped, so the test changes the plan and reads the
- * count of faults while the process runs.
+/*
+ * A preloaded library that injects faults according to a plan (glibc). Built and used by shim.ts. $FAULT_PLAN names a
+ * file that holds one `struct plan`. It is mapped, so the test changes the plan and reads the count of faults while the
+ * process runs.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -80,7 +81,7 @@ int accept4(int fd, struct sockaddr *address, socklen_t *size, int flags) {
   return fails(ACCEPT, fd, NULL) ? -1 : NEXT(accept4)(fd, address, size, flags);
 }
 
-/* dlsym allocates, so these go by glibc's own names. */
+/* dlsym allocates, so these use glibc's own names. */
 void *__libc_malloc(size_t), *__libc_calloc(size_t, size_t);
 void *malloc(size_t n) { return n >= LARGE_BYTES && fails(ALLOC, -1, NULL) ? NULL : __libc_malloc(n); }
 void *calloc(size_t n, size_t size) {

@@ -31,7 +31,7 @@ export function canShim(): boolean {
 
 export class Shim {
   private readonly folder = mkdtempSync(path.join(os.tmpdir(), 'shim-'));
-  /** For the process that is to meet the faults. */
+  /** For the process under test. */
   readonly env = { LD_PRELOAD: path.join(this.folder, 'shim.so'), FAULT_PLAN: path.join(this.folder, 'plan') };
 
   build(): void {

@@ -1,4 +1,4 @@
-// Clients that go on through any fault, and the check of what they were promised. Used by faults.test.ts.
+// Clients that keep running through any fault, and a check of their delivery guarantees. Used by faults.test.ts.
 // Publishers speak 3.1.1, which has no refusal: each message is sent until it is acknowledged, so none may be missing.
 import { expect } from 'vitest';
 import { KillClient } from '../harness/kill-client.ts';
@@ -41,7 +41,7 @@ export class Traffic {
     await this.progress();
   }
 
-  /** Waits, and connects clients again that have lost their connection. */
+  /** Waits, reconnecting clients that have lost their connection. */
   async until(done: () => boolean): Promise<void> {
     const look = (): boolean | string => {
       for (const client of this.active) if (!client.connected) client.connect(this.gateway.port);
@@ -50,13 +50,13 @@ export class Traffic {
     await expect.poll(look, POLL).toBe(true);
   }
 
-  /** Waits until each publisher has more acknowledged than can be under way now. */
+  /** Waits until each publisher has received more acknowledgements than can be in flight now. */
   progress(): Promise<void> {
     const goals = this.publishers.map((client) => client.last + 5);
     return this.until(() => this.publishers.every((client, i) => client.acknowledged.has(goals[i])));
   }
 
-  /** Has the first subscriber connected, or away. */
+  /** Connects or disconnects the first subscriber. */
   async receive(on: boolean): Promise<void> {
     const [present] = this.receivers;
     this.active = on ? [...this.publishers, present] : [...this.publishers];
@@ -68,7 +68,7 @@ export class Traffic {
     for (const client of this.active) client.cut();
   }
 
-  /** Lets everything arrive: all of it, in order, QoS 2 once, in sessions that were never lost. */
+  /** Drains the traffic and checks it: complete, in order, QoS 2 exactly once, no session lost. */
   async check(): Promise<void> {
     const { publishers, receivers } = this;
     this.active = [...publishers, ...receivers];

@@ -1,5 +1,6 @@
-// Fuzz target: ACL files. Holds: a file loads or is refused with its line; verdicts are those of a plain reading of the rules, one by
-// one with the reference matcher; explain() says the same; a filter that a client may read from is never said to reach nothing.
+// Fuzz target: ACL files. Invariants: a file loads or is refused with its line; verdicts match a naive rule-by-rule
+// evaluation with the reference matcher; explain() agrees; a filter that a client may read from is never reported as
+// matching nothing.
 import { AclFile } from '../../src/auth/acl/file.ts';
 import { READ, WRITE } from '../../src/auth/acl/tree.ts';
 import { textFile } from '../../src/auth/text-file.ts';

@@ -1,5 +1,5 @@
-// Fuzz targets for binary formats around MQTT: what comes before the first packet, and what is read from files.
-// Each holds that nothing is thrown but the decoder's own refusal, and what its comment says.
+// Fuzz targets for binary formats around MQTT: connection preambles and files. Each checks that only the decoder's own
+// error is thrown, plus the invariants in its comment.
 import assert from 'node:assert/strict';
 import { isIP } from 'node:net';
 import { GatewayError } from '../../src/base/errors.ts';
@@ -46,7 +46,7 @@ export const proxyheader: ByteTarget = {
   },
 };
 
-/** A name is fit for a log line, and the same however much of the record has come. */
+/** A name is safe to log and does not depend on how much of the record has arrived. */
 export const clienthello: ByteTarget = {
   seeds: () => [hex(`160301003b 01000037 0303 ${'00'.repeat(32)} 00 00021301 0100 000c 00000008 0006 00 0003 612e62`)],
   read(bytes) {
@@ -65,7 +65,7 @@ export const revocations: ByteTarget = {
   },
 };
 
-/** Proxy and broker read the same CONNECT; a CONNACK stays one when the proxy adds the client id. */
+/** Proxy and broker read the same CONNECT; a CONNACK stays valid when the proxy adds the client id. */
 export const greeting: ByteTarget = {
   seeds: () =>
     ['connect.json', 'connack.json'].flatMap((file) => loadVectors<PacketVector>(file).map((v) => hex(v.hex))),

@@ -1,5 +1,5 @@
-// Fuzz target: a whole broker, fed by one client with mutated packets in pieces, while another watches.
-// Holds: no internal error, whatever comes; the watcher is served afterwards.
+// Fuzz target: a whole broker, fed by one client with mutated packets in pieces, while another watches. Invariants: no
+// internal error for any input; the watcher is served afterwards.
 import type { Version } from '../../src/mqtt/packet.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
 import { bytes, loadVectors, type PacketVector, packetFiles } from '../harness/packets.ts';
@@ -36,7 +36,9 @@ export const target: FuzzTarget = {
   },
 };
 
-/** One connection: a good CONNECT mostly, then packets of its version, most of them mutated, and an end of some kind. */
+/**
+ * One connection: a good CONNECT mostly, then packets of its version, most of them mutated, and an end of some kind.
+ */
 async function attack(place: TalkPlace, random: Random): Promise<void> {
   const peer = place.open();
   const version = random.pick<Version>([3, 4, 5]);

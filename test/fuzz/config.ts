@@ -1,6 +1,6 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is HOCON here
-// Fuzz target: configuration texts in HOCON and TOML. Holds: a tree or a ConfigError, never another error; what loads can be shown, and
-// what every object inherits is as it was.
+// Fuzz target: configuration texts in HOCON and TOML. Invariants: a tree or a ConfigError, never another error;
+// anything that loads can be printed, and Object.prototype is unchanged.
 
 import { treeOf } from '../../src/config/load.ts';
 import { ConfigError } from '../../src/config/problem.ts';

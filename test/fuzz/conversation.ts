@@ -1,6 +1,6 @@
 // Fuzz targets: three clients that connect, publish, subscribe, acknowledge or not, and leave, in any order: at a
-// broker, and at a proxy that routes by topic to two brokers. Holds: no internal error; every packet that a client gets
-// is well-formed and within the limits it has set; nothing denied is delivered; a new client is served afterwards.
+// broker, and at a proxy that routes by topic to two brokers. Invariants: no internal error; every packet that a client
+// gets is well-formed and within the limits it has set; nothing denied is delivered; a new client is served afterwards.
 import assert from 'node:assert/strict';
 import type { AckPacket, ConnectPacket } from '../../src/mqtt/packet.ts';
 import * as types from '../../src/mqtt/packet-type.ts';
@@ -51,7 +51,7 @@ class Client {
     for (const piece of pieces(bytes, random)) this.connection.write(piece, () => {});
   }
 
-  /** Throws if something wrong has come. */
+  /** Throws if it has received anything invalid. */
   check(): void {
     this.chunks.splice(0).forEach(this.read);
   }

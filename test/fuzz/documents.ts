@@ -1,5 +1,5 @@
-// Fuzz targets for JSON: payloads, rep requests, accounts, bodies of the REST API, lists of servers, exports of a store.
-// Each holds that nothing is thrown but the reader's own refusal, and what its comment says.
+// Fuzz targets for JSON: payloads, rep requests, accounts, bodies of the REST API, lists of servers, exports of a
+// store. Each holds that nothing is thrown but the reader's own refusal, and what its comment says.
 import assert from 'node:assert/strict';
 import { numberIn } from '../../src/addons/archive/number.ts';
 import { PayloadFieldReader } from '../../src/addons/rules/fields.ts';
@@ -38,7 +38,7 @@ function askRepBridge(request: string | Buffer): void {
   for (const { topic } of rep.broker.published) assert.match(topic, /^state(\/|$)/);
 }
 
-/** The quick reader of fields agrees with JSON.parse; a field becomes one level of a topic and no wildcard. */
+/** The fast field reader agrees with JSON.parse; a field becomes a single topic level without wildcards. */
 export const json: ByteTarget = {
   seeds: () => [
     '{"a":-1.25, "c":[true,{"d":null}], "b":"x"}',
@@ -77,7 +77,7 @@ const [BOOK] = texts({
   anonymousGroup: 'g',
 });
 
-/** Files and commands of dynamic security. Whatever they lead to is written so that the next start reads the same. */
+/** Dynamic security files and commands. The resulting state must survive being written and read back. */
 export const accounts: ByteTarget = {
   seeds: () => [
     BOOK,

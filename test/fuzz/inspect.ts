@@ -1,5 +1,5 @@
-// Fuzz target: the proxy's filter and the broker's decoder as a pair. Client and server talk at once, in pieces; what
-// the proxy lets through is read as the broker reads it. Holds: no topic leaves the prefix or passes `deny`; of a
+// Fuzz target: the proxy's filter and the broker's decoder as a pair. Client and server talk at once, in pieces; the
+// proxy's output is read with the broker's decoder. Invariants: no topic leaves the prefix or passes `deny`; of a
 // client that sends whole packets only whole packets arrive, payloads unchanged; the client gets CONNACK first.
 import assert from 'node:assert/strict';
 import { ProtocolError } from '../../src/base/errors.ts';
@@ -37,7 +37,7 @@ function assertPayload(packet: AnyPacket): void {
     );
 }
 
-/** What comes out of the proxy on either side. */
+/** The proxy's output on both sides. */
 function relay(
   version: Version,
   prefix: string,

@@ -1,6 +1,6 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// Fuzz targets for what people write: configurations, expressions, patterns, addresses.
-// Each holds that nothing is thrown but the parser's own refusal, and what its comment says.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Fuzz targets for hand-written input: configurations, expressions, patterns, addresses. Each checks that only the
+// parser's own error is thrown, plus the invariants in its comment.
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { Expressions } from '../../src/addons/rules/expression.ts';
@@ -33,7 +33,7 @@ import { pskBytes } from '../../src/transport/tls/psk.ts';
 import { type ByteTarget, unless } from '../harness/fuzz.ts';
 import { facts } from '../harness/proxy-parts.ts';
 
-/** The files with this ending in a folder of the project. */
+/** The files with this extension in a folder of the project. */
 function textsOf(folder: string, ending: string): string[] {
   const at = new URL(`../../${folder}/`, import.meta.url);
   return readdirSync(at)
@@ -60,7 +60,7 @@ export const hocon: ByteTarget = {
   },
 };
 
-/** mosquitto.conf and the key=value form of NanoMQ. What is made of them can be written and read again. */
+/** mosquitto.conf and the key=value form of NanoMQ. The converted result can be written and read again. */
 export const foreign: ByteTarget = {
   seeds: () => [
     'per_listener_settings true\nlistener 1883 127.0.0.1\nallow_anonymous true\nmount_point a/\nacl_file /a\n',
@@ -98,7 +98,7 @@ export const expression: ByteTarget = {
   },
 };
 
-/** Pattern, line end, ASCII text: rewritten for the linear engine it matches what the usual engine matches. */
+/** Input: pattern, newline, ASCII text. The linear engine must agree with the standard one. */
 export const pattern: ByteTarget = {
   seeds: () => ['^d-[0-9a-f]{2,20}$\nD-0a', '(?<n>a|B)+\\x41\\u0042?\nabA', '[^\\dA-c]{17,}|\\cJ\\b(?:x{2}){9}?\nZ_'],
   read(bytes) {
@@ -113,7 +113,7 @@ export const pattern: ByteTarget = {
   },
 };
 
-/** One-line forms. What `check` accepts is accepted by the stage that uses it. */
+/** One-line forms. Any value that `check` accepts is accepted by the stage that uses it. */
 export const names: ByteTarget = {
   seeds: () => [
     ...['tcp://*:1', 'tls+tcp://[::1]:2', 'ws://a.b:3/c', 'ipc:///a', 'abstract://a', 'inproc://a', 'mqtts://u:p@h:1'],

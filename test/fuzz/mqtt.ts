@@ -1,5 +1,5 @@
-// Well-formed MQTT packets over few topics and packet ids, so that they meet each other, and a strict reader of
-// streams. Used by the targets that hold conversations.
+// Well-formed MQTT packets over few topics and packet ids, so that they interact, and a strict reader of streams. Used
+// by the targets that hold conversations.
 import type { SendingSide } from '../../src/mqtt/codec/codec.ts';
 import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
 import type { Qos, Version } from '../../src/mqtt/packet.ts';
@@ -39,7 +39,7 @@ export function publish(version: Version, random: Random): PublishPacket {
   };
 }
 
-/** Any packet that a client may send after CONNECT, not necessarily now. */
+/** Any packet that a client may send after CONNECT, though not necessarily in this state. */
 export function clientPacket(version: Version, random: Random): AnyPacket {
   const kind = random.below(16);
   if (kind < 7) return publish(version, random);

@@ -1,6 +1,5 @@
-// Fuzz target: any packet of any version from either side, made by mutating the packet vectors, or random.
-// Holds: nothing but ProtocolError is thrown, nothing behind the packet is read, and what was decoded is encoded and decoded again to
-// the same packet.
+// Fuzz target: any packet of any version from either side, made by mutating the packet vectors, or random. Invariants:
+// nothing but ProtocolError is thrown, nothing past the packet is read, and a decoded packet survives a round trip.
 import { ProtocolError } from '../../src/base/errors.ts';
 import type { Version } from '../../src/mqtt/packet.ts';
 import { writeVarint } from '../../src/mqtt/varint.ts';
@@ -19,7 +18,7 @@ export const target: FuzzTarget = {
     outcome(version, wire, from, 300);
     const packet = unless(ProtocolError, () => decodeAny(version, wire, from));
     if (packet === null) return;
-    // A CONNECT says its version itself; in another one than that of the run nothing else may be encoded.
+    // A CONNECT carries its own version; other packets must be encoded in the version of the run.
     const again = encodeAny(version, packet);
     const back = JSON.stringify(shown(decodeAny(version, again, from)));
     const once = JSON.stringify(shown(packet));
@@ -28,7 +27,9 @@ export const target: FuzzTarget = {
   },
 };
 
-/** One packet with a right Remaining Length: mutating the length as well would end nearly every input in readFrame. */
+/**
+ * One packet with a correct Remaining Length: mutating the length as well would end nearly every input in readFrame.
+ */
 function whole(random: Random): Buffer {
   const seed = random.below(10) === 0 ? random.bytes(2 + random.below(60)) : random.pick(SEEDS);
   let at = 1;

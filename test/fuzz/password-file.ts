@@ -1,5 +1,5 @@
-// Fuzz target: password files, SCRAM files, SCRAM messages. Holds: what is damaged is refused with file and line and without any of its
-// text; a SCRAM conversation never throws and never accepts what is not the answer of somebody who knows the password.
+// Fuzz target: password files, SCRAM files, SCRAM messages. Invariants: damaged input is refused with file and line and
+// without any of its text; a SCRAM conversation never throws and never accepts a response made without the password.
 import { Gate } from '../../src/auth/gate.ts';
 import { FailureLimits } from '../../src/auth/limits.ts';
 import { parsePasswordFile } from '../../src/auth/password-file.ts';

@@ -1,5 +1,5 @@
-// Fuzz target: property blocks for every packet type. Holds: only ProtocolError, bounds, and what is decoded is encoded to as many
-// bytes as it says and decoded again to the same.
+// Fuzz target: property blocks for every packet type. Invariants: only ProtocolError, bounds, and a decoded block
+// encodes to its stated size and survives a round trip.
 import { ProtocolError } from '../../src/base/errors.ts';
 import { decodeProperties, encodeProperties, propertiesBytes } from '../../src/mqtt/codec/property.ts';
 import { PROPERTIES } from '../../src/mqtt/property.ts';

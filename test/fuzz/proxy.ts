@@ -1,5 +1,6 @@
-// Fuzz target: the first bytes of a client at the proxy. CONNECT packets, damaged or not, in chunks: what is taken has to decode, and what is
-// rewritten has to decode to the same packet with the other fields. ClientHello and packet streams must not throw but ProtocolError.
+// Fuzz target: the first bytes of a client at the proxy. CONNECT packets, damaged or not, in chunks: accepted ones must
+// decode, and rewritten ones must differ only in the replaced fields. ClientHello and packet streams may only throw
+// ProtocolError.
 import { ProtocolError } from '../../src/base/errors.ts';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { ConnectError, decodeConnect, encodeConnect } from '../../src/mqtt/codec/connect.ts';

@@ -1,7 +1,7 @@
 // Fuzz target: an MQTT bridge against a remote broker that lies. It stops acknowledging, acknowledges twice, with the
 // wrong packet or for ids it never got, refuses, closes at any point, and comes back with other limits or a session
-// that it does not have. Holds: the limits of each CONNACK are kept; once the remote behaves, every message has been
-// acknowledged by it or is counted as dropped, and the spool is empty.
+// that it does not have. Invariants: the limits of each CONNACK are kept; once the remote behaves, every message has
+// been acknowledged by it or is counted as dropped, and the spool is empty.
 import assert from 'node:assert/strict';
 import type { AckPacket } from '../../src/mqtt/packet.ts';
 import { DISCONNECT, PINGREQ, PINGRESP, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK } from '../../src/mqtt/packet-type.ts';
@@ -16,17 +16,17 @@ import { ACKS, publish, someOf } from './mqtt.ts';
 const MOST_STEPS = 50;
 const LIMITS: Properties = { receiveMaximum: 2, maximumPacketSize: 150, retainAvailable: false };
 
-/** What the remote has seen on all its connections. */
+/** The remote's records across all its connections. */
 interface Memory {
   readonly payloadsById: Map<number, string>;
-  /** Payloads that it has said it has, or got at QoS 0. */
+  /** Payloads that it has acknowledged, or received at QoS 0. */
   readonly taken: Set<string>;
 }
 
 /** The remote's side of one connection. */
 class Liar {
   readonly call: RemoteCall;
-  /** Messages that it has not answered, and ids of PUBREL that it has not. */
+  /** Unanswered messages and PUBREL ids. */
   private open: Received[] = [];
   private readonly released: number[] = [];
   private readonly limits: Properties | null;

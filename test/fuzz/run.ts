@@ -53,7 +53,7 @@ async function ask(worker: Worker, name: string, { progress }: Setup): Promise<O
   let last = -1;
   let sinceMs = 0;
   const watchdog = setInterval(() => {
-    // Time spent waiting for a processor is in neither.
+    // Time spent waiting for a CPU counts as neither.
     const spentMs = processCpuMs() + worker.performance.eventLoopUtilization().idle;
     if (progress[0] !== last) sinceMs = spentMs;
     else if (spentMs - sinceMs > HANG_MS) worker.emit('error', new Error('the input hangs'));

@@ -1,5 +1,6 @@
-// Fuzz target: SP streams, greeting and frames, valid or damaged. Holds: nothing is thrown; however the bytes are cut, bodies and fault are
-// those of a plain reading of the whole; no body is larger than the limit; what is in order is taken, all of it.
+// Fuzz target: SP streams, greeting and frames, valid or damaged. Invariants: nothing is thrown; however the bytes are
+// cut, bodies and fault match a naive parse of the whole stream; no body is larger than the limit; all valid input is
+// accepted.
 import { GreetingReader, SpFrameReader, writeFrameHeader } from '../../src/sp/wire.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
 import type { Random } from '../harness/random.ts';
@@ -36,7 +37,7 @@ function inPieces(bytes: Buffer, ipc: boolean, random: Random): Reading {
   });
   for (let at = 0; at < bytes.length; ) {
     const size = 1 + random.below(random.below(2) === 0 ? 4 : 200);
-    // A chunk of its own, with bytes in front that must not count, and gone afterwards.
+    // A separate chunk with leading bytes that must be ignored; it is invalid afterwards.
     const chunk = Buffer.concat([Buffer.from('##'), bytes.subarray(at, at + size)]);
     const fault = reader.push(chunk, 2);
     chunk.fill(0xee);

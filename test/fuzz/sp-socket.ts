@@ -1,6 +1,6 @@
 // Fuzz target: a socket of any Scalability Protocol whose peers greet, send frames with any routing header, echo, stop
-// reading and leave, while its owner sends, asks and answers. Holds: nothing is thrown; no body is above the limit;
-// peers get a greeting and whole frames; each request ends exactly once; no pipe outlives its peer.
+// reading and leave, while its owner sends, asks and answers. Invariants: nothing is thrown; no body is above the
+// limit; peers get a greeting and whole frames; each request ends exactly once; no pipe outlives its peer.
 import assert from 'node:assert/strict';
 import { Turn } from '../../src/base/turn.ts';
 import { BlockPool } from '../../src/base/writer.ts';
@@ -63,7 +63,7 @@ class Peer {
   }
 }
 
-/** What the owner of the socket may do. `ends` counts how often each request has ended. */
+/** Actions of the socket's owner. `ends` counts how often each request has ended. */
 function ownerSteps(socket: SpSocket, ends: number[], random: Random): (() => unknown)[] {
   const answers: SendReply[] = [];
   const check = (bytes: Uint8Array, start: number, end: number): void =>

@@ -1,5 +1,6 @@
-// Fuzz target: Sparkplug messages, some of them damaged, in any order and with little memory. Holds: nothing is thrown;
-// memory stays within its bound and is all given back; no device is online without its node; everything can be shown.
+// Fuzz target: Sparkplug messages, some of them damaged, in any order and with little memory. Invariants: nothing is
+// thrown; memory stays within its bound and is all given back; no device is online without its node; everything can be
+// shown.
 
 import { Entity } from '../../src/addons/sparkplug/entity.ts';
 import { Inventory } from '../../src/addons/sparkplug/inventory.ts';

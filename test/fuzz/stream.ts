@@ -1,5 +1,5 @@
-// Fuzz target: a stream of packets cut into chunks anywhere. Holds: the reader finds the same packets, or the same refusal at the same
-// place, however the stream was cut; frames never reach past the bytes that are there.
+// Fuzz target: a stream of packets cut into chunks anywhere. Invariants: the reader finds the same packets, or the same
+// refusal at the same place, however the stream was cut; frames never reach past the available bytes.
 import { ProtocolError } from '../../src/base/errors.ts';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';

@@ -1,4 +1,4 @@
-// Every fuzz target on its kept corpus, and the fuzzer itself on a planted bug. `make fuzz` searches for new inputs.
+// Every fuzz target on its stored corpus, and the fuzzer itself on a planted bug. `make fuzz` searches for new inputs.
 import { describe, expect, it } from 'vitest';
 import { Random } from '../harness/random.ts';
 import { Fuzzer } from './engine/fuzzer.ts';
@@ -6,7 +6,7 @@ import { feed, readCorpus, seedsOf } from './engine/input.ts';
 import { instrument } from './engine/instrument.ts';
 import { TARGETS } from './targets.ts';
 
-/** Of targets that build their own; whole conversations take too long and have their corpus only. */
+/** For targets that generate their own input; whole conversations are too slow and only run their corpus. */
 const RANDOM_INPUTS = 2000;
 const CONVERSATIONS = ['conversation', 'routing', 'remote', 'spsocket'];
 

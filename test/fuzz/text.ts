@@ -1,4 +1,4 @@
-// Fuzz target: strings. Holds: readText takes exactly what the platform's strict decoder takes, without U+0000.
+// Fuzz target: strings. Invariants: readText accepts the same input as the platform's strict decoder, except U+0000.
 import { ProtocolError } from '../../src/base/errors.ts';
 import { readText } from '../../src/mqtt/codec/text.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';

@@ -1,5 +1,5 @@
-// Fuzz target: WebSocket frames, valid or damaged. Holds: however the bytes are cut, messages, control frames and the
-// verdict are those that the ws package reads from the same bytes.
+// Fuzz target: WebSocket frames, valid or damaged. Invariants: however the bytes are cut, messages, control frames and
+// the verdict are those that the ws package reads from the same bytes.
 import assert from 'node:assert';
 import type { Writable } from 'node:stream';
 import * as ws from 'ws';
@@ -23,7 +23,7 @@ function stream(random: Random, masked: boolean): Buffer {
   }
   if (random.below(2) === 0) frames.push(encodeFrame(CLOSE, Uint8Array.of(3, 228 + random.below(24)), masked));
   const bytes = Buffer.concat(frames);
-  // Enough behind it to finish any frame: both have then seen all that they judge by.
+  // Enough padding to complete any frame, so that both parsers reach a verdict.
   return Buffer.concat([random.below(2) === 0 ? bytes : random.mutated(bytes), Buffer.alloc(LIMIT + 20, 0xff)]);
 }
 
@@ -64,7 +64,7 @@ export const target: FuzzTarget = {
     const masked = random.below(2) === 0;
     const bytes = stream(random, masked);
     const [read, expected] = [ours(Buffer.from(bytes), masked, random), theirs(Buffer.from(bytes), masked)];
-    // The package takes text messages; the gateway stops at the first.
+    // The package accepts text messages; the gateway stops at the first.
     const until = read.at(-1) === 'text' ? read.length - 1 : undefined;
     assert.deepStrictEqual(read.slice(0, until), expected.slice(0, until), bytes.toString('hex'));
   },

@@ -1,4 +1,5 @@
-// MQTT users, groups and roles by REST and `ctl mqtt`, on a whole gateway: what is put is in force, and shown without its secrets.
+// MQTT users, groups and roles by REST and `ctl mqtt`, on a whole gateway: changes take effect and are shown without
+// secrets.
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';

@@ -1,4 +1,4 @@
-// Rights of what bridges bring in: `check` warns before, the log and the state tell while it is denied.
+// Permissions for inbound bridge messages: `check` warns in advance; the log and the bridge state report denials.
 import { writeFileSync } from 'node:fs';
 import { afterEach, expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';

@@ -1,4 +1,4 @@
-// The certificates of a configuration: which keys count, what is logged and counted, what follows from a reload.
+// Configured certificates: the relevant keys, logging, metrics and reloads.
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Fields, Level } from '../../src/base/log.ts';

@@ -1,4 +1,4 @@
-// What `ctl explain` says of client ids and of clients that are away.
+// `ctl explain` for client ids and offline clients.
 import { afterEach, expect, it } from 'vitest';
 import { explainer } from '../../src/gateway/explain.ts';
 import { build, Folder, line7 } from '../auth/support.ts';

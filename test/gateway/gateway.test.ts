@@ -1,4 +1,5 @@
-// What gateway/gateway.ts makes of configuration keys that no single stage knows: limits at the door, $SYS, origins, a damaged store, reload.
+// Configuration keys that gateway/gateway.ts handles across stages: connection limits, $SYS, origins, a damaged store,
+// reload.
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import http from 'node:http';
@@ -33,7 +34,7 @@ function retainedBelow(prefix: string): string[] {
   return [...(gateway?.gateway.broker.retained(prefix) ?? [])].map((message) => message.topic);
 }
 
-/** Writes another configuration and reads it. */
+/** Writes a new configuration and reloads. */
 async function reload(conf: string): Promise<unknown> {
   writeFileSync(path.join(gateway?.folder ?? '', 'test.conf'), conf);
   return gateway?.gateway.reload();

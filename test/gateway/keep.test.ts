@@ -1,5 +1,6 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is HOCON here
-// Changes that are kept: what REST writes to tidegate.d, that a restart and a reload give the same, and what cannot be kept.
+// Kept changes: the files that REST writes to tidegate.d, their effect after a restart or reload, and changes that
+// cannot be kept.
 import { existsSync, mkdirSync, readFileSync, statSync } from 'node:fs';
 import path from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -74,7 +75,7 @@ async function ask(method: string, target: string, body?: unknown): Promise<{ st
 const keptPath = (): string => path.join(dir, 'tidegate.d/50-console.conf');
 const keptText = (): string => readFileSync(keptPath(), 'utf8');
 
-/** Bridges as REST shows them, without what changes by itself. */
+/** Bridges as REST shows them, without volatile fields. */
 async function blocks(): Promise<unknown> {
   const nng = (await ask('GET', '/nng/bridges')).body.data as Record<string, unknown>[];
   const mqtt = (await ask('GET', '/bridges')).body.data.bridge.nodes as Record<string, unknown>[];
@@ -96,7 +97,7 @@ async function blocks(): Promise<unknown> {
     .sort();
 }
 
-/** What runs now is what runs after a reload and after a restart; the main file is untouched. */
+/** The running state is the same after a reload and after a restart; the main file is untouched. */
 async function sameAgain(): Promise<void> {
   const before = await blocks();
   expect(await gateway?.reload()).toMatchObject({ ok: true });
@@ -217,7 +218,7 @@ test('what a later file says otherwise is refused, because it would not hold', a
 
 test('a file that cannot be written leaves everything as it is and says why', async () => {
   await given();
-  // The place of the file is taken by a folder that is not empty: true for root too.
+  // A non-empty folder blocks the file's path, which also works for root.
   mkdirSync(path.join(dir, 'tidegate.d/.50-console.conf.new/x'), { recursive: true });
   const { status, body } = await ask('POST', '/nng/bridges?keep=true', NEW);
   expect([status, body.message]).toEqual([503, expect.stringContaining('it cannot be kept')]);

@@ -1,4 +1,4 @@
-// What a running gateway says of itself from the start: the line GW-READY, series that are 0, levels of losses and recoveries.
+// Observability from the start: the GW-READY line, zero-valued series, log levels of losses and recoveries.
 import { afterEach, expect, test, vi } from 'vitest';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 

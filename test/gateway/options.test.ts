@@ -1,4 +1,4 @@
-// From the configuration to what the stages are built from: src/gateway/options.ts.
+// From the configuration to the options of each stage: src/gateway/options.ts.
 import { expect, it } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { sessionLimits } from '../../src/gateway/options.ts';

@@ -1,4 +1,5 @@
-// SP transports of a program that embeds the gateway: frames over its streams in both directions, and what is missing is said.
+// SP transports of a program that embeds the gateway: frames over its streams in both directions, and errors for
+// missing transports.
 import net from 'node:net';
 import { Duplex } from 'node:stream';
 import { afterEach, expect, test } from 'vitest';
@@ -9,7 +10,7 @@ afterEach(async () => {
   for (const gateway of gateways.splice(0)) await gateway.stop();
 });
 
-/** Two streams, each reading what the other is given. */
+/** A connected pair of streams. */
 function pair(): [Duplex, Duplex] {
   const made: Duplex[] = [];
   const side = (other: number): Duplex =>

@@ -1,4 +1,4 @@
-// broker.profile = small: what it makes of limits.
+// The limits of broker.profile = small.
 import { expect, test } from 'vitest';
 import { loadConfig } from '../../src/config/load.ts';
 import { sessionLimits } from '../../src/gateway/options.ts';

@@ -1,4 +1,5 @@
-// A gateway whose loop stands still for longer than the keep alive of its clients, as after SIGSTOP or a suspended machine.
+// A gateway whose event loop stalls for longer than the keep alive of its clients, as after SIGSTOP or a suspended
+// machine.
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, expect, test } from 'vitest';

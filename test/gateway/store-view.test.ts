@@ -1,4 +1,4 @@
-// What REST, console and `ctl store` are told of the store.
+// The store's status as shown by REST, the console and `ctl store`.
 import { rmSync, writeFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
 import type { PersistenceConfig } from '../../src/config/config.ts';

@@ -1,4 +1,4 @@
-// When memory is given back: never while there is much to do, and not again and again for nothing.
+// When memory is released: never under load, and not repeatedly without gain.
 import { expect, test } from 'vitest';
 import { processParts, Tidy } from '../../src/gateway/tidy.ts';
 import { FakeClock } from '../harness/clock.ts';
@@ -9,11 +9,11 @@ class Engine {
   readonly clock = new FakeClock();
   total = 40 * MB;
   used = 20 * MB;
-  /** Of one processor. */
+  /** As a share of one CPU. */
   busy = 0;
   collections = 0;
   counted = 0;
-  /** What a collection leaves. */
+  /** Memory left after a collection. */
   least = 40 * MB;
   private cpuUs = 0;
 
@@ -73,7 +73,7 @@ test('a large heap is collected only when there is nothing to do', () => {
 test('collections that are of no use become rare', () => {
   const engine = new Engine();
   for (let n = 0; n < 720; n++) {
-    // Grows at once by more than is left alone, and none of it is garbage.
+    // Grows past the threshold in one step, with no garbage.
     engine.total *= 1.3;
     engine.least = engine.total;
     engine.pass(5);

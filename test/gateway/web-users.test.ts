@@ -1,4 +1,5 @@
-// Users of console and API with roles: configured, plain and hashed, added and removed by REST, kept in tidegate.d, changed by a reload; certificates of the console.
+// Users of console and API with roles: configured, plain and hashed, added and removed by REST, kept in tidegate.d,
+// changed by a reload; certificates of the console.
 import { once } from 'node:events';
 import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';

@@ -1,5 +1,5 @@
-// Random packets for property tests and fuzzing: every packet type, every version, every property where it belongs (fast-check).
-// Values are those that a correct peer may send; what is not allowed comes from mutating their bytes.
+// Random packets for property tests and fuzzing: every packet type, every version, every property where it belongs
+// (fast-check). Values are those that a correct peer may send; invalid input comes from mutating their bytes.
 import fc from 'fast-check';
 import type {
   AckPacket,
@@ -32,7 +32,7 @@ const { version, qos, flag, byte, uint16, uint32 } = {
 
 export { version };
 
-/** Text without U+0000, short or past the length where decoding changes its ways. */
+/** Text without U+0000, short or long enough to take the decoder's other path. */
 export const text = fc
   .oneof(
     fc.string({ unit: 'binary', maxLength: 12 }),
@@ -53,7 +53,7 @@ export const topicFilter = fc
   .filter((one) => one !== '');
 
 /** Client ids hold no control characters (mqtt/codec/connect.ts says why). */
-// biome-ignore lint/suspicious/noControlCharactersInRegex: they are what is taken out.
+// biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern removes them.
 const clientId = text.map((one) => one.replace(/[\u0000-\u001f\u007f-\u009f]/g, '-'));
 
 function anyValue(row: PropertyRow, packet: number): fc.Arbitrary<unknown> {

@@ -92,7 +92,7 @@ export interface Peer {
   readonly watch: Watch;
 }
 
-/** A supervisor with everything around it. */
+/** A supervisor with its dependencies. */
 export class BridgeBench {
   readonly broker = new StubBroker();
   readonly metrics = new Metrics();
@@ -134,7 +134,7 @@ export class BridgeBench {
     return { socket, watch };
   }
 
-  /** Waits until something holds; looked at after each log line. */
+  /** Waits for a condition, checked after each log line. */
   until(done: () => boolean): Promise<void> {
     if (done()) return Promise.resolve();
     return new Promise((resolve) => this.waiting.push({ done, resolve }));

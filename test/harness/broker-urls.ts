@@ -1,4 +1,4 @@
-// URLs of MQTT brokers: what is taken and where it leads, and what is refused. The configuration and dialling have to agree on them.
+// MQTT broker URLs: valid ones with their targets, and invalid ones. Configuration and dialling must agree on them.
 import type { BrokerUrl } from '../../src/base/broker-url.ts';
 
 const to = (kind: BrokerUrl['kind'], host: string, port: number): BrokerUrl => ({ kind, host, port });

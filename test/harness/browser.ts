@@ -1,5 +1,5 @@
-// A headless Chromium on the console's pages: finds the program, opens pages that collect what goes wrong in them, writes pictures.
-// Used by test/e2e/console.test.ts. Tests are skipped, with `missing` as the reason, on machines without the program.
+// Headless Chromium for console tests: locates the program, opens pages, collects their errors and takes screenshots.
+// Used by test/e2e/console.test.ts. Without Chromium, tests are skipped with `missing` as the reason.
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
@@ -13,12 +13,12 @@ const PROGRAM = '/usr/bin/chromium';
 /** Why browser tests cannot run here, null when they can. */
 export const missing = existsSync(PROGRAM) ? null : `${PROGRAM} is not installed (apt-get install chromium)`;
 
-/** Where the pictures go. */
+/** The folder for screenshots. */
 export const PICTURES = path.join(os.tmpdir(), 'tidegate-console-pictures');
 
 const root = path.join(import.meta.dirname, '../..');
 
-/** Builds the pages if no build has left them. */
+/** Builds the pages if they are missing. */
 export async function buildPages(): Promise<void> {
   if ((await loadPages()) !== null) return;
   execFileSync(path.join(root, 'node_modules/.bin/tsx'), ['scripts/web.ts'], { cwd: root, stdio: 'inherit' });
@@ -29,7 +29,7 @@ export function launch(): Promise<Browser> {
   return chromium.launch({ executablePath: PROGRAM, args: ['--no-sandbox', '--disable-gpu'] });
 }
 
-/** A page of its own session, and everything that its console and scripts complained about. */
+/** A page in its own session, with the errors from its console and scripts. */
 export interface Opened {
   readonly page: Page;
   readonly complaints: string[];
@@ -61,7 +61,7 @@ interface Finding {
 
 const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8');
 
-/** What axe finds on the page that keeps people out: faults of impact serious and critical, one line each. */
+/** The serious and critical accessibility violations that axe finds, one per line. */
 export async function faults(page: Page): Promise<string[]> {
   await page.evaluate(axe);
   const found = (await page.evaluate('axe.run(document, { resultTypes: ["violations"] })')) as {

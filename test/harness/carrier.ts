@@ -1,19 +1,19 @@
 // Carriers for the transport contract: a listener and a dialler of one kind, pairs in the order they were accepted.
-// Used by test/transport/*.test.ts and by whoever needs real connected pairs.
+// Used by test/transport/*.test.ts and by other tests that need real connected pairs.
 
 import type { DialOptions } from '../../src/transport/dial.ts';
 import { dial } from '../../src/transport/dial.ts';
 import type { Bound, Connection, DialTarget, Listener, ListenerOptions } from '../../src/transport/transport.ts';
 import type { Carrier } from '../contract/transport.ts';
 
-/** Connections in the order they come, and those that were turned away. */
+/** Accepted connections in order of arrival, and refused ones. */
 export class Door {
   readonly rejected: { reason: string; remote: string }[] = [];
   private readonly here: Connection[] = [];
   private readonly waiting: ((connection: Connection) => void)[] = [];
   private readonly rejectWaiting: (() => void)[] = [];
 
-  /** Listener options that lead here, without limits unless given. */
+  /** Listener options that report to this object; no limits by default. */
   options(more: Partial<ListenerOptions> = {}): ListenerOptions {
     return {
       accept: (connection) => this.accept(connection),
@@ -35,7 +35,7 @@ export class Door {
     return new Promise((resolve) => this.waiting.push(resolve));
   }
 
-  /** The reason of the next refusal that was not asked for before. */
+  /** The reason for the next unread refusal. */
   async nextReason(): Promise<string> {
     while (this.rejected.length === 0) await new Promise<void>((resolve) => this.rejectWaiting.push(resolve));
     return this.rejected.shift()?.reason ?? '';
@@ -53,7 +53,7 @@ export class Door {
   }
 }
 
-/** A carrier made of a listener and a way to say where it is. */
+/** A carrier built from a listener and a function that returns its address. */
 export function carrierOf(
   listen: (options: ListenerOptions) => Listener,
   target: (bound: Bound) => DialTarget,

@@ -1,10 +1,10 @@
-// What lies beyond the bridges of a gateway that is put to the test: a mosquitto at its default limits behind a link that flaps, with
-// clients of its own, and an SP worker; and the checks of what crossed. Used by chaos.ts.
+// The far side of the bridges in a chaos run: a mosquitto with default limits and its own clients behind a flapping
+// link, an SP worker, and checks of the messages that crossed. Used by chaos.ts.
 //
-//   up4/#, up5/#    publishers at the gateway -> bridge of 3.1.1 or 5.0 -> mosquitto -> a durable subscriber there
+//   up4/#, up5/#     publishers at the gateway -> 3.1.1 or 5.0 bridge -> mosquitto -> a durable subscriber there
 //   down4/#, down5/# publishers at mosquitto -> the same bridges -> a durable subscriber at the gateway
-//   work/#          a publisher at the gateway -> push bridge with a spool -> a worker that is there, reads slowly at times
-//   will/#          clients that go without a word -> a durable subscriber at the gateway
+//   work/#           a publisher at the gateway -> push bridge with a spool -> a connected worker, slow at times
+//   will/#           clients that leave without DISCONNECT -> a durable subscriber at the gateway
 import type { SpSocket } from '../../src/sp/sp.ts';
 import { FlappyLink } from './flappy-link.ts';
 import { KillClient } from './kill-client.ts';
@@ -16,16 +16,16 @@ import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
 interface Path {
   readonly name: string;
   readonly publisher: KillClient;
-  /** Payloads in the order they came. */
+  /** Payloads in order of arrival. */
   readonly got: () => readonly string[];
-  /** QoS 2 all the way: nothing comes twice. */
+  /** QoS 2 end to end: no duplicates. */
   readonly exact: boolean;
-  /** mosquitto 2.0 overtakes itself for a client whose acknowledgements are late: order is not to be had from it. */
+  /** mosquitto 2.0 reorders messages for a client that acknowledges late, so order cannot be checked. */
   readonly ordered: boolean;
 }
 
 const PACE_MS = 5;
-/** mosquitto keeps 1,000 messages for a client that is away: its publishers wait while more than this many are on their way. */
+/** mosquitto queues 1,000 messages for an offline client, so publishers pause above this number in transit. */
 const MOST_UNDERWAY = 500;
 
 function publisher(clientId: string, version: 4 | 5, qos: 1 | 2, topic: string, may?: () => boolean): KillClient {
@@ -58,19 +58,20 @@ export class ChaosFar implements Companion {
   private wills: string[] = [];
   private willCount = 0;
   private readonly checked = new Map<KillClient, number>();
-  /** How often each message of a publisher has come. */
+  /** How often each message of a publisher has arrived. */
   private readonly seen = new Map<KillClient, Map<number, number>>();
 
   private constructor(mosquitto: Mosquitto, gateway: () => KillGateway) {
     this.mosquitto = mosquitto;
     this.gateway = gateway;
-    // If its write fails right after CONNECT, mosquitto 2.0.11 later sends PUBLISH in place of PUBREL: its own duplicate.
+    // If its write fails right after CONNECT, mosquitto 2.0.11 later sends PUBLISH in place of PUBREL: its own
+    // duplicate.
     this.link = new FlappyLink(mosquitto.port, true);
     const subscriber = new KillClient({
       clientId: 'far',
       version: 4,
       subscriptions: [
-        // At QoS 0 each message that mosquitto takes is passed on at once: what comes twice, or late, has been sent so.
+        // At QoS 0 mosquitto forwards each message immediately, so duplicates and reordering come from the sender.
         { topicFilter: 'up4/#', qos: 0 },
         { topicFilter: 'up5/#', qos: 0 },
       ],
@@ -130,7 +131,7 @@ export class ChaosFar implements Companion {
     return far;
   }
 
-  /** Configuration of the bridges. @param variant something that only a new worker can change */
+  /** Configuration of the bridges. @param variant a setting whose change requires a new worker */
   conf(variant: number): string {
     const bridge = (version: 4 | 5): string => `
 bridges.mqtt.v${version} {
@@ -147,7 +148,7 @@ bridges.nng.push.work {
 `;
   }
 
-  /** Lets the sessions of bridges and clients come to be. */
+  /** Establishes the sessions of bridges and clients. */
   async begin(): Promise<void> {
     const socket = testDriver().open('pull0', { ...SP_DEFAULTS, reconnectMaxMs: 100 });
     this.watch = new Watch(socket);
@@ -181,7 +182,7 @@ bridges.nng.push.work {
     else this.worker?.resume();
   }
 
-  /** One client comes and goes without DISCONNECT, if it is let in in time. */
+  /** One client connects and, if accepted in time, leaves without DISCONNECT. */
   private async leaveWill(version: 4 | 5): Promise<void> {
     const clientId = `w${++this.willCount}`;
     const client = new KillClient({ clientId, version, will: { topic: `will/${clientId}`, qos: 2 } });
@@ -221,7 +222,7 @@ bridges.nng.push.work {
     }
   }
 
-  /** What mosquitto says. */
+  /** mosquitto's output. */
   get log(): string {
     return this.mosquitto.log.slice(-3000);
   }
@@ -233,7 +234,7 @@ bridges.nng.push.work {
     await this.mosquitto.stop();
   }
 
-  // ---- inside
+  // ---- internals
 
   private worked(): readonly string[] {
     return (this.watch?.bodies ?? []).map((body) => body.slice(body.indexOf(':') + 1));
@@ -243,13 +244,13 @@ bridges.nng.push.work {
     return (this.checked.get(p) ?? 0) + 1;
   }
 
-  /** Numbers that came since the last check and belong to it: a copy of an earlier message does not stand for one that is missing. */
+  /** Numbers that are new since the last check: a duplicate of an earlier message must not hide a missing one. */
   private fresh(path: Path): number[] {
     const { publisher: p } = path;
     return this.numbers(path).filter((n) => n >= this.from(p));
   }
 
-  /** Numbers of the path's publisher, in the order they came. */
+  /** Numbers of the path's publisher, in order of arrival. */
   private numbers({ publisher: p, got }: Path): number[] {
     const start = `${p.options.clientId} `;
     const own = got().filter((text) => text.startsWith(start));
@@ -259,7 +260,7 @@ bridges.nng.push.work {
   private check(path: Path, crew: KillCrew): void {
     const { name, publisher: p, exact, ordered } = path;
     const { clientId } = p.options;
-    // What comes again after an earlier check is known here.
+    // Detects duplicates of messages from an earlier check.
     const counts = this.seen.get(p) ?? new Map<number, number>();
     this.seen.set(p, counts);
     let highest = 0;

@@ -1,5 +1,5 @@
-// Two gateways of the engine aedes over one Redis (appendfsync always) under traffic, and what can go wrong with them.
-// Clients reconnect by themselves, to either gateway. Called by test/e2e/chaos.test.ts and test/chaos/run.ts.
+// Fault injection for two aedes gateways that share one Redis (appendfsync always) under traffic. Clients reconnect
+// automatically to either gateway. Called by test/e2e/chaos.test.ts and test/chaos/run.ts.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Qos } from '../../src/mqtt/packet.ts';
 import { type ChaosOptions, type Outcome, pseudoRandom } from './chaos.ts';
@@ -24,7 +24,7 @@ function publisher(clientId: string, qos: Qos, window: number, body = 'b'): Kill
 
 export class RedisChaos {
   private readonly options: ChaosOptions<RedisFault>;
-  /** Decides the faults; what depends on timing does not draw from it. */
+  /** Chooses the faults; timing-dependent code must not draw from it. */
   private readonly random: () => number;
   private readonly tally = newTally();
   private readonly faults: string[] = [];
@@ -100,7 +100,7 @@ log { level = warn, format = json }`;
         client.connect(running[Math.floor(Math.random() * running.length)].port);
   }
 
-  /** Resolves when every publisher is being acknowledged, so that the fault meets open exchanges. */
+  /** Resolves when every publisher is being acknowledged, so that the fault hits open exchanges. */
   private async flow(): Promise<void> {
     const before = this.publishers.map(({ acknowledged }) => acknowledged.size);
     for (const client of this.publishers) client.publish(true);
@@ -150,7 +150,7 @@ log { level = warn, format = json }`;
     }
   }
 
-  /** Stops publishing, lets everything arrive and checks it. */
+  /** Stops publishing, waits for all messages and checks them. */
   private async settle(): Promise<void> {
     const { publishers, receivers, tally, checked } = this;
     const hasLast = (r: KillClient, p: KillClient): boolean =>
@@ -166,7 +166,7 @@ log { level = warn, format = json }`;
       checked.set(p, p.last);
     }
     for (const client of this.everybody) {
-      // "Server unavailable" is the right answer while Redis is away.
+      // "Server unavailable" is the right answer while Redis is down.
       this.faults.push(...client.complaints.splice(0).filter((text) => !/CONNACK (3|136)$/.test(text)));
       tally.acknowledged += client.acknowledged.size;
       tally.delivered += client.received.length;

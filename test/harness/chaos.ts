@@ -1,5 +1,6 @@
-// A gateway with all its paths under mixed traffic, and what can go wrong with it, round after round: what it has promised is checked every
-// few rounds. Called by test/e2e/chaos.test.ts (a few rounds) and test/chaos/run.ts (as many as asked for). The seed decides which faults come.
+// Injects faults, round after round, into a gateway with mixed traffic on all its paths, and checks its guarantees
+// every few rounds. Called by test/e2e/chaos.test.ts (a few rounds) and test/chaos/run.ts (any number). The seed
+// determines the faults.
 import { ChaosFar } from './chaos-far.ts';
 import { KillCrew } from './kill-crew.ts';
 import { KillGateway, type Program, type Surroundings } from './kill-gateway.ts';
@@ -14,10 +15,10 @@ export interface ChaosOptions<F = Fault> {
   readonly program: Program;
   readonly seed: number;
   readonly rounds: number;
-  /** Rounds until everything is let arrive and is checked. */
+  /** Rounds between checks; traffic is drained before each check. */
   readonly settleEvery: number;
   readonly faults: readonly F[];
-  /** All rounds are done, whatever is found. */
+  /** Run all rounds, even after a failure. */
   readonly goOn?: boolean;
   /** Called after each round. */
   readonly told?: (round: number, fault: F, tally: Tally) => void;
@@ -28,7 +29,7 @@ export interface Outcome {
   readonly faults: readonly string[];
 }
 
-/** A day forward or back: whatever expires by the wall clock would. */
+/** A day forward or back, enough to expose any expiry that uses the wall clock. */
 const JUMP_MS = 86_400_000;
 
 export function pseudoRandom(seed: number): () => number {
@@ -88,7 +89,7 @@ export class Chaos {
     return this.gateway;
   }
 
-  /** Every fault comes once before chance decides; a kill is as likely as all others together. */
+  /** Every fault occurs once, then they are chosen at random; a kill is as likely as all others together. */
   private next(round: number): Fault {
     const { faults } = this.options;
     if (round <= faults.length) return faults[round - 1];
@@ -132,7 +133,7 @@ export class Chaos {
         await gateway.kill();
         gateway.conf = this.conf('max_size = 4KB');
         await gateway.start();
-        // Those before 5.0: they are closed, come again, and repeat what was refused. 5.0 clients would give it up.
+        // Pre-5.0 clients are disconnected, reconnect and resend refused messages. 5.0 clients would discard them.
         for (let i = 0; i < 3; i++) {
           crew.returnOld();
           await pause(150);
@@ -141,7 +142,7 @@ export class Chaos {
         gateway.conf = this.conf();
         return;
     }
-    // Half of the time the fault is not alone.
+    // Half of the time, faults are combined.
     if (after < 0.5) await gateway.kill();
   }
 

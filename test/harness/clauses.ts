@@ -1,7 +1,7 @@
-// The normative statements of MQTT 3.1.1 and 5.0 (test/vectors/clauses.json) and where they occur: in source comments as
-// [MQTT-3.1.4-2], in test names, in the `clause` of vectors. Used by scripts/conformance.ts and its test.
-// A bare tag means 5.0, or 3.1.1 where only that has it; [MQTT-3.1.2-2 of 3.1.1] says which. 3.1 has no numbers of its own.
-// Marks before a tag: ~[..] obeyed in part, ![..] not supported.
+// The normative statements of MQTT 3.1.1 and 5.0 (test/vectors/clauses.json) and where they occur: in source comments
+// as [MQTT-3.1.4-2], in test names, in the `clause` of vectors. Used by scripts/conformance.ts and its test. A bare tag
+// means 5.0, or 3.1.1 where only that has it; [MQTT-3.1.2-2 of 3.1.1] says which. 3.1 has no numbers of its own. Marks
+// before a tag: ~[..] obeyed in part, ![..] not supported.
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
 
@@ -10,13 +10,13 @@ export type SpecVersion = '3.1.1' | '5.0';
 export interface Clause {
   version: SpecVersion;
   id: string;
-  /** Whose behaviour it is. */
+  /** The party it applies to. */
   who: 'server' | 'client' | 'both';
-  /** What it says, shortened and in our words. */
+  /** A short paraphrase. */
   text: string;
-  /** 3.1.1: the statements of 5.0 that say the same. */
+  /** For 3.1.1: the equivalent 5.0 statements. */
   as?: string[];
-  /** Why it holds where no line of code can show it. */
+  /** Why it is met, if no line of code shows it. */
   how?: string;
 }
 
@@ -27,7 +27,7 @@ export interface Tag {
   mark: '' | '~' | '!';
 }
 
-/** Where one statement is obeyed and which tests hold it; files relative to the root, with counts where it is more than one. */
+/** Where a statement is implemented and which tests cover it: paths from the root, with a count if above one. */
 export interface Places {
   source: Map<string, number>;
   tests: Map<string, number>;
@@ -36,7 +36,7 @@ export interface Places {
 
 export interface Conformance {
   places: Map<Clause, Places>;
-  /** Tags that are no statement, with their file. */
+  /** Tags that match no statement, with their file. */
   unknown: string[];
 }
 
@@ -91,7 +91,7 @@ function addText(
       found.unknown.push(`${name}: [${tag.id}${tag.version === null ? '' : ` of ${tag.version}`}]`);
       continue;
     }
-    // A line of code without a version serves both; a bare tag stands for the statement of the other version that says the same.
+    // Code without a version serves both; a bare tag also covers the equivalent statement of the other version.
     const alike = tag.version === null ? twins(clause, clauses) : [];
     for (const one of [clause, ...alike]) {
       const places = found.places.get(one);
@@ -120,7 +120,7 @@ function addVectors(found: Conformance, index: ReadonlyMap<string, Clause>, root
       if (!id.startsWith('MQTT-')) continue;
       const clause = index.get(`${version} ${id}`);
       if (clause === undefined) found.unknown.push(`${name}: ${version} ${id}`);
-      // 3.1 is tested by what 3.1.1 says where it says the same, but that is no proof for 3.1.1.
+      // 3.1 tests cite equivalent 3.1.1 statements, but do not count as coverage of 3.1.1.
       else if (vector.version !== 3) count(found.places.get(clause)?.tests ?? new Map(), name);
     }
   }
@@ -130,7 +130,7 @@ function count(map: Map<string, number>, name: string): void {
   map.set(name, (map.get(name) ?? 0) + 1);
 }
 
-/** Statements that nothing shows: no line, no test, no reason. What clients do is not ours to show. */
+/** Statements without code, test or reason. Statements about clients are out of scope. */
 export function missing(conformance: Conformance): Clause[] {
   return [...conformance.places]
     .filter(

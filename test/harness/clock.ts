@@ -1,5 +1,5 @@
-// Time that a test owns: it stands still until advance() moves it. Used wherever a unit takes a Clock.
-// Timers fire in the order of their times, those of one time in the order they were set.
+// A fake clock that only moves with advance(). Used wherever a unit takes a Clock. Timers fire in order of due time,
+// ties in the order they were set.
 import type { Boot, Clock, Timer } from '../../src/base/clock.ts';
 
 interface Pending {
@@ -10,7 +10,7 @@ interface Pending {
 }
 
 export class FakeClock implements Clock {
-  /** Of boot(); null: every start is another boot. */
+  /** The result of boot(); null: every start counts as a new boot. */
   bootId: string | null = null;
   bootedMs = 0;
   private wallMs: number;
@@ -36,7 +36,7 @@ export class FakeClock implements Clock {
     return this.startMs + this.monoMs;
   }
 
-  /** steady() goes on from here. */
+  /** The starting value of steady(). */
   resume(steadyMs: number): void {
     this.startMs = steadyMs - this.monoMs;
   }
@@ -58,7 +58,7 @@ export class FakeClock implements Clock {
     return this.pending.size;
   }
 
-  /** Moves time on and fires what becomes due on the way, also what those timers set. */
+  /** Advances time and fires the timers that become due, including those set along the way. */
   advance(byMs: number): void {
     const untilMs = this.monoMs + byMs;
     for (let next = this.next(untilMs); next !== undefined; next = this.next(untilMs)) {
@@ -70,7 +70,7 @@ export class FakeClock implements Clock {
     this.move(untilMs);
   }
 
-  /** Moves time on to the next timer and fires it, but by no more than `mostMs`. */
+  /** Advances to the next timer and fires it, but by at most `mostMs`. */
   advanceToTimer(mostMs: number): void {
     const next = this.next(this.monoMs + mostMs);
     this.advance(next === undefined ? mostMs : next.atMs - this.monoMs);
@@ -90,7 +90,7 @@ export class FakeClock implements Clock {
     this.move(untilMs);
   }
 
-  /** The wall clock jumps, as when somebody sets it; monotonic time does not. */
+  /** Steps the wall clock; monotonic time is unaffected. */
   setWall(wallMs: number): void {
     this.wallMs = wallMs;
   }
@@ -118,7 +118,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** Lets promises that are ready run to their next wait. */
+/** Runs pending promise callbacks. */
 function settle(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -1,5 +1,5 @@
-// An OpenTelemetry collector as OTLP/HTTP clients see it: takes JSON on /v1/traces and /v1/metrics and refuses whatever is not of the shape
-// that the specification and its .proto files give: unknown fields, ids that are not hexadecimal, 64-bit numbers that are no texts.
+// A fake OTLP/HTTP collector. Accepts JSON on /v1/traces and /v1/metrics and rejects anything that violates the
+// specification or its .proto files: unknown fields, non-hexadecimal ids, 64-bit numbers that are not strings.
 import { createServer, type Server, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 

@@ -1,4 +1,4 @@
-// A folder with configuration files in it, and what loading one of them gives: for tests of config/ and of commands that read it.
+// Writes configuration files to a folder and loads them, for tests of config/ and of the commands that use it.
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
@@ -27,7 +27,7 @@ export interface Given {
   readonly ext?: string;
   readonly env?: Readonly<Record<string, string>>;
   readonly set?: readonly string[];
-  /** Files beside it. */
+  /** Other files in the same folder. */
   readonly files?: Readonly<Record<string, string | Uint8Array>>;
 }
 
@@ -43,7 +43,7 @@ export function config(text: string, given: Given = {}): Config {
   return load(text, given).config;
 }
 
-/** What is wrong with the text, as "line:column key: message". Fails when nothing is. */
+/** The errors in the text, as "line:column key: message". Fails if there are none. */
 export function problems(text: string | Uint8Array, given: Given = {}): string[] {
   try {
     load(text, given);

@@ -1,21 +1,22 @@
-// Byte conversations with a broker: test/vectors/mqtt/talk-*.json, run over anything that opens connections.
-// Called by test/e2e/conversations.test.ts. It knows of MQTT only where a packet ends, so that it can stand against any broker.
+// Plays byte-level conversations (test/vectors/mqtt/talk-*.json) over any kind of connection. Called by
+// test/e2e/conversations.test.ts. It only understands MQTT framing, so it works with any broker.
 //
-//   "A > 10 0d ..."      client A (opened at its first line) sends these bytes in one write; `78*60` is the byte 78 sixty times
-//   "A >> 10 0d ..."     the same, one byte a write
-//   "A < 20 02 00 00"    the next packet to A is this one; `..` is any byte, `...` any number of bytes, `[p]` two bytes that are kept:
-//                        a later `[p]` in what A sends stands for them; two names never stand for the same bytes
-//   "A quiet"            nothing is on its way to A: it sends PINGREQ and the next packet is PINGRESP
-//   "A closed"           A's connection is closed by the broker, without another packet. The next line of A opens a new one
+//   "A > 10 0d ..."      client A (opened at its first line) sends these bytes in one write; `78*60` repeats 78
+//                        sixty times
+//   "A >> 10 0d ..."     the same, one byte per write
+//   "A < 20 02 00 00"    the next packet to A; `..` matches any byte, `...` any number of bytes. `[p]` captures two
+//                        bytes, which A can send later as `[p]`; two names never capture the same bytes
+//   "A quiet"            nothing is pending for A: it sends PINGREQ and the next packet is PINGRESP
+//   "A closed"           the broker closes A's connection without another packet; A's next line opens a new one
 //   "A drops"            A's connection is lost, without DISCONNECT
-//   "clock 11s"          time goes on (ms, s, m, h)
-//   What follows " // " is a comment.
+//   "clock 11s"          advances time (ms, s, m, h)
+//   Text after " // " is a comment.
 
 export interface Peer {
   send(bytes: Buffer): void;
-  /** The next bytes of the broker, null when it has closed. */
+  /** The next bytes from the broker, or null once it has closed. */
   next(): Promise<Buffer | null>;
-  /** Ends the connection as a broken network does. */
+  /** Drops the connection like a network failure. */
   drop(): Promise<void>;
 }
 
@@ -28,12 +29,12 @@ export interface Conversation {
   name: string;
   clause: string[];
   version: 3 | 4 | 5;
-  /** What the broker's limits are where it matters. */
+  /** Broker limits that the conversation depends on. */
   limits?: Record<string, unknown>;
   steps: string[];
 }
 
-/** How long the broker may take for a step before the conversation has failed. */
+/** Timeout for one step. */
 const PATIENCE_MS = 3000;
 const UNITS: Readonly<Record<string, number>> = { ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
 
@@ -61,7 +62,7 @@ class Line {
     }
   }
 
-  /** Bytes of the first packet when all of them are there, else 0. */
+  /** Length of the first packet if it is complete, otherwise 0. */
   private length(): number {
     let value = 0;
     for (let at = 1; at < Math.min(5, this.rest.length); at++) {
@@ -84,7 +85,7 @@ async function within<T>(promise: Promise<T>): Promise<T> {
   }
 }
 
-/** Runs the steps in order; throws with the step that did not hold. */
+/** Runs the steps in order; throws with the step that failed. */
 export async function run(conversation: Conversation, place: Place): Promise<void> {
   const talk = new Talk(place);
   for (const [index, step] of conversation.steps.entries()) {
@@ -171,7 +172,7 @@ class Talk {
   }
 }
 
-/** True when packet[at..] is what pattern[from..] says. */
+/** Whether packet[at..] matches pattern[from..]. */
 function fits(
   pattern: readonly string[],
   from: number,

@@ -1,4 +1,4 @@
-// `tidegate convert` on files in a folder of their own: exit code, what it writes, what it tells. For tests of imports.
+// Runs `tidegate convert` in a temporary folder and captures exit code, output and diagnostics. For import tests.
 import { Writable } from 'node:stream';
 import { type ConvertOptions, convert } from '../../src/cli/convert.ts';
 import type { Loaded } from '../../src/config/config.ts';
@@ -20,11 +20,11 @@ export interface Conversion {
   /** Lines of standard error. */
   readonly told: readonly string[];
   readonly cwd: string;
-  /** What was written, loaded as `check` does. */
+  /** The output, loaded as `check` would load it. */
   load(): Loaded;
 }
 
-/** Converts `text` as `name` with `files` beside it. Throws what convert() throws. */
+/** Converts `text` as `name`, with `files` in the same folder. Errors from convert() propagate. */
 export function converted(
   text: string,
   name = 'mosquitto.conf',

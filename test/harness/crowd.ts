@@ -1,10 +1,10 @@
-// Very many MQTT clients at once on real sockets, each with next to no memory of its own: they connect, send one message to themselves, and
-// are gone. Used by test/proxy/crowd.test.ts.
+// Large numbers of lightweight MQTT clients on real sockets: each connects, sends one message to itself and
+// disconnects. Used by test/proxy/crowd.test.ts.
 import { connect, type Socket } from 'node:net';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import { connectBytes } from './proxy-parts.ts';
 
-/** Connections that are opened side by side; more only wait in the kernel. */
+/** Connections opened in parallel; more would only queue in the kernel. */
 const SIDE_BY_SIDE = 200;
 const CONNACK_BYTES = 4;
 const SUBACK_BYTES = 5;
@@ -14,7 +14,7 @@ export type Arrival = 'accepted' | 'refused';
 class Member {
   private readonly socket: Socket;
   private bytes = 0;
-  /** The beginning of what came: CONNACK. */
+  /** The first bytes received: CONNACK. */
   private head: Buffer = Buffer.alloc(0);
   private wanted = 0;
   private reached: ((arrived: boolean) => void) | null = null;
@@ -37,7 +37,7 @@ class Member {
     this.socket.write(connectBytes({ clientId, keepAlive: 0 }));
   }
 
-  /** False where it is closed, or told by CONNACK that it is refused. */
+  /** False if the connection is closed or CONNACK refuses it. */
   async connected(): Promise<boolean> {
     return (await this.more(CONNACK_BYTES)) && this.head[3] === 0;
   }
@@ -86,7 +86,7 @@ export class Crowd {
     this.port = port;
   }
 
-  /** Opens `count` connections more; gives how many were not accepted. */
+  /** Opens `count` more connections; returns how many were not accepted. */
   async come(count: number): Promise<number> {
     const first = this.members.length;
     let refused = 0;
@@ -98,7 +98,7 @@ export class Crowd {
     return refused;
   }
 
-  /** One message from each to itself; gives how many came back. */
+  /** Each client sends one message to itself; returns how many came back. */
   async round(): Promise<number> {
     let echoed = 0;
     await this.each(this.members.length, async (i) => {

@@ -1,4 +1,4 @@
-// An administrator of dynamic security on the wire: commands go out, answers come back. For a gateway and for a mosquitto alike.
+// A dynamic security admin client that sends commands over MQTT. Works with both the gateway and mosquitto.
 import { connect, connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
 
 export const CONTROL = '$CONTROL/dynamic-security/v1';
@@ -67,10 +67,10 @@ export class Administrator {
     return new Administrator(client);
   }
 
-  /** The answer to a payload as it is. */
+  /** The response to a raw payload. */
   async raw(payload: string): Promise<{ readonly responses: readonly Response[] }> {
     const answered = new Promise<Buffer>((resolve) => this.client.once('message', (_, bytes) => resolve(bytes)));
-    // A request that could not be done is refused by its reason code too.
+    // A failed request is also refused through its reason code.
     this.client.publish(CONTROL, payload, { qos: 1 });
     return JSON.parse((await answered).toString());
   }
@@ -79,7 +79,7 @@ export class Administrator {
     return (await this.raw(JSON.stringify({ commands }))).responses;
   }
 
-  /** Throws where one is refused. */
+  /** Throws if a command is refused. */
   async done(...commands: Command[]): Promise<void> {
     for (const { command, error } of await this.run(...commands))
       if (error !== undefined) throw new Error(`${command}: ${error}`);

@@ -1,7 +1,6 @@
-// The SQLite driver with a fault: while the file `<database>.fail` exists, every commit fails with the result code written in it
-// ("die": its thread ends; "late": it ends right after the commit; "hang": it waits).
-// Bundled into the writer in place of store/driver.ts by faultyWriter(); a full disk or an I/O error at will, without a
-// disk to fill.
+// The SQLite driver with fault injection: while the file `<database>.fail` exists, every commit fails with the result
+// code written in it ("die": its thread ends; "late": it ends right after the commit; "hang": it waits). Bundled into
+// the writer in place of store/driver.ts by faultyWriter() to simulate a full disk or an I/O error.
 import { existsSync, readFileSync } from 'node:fs';
 import { type Database, openDatabase as open, SqliteError } from '../../src/store/driver.ts';
 
@@ -19,7 +18,7 @@ export function openDatabase(path: string, only?: Database['driver']): Database 
         // "die" ends the writer thread in the middle of its work.
         if (fault === 'late') db.exec(sql);
         if (fault === 'die' || fault === 'late') process.exit(3);
-        // "hang" is a disk that does not answer until the file has gone.
+        // "hang" simulates a disk that blocks until the file is removed.
         if (fault === 'hang') while (existsSync(`${path}.fail`)) Atomics.wait(PAUSE, 0, 0, 5);
         else throw new SqliteError(Number(fault), 'fault on demand');
       }

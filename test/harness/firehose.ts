@@ -1,10 +1,11 @@
-// An MQTT 3.1.1 client that knows no limits of its own: sends publishes as fast as the socket takes them, waits for no acknowledgement,
-// counts what comes. For tests of loss and back-pressure, where a well-behaved client would hide what the gateway does.
+// An MQTT 3.1.1 client without flow control: sends publishes as fast as the socket accepts them, waits for no
+// acknowledgement, counts incoming packets. For tests of loss and back-pressure, where a well-behaved client would hide
+// what the gateway does.
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 
 const CONNECT = Buffer.from([0x10, 0x0c, 0, 4, 0x4d, 0x51, 0x54, 0x54, 4, 2, 0, 0, 0, 0]);
-/** Publishes written at once. */
+/** Publishes per write. */
 const BATCH = 256;
 
 function packet(type: number, body: Buffer): Buffer {
@@ -62,7 +63,7 @@ export class Firehose {
     await this.until(() => this.subscribed > before);
   }
 
-  /** Sends `count` publishes; payload(i) is theirs. Resolves when the socket has taken them all. */
+  /** Sends `count` publishes with payload(i). Resolves when the socket has accepted them all. */
   async publish(topic: string, qos: 0 | 1 | 2, count: number, payload: (i: number) => Buffer): Promise<void> {
     const name = text(topic);
     for (let i = 0; i < count && !this.closed; ) {
@@ -80,7 +81,7 @@ export class Firehose {
     }
   }
 
-  /** Resolves once `done` holds; looked at after each chunk. */
+  /** Resolves once `done` returns true; checked after each chunk. */
   until(done: () => boolean): Promise<void> {
     if (done()) return Promise.resolve();
     return new Promise((resolve) => this.waiting.push({ done, resolve }));

@@ -1,5 +1,5 @@
-// A TCP link that can be cut and held: what connects to it reaches another port on this machine. Used by chaos-far.ts
-// between a gateway and a remote broker. It stays where it is while either end comes and goes.
+// A TCP relay to a local port that can be cut or paused. Used by chaos-far.ts between a gateway and a remote broker. It
+// keeps its port when either end restarts.
 import net from 'node:net';
 
 export class FlappyLink {
@@ -26,7 +26,7 @@ export class FlappyLink {
     this.server.close();
   }
 
-  /** Ends every connection at once, with what is on its way. */
+  /** Closes every connection immediately, discarding data in transit. */
   cut(): void {
     for (const pair of this.pairs) this.drop(pair);
   }

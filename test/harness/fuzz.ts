@@ -1,22 +1,23 @@
-// What a fuzz target is, and what targets share. test/fuzz/targets.ts lists them, test/fuzz/run.ts runs them.
+// Types and helpers for fuzz targets. test/fuzz/targets.ts lists them, test/fuzz/run.ts runs them.
 import type { Random } from './random.ts';
 
-/** Builds its own input. The fuzzer mutates the decisions that `random` gives, so inputs keep their structure. */
+/** Builds its own input. The fuzzer mutates the decisions that `random` returns, so inputs keep their structure. */
 export interface FuzzTarget {
-  /** One input, made from `random` alone; throws when the decoder does what it must not. */
+  /** Runs one input, derived only from `random`; throws if the decoder misbehaves. */
   once(random: Random): void | Promise<void>;
 }
 
 /** Takes the bytes that the fuzzer has mutated. */
 export interface ByteTarget {
-  /** Valid inputs to start from, beside the kept corpus. */
+  /** Valid seed inputs, in addition to the stored corpus. */
   seeds(): readonly (string | Uint8Array)[];
-  /** Throws when the decoder does what it must not. */
+  /** Throws if the decoder misbehaves. */
   read(bytes: Buffer): void | Promise<void>;
 }
 
 /**
- * The result, or null when `work` refuses with an error of this class. For Error, TypeError and the like do not count.
+ * The result, or null if `work` throws an error of this class. If the class is Error, TypeError and the like do not
+ * count.
  */
 export function unless<T>(refusal: abstract new (...args: never[]) => Error, work: () => T): T | null {
   try {

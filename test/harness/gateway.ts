@@ -1,5 +1,5 @@
-// A whole gateway inside the test's process, on ports the system chooses. Used where a command or a client needs a real broker.
-// stop() undoes everything; `messages` are the log lines so far.
+// A whole gateway inside the test's process, on ports the system chooses. Used where a command or a client needs a real
+// broker. stop() undoes everything; `messages` are the log lines so far.
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -20,7 +20,7 @@ export interface TestGateway {
   stop(): Promise<void>;
 }
 
-/** Starts a gateway with this configuration: one loopback listener and nothing else unless the text says more. */
+/** Starts a gateway with this configuration; by default it has only a loopback listener. */
 export async function testGateway(conf = QUIET): Promise<TestGateway> {
   const folder = mkdtempSync(path.join(os.tmpdir(), 'gateway-'));
   const file = path.join(folder, 'test.conf');

@@ -1,8 +1,8 @@
-// Streams of a command under test: what it writes is kept as text, what it reads comes from a string.
+// Streams for a command under test: output is captured as text, input comes from a string.
 import { PassThrough, Readable, Writable } from 'node:stream';
 import type { Io } from '../../src/cli/cli.ts';
 
-/** A Writable that keeps what it gets and can be waited on. */
+/** A Writable that captures its data and can be waited on. */
 export class Sink extends Writable {
   private readonly chunks: Buffer[] = [];
   private readonly waiting = new Set<() => void>();
@@ -40,7 +40,7 @@ export interface FakeIo extends Io {
   readonly stderr: Sink;
 }
 
-/** Streams with `input` to read and then the end; null leaves standard input open and silent. */
+/** Streams whose standard input yields `input` and then ends; null leaves it open and silent. */
 export function fakeIo(input: string | Uint8Array | null = ''): FakeIo {
   const stdin = input === null ? new PassThrough() : Readable.from([Buffer.from(input)]);
   return { stdin, stdout: new Sink(), stderr: new Sink() };

@@ -1,5 +1,5 @@
-// A durable journal for tests: its file in a folder of its own, its writer bundled once a process, what it logs kept as a list.
-// crashCopy() is what a crash leaves: the files as they are at this moment, without the first journal having closed them.
+// A durable journal for tests, in its own folder, with the writer bundled once per process and the log captured.
+// crashCopy() simulates a crash by copying the files while the journal is still open.
 import { createHash } from 'node:crypto';
 import { copyFileSync, existsSync, mkdirSync, mkdtempSync, renameSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -30,7 +30,10 @@ const BUNDLE = {
 
 const WRITER = resolve(import.meta.dirname, '../../src/store/worker.ts');
 
-/** Writes a bundle inside the project, so that it finds libsql, under a name of its content: it is there once however often it is made. */
+/**
+ * Writes a bundle inside the project, so that it finds libsql. It is named by its content, so repeated builds share one
+ * file.
+ */
 function kept(name: string, result: { outputFiles: { text: string }[] }): string {
   const { text } = result.outputFiles[0];
   const folder = resolve(import.meta.dirname, '../../node_modules/.cache/tidegate');
@@ -102,12 +105,12 @@ export function testJournal(path: string, options: Partial<SqliteOptions> = {}):
   return { journal, metrics, path, logged };
 }
 
-/** What a store's writer notes comes from `time`; what it waits for passes by itself. */
+/** The writer's timestamps come from `time`; its timers run in real time. */
 export function storeClock(time: FakeClock): Clock {
   return { ...systemClock, now: () => time.now(), steady: () => time.steady(), boot: () => time.boot() };
 }
 
-/** Copies the files as a crash would leave them; gives the path of the copy. */
+/** Copies the files as a crash would leave them; returns the path of the copy. */
 export function crashCopy(path: string): string {
   const copy = storePath();
   mkdirSync(resolve(copy, '..'), { recursive: true });

@@ -1,6 +1,6 @@
-// A client that keeps its half of the session whatever happens to its connection, and remembers what it was promised.
-// Used by kill-crew.ts: publishes numbered messages, acknowledges what it gets, comes back when it is told where.
-// Obeys MQTT as a receiver: a QoS 2 Packet Identifier counts once until its PUBREL (MQTT 5.0 section 4.3.3).
+// A client that keeps its session state across connection losses and records acknowledgements. Used by kill-crew.ts: it
+// publishes numbered messages, acknowledges deliveries and reconnects on request. As a receiver it follows MQTT: a
+// QoS 2 Packet Identifier counts once until its PUBREL (MQTT 5.0 section 4.3.3).
 import net from 'node:net';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';
@@ -33,18 +33,18 @@ export interface KillClientOptions {
   readonly publishes?: {
     /** Topic of message n. */
     readonly topic: (n: number) => string;
-    /** Bytes behind "<client id> <n> ". */
+    /** Bytes after "<client id> <n> ". */
     readonly body: (n: number) => string;
     readonly qos: Qos;
     readonly retain: boolean;
-    /** Unacknowledged messages at once. */
+    /** Maximum number of unacknowledged messages. */
     readonly window: number;
     /** Milliseconds from one message to the next; 0 or absent = as fast as the window allows. */
     readonly everyMs?: number;
-    /** False while it must not go on; asked again after `everyMs`. */
+    /** Returns false to pause publishing; polled again after `everyMs`. */
     readonly may?: () => boolean;
   };
-  /** Milliseconds until what came is acknowledged; null = never on the connection it came on. */
+  /** Acknowledgement delay in milliseconds; null = never on the connection that delivered the message. */
   readonly ackAfterMs?: () => number | null;
   readonly receiveMaximum?: number;
   /** Its payload is "<client id> 1 will". */
@@ -69,20 +69,20 @@ const NOBODY = { kind: 'server', clientId: '', username: null, bridge: null } as
 
 export class KillClient {
   readonly options: KillClientOptions;
-  /** Everything it was given, in order; a QoS 2 message that came again under its identifier is not repeated here. */
+  /** All received messages, in order, without QoS 2 retransmissions under the same identifier. */
   received: Received[] = [];
   /** Numbers of messages that were acknowledged: PUBACK, or PUBREC for QoS 2. */
   acknowledged = new Set<number>();
   /** Number of the last message sent at least once. */
   last = 0;
-  /** What must not happen: a session lost, a refusal, a connection closed by a gateway that lives. */
+  /** Violations: a lost session, a refusal, a connection closed by a running gateway. */
   readonly complaints: string[] = [];
   online = false;
   private socket: net.Socket | null = null;
   private publishing = false;
   private established = false;
   private outgoing: Outgoing[] = [];
-  /** QoS 2 identifiers that wait for their PUBREL, with what came under them. */
+  /** QoS 2 identifiers awaiting PUBREL, with their messages. */
   private readonly incoming = new Map<number, string>();
   private nextPacketId = 1;
   private rest: Buffer = Buffer.alloc(0);
@@ -95,7 +95,7 @@ export class KillClient {
     this.options = options;
   }
 
-  /** Connects; the rest happens by itself until cut() or the end of the connection. */
+  /** Connects and runs until cut() is called or the connection ends. */
   connect(port: number, host = '127.0.0.1'): void {
     const socket = net.connect({ port, host, noDelay: true });
     this.socket = socket;
@@ -119,7 +119,7 @@ export class KillClient {
         bridge: false,
         clientId,
         cleanStart: !durable,
-        // The grace that a will has after a crash follows from it.
+        // Determines a will's grace period after a crash.
         keepAlive: will === undefined ? 0 : 2,
         username: null,
         password: null,
@@ -139,24 +139,24 @@ export class KillClient {
     );
   }
 
-  /** Lets the connection go without DISCONNECT. */
+  /** Drops the connection without DISCONNECT. */
   cut(): void {
     this.socket?.destroy();
     this.gone();
   }
 
-  /** Publishes from now on as fast as its window allows, or stops with what is under way. */
+  /** Starts publishing as fast as the window allows, or stops after the messages in flight. */
   publish(on: boolean): void {
     this.publishing = on;
     if (on && this.online) this.pump();
   }
 
-  /** It has a connection, or is making one. */
+  /** Connected or connecting. */
   get connected(): boolean {
     return this.socket !== null;
   }
 
-  /** Every message it has begun is acknowledged to the end. */
+  /** Every message it has sent is fully acknowledged. */
   get settled(): boolean {
     return this.online && this.outgoing.length === 0;
   }
@@ -173,13 +173,13 @@ export class KillClient {
     await this.until(() => this.pings >= target);
   }
 
-  /** Forgets what was received and acknowledged; numbers go on. */
+  /** Clears the records of received and acknowledged messages; numbering continues. */
   forget(): void {
     this.received = [];
     this.acknowledged = new Set();
   }
 
-  // ---- inside
+  // ---- internals
 
   private gone(): void {
     this.socket = null;
@@ -246,7 +246,7 @@ export class KillClient {
         this.pings++;
         return;
       case DISCONNECT:
-        // A gateway that is told to stop says so.
+        // A gateway announces a graceful shutdown.
         if (packet.reasonCode === SERVER_SHUTTING_DOWN) return;
         this.complaints.push(`${clientId}: DISCONNECT ${packet.reasonCode} ${packet.properties?.reasonString ?? ''}`);
     }
@@ -320,7 +320,8 @@ export class KillClient {
   private answered(packet: AckPacket): void {
     const at = this.outgoing.findIndex((o) => o.packetId === packet.packetId);
     const { clientId } = this.options;
-    // No subscriber (0x10) and an unknown identifier at PUBCOMP (0x92: its first PUBREL was the one that counted) are good ends.
+    // These count as success: no subscriber (0x10), and an unknown identifier in PUBCOMP (0x92: the first PUBREL took
+    // effect).
     const good = packet.reasonCode < 0x80 || (packet.type === PUBCOMP && packet.reasonCode === 0x92);
     if (!good) this.complaints.push(`${clientId}: packet ${packet.type} with ${packet.reasonCode}`);
     if (at < 0) {

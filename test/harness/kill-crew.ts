@@ -1,11 +1,11 @@
-// The clients that work while a gateway is killed again and again, and the checks of what it promised them.
-// Called by test/e2e/kill.test.ts: round() for each kill, settle() now and then: everything sent must then be everywhere it belongs.
+// Clients that keep working while a gateway is killed repeatedly, and checks of its guarantees to them. Called by
+// test/e2e/kill.test.ts: round() for each kill, and occasionally settle(), which checks that everything was delivered.
 //
-//   load/#   four publishers (QoS 1 and 2, 3.1.1 and 5.0) to four durable receivers: prompt, slow, forgetful, and one that is away
-//   sh/#     two publishers to a shared subscription of two durable members, one of them often away
-//   ret/..   two publishers of retained values, one of them also deletes
+//   load/#   four publishers (QoS 1 and 2, 3.1.1 and 5.0) to four durable receivers: prompt, slow, forgetful, offline
+//   sh/#     two publishers to a shared subscription of two durable members, one of them often offline
+//   ret/..   two publishers of retained values, one of which also deletes
 //   up/#     one publisher to an MQTT bridge with a spool
-//   nng/#    one publisher to an NNG bridge with a spool whose peer comes only when everything is let arrive
+//   nng/#    one publisher to an NNG bridge with a spool, whose peer connects only during settle()
 import path from 'node:path';
 import type { Qos } from '../../src/mqtt/packet.ts';
 import { KillClient, type KillClientOptions, type Received } from './kill-client.ts';
@@ -39,20 +39,20 @@ export function receiver(
   return new KillClient({ clientId, version, subscriptions: [{ topicFilter, qos }], ...more });
 }
 
-/** Others who work beside the crew: their clients come and go with it. */
+/** Additional workloads whose clients connect and disconnect with the crew. */
 export interface Companion {
   readonly publishers: readonly KillClient[];
   readonly receivers: readonly KillClient[];
   /** All clients are online for the first time. */
   begin(): Promise<void>;
   roundBegins(random: () => number): void;
-  /** Publishers have stopped and settled: checks what is theirs. */
+  /** Checks its own messages after the publishers have stopped and settled. */
   settle(crew: KillCrew): Promise<void>;
 }
 
 export class KillCrew {
   readonly tally = newTally();
-  /** Everything that must not happen, in words. */
+  /** Descriptions of all violations. */
   readonly faults: string[] = [];
   private readonly gateway: KillGateway;
   private readonly remote: KillRemote;
@@ -110,7 +110,7 @@ export class KillCrew {
     return [...this.publishers, ...this.keepers, ...this.members, ...(this.companion?.receivers ?? [])];
   }
 
-  /** Lets all sessions come to be: the one that is away leaves again. */
+  /** Establishes all sessions, then disconnects the offline receiver. */
   async begin(): Promise<void> {
     for (const client of this.everybody) client.connect(this.gateway.port);
     await this.all((client) => client.online);
@@ -119,7 +119,7 @@ export class KillCrew {
     for (const client of this.everybody) client.cut();
   }
 
-  /** Starts work, lets `end` happen in the middle of it, and has the gateway run again afterwards. */
+  /** Starts traffic, calls `end` in the middle of it, and restarts the gateway. */
   async round(end: () => Promise<void> = () => this.gateway.kill()): Promise<void> {
     this.tally.rounds++;
     this.forgetful = true;
@@ -137,7 +137,7 @@ export class KillCrew {
     await this.checkRetained(false);
   }
 
-  /** Stops publishing, lets everything arrive and checks it. */
+  /** Stops publishing, waits for all messages and checks them. */
   async settle(): Promise<void> {
     this.forgetful = false;
     for (const client of this.publishers) client.publish(false);
@@ -166,7 +166,7 @@ export class KillCrew {
     this.remote.received = [];
   }
 
-  /** Publishers of 3.1.1 connect again. */
+  /** Reconnects the 3.1.1 publishers. */
   returnOld(): void {
     for (const client of this.publishers) {
       if (client.options.version !== 4) continue;
@@ -175,9 +175,9 @@ export class KillCrew {
     }
   }
 
-  // ---- what companions find
+  // ---- for companions
 
-  /** Counts what a client has done since it was told of last. */
+  /** Counts a client's activity since the last call. */
   tell(client: KillClient): void {
     this.faults.push(...client.complaints.splice(0));
     this.tally.acknowledged += client.acknowledged.size;
@@ -201,7 +201,7 @@ export class KillCrew {
     for (const text of texts) this.fault(text);
   }
 
-  /** Waits until `done`, looked at every few milliseconds; a fault when that takes too long. */
+  /** Polls `done` every few milliseconds; records a fault on timeout. */
   async until(what: string, done: () => boolean): Promise<void> {
     const endMs = performance.now() + SETTLE_MS;
     while (!done()) {
@@ -224,7 +224,7 @@ export class KillCrew {
     const name = p.options.clientId;
     const first = this.from(p);
     const there = new Set<number>();
-    // A copy of an earlier message does not stand for one that is missing.
+    // A duplicate of an earlier message must not hide a missing one.
     for (const r of receivers) for (const m of r.received) if (m.from === name && m.n >= first) there.add(m.n);
     return there.size >= p.last - first + 1;
   }
@@ -238,7 +238,7 @@ export class KillCrew {
     return this.uplink.last < this.from(this.uplink) || this.remote.received.some((text) => text.startsWith(last));
   }
 
-  /** Lets the SP peer come: it gets what the bridge has kept, oldest first. */
+  /** Connects the SP peer, which receives the spooled frames, oldest first. */
   private async nngFrames(): Promise<string[]> {
     const { last } = this.toNng;
     const frames: string[] = [];

@@ -1,5 +1,5 @@
-// A whole gateway in a process of its own that can be killed and started again on the same files. Used by test/e2e/kill.test.ts.
-// It is bundled once from the sources as they are: builds that others make meanwhile do not change it under a running test.
+// A gateway in a child process that can be killed and restarted on the same files. Used by test/e2e/kill.test.ts. It is
+// bundled once from the current sources, so a concurrent build cannot change it during a test.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
@@ -10,7 +10,7 @@ import { build } from 'esbuild';
 const ROOT = path.resolve(import.meta.dirname, '../..');
 const BANNER =
   "import { createRequire as makeRequire } from 'node:module';\nconst require = makeRequire(import.meta.url);";
-/** The log lines that a failure is explained with. */
+/** The log lines shown with a failure. */
 const KEPT_TEXT = 20_000;
 
 export interface Program {
@@ -20,7 +20,7 @@ export interface Program {
 
 /**
  * Bundles the command and its writer thread into a folder inside the project, where packages are found.
- * @param root of the project: another one's gateway can be compared
+ * @param root the project root; pass another checkout to compare its gateway
  */
 export async function gatewayProgram(root = ROOT): Promise<Program> {
   const folder = mkdtempSync(path.join(root, 'node_modules/.gateway-'));
@@ -65,9 +65,9 @@ export async function gatewayProgram(root = ROOT): Promise<Program> {
   return { main: path.join(folder, 'main.mjs'), remove };
 }
 
-/** What a gateway's process is like where it is not the usual one. */
+/** Non-default settings for the gateway's process. */
 export interface Surroundings {
-  /** Environment variables on top of the present ones. */
+  /** Additional environment variables. */
   readonly env?: NodeJS.ProcessEnv;
   /** Options of Node.js itself. */
   readonly nodeArgs?: readonly string[];
@@ -100,7 +100,7 @@ export class KillGateway {
     writeFileSync(this.file, text.replaceAll('{dir}', this.folder));
   }
 
-  /** Starts it and waits until it is ready, unless it runs. */
+  /** Starts it, unless it is running, and waits until it is ready. */
   async start(): Promise<void> {
     if (this.child !== null) return;
     const child = spawn(
@@ -140,7 +140,7 @@ export class KillGateway {
     return this.child !== null && this.child === this.listening;
   }
 
-  /** False before the start, and after an end of any kind. */
+  /** False before the start and after any kind of exit. */
   get running(): boolean {
     return this.child !== null;
   }
@@ -153,7 +153,7 @@ export class KillGateway {
     this.child?.kill(name);
   }
 
-  /** Ends it without warning. */
+  /** Kills it. */
   async kill(): Promise<void> {
     const child = this.child;
     if (child === null) return;
@@ -165,7 +165,7 @@ export class KillGateway {
     this.surroundings.afterKill?.(this.folder);
   }
 
-  /** Stops it in order (SIGTERM); gives its exit code. */
+  /** Stops it gracefully (SIGTERM) and returns its exit code. */
   async stop(): Promise<number | null> {
     const child = this.child;
     if (child === null) return null;
@@ -176,7 +176,7 @@ export class KillGateway {
     return code;
   }
 
-  /** It does nothing for a while (SIGSTOP), as in a suspended machine. */
+  /** Freezes it for a while (SIGSTOP), like a suspended machine. */
   async stall(ms: number): Promise<void> {
     const { child } = this;
     child?.kill('SIGSTOP');
@@ -184,7 +184,7 @@ export class KillGateway {
     child?.kill('SIGCONT');
   }
 
-  /** Gives it another configuration and waits until it is in force. */
+  /** Replaces the configuration and waits until it takes effect. */
   async reload(conf: string): Promise<void> {
     this.conf = conf;
     const child = this.child;
@@ -204,7 +204,7 @@ export class KillGateway {
     });
   }
 
-  /** What it has written since its start, the last part of it. */
+  /** The tail of its output since the start. */
   get log(): string {
     return this.text;
   }
@@ -216,8 +216,8 @@ export class KillGateway {
 }
 
 /**
- * A file system that loses what was not synchronised: a library in front of the C library keeps what every write to the database
- * replaced until the next fsync of that file, and powerCut() puts it back. Null with the reason where it cannot be built.
+ * Simulates the loss of unsynced writes: a preloaded library saves the bytes that each database write replaces until
+ * the file's next fsync, and powerCut() restores them. Null, with the reason, if the library cannot be built.
  */
 export function losingDisk(): Surroundings | string {
   if (process.platform !== 'linux') return 'needs LD_PRELOAD';
@@ -235,7 +235,7 @@ export function losingDisk(): Surroundings | string {
   };
 }
 
-/** Undoes every write that was not synchronised, the last one first. Layout of a record: losewrites.c. */
+/** Undoes every unsynced write, newest first. For the record layout see losewrites.c. */
 function powerCut(undo: string, data: string): void {
   for (const name of ['t.db', 't.db-wal']) {
     const log = `${undo}.${name}`;
@@ -262,6 +262,6 @@ function powerCut(undo: string, data: string): void {
     writeFileSync(file, whole);
     truncateSync(file, records[records.length - 1].size);
   }
-  // The shared index of the log is memory: it does not survive.
+  // The log's index is shared memory and does not survive.
   rmSync(path.join(data, 't.db-shm'), { force: true });
 }

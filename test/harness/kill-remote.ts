@@ -1,6 +1,5 @@
-// The remote broker of a bridge: takes QoS 1 publishes of MQTT 3.1.1, acknowledges them after a while, remembers them in order.
-// Used by kill-crew.ts. It stays while the gateway is killed, and cuts the bridge's connection itself when it is told
-// to.
+// A fake remote broker for a bridge: accepts MQTT 3.1.1 publishes at QoS 1, acknowledges them after a delay and records
+// them in order. Used by kill-crew.ts. It outlives gateway kills and can cut the bridge's connection on request.
 import net from 'node:net';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';
@@ -13,7 +12,7 @@ const NOBODY = { kind: 'server', clientId: '', username: null, bridge: null } as
 const ACK_AFTER_MS = 2;
 
 export class KillRemote {
-  /** Payloads in the order they came, repeated ones included. */
+  /** Payloads in order of arrival, including duplicates. */
   received: string[] = [];
   private readonly server = net.createServer((socket) => this.accept(socket));
   private readonly sockets = new Set<net.Socket>();

@@ -1,8 +1,9 @@
-/* A disk that loses what was not synchronised, as a library in front of the C library. Built and used by kill-gateway.ts.
- * Before each write to a file whose name ends with one of $LOSE_SUFFIXES, what it replaces is appended to $LOSE_UNDO.<name>;
- * fsync and fdatasync of the file empty that list. After a kill, undoing the list gives what a power cut would have left.
+/*
+ * A preloaded library that simulates the loss of unsynced writes. Built and used by kill-gateway.ts. Before each write
+ * to a file whose name ends with one of $LOSE_SUFFIXES, the bytes it replaces are appended to $LOSE_UNDO.<name>; fsync
+ * and fdatasync of the file empty that list. After a kill, undoing the list gives the state after a power cut.
  *
- *   record: u64 offset, u64 size of the file before, u64 length, then `length` bytes that stood there (little endian)
+ *   record: u64 offset, u64 size of the file before, u64 length, then `length` original bytes (little endian)
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -19,7 +20,7 @@
 #define FILES 4096
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-/* For each descriptor: 0 unknown, -1 of no concern, else the descriptor of its list plus 1. */
+/* For each descriptor: 0 unknown, -1 not tracked, else the descriptor of its list plus 1. */
 static int lists[FILES];
 
 static ssize_t (*next_pwrite)(int, const void *, size_t, off64_t);
@@ -43,7 +44,7 @@ static int ends_with(const char *text, const char *end, size_t length) {
   return n >= length && memcmp(text + n - length, end, length) == 0;
 }
 
-/* The descriptor of the list of `fd`, -1 when its file is of no concern. */
+/* The descriptor of the list of `fd`, -1 when its file is not tracked. */
 static int list_of(int fd) {
   const char *suffixes = getenv("LOSE_SUFFIXES"), *undo = getenv("LOSE_UNDO");
   if (fd < 0 || fd >= FILES || suffixes == NULL || undo == NULL) return -1;

@@ -1,4 +1,5 @@
-// A real mosquitto on a free loopback port, for tests that need a peer not written here. Skipped by its users when not installed.
+// A real mosquitto on a free loopback port, for tests that need an independent peer. They are skipped if it is not
+// installed.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,7 +21,7 @@ const LOG_TEXT = 20_000;
 export class Mosquitto {
   readonly port: number;
   readonly folder: string;
-  /** What it has written since its start, the last part of it. */
+  /** The tail of its output since the start. */
   log = '';
   private readonly child: ChildProcess;
 
@@ -43,7 +44,7 @@ export class Mosquitto {
     const folder = mkdtempSync(join(tmpdir(), 'mosquitto-'));
     for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
     const conf = join(folder, 'conf');
-    // Started by root it would become another user, who may not read the folder.
+    // If started as root, it would switch to a user that cannot read the folder.
     const user = process.getuid?.() === 0 ? 'user root\n' : '';
     const all = [...first, `listener ${port} 127.0.0.1`, ...lines];
     writeFileSync(conf, `${user}${all.join('\n').replaceAll('{dir}', folder)}\n`);
@@ -67,15 +68,15 @@ export class Mosquitto {
     return started.broker;
   }
 
-  /** Rewrites a file and has the configuration read again. */
+  /** Rewrites a file and reloads the configuration. */
   reload(name: string, text: string): void {
     writeFileSync(join(this.folder, name), text);
     this.child.kill('SIGHUP');
   }
 
-  /** Ends it at once. May be called again, and for one that has ended already. */
+  /** Kills it. Safe to call twice, or after it has exited. */
   async stop(): Promise<void> {
-    // What a signal has ended has no exit code, then or later.
+    // A process killed by a signal never gets an exit code.
     if (this.child.exitCode === null && this.child.signalCode === null) {
       const gone = new Promise((resolve) => this.child.once('exit', resolve));
       this.child.kill('SIGKILL');

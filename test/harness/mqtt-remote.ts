@@ -1,5 +1,5 @@
-// A remote broker made of nothing but packets, and a bridge to it over memory connections: tests say what the remote answers.
-// Used by test/bridge/mqtt*.test.ts. Time is the test's own.
+// A scripted remote broker and a bridge to it, over memory connections and with a fake clock. Used by the MQTT bridge
+// tests in test/bridge.
 import { Metrics } from '../../src/base/metrics.ts';
 import { Turn } from '../../src/base/turn.ts';
 import { BlockPool } from '../../src/base/writer.ts';
@@ -68,7 +68,7 @@ export class RemoteCall {
     while (!done()) await new Promise<void>((resolve) => this.wake.push(resolve));
   }
 
-  /** The next packet of this type that nobody has asked for yet. */
+  /** The next unread packet of this type. */
   async packet<T extends ControlPacket['type']>(type: T): Promise<PacketOf<T>> {
     await this.until(() => this.packets.some((packet) => packet.type === type));
     const at = this.packets.findIndex((packet) => packet.type === type);
@@ -91,7 +91,7 @@ export class RemoteCall {
     return { publishes: this.publishes.splice(0), packets: this.packets.splice(0) };
   }
 
-  /** Nobody has asked for these yet. */
+  /** Unread packets. */
   get unread(): number {
     return this.publishes.length + this.packets.length;
   }
@@ -146,7 +146,7 @@ export class RemoteCall {
   }
 }
 
-/** What bridges keep, as a journal would keep it; commits come when the test says so, or at once. */
+/** A fake journal for bridges; commits happen immediately or when the test triggers them. */
 export class SpoolStub {
   durable = true;
   accepting = true;
@@ -156,7 +156,7 @@ export class SpoolStub {
   readonly marks: number[] = [];
   readonly inbound = new Set<number>();
   readonly sessions: SparseSession[] = [];
-  /** What belongs together, in the order told; tests may add to it. */
+  /** Changes that belong together, in the order reported; tests may append to it. */
   readonly together: string[] = [];
   private waiting: Hold[] = [];
 
@@ -203,7 +203,7 @@ export class SpoolStub {
     this.barrier(hold);
   }
 
-  /** What was told so far is on the disk, or (0x97) cannot be put there. */
+  /** Completes the commit of all changes so far, or fails it (0x97). */
   commit(reasonCode = 0): void {
     for (const hold of this.waiting.splice(0)) reasonCode === 0 ? hold.done() : hold.unstored(reasonCode);
   }
@@ -275,7 +275,7 @@ export function mqttOptions(more: Partial<MqttBridgeOptions> = {}): MqttBridgeOp
   };
 }
 
-/** A bridge, the local broker beside it, and the remote that answers its calls. */
+/** A bridge with its local broker and its remote. */
 export class MqttBench {
   readonly clock = new FakeClock();
   readonly broker = new StubBroker();
@@ -283,7 +283,7 @@ export class MqttBench {
   readonly spool = new SpoolStub();
   readonly lines: { id: string; fields: Record<string, unknown> }[] = [];
   readonly targets: DialTarget[] = [];
-  /** What the next attempts to connect fail with. */
+  /** Errors for the next connection attempts. */
   readonly refusals: Error[] = [];
   readonly outbox: MqttOutbox;
   readonly bridge: MqttBridge;
@@ -358,7 +358,7 @@ export class MqttBench {
   }
 
   private async dialled(target: DialTarget): Promise<Connection> {
-    // As from a network: the answer comes later, and tests may say until then what it is.
+    // Respond asynchronously, like a network, so that tests can still set the outcome.
     await Promise.resolve();
     this.targets.push(target);
     this.look();

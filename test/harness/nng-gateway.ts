@@ -1,4 +1,4 @@
-// What tests of NNG bridges in a whole gateway need again and again: where a bridge listens, and SP peers that are up.
+// Helpers for testing NNG bridges in a full gateway: bound addresses and connected SP peers.
 import { expect } from 'vitest';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import type { TestGateway } from './gateway.ts';
@@ -18,7 +18,7 @@ export function boundOf(gateway: TestGateway, type: 'pub' | 'sub' | 'push' | 'pu
   return bound;
 }
 
-/** A socket that dials, and whose peer has it: `type` and `name` are those of the bridge. */
+/** A dialling socket that the bridge has accepted; `type` and `name` identify the bridge. */
 export async function peerOf(
   gateway: TestGateway,
   type: 'pub' | 'sub' | 'push' | 'pull' | 'pair',
@@ -38,7 +38,7 @@ export async function peerOf(
   return { socket, watch };
 }
 
-/** Sends all of them, waiting for room where the socket blocks. */
+/** Sends all frames, waiting whenever the socket blocks. */
 export async function sendAll(socket: SpSocket, count: number, body: (i: number) => Buffer): Promise<void> {
   const none = new Uint8Array(0);
   for (let i = 0; i < count; i++) {

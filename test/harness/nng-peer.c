@@ -1,13 +1,15 @@
-/* An SP peer on libnng for tests, compiled by test/harness/nng-peer.ts.
+/*
+ * An SP peer on libnng for tests, compiled by test/harness/nng-peer.ts.
  *
  *   nngpeer PROTOCOL listen|dial URL [--json] [--trace] [--echo]
  *
- * Each line of standard input is sent as one message (surveys and requests too: what comes back is printed like any message).
- * Each received message is printed as one line: "ok <text>", or with --json "bad <hex>" for what is no JSON object or array.
- * --json   first takes off the 26 bytes of a trace header (0A CE, trace id, span id) and prints them: "ok <hex>|<text>"
- * --trace  puts such a header in front of what is sent: trace id 01 01 ..., span id 02 02 ...
- * --echo   (rep, respondent) answers each message with itself
- * "up" and "down" tell of peers. Dialing is asynchronous with 0.1 to 5 s between tries.
+ * Each line of standard input is sent as one message; replies to surveys and requests are printed like any message.
+ * Each received message is printed as one line: "ok <text>", or with --json "bad <hex>" if it is not a JSON object or
+ * array.
+ * --json   first strips the 26-byte trace header (0A CE, trace id, span id) and prints it: "ok <hex>|<text>"
+ * --trace  prepends such a header to each message: trace id 01 01 ..., span id 02 02 ...
+ * --echo   (rep, respondent) echoes each message
+ * "up" and "down" report peer changes. Dialling is asynchronous, with 0.1 to 5 s between attempts.
  */
 #include <ctype.h>
 #include <nng/nng.h>
@@ -37,7 +39,7 @@ static const char *skip(const char *p, const char *end) {
   return p;
 }
 
-/* Reads one JSON value; gives what follows, or NULL. */
+/* Reads one JSON value; returns the position after it, or NULL. */
 static const char *value(const char *p, const char *end, int depth) {
   if (depth > 64 || (p = skip(p, end)) >= end) return NULL;
   if (*p == '"') {

@@ -1,5 +1,5 @@
-// SP peers on libnng for tests: compiles nng-peer.c once per process where gcc and libnng-dev are there, and talks to it by lines.
-// What the program does with its lines is in the head of nng-peer.c.
+// SP peers on libnng for tests: compiles nng-peer.c once per process if gcc and libnng-dev are installed. The head of
+// nng-peer.c describes its line protocol.
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 export class NngPeers {
-  /** Why there are none here, or null. */
+  /** Why these peers are unavailable, or null. */
   readonly missing: string | null;
   private readonly folder = mkdtempSync(join(tmpdir(), 'nngpeer-'));
   private readonly program = join(this.folder, 'nngpeer');
@@ -29,7 +29,7 @@ export class NngPeers {
     return peer;
   }
 
-  /** Ends every peer that still runs. */
+  /** Stops all running peers. */
   async clear(): Promise<void> {
     await Promise.all([...this.running].map((peer) => peer.kill()));
     this.running.clear();
@@ -42,7 +42,7 @@ export class NngPeers {
 }
 
 export class NngPeer {
-  /** What it has printed. */
+  /** Its output so far. */
   readonly lines: string[] = [];
   private readonly child: ChildProcess;
   private readonly ended: Promise<void>;
@@ -58,7 +58,7 @@ export class NngPeer {
     this.ended = new Promise((resolve) => child.once('exit', () => resolve()));
   }
 
-  /** Received messages, without what is told of peers. */
+  /** Received messages, without peer events. */
   get messages(): string[] {
     return this.lines.filter((line) => line.startsWith('ok ') || line.startsWith('bad '));
   }

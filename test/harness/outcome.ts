@@ -1,16 +1,16 @@
-// What a decoder makes of bytes that may be anything: for property tests and fuzzing.
+// The outcome of decoding arbitrary bytes, for property tests and fuzzing.
 import { ProtocolError } from '../../src/base/errors.ts';
 import type { SendingSide } from '../../src/mqtt/codec/codec.ts';
 import type { Version } from '../../src/mqtt/packet.ts';
 import { decodeAny, shown } from './packets.ts';
 
-/** Bytes behind the packet: whatever they are, the outcome has to be the same. */
+/** Trailing bytes, which must not affect the outcome. */
 const POISON = [0x00, 0x61, 0xff];
 const POISON_BYTES = 70_000;
 
 /**
- * Decodes the one packet `wire` three times with different bytes behind it. Returns what came out as text, the decoded packet or the
- * refusal. Throws when it depends on bytes behind the packet, or when anything but ProtocolError was thrown.
+ * Decodes the packet `wire` three times with different trailing bytes. Returns the decoded packet or the refusal as
+ * text. Throws if the result depends on the trailing bytes, or on any error other than ProtocolError.
  */
 export function outcome(version: Version, wire: Buffer, from: SendingSide, poisonBytes = POISON_BYTES): string {
   let first: string | null = null;

@@ -1,6 +1,6 @@
-// The packet table that drives the codec tests: test/vectors/mqtt/*.json read and typed, packets in the form they have there
-// (type by name, bytes as hex, defaults left out), and one decode/encode pair for every packet type.
-// Used by test/mqtt/codec, test/fuzz and test/e2e. The expectations come from the specifications, not from the code.
+// The packet table that drives the codec tests: test/vectors/mqtt/*.json read and typed, packets in the form they have
+// there (type by name, bytes as hex, defaults left out), and one decode/encode pair for every packet type. Used by
+// test/mqtt/codec, test/fuzz and test/e2e. The expectations come from the specifications, not from the code.
 import { readdirSync, readFileSync } from 'node:fs';
 import { type Frame, newFrame, type SendingSide } from '../../src/mqtt/codec/codec.ts';
 import { readFrame } from '../../src/mqtt/codec/frame.ts';
@@ -33,7 +33,7 @@ interface VectorBase {
 }
 export interface PacketVector extends VectorBase {
   packet?: Record<string, unknown>;
-  /** What encoding the packet gives where that differs from `hex`. */
+  /** The encoded packet, if it differs from `hex`. */
   encodes?: string;
   /** Reason code of the ProtocolError. */
   error?: number;
@@ -83,7 +83,7 @@ export const NAMES: readonly string[] = [
 ];
 
 const REASONED = { reasonCode: 0, properties: null };
-/** What a packet in a vector has where it says nothing. */
+/** Defaults for fields that a vector omits. */
 const DEFAULTS: Readonly<Record<string, Record<string, unknown>>> = {
   CONNECT: {
     bridge: false,
@@ -136,7 +136,7 @@ function hexed(value: unknown): unknown {
 }
 
 const NOBODY: Origin = { kind: 'client', clientId: '', username: null, bridge: null };
-/** No packet of a test is larger. */
+/** Upper bound on the size of test packets. */
 const LIMIT = 300_000_000;
 
 /** Decodes the one packet in buffer[start, end). Throws ProtocolError. */

@@ -1,10 +1,10 @@
-// Ports for programs that cannot be asked for port 0 and tell what they got. They come from below the range from which the system takes ports of its
-// own choice (32768 on Linux): a port found free there is not given to somebody else's connection before the program has it.
+// Ports for programs that cannot bind port 0 and report the result. They are below the ephemeral range (from 32768 on
+// Linux), so the system cannot assign one to another connection before the program binds it.
 import { createServer } from 'node:net';
 
 const FIRST = 10_240;
 const END = 32_768;
-/** Test files run in several processes: each begins somewhere else and goes on from there. */
+/** Test files run in several processes; each starts at a different port and counts up. */
 let next = FIRST + Math.floor(Math.random() * (END - FIRST));
 
 function isFree(port: number): Promise<boolean> {
@@ -14,7 +14,7 @@ function isFree(port: number): Promise<boolean> {
   });
 }
 
-/** A port of 127.0.0.1 that nobody listens on, never the same twice in one process. */
+/** A free port on 127.0.0.1, never the same twice in one process. */
 export async function freePort(): Promise<number> {
   for (let tries = 0; tries < 1000; tries++) {
     const port = next;

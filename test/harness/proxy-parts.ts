@@ -1,5 +1,5 @@
-// What tests of the proxy start from: options with their defaults, CONNECT bytes, and parts that need no sockets (connections live in a
-// MemoryNetwork, under "host:port"). Used by test/proxy/.
+// Fixtures for proxy tests: options with their defaults, CONNECT bytes, and parts that need no sockets (connections
+// live in a MemoryNetwork, under "host:port"). Used by test/proxy/.
 import type { Fields, Level } from '../../src/base/log.ts';
 import type { MsgId } from '../../src/base/messages.ts';
 import { Metrics } from '../../src/base/metrics.ts';
@@ -157,7 +157,7 @@ export function proxyOptions(fields: Partial<ProxyOptions> = {}): ProxyOptions {
   };
 }
 
-/** A filter that lets everything through as it is. */
+/** A filter that passes everything unchanged. */
 export const OPEN_FILTER: FilterOptions = {
   prefix: '',
   publish: { allow: [], deny: [] },
@@ -176,19 +176,19 @@ export interface MemoryParts {
   readonly network: MemoryNetwork;
   /** Addresses that are dialled, in order. */
   readonly dialled: string[];
-  /** What names stand for; a name that is not here cannot be resolved. */
+  /** Addresses by host name; other names do not resolve. */
   readonly names: Map<string, string[]>;
   /** Records by "type name"; a name that is not here has none. */
   readonly records: Map<string, DnsRecord[]>;
-  /** What a web server answers; by default it cannot be reached. */
+  /** The web server's response; unreachable by default. */
   readonly web: { answer: (url: string, query: HttpQuery) => Promise<HttpAnswer> };
-  /** Texts of files by path. */
+  /** File contents by path. */
   readonly files: Map<string, string>;
-  /** What went to the built-in broker. */
+  /** Connections handed to the built-in broker. */
   readonly local: Connection[];
 }
 
-/** Parts without sockets: `dial` reaches what listens in `network` under "host:port", everything else refuses. */
+/** Parts without sockets: `dial` reaches the listener at "host:port" in `network`; other addresses refuse. */
 export function memoryParts(env: Readonly<Record<string, string>> = {}): MemoryParts {
   const clock = new FakeClock();
   const metrics = new Metrics();
@@ -256,7 +256,7 @@ function placeOf(target: DialTarget): string {
   return target.kind === 'tcp' || target.kind === 'tls' ? `${target.host}:${target.port}` : target.kind;
 }
 
-/** Accepts at "host:port" of the network; gives what has been accepted. */
+/** Listens on "host:port" in the network; returns the accepted connections. */
 export async function memoryServer(network: MemoryNetwork, name: string): Promise<Connection[]> {
   const accepted: Connection[] = [];
   const listener = listenMemory({
@@ -272,7 +272,7 @@ export async function memoryServer(network: MemoryNetwork, name: string): Promis
   return accepted;
 }
 
-/** Lets everything that is ready happen: promises, immediates, memory connections. */
+/** Runs all pending work: promises, immediates, memory connections. */
 export async function settled(turns = 8): Promise<void> {
   for (let i = 0; i < turns; i++) await new Promise((resolve) => setImmediate(resolve));
 }

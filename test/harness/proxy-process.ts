@@ -1,5 +1,5 @@
-// A gateway with a proxy in a process of its own, with as many file descriptors as a test says: what happens near the limit can only be
-// seen from outside. Bundled from the sources as they are. Used by test/proxy/crowd.test.ts.
+// A proxy gateway in a child process with a given file descriptor limit, since behaviour near the limit can only be
+// observed from outside. Bundled from the current sources. Used by test/proxy/crowd.test.ts.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -8,7 +8,7 @@ import path from 'node:path';
 import { gatewayProgram, type Program } from './kill-gateway.ts';
 
 export class ProxyProcess {
-  /** All it has written so far. */
+  /** Its output so far. */
   text = '';
   private readonly program: Program;
   private readonly folder = mkdtempSync(path.join(os.tmpdir(), 'proxy-'));
@@ -46,7 +46,7 @@ export class ProxyProcess {
     return this.child.exitCode === null && this.child.signalCode === null;
   }
 
-  /** Memory it has in RAM. */
+  /** Resident memory. */
   get residentBytes(): number {
     const found = /VmRSS:\s+(\d+) kB/.exec(readFileSync(`/proc/${this.child.pid}/status`, 'latin1'));
     return found === null ? 0 : Number(found[1]) * 1024;

@@ -1,4 +1,4 @@
-// A small random generator with a seed, so that what fuzzing finds can be found again (mulberry32). Not for secrets.
+// A small seeded random generator (mulberry32) that makes fuzzing reproducible. Not for secrets.
 
 export class Random {
   private state: number;
@@ -31,7 +31,9 @@ export class Random {
     return buffer;
   }
 
-  /** A copy of `bytes` with a few bytes changed, taken out or put in; lengths near the ends of their range are likely. */
+  /**
+   * A copy of `bytes` with a few bytes changed, removed or inserted; lengths near the ends of their range are likely.
+   */
   mutated(bytes: Uint8Array): Buffer {
     let result: Buffer = Buffer.from(bytes);
     for (let count = 1 + this.below(4); count > 0; count--) {

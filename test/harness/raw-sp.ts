@@ -1,4 +1,4 @@
-// A bare peer for SP sockets: writes any bytes to a TCP port or Unix path and collects what comes back.
+// A bare peer for SP sockets: writes any bytes to a TCP port or Unix path and collects the response.
 import { connect, type Socket } from 'node:net';
 
 export class RawSp {

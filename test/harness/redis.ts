@@ -1,4 +1,4 @@
-// A Redis server of the test's own on a port the system chooses. Tests that need one are skipped where it is missing.
+// A private Redis server on a free port. Tests that need it are skipped if Redis is not installed.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -13,7 +13,7 @@ export function noRedis(): string | null {
 
 export interface TestRedis {
   readonly url: string;
-  /** The server is gone; start() brings it back at the same address, empty unless it is durable. */
+  /** Stops the server; start() restarts it at the same address, empty unless it is durable. */
   pause(): Promise<void>;
   stop(): Promise<void>;
   start(): Promise<void>;
@@ -21,7 +21,7 @@ export interface TestRedis {
   command(line: string): Promise<string>;
 }
 
-/** The beginning of the reply, '' when nobody listens. */
+/** The beginning of the reply, '' if the server is down. */
 function ask(port: number, line: string): Promise<string> {
   return new Promise((resolve) => {
     const socket = connect(port, '127.0.0.1', () => socket.write(`${line}\r\n`));

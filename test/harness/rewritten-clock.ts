@@ -1,5 +1,5 @@
-// A wall clock that jumps when it is told to, for one process: libfaketime in front of the C library. The monotonic clock stays as it is.
-// Used by chaos.ts. Null where the library is not installed.
+// Steps the wall clock of one process by preloading libfaketime; the monotonic clock is unaffected. Used by chaos.ts.
+// Null if the library is not installed.
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -10,7 +10,7 @@ const PLACES = ['x86_64-linux-gnu', 'aarch64-linux-gnu', 'arm-linux-gnueabihf'].
 
 export interface Rewritten {
   readonly env: NodeJS.ProcessEnv;
-  /** The clock is off by this from now on. */
+  /** Sets the clock's offset. */
   set(offsetMs: number): void;
   remove(): void;
 }

@@ -39,7 +39,7 @@ export class Slapd {
   private readonly folder = mkdtempSync(join(tmpdir(), 'slapd-'));
   private process: ChildProcess | null = null;
 
-  /** @param tls with `ca`, clients must show a certificate of that authority */
+  /** @param tls with `ca`, clients must present a certificate from that authority */
   static async create(tls: (KeyPair & { ca?: string }) | null = null): Promise<Slapd> {
     const slapd = new Slapd();
     slapd.port = await freePort();
@@ -91,7 +91,7 @@ export class Slapd {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  /** Gives the DN. */
+  /** Returns the DN. */
   async add(dn: string, attributes: Record<string, string | string[]>): Promise<string> {
     await this.asRoot((client) => client.add(dn, attributes));
     return dn;

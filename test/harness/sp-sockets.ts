@@ -1,4 +1,4 @@
-// SP sockets for tests: a native driver over real transports, and ways to wait for what sockets tell.
+// SP sockets for tests: a native driver over real transports, and helpers that wait for socket events.
 import { systemClock } from '../../src/base/clock.ts';
 import { Turn } from '../../src/base/turn.ts';
 import { BlockPool } from '../../src/base/writer.ts';
@@ -24,7 +24,7 @@ export function testDriver(network = new MemoryNetwork(), turn = new Turn()): Sp
   return nativeDriver({ transports, clock: systemClock, turn, pool: new BlockPool() });
 }
 
-/** Everything that a socket has told so far, and promises for what it will tell. */
+/** Records a socket's events and lets tests wait for further ones. */
 export class Watch {
   readonly events: SpEvent[] = [];
   readonly bodies: string[] = [];
@@ -32,7 +32,7 @@ export class Watch {
 
   constructor(socket: SpSocket) {
     socket.onEvent((event) => {
-      // Views are live objects; what they say now is what counts.
+      // Views are live objects, so record their current values.
       this.events.push('pipe' in event ? { ...event, pipe: { ...snapshot(event.pipe) } } : event);
       this.look();
     });
@@ -42,7 +42,7 @@ export class Watch {
     });
   }
 
-  /** Resolves once `done` holds; looked at after each event and message. */
+  /** Resolves once `done` returns true; checked after each event and message. */
   until(done: () => boolean): Promise<void> {
     if (done()) return Promise.resolve();
     return new Promise((resolve) => this.waiting.push({ done, resolve }));
@@ -52,7 +52,7 @@ export class Watch {
     return this.events.filter((event) => event.kind === kind).length;
   }
 
-  /** Waits for a state of the endpoint with this URL and returns what is bound. */
+  /** Waits for a state of the endpoint with this URL and returns the bound address. */
   async state(url: string, state: string): Promise<string> {
     const found = (): SpEvent | undefined =>
       this.events.findLast((e) => e.kind === 'endpoint' && e.endpoint.url === url && e.endpoint.state === state);

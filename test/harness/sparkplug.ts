@@ -9,7 +9,7 @@ export function payloadOf(seq: number | undefined, metrics: UMetric[], more: UPa
   return Buffer.from(encodePayload({ timestamp: TIME, seq, metrics, ...more }));
 }
 
-/** By the fields of the schema: for metrics without a data type, and the arrays of Sparkplug 3.0. */
+/** Encodes raw schema fields, for metrics without a data type, and the arrays of Sparkplug 3.0. */
 export function rawPayload(seq: number, metrics: proto.org.eclipse.tahu.protobuf.Payload.IMetric[]): Buffer {
   return Buffer.from(proto.org.eclipse.tahu.protobuf.Payload.encode({ timestamp: TIME, seq, metrics }).finish());
 }

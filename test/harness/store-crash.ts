@@ -1,8 +1,12 @@
-// A process that tells a journal as fast as it can and is killed while it does: test/store/crash.test.ts runs it and reads its lines.
-// Arguments: database path, writer URL, round, file for the lines. Each line is written before the call it announces returns to anybody:
-//   q <session> <sequence>   a message is told        a <session> <sequence>   its barrier was released with 0
-//   d <session> <sequence>   it is told to be done    i <packet id> <session> <sequence>   told together with an inbound id
-//   r <topic> <version>      a retained value is told and (R) its barrier released      s/S <sequence> the same for a spool
+// A process that writes to a journal at full speed until it is killed; test/store/crash.test.ts runs it and reads its
+// lines. Arguments: database path, writer URL, round, output file. Each line is written before the call it announces
+// returns:
+//   q <session> <sequence>               a message was queued
+//   a <session> <sequence>               its barrier was released with 0
+//   d <session> <sequence>               it was reported as done
+//   i <packet id> <session> <sequence>   it was queued together with an inbound id
+//   r/R <topic> <version>                a retained value was set / its barrier was released
+//   s/S <sequence>                       the same for a spool
 import { openSync, writeSync } from 'node:fs';
 import { systemClock } from '../../src/base/clock.ts';
 import { Metrics } from '../../src/base/metrics.ts';
@@ -28,7 +32,7 @@ const journal = sqliteJournal({
 });
 const origin = { kind: 'client', clientId: 'p', username: null, bridge: null } as const;
 const SESSIONS = 6;
-/** Session n acknowledges after so many turns: at once, soon, late, never. */
+/** Turns until session n acknowledges: immediately, soon, late, never. */
 const LAG = [0, 1, 3, 10, 40, Infinity];
 
 function pseudoRandom(seed: number): () => number {
@@ -62,7 +66,7 @@ if (restored.sessions.length === 0) {
   }
 }
 const random = pseudoRandom(round);
-/** Every other round only messages are told: then nothing stands in the way of carrying them. */
+/** Every other round journals only messages, so that nothing prevents carrying them over. */
 const onlyMessages = round % 2 === 1;
 const next = Array<number>(SESSIONS).fill(round * 1_000_000);
 const due: { turn: number; session: number; sequence: number }[] = [];

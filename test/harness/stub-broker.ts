@@ -1,4 +1,5 @@
-// A broker as bridges see it: keeps subscriptions in order, matches plainly, records what is published. No sessions, no rights but a list.
+// A stub broker for bridges: keeps subscriptions in order, matches naively and records publishes. It has no sessions,
+// and its permissions are a simple list.
 import type { Broker, LocalClient, LocalOptions, LocalSubscription, PublishOutcome } from '../../src/broker/broker.ts';
 import { type Hold, Message, type Origin, Publication } from '../../src/mqtt/message.ts';
 import type { Qos } from '../../src/mqtt/packet.ts';
@@ -22,7 +23,7 @@ export class StubBroker implements Pick<Broker, 'attach'> {
   readonly published: Published[] = [];
   readonly denied = new Set<string>();
   readonly retained = new Map<string, Message>();
-  /** Set: every QoS 1 and 2 publish of a local client is held until these are done. */
+  /** If set, every QoS 1 and 2 publish of a local client is held until these are done. */
   holds: Hold[] | null = null;
   private readonly subscriptions: LocalSubscription[] = [];
   private waiting: { done: () => boolean; resolve: () => void }[] = [];
@@ -88,7 +89,7 @@ export class StubBroker implements Pick<Broker, 'attach'> {
     return client;
   }
 
-  /** A publish from outside; returns what its acknowledgement waits for. */
+  /** A publish from outside; returns the hold that its acknowledgement waits for. */
   publish(
     topic: string,
     payload: string,
@@ -128,7 +129,7 @@ export class StubBroker implements Pick<Broker, 'attach'> {
     publication.topic = topic;
     publication.qos = qos;
     publication.retain = retain;
-    // In a larger chunk, as on the wire: positions must be obeyed, and the chunk is gone afterwards.
+    // Embedded in a larger chunk, as on the wire: offsets must be respected, and the chunk is invalid afterwards.
     const chunk = Buffer.concat([Buffer.from('##'), payload, Buffer.from('##')]);
     publication.buffer = chunk;
     publication.payloadStart = 2;

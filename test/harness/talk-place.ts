@@ -1,4 +1,4 @@
-// A native broker on connections inside the process and a clock that stands still, for conversations (conversation.ts).
+// A native broker with in-memory connections and a fake clock, for conversation.ts.
 import type { Access, EnhancedMethod, Identity } from '../../src/auth/auth.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import { Turn } from '../../src/base/turn.ts';
@@ -13,7 +13,7 @@ import type { Connection } from '../../src/transport/transport.ts';
 import { FakeClock } from './clock.ts';
 import type { Peer, Place } from './conversation.ts';
 
-/** What a broker of these tests allows where the conversation says nothing else. */
+/** Default limits; a conversation can override them. */
 const LIMITS: SessionLimits = {
   maxPacketSize: 1 << 20,
   maxConnectSize: 1 << 20,
@@ -64,7 +64,7 @@ const TEST_METHOD: EnhancedMethod = {
   }),
 };
 
-/** Everybody may do everything, but nobody touches secret/. */
+/** Allows everything except secret/. */
 const OPEN: Access = {
   realm: '',
   vouches: () => true,
@@ -85,10 +85,10 @@ const OPEN: Access = {
   denyAction: 'ignore',
 };
 
-/** Limits that differ, those of the outbox one by one. */
+/** Limit overrides; outbox limits are merged individually. */
 export type TalkLimits = Partial<Omit<SessionLimits, 'outbox'>> & {
   readonly outbox?: Partial<SessionLimits['outbox']>;
-  /** What a PUBLISH or SUBSCRIBE that is not allowed does. */
+  /** How a denied PUBLISH or SUBSCRIBE is handled. */
   readonly denyAction?: Access['denyAction'];
 };
 
@@ -100,7 +100,10 @@ export interface TalkPlace extends Place {
   stop(): Promise<void>;
 }
 
-/** Starts a broker with the limits of a conversation; all bytes travel in pieces of `chunkBytes`, 0 = as they were written. */
+/**
+ * Starts a broker with the limits of a conversation; all bytes travel in pieces of `chunkBytes`, 0 = as they were
+ * written.
+ */
 export async function talkPlace(limits: TalkLimits = {}, chunkBytes = 0): Promise<TalkPlace> {
   const clock = new FakeClock();
   const errors: string[] = [];
@@ -136,7 +139,7 @@ export async function talkPlace(limits: TalkLimits = {}, chunkBytes = 0): Promis
   };
 }
 
-/** Long times in few jumps: a broker that looks at its clients twice a second would take an hour for an hour. */
+/** Cover long periods in a few jumps: the broker checks its clients twice a second, which is slow to simulate. */
 const JUMP_MS = 250_000;
 
 async function advance(clock: FakeClock, ms: number): Promise<void> {
@@ -146,7 +149,7 @@ async function advance(clock: FakeClock, ms: number): Promise<void> {
   await settled();
 }
 
-/** Lets what was written before be read. */
+/** Waits until earlier writes have been read. */
 async function settled(): Promise<void> {
   for (let turn = 0; turn < 4; turn++) await new Promise((resolve) => setImmediate(resolve));
 }

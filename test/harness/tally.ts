@@ -1,4 +1,4 @@
-// What was promised and what arrived, counted. Used by kill-crew.ts and chaos-redis.ts.
+// Compares acknowledged messages with delivered ones. Used by kill-crew.ts and chaos-redis.ts.
 import type { KillClient } from './kill-client.ts';
 
 export interface Tally {
@@ -25,7 +25,7 @@ export function newTally(): Tally {
   };
 }
 
-/** Counts what `receivers` together lack, have twice or out of order of the messages of `p` from `first` on. */
+/** Counts missing, duplicate and out-of-order messages of `p` across `receivers`, starting at `first`. */
 export function checkDelivery(
   receivers: readonly KillClient[],
   p: KillClient,
@@ -45,7 +45,7 @@ export function checkDelivery(
       seen.set(m.n, (seen.get(m.n) ?? 0) + 1);
       if (own.has(m.n)) continue;
       own.add(m.n);
-      // A repeated QoS 1 publish may go to the other member of a group: only QoS 2 has one order there.
+      // A repeated QoS 1 publish may go to the other member of a group: only QoS 2 is ordered there.
       if (m.n < highest && (receivers.length === 1 || exact)) {
         tally.outOfOrder++;
         faults.push(`${who}: ${name} ${m.n} came after ${highest}`);

@@ -1,4 +1,4 @@
-// Processor time of one thread: limits that are judged by it give the same verdict on a busy machine. Linux only.
+// CPU time of one thread, for time limits that do not depend on machine load. Linux only.
 import { readFileSync } from 'node:fs';
 
 /** Milliseconds, in steps of one scheduler tick at worst. */

@@ -1,4 +1,4 @@
-// What a call throws, for tests that look at the error itself.
+// Captures a thrown error, for tests that inspect it.
 
 /** The error that `call` throws. Fails when it returns. */
 export function caught(call: () => unknown): unknown {

@@ -1,6 +1,6 @@
-// A crowd of real clients on a proxy with `topics` in front of three real mosquitto processes that are stopped and started again, with a
-// random workload from a seed. Says what was lost, doubled or out of order. Used by test/e2e/proxy-topics.test.ts; needs mosquitto.
-// A server that is stopped saves its sessions, and saves them each second as well: what it has acknowledged it has when it is back.
+// Real clients with a seeded random workload, on a proxy with `topics` in front of three mosquitto processes that are
+// restarted. Reports lost, duplicate and out-of-order messages. Used by test/e2e/proxy-topics.test.ts; needs mosquitto.
+// Servers save their sessions every second and on shutdown, so acknowledged messages survive a restart.
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
@@ -19,7 +19,10 @@ export interface CrowdOptions {
   readonly clients: number;
   /** How often each server is stopped. */
   readonly kills: number;
-  /** null = clients talk to the first server, which is stopped instead of the others: what mosquitto itself doubles and reorders. */
+  /**
+   * null = clients connect directly to the first server, and only that one is restarted. This shows mosquitto's own
+   * duplicates and reordering.
+   */
   readonly lost: 'close' | 'refuse' | 'wait' | null;
   /** Messages of each client between two stops. */
   readonly messages: number;
@@ -33,7 +36,7 @@ export interface CrowdReport {
   readonly missing: string[];
   readonly doubled: string[];
   readonly unordered: string[];
-  /** Copies and disorder, either way, that the servers' own bytes do not account for. */
+  /** Duplicates and reordering, in either direction, that the servers' own traffic does not explain. */
   readonly byProxy: string[];
   readonly doubledCount: number;
   readonly unorderedCount: number;
@@ -46,7 +49,7 @@ const RULES = '{ filter = "t/left/#", upstream = left }, { filter = "+/right/#",
 const FILTERS = ['t/#', 't/main/#', 't/left/#', 't/right/#', '+/+/+/1', 't/+/+/2', '#'];
 const PATIENCE_MS = 60_000;
 
-/** A mosquitto that keeps its port and its sessions over stops. */
+/** A mosquitto that keeps its port and its sessions across restarts. */
 class Server {
   readonly port: number;
   private readonly folder = mkdtempSync(join(tmpdir(), 'topiccrowd-'));
@@ -95,7 +98,7 @@ interface Member {
   readonly client: MqttClient;
   readonly filter: string;
   readonly qos: 0 | 1 | 2;
-  /** Times each message has come, by topic and number. */
+  /** Delivery count by topic and number. */
   readonly got: Map<string, number>;
   /** Last new number by topic. */
   readonly last: Map<string, number>;
@@ -135,7 +138,7 @@ class Crowd {
     await this.when(() => this.open.size === 0);
     const expected = this.expected();
     await this.when(() => expected.every(([member, key]) => member.got.has(key)));
-    // A message more that nobody asked for would come before this answer.
+    // Any unexpected extra message would arrive before this response.
     await this.turns(20);
     return this.report(expected);
   }
@@ -154,7 +157,7 @@ class Crowd {
       reconnectPeriod: 100,
       connectTimeout: 20_000,
       resubscribe: false,
-      // What this client library queues at QoS 0 while it is away, it sends behind what it is given when it is back.
+      // After a reconnect, this client library sends QoS 0 messages queued while offline after newer ones.
       queueQoSZero: false,
       ...(protocolVersion === 5 ? { properties: { sessionExpiryInterval: 3600 } } : {}),
     };
@@ -190,7 +193,7 @@ class Crowd {
     this.check();
   }
 
-  /** Everybody publishes; what is not acknowledged waits in the client. */
+  /** All clients publish; unacknowledged messages wait in the client. */
   private talk(): void {
     for (const member of this.members)
       for (let i = 0; i < this.options.messages; i++) {
@@ -208,7 +211,7 @@ class Crowd {
       }
   }
 
-  /** Who has to have what: acknowledged, and subscribed above QoS 0. */
+  /** Required deliveries: acknowledged messages, for subscriptions above QoS 0. */
   private expected(): [Member, string][] {
     return this.members
       .filter((member) => member.qos > 0)
@@ -244,7 +247,7 @@ class Crowd {
     };
   }
 
-  /** Resolves when it is so, or when there is no more patience: the report then says what is not. */
+  /** Resolves when the condition is met or on timeout; the report then shows the gaps. */
   private when(until: () => boolean): Promise<void> {
     return new Promise((resolve) => {
       const timer = setTimeout(resolve, PATIENCE_MS);
@@ -264,13 +267,13 @@ class Crowd {
     }
   }
 
-  /** Lets some traffic pass: a random part of it is under way when something happens. */
+  /** Runs some traffic, so that a random part of it is in flight at the next event. */
   private async turns(count: number): Promise<void> {
     for (let i = 0; i < count; i++) await new Promise((resolve) => setTimeout(resolve, 10));
   }
 }
 
-/** Whether a message of this QoS may come only once to a subscription of that one. */
+/** Whether duplicates are forbidden for this combination of message and subscription QoS. */
 function isOnce(published: number, subscribed: number): boolean {
   return published === 0 || (published === 2 && subscribed !== 1);
 }

@@ -1,5 +1,5 @@
-// Stands between a proxy and its servers and notes what a faultless MQTT peer would have made of the bytes, so that a
-// server's own copies and disorder can be told from the proxy's. Used by topic-crowd.ts: payloads are numbers.
+// Sits between a proxy and its servers and records the messages as a correct MQTT peer would see them, to distinguish a
+// server's duplicates and reordering from the proxy's. Used by topic-crowd.ts; payloads are numbers.
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
 import { PacketCutter } from '../../src/mqtt/codec/cutter.ts';
@@ -7,11 +7,11 @@ import type { Version } from '../../src/mqtt/packet.ts';
 import { CONNECT, PUBLISH, PUBREL } from '../../src/mqtt/packet-type.ts';
 import { decodeFrame } from './packets.ts';
 
-/** What went one way. Messages are named "client topic number". */
+/** Traffic in one direction. Messages are named "client topic number". */
 class Passed {
-  /** A QoS 2 PUBLISH whose identifier is not released yet is a repetition and does not count [MQTT-4.3.3-10]. */
+  /** A QoS 2 PUBLISH whose identifier is not released yet is a retransmission and does not count [MQTT-4.3.3-10]. */
   readonly copies = new Map<string, number>();
-  /** Sent for the first time behind a later one. */
+  /** Sent for the first time after a later one. */
   readonly overtaken = new Set<string>();
   readonly unreleased = new Set<string>();
   /** By "client topic", then by connection: the numbers in their order. */

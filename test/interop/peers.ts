@@ -1,5 +1,5 @@
-// The programs at the other end of an interop cell: nngcat, nanocat, the npm package nanomsg, and our own sockets.
-// Used by run.ts. Each can receive and count, or send; what it cannot do it says in words, and the table shows them.
+// The programs at the other end of an interop cell: nngcat, nanocat, the npm package nanomsg, and our own sockets. Used
+// by run.ts. Each can receive and count, or send; it gives a reason for anything unsupported, which the table shows.
 import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import type { Protocol, SpSocket } from '../../src/sp/sp.ts';
 import { type Authority, clientTls, type KeyPair, serverTls } from '../harness/certificates.ts';
@@ -9,19 +9,19 @@ export type Scheme = 'tcp' | 'ipc' | 'abstract' | 'ws' | 'tls+tcp';
 export type Pattern = 'pub' | 'push';
 export type Mode = 'listen' | 'dial';
 
-/** What a receiving peer has got so far. */
+/** The data a peer has received so far. */
 export interface Receiver {
-  /** All bodies one after the other; asked often. */
+  /** All bodies, concatenated; called often. */
   bytes(): number;
   all(): Buffer;
   stop(): Promise<void>;
 }
 export interface Sender {
-  /** Whether the messages it sends can differ: programs send one and the same text. */
+  /** Whether the messages it sends can differ: programs always send the same text. */
   readonly distinct: boolean;
   /** True once it has sent as many as it was asked for; null where it does not count. */
   readonly finished: (() => boolean) | null;
-  /** Sends message i, where they differ; else it sends by itself. False: not now. */
+  /** Sends message i if messages can differ; otherwise the peer sends on its own. False: try again later. */
   send(i: number, body: Buffer): boolean;
   stop(): Promise<void>;
 }
@@ -40,10 +40,13 @@ export interface PeerProgram {
   readonly name: string;
   /** Whether it can listen at a WebSocket URL with a path: libnanomsg cannot. */
   readonly hasPaths: boolean;
-  /** Null, or why there can be no such cell. */
+  /** Why this cell is unsupported, or null. */
   cannot(scheme: Scheme, mode: Mode): string | null;
   receive(place: Place): Promise<Receiver>;
-  /** @param text what a program that cannot do more sends @param count how often, where it can count */
+  /**
+   * @param text the fixed message of a program that cannot vary it
+   * @param count how many to send, if it can count
+   */
   send(place: Place, text: string, count: number): Promise<Sender>;
 }
 
@@ -59,7 +62,7 @@ function installed(program: string): string | null {
   return spawnSync(program, ['--help']).error === undefined ? null : 'not installed';
 }
 
-/** nngcat and nanocat take nearly the same words. */
+/** nngcat and nanocat take nearly the same arguments. */
 class Cat implements PeerProgram {
   readonly name: string;
   readonly hasPaths: boolean;
@@ -89,7 +92,7 @@ class Cat implements PeerProgram {
   }
 
   async send(place: Place, text: string, count: number): Promise<Sender> {
-    // A publisher goes on for ever, for it drops what its queue cannot hold; a pusher of nngcat can count and drops nothing.
+    // A publisher runs forever, because it drops on queue overflow; an nngcat pusher can count and drops nothing.
     const counting = place.pattern === 'push' && this.name === 'nngcat' ? ['--count', String(count)] : [];
     const flag = place.pattern === 'pub' ? '--pub' : '--push';
     const child = this.run(place, flag, ['--data', text, '--interval', '0', ...counting]);

@@ -1,6 +1,6 @@
-// The interop matrix: bridges of a whole gateway against nngcat, nanocat, the nanomsg package and our own sockets, over every transport,
-// listening and dialing, 10,000 messages a cell. `npx tsx test/interop/run.ts [--only TEXT] [--count N] [--write]`; --write makes
-// docs/interop.md. Exit code 1 when a cell fails that can work.
+// The interop matrix: bridges of a whole gateway against nngcat, nanocat, the nanomsg package and our own sockets, over
+// every transport, listening and dialing, 10,000 messages per cell. `npx tsx test/interop/run.ts [--only TEXT] [--count
+// N] [--write]`; --write writes docs/interop.md. Exit code 1 if a supported cell fails.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -20,7 +20,7 @@ const { values: options } = parseArgs({
 const COUNT = Number(options.count ?? 10_000);
 const BYTES = 64;
 const CELL_MS = 30_000;
-/** Subscribers of nng and nanomsg drop what their queue of a hundred or so messages has no room for: that many are on their way at most. */
+/** nng and nanomsg subscribers drop messages beyond a queue of about a hundred, so at most this many are in flight. */
 const IN_FLIGHT = 64;
 const SCHEMES: readonly Scheme[] = ['tcp', 'ipc', 'abstract', 'ws', 'tls+tcp'];
 const MODES: readonly Mode[] = ['listen', 'dial'];
@@ -30,7 +30,7 @@ type Ours = (typeof OURS)[number];
 const HEAD = 'm:';
 const TEXT = `${HEAD}${'interop text that is always the same, quotes " and \u00e4 included.'.padEnd(80, '.')}`;
 
-/** Body of message i: what no text is made of is in it, and no two are alike. */
+/** Body of message i: unique, and with bytes that are not valid text. */
 function body(i: number): Buffer {
   const bytes = Buffer.alloc(BYTES);
   bytes.write(HEAD + String(i).padStart(8, '0'));
@@ -74,7 +74,7 @@ class Matrix {
     rmSync(this.folder, { recursive: true, force: true });
   }
 
-  /** "ok", or what went wrong. */
+  /** "ok", or the error. */
   async cell(ours: Ours, program: PeerProgram, scheme: Scheme, mode: Mode): Promise<string> {
     const place: Place = {
       scheme,
@@ -94,13 +94,13 @@ class Matrix {
     }
   }
 
-  // ---- inside
+  // ---- internals
 
   private async outward(ours: Ours, program: PeerProgram, place: Place): Promise<string> {
     const receiver = await program.receive(place);
     try {
       if (!(await this.until(() => this.peers(ours) > 0))) return 'no connection';
-      // A subscription of a program is on its way when its connection is there; nothing tells of its end.
+      // A program's subscription is still pending when it connects, and nothing signals its completion.
       await new Promise((resolve) => setTimeout(resolve, 50));
       let sent = 0;
       const done = await this.until(() => {
@@ -123,7 +123,7 @@ class Matrix {
     try {
       if (!(await this.until(() => this.peers(ours) > 0 || this.received.length > 0))) return 'no connection';
       if (!sender.distinct) return await this.same(sender);
-      // The package does not tell when a peer is there: marks go first, until one has arrived.
+      // The package does not report peers, so send markers until one arrives.
       const mark = Buffer.from(`${HEAD}mark`);
       if (!(await this.until(() => sender.send(-1, mark) && this.received.length > 0))) return 'nothing arrives';
       const marks = (): number => this.received.filter((one) => one.toString() === 'mark').length;
@@ -201,7 +201,7 @@ class Matrix {
   }
 }
 
-/** "1.5.2", or "" when the program does not say. */
+/** "1.5.2", or "" if unknown. */
 function versionOf(program: string): string {
   const said = spawnSync(program, ['--version'], { encoding: 'utf8' }).stdout ?? '';
   return /\d+\.\d+[.\d]*/.exec(said)?.[0] ?? '';

@@ -6,7 +6,7 @@ import type { Delays, WatchedGateway } from './watch.ts';
 const HELD_MS = 50;
 export const PING_MS = 200;
 const TIMES = process.env.FULL === '1' ? 10 : 1;
-/** What really holds the loop does so each time; loading and compiling code, or a busy sibling core, do not. */
+/** A real stall occurs every time; one caused by loading, compiling or a busy sibling core does not. */
 const TRIES = 5;
 
 /** Resolves, with its connections, when the gateway has handled all of it. */

@@ -1,5 +1,5 @@
-// What one client can cost the others: memory that is refused at its bound, filters that match one topic, rights that nobody can tell,
-// work that takes turns. In one process, on packets; the models of memory and time are beside it.
+// Isolation between clients: memory limits, many filters matching one topic, undecidable permissions, and work that
+// yields. In-process, at packet level; the memory and time models are in the same folder.
 import { expect, test } from 'vitest';
 import { ProtocolError } from '../../src/base/errors.ts';
 import { Pace } from '../../src/broker/session/pace.ts';
@@ -16,7 +16,7 @@ function subscribeAll(client: RoomClient, topicFilters: readonly string[]): void
   client.send({ type: SUBSCRIBE, packetId: 1, subscriptions, properties: null });
 }
 
-/** Types of the packets that still come until the broker closes. */
+/** Types of the remaining packets until the broker closes. */
 async function untilClosed(client: RoomClient): Promise<number[]> {
   const types: number[] = [];
   for (let came = await client.next(); came !== null; came = await client.next()) types.push(came.type);
@@ -137,6 +137,6 @@ test('steps in slices give way when their time is over, and stop when the client
   const c = inSlices(pace, 1000, step('c'), () => here);
   here = false;
   expect(await Promise.all([a, b, c])).toEqual([true, true, false]);
-  // Each has its turn before the other has its next.
+  // They strictly alternate.
   expect(order.join('')).toMatch(/^a+b+c+(a+b+)+a*b*$/);
 });

@@ -26,7 +26,7 @@ async function configuration(): Promise<string> {
   for (const name of Object.keys(ports)) Reflect.set(ports, name, await freePort());
   const { key, cert } = authority.issue({ name: 'localhost' });
   const tls = `keyfile = "${key}", certfile = "${cert}"`;
-  // One such hash takes longer than the loop may be held.
+  // One such hash takes longer than the loop may be blocked.
   const hash = await makePbkdf2(Buffer.from('right'), 200_000);
   writeFileSync(`${authority.folder}/users`, `user:${hash}\n`, { mode: 0o600 });
   return `

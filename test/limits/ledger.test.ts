@@ -1,5 +1,5 @@
-// The ledger against V8: for each kind of thing that a client can make the gateway keep, in its worst shape, what is counted is what the
-// heap and its buffers have grown by, within a quarter; and it is counted back to nothing.
+// Checks the ledger against V8: for each kind of client state, in its worst case, the counted size is within 25% of the
+// growth of heap and buffers, and returns to zero on release.
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
@@ -27,7 +27,7 @@ function usedBytes(): number {
   return heapUsed + arrayBuffers;
 }
 
-/** A string of its own, as a decoder makes it. */
+/** A separately allocated string, like a decoder's. */
 function own(text: string): string {
   return Buffer.from(text).toString();
 }
@@ -75,7 +75,7 @@ function publication(topic: string, bytes: number, properties: Properties | null
   return made;
 }
 
-/** Counted over measured growth while `fill` runs; what it returns is kept until then. */
+/** Ratio of counted to measured growth during `fill`; its result stays referenced until then. */
 function ratio(ledger: Ledger, fill: () => unknown): number {
   const counted = (): number => ledger.total + stats.queuedBytes;
   const beforeCounted = counted();

@@ -1,6 +1,6 @@
-// The memory model: a gateway with a heap of 256 MB and limits as they are by default is filled with each kind of thing that a client can make
-// it keep, in the worst shape known, until it refuses. Nothing dies, others are served, and what is counted is what the heap has grown by,
-// within a quarter. FULL=1 keeps all of it, so that every kind is at its bound at once. HEAP_MB is the heap, 256 unless given.
+// The memory model: a gateway with a 256 MB heap and default limits is filled with each kind of client state, in the
+// worst known case, until it refuses. It must survive, serve other clients, and count within 25% of the heap's growth.
+// FULL=1 keeps all state, so that every kind is at its limit at once. HEAP_MB overrides the heap size.
 import { connect, type Socket } from 'node:net';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freePort } from '../harness/port.ts';
@@ -21,7 +21,7 @@ bridges.nng.sub.in { enable = true, sub_url = "tcp://127.0.0.1:0", mode = listen
 const MB = 1024 * 1024;
 const ONE = Buffer.of(1);
 const FULL = process.env.FULL === '1';
-/** Below it the noise of a running process is larger than the question. */
+/** Below this, process noise outweighs the measurement. */
 const WORTH_BYTES = 8 * MB;
 
 let httpPort: number;
@@ -35,7 +35,7 @@ beforeAll(async () => {
 
 afterAll(() => gateway.stop());
 
-/** Until the gateway has read what was sent, or let go of what was closed: its counter stands still. */
+/** Waits until the counter is stable: the gateway has read all input or released closed connections. */
 async function settled(): Promise<void> {
   for (let same = 0, last = -1; same < 10; ) {
     const counted = total(await gateway.report(false));
@@ -44,7 +44,7 @@ async function settled(): Promise<void> {
   }
 }
 
-/** Fills; gives what was counted and measured meanwhile. What `fill` returns is kept until then. */
+/** Runs `fill` and returns the counted and measured growth; its result stays referenced until then. */
 async function filled(
   fill: () => Promise<{ drop(): void }[]>,
 ): Promise<{ grown: number; counted: number; after: Report }> {
@@ -59,7 +59,7 @@ async function filled(
   expect(gateway.ended, gateway.errors).toBeNull();
   if (FULL) return { grown: after.usedBytes - before.usedBytes, counted: total(after) - total(before), after };
   for (const one of kept) one.drop();
-  // What has gone is not counted among what comes next.
+  // Released memory must not affect the next measurement.
   while ((await gateway.report(false)).numbers.tidegate_clients_connected > 1)
     await new Promise((resolve) => setTimeout(resolve, 10));
   expect(gateway.ended, gateway.errors).toBeNull();
@@ -115,7 +115,7 @@ async function publishAll(count: number, publishOf: (n: number) => Buffer): Prom
   return wire;
 }
 
-/** Forgets what was retained below a topic. */
+/** Clears the retained messages below a topic. */
 async function forget(topicOf: (id: number) => string, count: number): Promise<void> {
   if (FULL) return;
   const wire = await Wire.client(gateway.port, 'sweeper', PERSON);
@@ -248,7 +248,7 @@ test('sessions with names and wills of 60 KB', async () => {
     expect(refused).toBeGreaterThan(0);
     return [];
   });
-  // Who is here already goes on, and so does a session that was kept.
+  // Connected clients and persistent sessions keep working.
   const again = await Wire.client(gateway.port, `3${'i'.repeat(59_000)}`, { ...PERSON, expiry: 1 });
   expect(again.codes.get(0)).toBeGreaterThan(0);
   again.drop();

@@ -177,7 +177,7 @@ test('a stream of topics that never repeat, over several sweeps of their routes'
 test('compressed Sparkplug payloads, hundreds in one read', async () => {
   await gateway.stop();
   gateway = await WatchedGateway.start(`${CONF}sparkplug { enable = true }\n`);
-  // 1,500 metrics with a name and a value; the noise keeps it from shrinking by more than is accepted.
+  // 1,500 metrics with a name and a value; the noise keeps the compression ratio within the limit.
   const metrics = Array.from({ length: 1500 }, () => Buffer.from('\x12\x10\x0a\x0atemperatur\x20\x03\x50\x01'));
   const body = deflateSync(Buffer.concat([...metrics, Buffer.of(0x2a, 0x84, 7), randomBytes(900)]));
   const length = Buffer.of(0x80 | (body.length & 127), body.length >> 7);

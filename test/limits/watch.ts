@@ -1,5 +1,5 @@
-// A watched gateway (watched.ts) as a test uses it: started with a small heap, asked for its memory and for what held
-// its loop; and a plain MQTT connection to it that sends bytes as they are.
+// Test-side control of a watched gateway (watched.ts): starts it with a small heap and queries its memory and event
+// loop stalls. Also a raw MQTT connection to it.
 import { type ChildProcess, fork } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -40,7 +40,7 @@ export class WatchedGateway {
   readonly nng: readonly string[];
   private readonly child: ChildProcess;
   private readonly folder: string;
-  /** How it ended, null while it lives. */
+  /** How it exited; null while it runs. */
   ended: string | null = null;
   errors = '';
 
@@ -93,7 +93,7 @@ export class WatchedGateway {
     return delays;
   }
 
-  /** The gateway finds all that `work` has sent at the same moment. */
+  /** The gateway receives everything that `work` sends at the same moment. */
   async atOnce(work: () => Promise<unknown>): Promise<void> {
     this.child.kill('SIGSTOP');
     await work().finally(() => this.child.kill('SIGCONT'));
@@ -124,7 +124,7 @@ export class WatchedGateway {
   }
 }
 
-/** The sum of what is counted. */
+/** The total counted memory. */
 export function total(report: Report): number {
   return Object.values(report.counted).reduce((sum, bytes) => sum + bytes, 0);
 }
@@ -208,7 +208,7 @@ export const bytesOf = {
   ping: Buffer.of(0xc0, 0),
 };
 
-/** A connection to the gateway that sends bytes as they are and counts the packets that come back by their type. */
+/** A connection to the gateway that sends raw bytes and counts received packets by type. */
 export class Wire {
   readonly socket: Duplex;
   /** Packets received, by type. */
@@ -237,7 +237,7 @@ export class Wire {
     });
   }
 
-  /** A connection that has been let in. */
+  /** An accepted connection. */
   static async client(port: number, clientId: string, how: Coming = {}): Promise<Wire> {
     return (await Wire.open(port)).login(clientId, how);
   }

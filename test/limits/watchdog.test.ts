@@ -1,4 +1,4 @@
-// The watchdog of a running gateway: input that holds the event loop is counted, and its client is named.
+// The watchdog of a running gateway: input that blocks the event loop is counted, and its client is named.
 import { generate } from 'mqtt-packet';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { memoryPair } from '../../src/transport/memory.ts';
@@ -6,7 +6,7 @@ import { testGateway } from '../harness/gateway.ts';
 
 const CONF = 'listeners.tcp { bind = "127.0.0.1:0" }\nmqtt { sys_interval = 0 }';
 
-/** What is reported when the answer to a PINGREQ takes 80 ms, `cpuMs` of them on a processor. */
+/** The report when the answer to a PINGREQ takes 80 ms, `cpuMs` of them on a processor. */
 async function slowPing(cpuMs: number): Promise<{ named: unknown[]; counted: number[] }> {
   const { gateway, messages, stop } = await testGateway(CONF);
   let user = 0;

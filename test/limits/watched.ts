@@ -1,4 +1,4 @@
-// A gateway in a process of its own with a small heap, forked by watch.ts. Answers requests for its memory, and for the
+// A gateway in its own process with a small heap, forked by watch.ts. Answers requests for its memory, and for the
 // delays that watchdog.ts measures.
 import { once } from 'node:events';
 import { systemClock } from '../../src/base/clock.ts';

@@ -1,4 +1,4 @@
-// One connection of a scripted client: turns actions into bytes, notes all it sends and receives, and keeps the
+// One connection of a scripted client: turns actions into bytes, records all it sends and receives, and keeps the
 // client's half of the QoS exchanges. Knows nothing of the model and checks nothing. Driven by play.ts.
 import { generate, type IPublishPacket, type Packet, parser } from 'mqtt-packet';
 import { connectPacket, publishPacket, subscription, withProperties } from './packets.ts';
@@ -54,7 +54,7 @@ export class Client {
     this.flush();
   }
 
-  /** Sends again what an earlier connection left unfinished [MQTT-4.4.0-1]. */
+  /** Resends the unfinished exchanges of an earlier connection [MQTT-4.4.0-1]. */
   resume(): void {
     if (this.state !== 'connected') return;
     for (const [messageId, packet] of this.unfinished) {
@@ -76,7 +76,7 @@ export class Client {
     return true;
   }
 
-  /** Hears no more. `how` is what the trace says; null: nothing. */
+  /** Stops receiving. `how` is recorded in the trace unless it is null. */
   end(how: 'dropped' | 'closed' | null): void {
     if (this.state === 'closed') return;
     this.state = 'closed';
@@ -121,7 +121,7 @@ export class Client {
   private publish(action: Extract<Action, { do: 'publish' }>): void {
     const packet = publishPacket(action, `${this.link}-${this.count++}`, this.version);
     if (packet.qos > 0) {
-      // The lowest free one: an identifier that the broker has failed to forget is met again at once.
+      // The lowest free one, so that an identifier the broker failed to release is reused immediately.
       packet.messageId = 1;
       while (this.unfinished.has(packet.messageId)) packet.messageId++;
       this.unfinished.set(packet.messageId, packet);

@@ -1,5 +1,5 @@
-// Where mosquitto 2.0.11 and the model differ, as random scripts found it. Each row has the shrunk script that shows
-// it, and a rewriting that keeps other scripts clear of it, so that they can show what lies behind it.
+// Where mosquitto 2.0.11 and the model differ, as found by random scripts. Each row has the shrunk script that shows
+// it, and a rewrite that keeps other scripts clear of it, so that they can find further differences.
 // docs/reliability.md lists the same rows.
 import type { Action, Script, Step } from './script.ts';
 import type { Violation } from './violations.ts';
@@ -12,13 +12,13 @@ export interface KnownDifference {
   readonly text: string;
   /** Of MQTT 5.0. */
   readonly clause: string;
-  /** The standard leaves the choice, and the model has that of the gateway. */
+  /** The standard allows both; the model follows the gateway. */
   readonly allowed: boolean;
   readonly script: Script;
   readonly avoid: Avoid;
 }
 
-/** Replaces the value of a key, wherever it stands. */
+/** Replaces the value of a key, wherever it occurs. */
 function change<T>(key: string, to: (value: T) => T | undefined): Avoid {
   return (part) => {
     if (part[key] !== undefined) part[key] = to(part[key] as T);

@@ -1,6 +1,6 @@
 // The store's writer thread without a thread: the real tables, Applier and restore on an SQLite in memory, one turn of
 // the event loop away. A seed thus repeats every commit, and a kill can fall between any two turns. Stands in for
-// store/worker.ts; real files and real kills are the matter of test/store and test/chaos.
+// store/worker.ts; real files and real kills are covered by test/store and test/chaos.
 import { EventEmitter } from 'node:events';
 import { syncBuiltinESMExports } from 'node:module';
 import threads from 'node:worker_threads';
@@ -14,7 +14,10 @@ import { resumedMs } from '../../src/store/time.ts';
 import type { DiskState } from './trace.ts';
 
 class Writer extends EventEmitter {
-  /** dead: its gateway has been killed; it confirms everything and writes nothing, so that the remains can stop. */
+  /**
+   * dead: its gateway has been killed; it confirms everything and writes nothing, so that the old instance can shut
+   * down.
+   */
   state: 'running' | 'failed' | 'dead' = 'running';
   private readonly disk: Disk;
   private readonly applier: Applier;
@@ -59,7 +62,7 @@ class Writer extends EventEmitter {
   }
 }
 
-/** Opening a database and preparing its statements costs more than a short script: both are used again. */
+/** Opening a database and preparing its statements costs more than a short script: both are reused. */
 const spare: Database[] = [];
 
 function newDatabase(): Database {
@@ -101,7 +104,7 @@ export class Disk {
     this.writer?.send({ kind: 'space', space: this.space });
   }
 
-  /** The present writer writes no more. */
+  /** Stops all writes of the current writer. */
   cut(): void {
     if (this.writer !== null) this.writer.state = 'dead';
   }

@@ -15,7 +15,7 @@ import { accessFiles, type Machine, type Subject, type Wire, type WireEvents } f
 import type { DiskState } from './trace.ts';
 
 const DAY_MS = 86_400_000;
-/** More turns without a pause are a loop. */
+/** More turns than this without a pause indicate an endless loop. */
 const MOST_TURNS = 200_000;
 
 function configuration({ limits, anyOwner }: Settings, access: Access, folder: string): string {

@@ -1,5 +1,6 @@
-// Random scripts of 30 to 300 steps, one for each seed. Few names and topics, so that clients meet. Each script leaves
-// out about half of the features: those that remain are exercised more deeply (Groce et al., "Swarm Testing", 2012).
+// Random scripts of 30 to 300 steps, one for each seed. Few names and topics, so that clients interact. Each script
+// leaves out about half of the features: those that remain are exercised more deeply (Groce et al., "Swarm Testing",
+// 2012).
 import fc, { type Arbitrary } from 'fast-check';
 import type { Access, Action, Content, Filter, Limits, Login, Script, Step } from './script.ts';
 import { CLIENTS, LISTENERS, USERS } from './script.ts';
@@ -18,7 +19,7 @@ const list = <T>(of: Arbitrary<T>, minLength: number, maxLength: number): Arbitr
   fc.array(of, { minLength, maxLength, size: 'max' });
 const weighted = <T>(...rows: [number, Arbitrary<T>][]): Arbitrary<T> =>
   fc.oneof(...rows.map(([weight, arbitrary]) => ({ weight, arbitrary })));
-/** Present in `percent` of a hundred cases. */
+/** Present with a probability of `percent`. */
 const some = <T>(percent: number, of: Arbitrary<T>): Arbitrary<T | undefined> =>
   weighted<T | undefined>([100 - percent, fc.constant(undefined)], [percent, of]);
 const words = (...parts: Arbitrary<string>[]): Arbitrary<string> => fc.tuple(...parts).map((all) => all.join(' '));

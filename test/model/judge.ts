@@ -86,7 +86,7 @@ export function judge(settings: Settings, trace: readonly Entry[]): Finding | nu
     const next = read(settings, trace, affirmed);
     if (next === null) return null;
     left = next.finding.at > readings[0].finding.at ? PATIENCE : left - 1;
-    // A guess that led to an earlier end may still be right, if one that follows from it is changed too.
+    // A guess that led to an earlier failure may still be right, if one that follows from it is changed too.
     if (next.finding.at < base.finding.at) next.untried.splice(0, next.untried.indexOf(guess) + 1);
     (next.finding.at === base.finding.at ? unchanged : readings).push(next);
     readings.sort((a, b) => b.finding.at - a.finding.at);

@@ -1,4 +1,4 @@
-// The model against a broker that was not written here: it agrees with mosquitto but for the rows of differences.ts.
+// The model against an independent broker: it agrees with mosquitto except for the rows of differences.ts.
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';

@@ -18,7 +18,7 @@ const IDLE_ROUNDS = 2;
 async function dial(port: number): Promise<Socket> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true });
   await once(socket, 'connect');
-  // A reset is followed by 'close', which is what counts.
+  // A reset is followed by 'close', which is handled.
   return socket.on('error', () => {});
 }
 

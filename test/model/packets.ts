@@ -1,4 +1,4 @@
-// The packets that the words of a script stand for, with the defaults of what a script leaves out. Used by client.ts.
+// Builds packets from script actions, with defaults for omitted fields. Used by client.ts.
 import type { IConnectPacket, IPublishPacket, ISubscription } from 'mqtt-packet';
 import { type Content, type Filter, type Login, PASSWORD, type Version } from './script.ts';
 
@@ -19,7 +19,7 @@ export function withProperties<T extends object>(version: Version, all: T): { pr
   return { properties: Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined)) as T };
 }
 
-/** `label` becomes the payload and tells this message from all others. */
+/** `label` becomes the payload and identifies the message. */
 export function publishPacket(content: Content, label: string, version: Version): IPublishPacket {
   const { topic = 'a', qos = 1, retain = false, size, expiry } = content;
   const payload = size === 'empty' ? '' : label.padEnd(size === 'large' ? LARGE_PAYLOAD_BYTES : 0, '.');

@@ -1,5 +1,5 @@
-// Runs a script against a broker and writes down what happens. One client acts at a time and the broker finishes its
-// work in between, so the order of the trace is the order in which the broker saw things.
+// Runs a script against a broker and records a trace. One client acts at a time and the broker finishes its work in
+// between, so the order of the trace is the order in which the broker saw things.
 import { setImmediate as turn } from 'node:timers/promises';
 import { Client, type Unfinished } from './client.ts';
 import { type Action, CLIENTS, type ClientName, type Login, type Script, type Step } from './script.ts';
@@ -30,7 +30,7 @@ class Player {
 
   async run(): Promise<void> {
     for (const step of this.script.steps ?? []) await this.step(step);
-    // In the end all clients fetch what has been kept for them.
+    // Finally, all clients fetch their queued messages.
     for (const name of [...this.latest.keys()]) {
       (await this.connected(name)).slow = false;
       await this.settle();

@@ -1,4 +1,4 @@
-// What a script is: settings, four clients, and steps of clients and of their surroundings. Plain JSON, made by
+// The script format: settings, four clients, and steps of clients and of their environment. Plain JSON, made by
 // generate.ts and run by play.ts. Every key but `do` and every element of a list may be left out, which is all that
 // shrink.ts needs to know. Intervals are in seconds.
 import type { Violation } from './violations.ts';
@@ -27,7 +27,7 @@ export interface Limits {
   queue_qos0?: boolean;
 }
 
-/** What a reload changes. */
+/** The settings that a reload changes. */
 export interface Access {
   /**
    * Lines of ACL files as "listener user access filter"; the user `-` is the anonymous one. A user without a line
@@ -92,7 +92,7 @@ export type Action =
   | { do: 'unsubscribe'; filter?: string }
   /** Sends one of the acknowledgements that the client owes. */
   | { do: 'acknowledge'; skip?: number; how?: 'refusing' | 'wrong kind' }
-  /** Sends a QoS 2 message that has not been released again. */
+  /** Resends a QoS 2 message that has not been released. */
   | { do: 'repeat' }
   /** PUBREL for an identifier that is not in use. */
   | { do: 'stray' }

@@ -1,10 +1,11 @@
-// What play.ts needs of a broker under test, and the files of users and rights that gateway and mosquitto both read.
+// The interface between play.ts and a broker under test, and the files of users and rights that gateway and mosquitto
+// both read.
 import { createHash } from 'node:crypto';
 import { type Access, LISTENERS, type Listener, PASSWORD, USERS } from './script.ts';
 import type { DiskState } from './trace.ts';
 
 export interface Wire {
-  /** `packets`: how many there are in it at most. */
+  /** `packets`: the maximum number of packets it contains. */
   write(bytes: Buffer, packets: number): void;
   drop(): void;
 }
@@ -19,7 +20,7 @@ export interface Subject {
   readonly nowMs: number;
   /** Internal errors so far. */
   readonly errors: readonly string[];
-  /** Null where time, disk and process are not ours to command: such steps are left out. */
+  /** Null if the test cannot control time, disk and process; such steps are then skipped. */
   readonly machine: Machine | null;
   dial(listener: Listener, events: WireEvents): Promise<Wire>;
   /** Resolves when the broker has done all it can do without time passing. */
@@ -35,7 +36,7 @@ export interface Machine {
   reload(access: Access): Promise<void>;
   /** From this call on nothing reaches the disk. */
   kill(): void;
-  /** Stops in order, or clears away what has been killed. */
+  /** Stops gracefully, or cleans up after a kill. */
   stop(): Promise<void>;
   start(downMs: number): Promise<void>;
 }

@@ -1,5 +1,5 @@
-// What could be seen from outside while a script ran: the only thing that the model gets. Written by play.ts and
-// client.ts. Packets are those of the package mqtt-packet, so that the gateway's codec does not check itself.
+// The externally visible events of a script run, which are the model's only input. Written by play.ts and client.ts.
+// Packets are those of the package mqtt-packet, so that the gateway's codec does not check itself.
 import type { Packet } from 'mqtt-packet';
 import type { Access, Listener } from './script.ts';
 import type { Violation } from './violations.ts';
@@ -30,7 +30,7 @@ function brief(key: string, value: unknown): unknown {
   return typeof plain === 'string' ? plain.replace(/\.{4,}/, '...') : plain;
 }
 
-/** One line for people. */
+/** One human-readable line. */
 export function describe(entry: Entry): string {
   const what = 'packet' in entry ? `${entry.is} ${entry.packet.cmd.toUpperCase()}` : entry.is;
   const details = JSON.stringify('packet' in entry ? entry.packet : entry, brief).slice(1, -1);

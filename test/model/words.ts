@@ -1,4 +1,4 @@
-// Shorthand for scripts that are written by hand: what clients a and b send, and how they connect.
+// Shorthand for hand-written scripts: the actions and logins of clients a and b.
 import type { Action, Login, Step } from './script.ts';
 
 export const SHARED = '$share/g/#';

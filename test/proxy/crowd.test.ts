@@ -1,5 +1,6 @@
-// A proxy before real brokers with as many clients as the machine allows, and with more clients than there are file descriptors for.
-// Where the limit of open files is low the crowd is smaller; the name of the test says how large it is. Skipped without mosquitto.
+// A proxy in front of real brokers with as many clients as the machine allows, and with more clients than there are
+// file descriptors for. Where the limit of open files is low the crowd is smaller; the name of the test says how large
+// it is. Skipped without mosquitto.
 import { execFileSync } from 'node:child_process';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { Crowd } from '../harness/crowd.ts';
@@ -9,7 +10,7 @@ import { ProxyProcess } from '../harness/proxy-process.ts';
 
 const able = programPath('mosquitto') !== null && process.platform === 'linux';
 const LIMIT = able ? Number(execFileSync('sh', ['-c', 'ulimit -Hn'], { encoding: 'utf8' })) || 65_536 : 0;
-/** 60 of 100 clients take two descriptors of the gateway, the others are led to the built-in broker and take one. */
+/** 60 of 100 clients take two descriptors of the gateway, the others are routed to the built-in broker and take one. */
 const CROWD = Math.min(10_400, Math.floor((LIMIT - 400) / 1.62));
 const MB = 1024 * 1024;
 
@@ -61,7 +62,8 @@ describe.skipIf(!able)('a crowd', () => {
       process.stderr.write(
         `resident MB with ${CROWD} clients, cycle by cycle: ${peaks.map((p) => Math.round(p / MB)).join(', ')}; ${Math.round(gateway.residentBytes / MB)} after\n`,
       );
-    // Measured over eight cycles it swings by a fifth from the second on: garbage is collected when it has grown to what is in use.
+    // Measured over eight cycles, it varies by 20% from the second on: garbage is collected when it equals the live
+    // heap.
     expect(peaks[2]).toBeLessThan(peaks[1] * 1.3 + 8 * MB);
   }, 120_000);
 

@@ -1,4 +1,4 @@
-// Sessions of datagrams with stand-ins for sockets and a clock of our own: when they begin, where they go, what ends them.
+// Datagram sessions with fake sockets and a fake clock: creation, routing and termination.
 import { afterEach, describe, expect, it } from 'vitest';
 import { Proxies } from '../../src/proxy/proxies.ts';
 import type { ProxyOptions } from '../../src/proxy/proxy.ts';

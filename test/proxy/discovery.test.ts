@@ -1,5 +1,5 @@
-// Pools whose servers are found while they run: from the DNS, a file, a web server, Consul. What changes arrives, what fails or is empty
-// keeps the servers there are, and what is malformed is not half used.
+// Server discovery from DNS, a file, a web server or Consul. Changes are applied, a failed or empty result keeps the
+// current servers, and a malformed one is never partly applied.
 import { describe, expect, it } from 'vitest';
 import { addressFacts } from '../../src/proxy/connect/facts.ts';
 import { foundServer, MAX_SERVERS, splitAddress } from '../../src/proxy/discovery/found.ts';
@@ -31,7 +31,7 @@ function page(document: unknown, headers: Record<string, string> = {}, status = 
 
 const a = (address: string, ttl = 60): DnsRecord => ({ type: 'A', ttl, address });
 
-/** Each source by itself: how its answer is set, and what the pool is made with. */
+/** For each source: how to set its response, and the pool's options. */
 const SOURCES = [
   {
     name: 'dns',

@@ -1,4 +1,4 @@
-// docs/proxy-features.md promises things and names the tests that hold them: each of these has to exist, under this very name.
+// Every test that docs/proxy-features.md cites must exist under exactly that title.
 import { existsSync, readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 

@@ -1,4 +1,5 @@
-// docs/from-nginx.md: each of its examples is a configuration that loads without a problem or a warning, and it names every directive.
+// docs/from-nginx.md: each of its examples is a configuration that loads without a problem or a warning, and it names
+// every directive.
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { load } from '../harness/config-files.ts';
@@ -19,7 +20,7 @@ const texts = examples.flatMap(([heading, text]) =>
     .map((one): [string, string] => [heading, one]),
 );
 
-/** By the modules of NGINX's stream documentation; of HAProxy what concerns MQTT and stick tables. */
+/** Grouped by NGINX stream module; for HAProxy, the MQTT and stick table directives. */
 const DIRECTIVES = {
   mqtt_preread: 'mqtt_preread',
   mqtt_filter: 'mqtt mqtt_buffers mqtt_rewrite_buffer_size mqtt_set_connect',

@@ -1,5 +1,5 @@
-// Bytes through whole proxies on real sockets, where buffers are lent and sockets fill up: nothing is lost or mixed up, memory stays bounded,
-// and whoever dawdles before CONNECT is cut off, with TLS and without.
+// Bytes through whole proxies on real sockets, where buffers are lent and sockets fill up: nothing is lost or mixed up,
+// memory stays bounded, and clients that are slow to send CONNECT are disconnected, with TLS and without.
 import { execFileSync } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -45,7 +45,7 @@ function dial(port: number): Socket {
   return socket;
 }
 
-/** Resolves with the hash of the first `bytes` that come; reads `pieces` of them and then rests for a moment, again and again. */
+/** Resolves with the hash of the first `bytes` received; pauses briefly after every `pieces` reads. */
 async function drink(socket: Socket, bytes: number, pieces = Number.POSITIVE_INFINITY): Promise<string> {
   const hash = createHash('sha256');
   let seen = 0;
@@ -101,7 +101,7 @@ describe('a session on sockets', () => {
 
   it('of many at once are not mixed up', async () => {
     const target = await server((socket) => {
-      // An echo behind CONNACK.
+      // Sends CONNACK, then echoes.
       let first = true;
       socket.on('data', (chunk) => {
         if (first) socket.write(CONNACK);
@@ -151,7 +151,7 @@ describe('a session on sockets', () => {
       const client = dial(port);
       client.write(connectBytes({ keepAlive: 0 }));
       await once(client, 'data');
-      // The proxy's own ends: accepted ones have its port here, dialled ones the server's there.
+      // The proxy's sockets: accepted ones have its port as local port, dialled ones the server's as remote port.
       const timers = (filter: string): string =>
         execFileSync('ss', ['-Htno', 'state', 'established', filter]).toString();
       expect(timers(`sport = :${port}`)).toContain('timer:(keepalive');

@@ -1,5 +1,6 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// Clients through a proxy, from their first byte to their line in the metrics, on connections without sockets and with a clock of our own.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Clients through a proxy, from their first byte to their line in the metrics, with in-memory connections and a fake
+// clock.
 import { afterEach, describe, expect, it } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import { encodeConnack } from '../../src/mqtt/codec/connect.ts';

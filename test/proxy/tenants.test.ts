@@ -1,5 +1,5 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// Tenants behind `inspect` before a real mosquitto: one tries everything to read what is another's or to write there.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Tenants behind `inspect` in front of a real mosquitto: one tries everything to read or write another tenant's topics.
 // Skipped without mosquitto.
 import { connectAsync, type IClientOptions, type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -12,7 +12,7 @@ afterEach(async () => {
   for (const one of undo.splice(0).reverse()) await one();
 });
 
-/** What may be tried to get out of "tenant/ann/". */
+/** Attempts to escape from "tenant/ann/". */
 const FILTERS = [
   '#',
   '+/#',
@@ -65,7 +65,7 @@ proxy.p { bind = "127.0.0.1:${port}", default = a, inspect = true, filter { pref
       await bob.publishAsync('x/kept', 'secret', { qos: 1, retain: true });
       const ann = await open(port, { username: 'ann', protocolVersion });
       const atAnn = heard(ann);
-      // One by one: a broker may end the session for one of them, the others are to be tried all the same.
+      // One at a time: the broker may end the session for one of them, and the rest must still be tried.
       for (const filter of FILTERS) await ann.subscribeAsync(filter, { qos: 1 }).catch(() => {});
       expect(ann.connected).toBe(true);
       const atBob = heard(bob);
@@ -74,7 +74,7 @@ proxy.p { bind = "127.0.0.1:${port}", default = a, inspect = true, filter { pref
         await ann.publishAsync(topic, 'from ann', { qos: 1 });
       await bob.publishAsync('x/live', 'secret', { qos: 2 });
       bob.stream.destroy();
-      // Its will is published by then, kept: whoever asks afterwards comes after everything that ann could have got.
+      // By then its will is published and retained, so a later request follows everything that ann could have received.
       const again = await open(port, { username: 'bob', protocolVersion });
       const wills = heard(again);
       const told = new Promise<void>((resolve) => again.on('message', (topic) => topic === 'x/will' && resolve()));

@@ -1,5 +1,5 @@
-// A proxy with topics on real sockets, which reads into buffers that it uses again: under back pressure, with packets cut anywhere, every
-// byte arrives as it was sent, both ways, in order for each server.
+// A proxy with topics on real sockets, which reads into reused buffers: under back pressure, with packets cut anywhere,
+// every byte arrives as it was sent, both ways, in order for each server.
 import { once } from 'node:events';
 import { type AddressInfo, createServer, connect as dial, type Server, type Socket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
@@ -23,7 +23,7 @@ afterEach(async () => {
   for (const one of undo.splice(0).reverse()) await one();
 });
 
-/** What came, by topic: the numbers in their order, or what is wrong. */
+/** By topic: the received numbers in order, or an error. */
 class Received {
   readonly numbers = new Map<string, number[]>();
   count = 0;
@@ -33,7 +33,7 @@ class Received {
   private readonly done: () => void;
   private readonly wanted: number;
 
-  /** Reads `socket` with pauses: what is sent to it piles up before it. */
+  /** Reads `socket` with pauses, to cause back-pressure. */
   constructor(socket: Socket, wanted: number, done: () => void) {
     this.wanted = wanted;
     this.done = done;
@@ -79,7 +79,7 @@ async function sendAll(socket: Socket, packets: readonly Buffer[], random: Rando
   }
 }
 
-/** A server that accepts a client, takes what it sends and sends its own messages. */
+/** A server that accepts a client, receives its messages and sends its own. */
 async function server(name: string, wanted: number, done: () => void): Promise<{ port: number; got: Received[] }> {
   const got: Received[] = [];
   const random = new Random(name.length);

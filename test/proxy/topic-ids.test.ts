@@ -1,5 +1,6 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// Client ids that topic rules make of a client's certificate: a client without it is refused, it does not share an id.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Client ids that topic rules derive from a client's certificate: a client without one is refused rather than sharing
+// an id.
 import { expect, it } from 'vitest';
 import { TopicRules } from '../../src/proxy/topics/table.ts';
 import { facts } from '../harness/proxy-parts.ts';

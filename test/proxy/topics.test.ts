@@ -1,5 +1,6 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// One client and the servers of several upstreams, by topic: packets in and out of a proxy without sockets, with a clock of our own.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// One client and the servers of several upstreams, by topic: packets in and out of a proxy without sockets, with a fake
+// clock.
 import { readFileSync } from 'node:fs';
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { newFrame } from '../../src/mqtt/codec/codec.ts';
@@ -38,7 +39,7 @@ afterEach(async () => {
   running = null;
 });
 
-/** One end of a conversation: what came, decoded; what is sent, encoded. */
+/** One end of a conversation: decodes incoming packets and encodes outgoing ones. */
 class Talker {
   readonly got: AnyPacket[] = [];
   closed = false;
@@ -61,7 +62,7 @@ class Talker {
     this.connection.write(Buffer.concat(packets.map((packet) => encodeAny(this.version, packet))), () => {});
   }
 
-  /** What came since the last call, as short texts. */
+  /** The packets received since the last call, as short strings. */
   news(): string[] {
     return this.got.splice(0).map(short);
   }
@@ -155,7 +156,7 @@ interface Stage {
   /** The last connection to an upstream. */
   at(upstream: string): Talker;
   dial(fields?: Partial<ConnectPacket>, bytes?: Buffer): Promise<Talker>;
-  /** A client that is in; answers of the servers that are asked at once are given. */
+  /** A connected client; the servers that are dialled up front have responded. */
   enter(fields?: Partial<ConnectPacket>, present?: boolean): Promise<Talker>;
   away(upstream: string): Promise<void>;
   back(upstream: string): Promise<void>;
@@ -625,7 +626,7 @@ describe('messages that wait for the Receive Maximum of a client', () => {
   const large = (topic: string, count: number): AnyPacket[] =>
     Array.from({ length: count }, () => publish(topic, 0, 0, { payload: Buffer.alloc(40_000) }));
 
-  /** Two servers have one message each with the client, and one each waiting. */
+  /** Two servers each have one message in flight to the client and one waiting. */
   async function crowded(qos: Qos, routing: Partial<TopicRoutingOptions> = {}) {
     const made = await stage(routing);
     const client = await made.enter({

@@ -1,4 +1,5 @@
-// A failed run gets one second look: what fails twice fails, what passes alone is named as unsteady, and nothing else turns a failure into a pass.
+// Failed files are rerun once: a second failure fails the run, a test that passes alone is listed as unsteady, and
+// nothing else turns a failure into a pass.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';

@@ -15,7 +15,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** What a bundle of this source prints. */
+/** The output of a bundle of this source. */
 async function printed(source: string): Promise<string> {
   const file = path.join(folder, 'out.mjs');
   const stdin = { contents: source, resolveDir: folder };

@@ -1,4 +1,4 @@
-// The list of normative statements and its tags: nothing is named that is no statement, and nothing is left without a line.
+// Normative statements and their tags: every tag matches a statement, and every statement is covered.
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';

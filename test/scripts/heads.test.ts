@@ -1,8 +1,8 @@
-// The check of file heads finds names of files that are not there and claims of use that no import backs.
+// The check of file heads finds references to missing files, and "used by" claims without an import.
 import { expect, it } from 'vitest';
 import { checkHeads } from '../../scripts/heads.ts';
 
-/** What is wrong with these sources: text of the head, then the files it imports. */
+/** The violations in these sources, each given as its head text and the files it imports. */
 function breaches(files: Record<string, readonly [head: string, ...targets: string[]]>): string[] {
   const modules = Object.entries(files).map(([file, [source, ...targets]]) => ({ file, source, targets }));
   return checkHeads(modules, new Set(['test/there.ts'])).map(({ file, text }) => `${file} ${text}`);

@@ -1,5 +1,5 @@
-// The image: its entry opens the gateway only with a password, its build follows the rules of careful images, and the compose files name
-// what exists. `make tryimage` builds and runs it.
+// The image: its entry point opens the gateway only with a password, its build follows best practice, and the compose
+// files refer to existing files. `make tryimage` builds and runs it.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
@@ -16,7 +16,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** What the entry starts: its words, and the variables of ours that it passes on. */
+/** The command that the entry point runs: its arguments and Tidegate's environment variables. */
 function enter(variables: Readonly<Record<string, string>>, words: readonly string[] = ['start', '-c', 'x.conf']) {
   const env = { PATH: `${folder}:/usr/bin:/bin`, ...variables };
   const result = spawnSync('sh', [path.join(docker, 'entrypoint.sh'), ...words], { encoding: 'utf8', env });

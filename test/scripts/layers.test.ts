@@ -1,8 +1,8 @@
-// The check of layers finds what it is for: imports upwards or from behind a seam, cycles, files that act when they are loaded.
+// The layer check finds upward imports, imports that bypass a seam, cycles and import-time side effects.
 import { describe, expect, it } from 'vitest';
 import { checkLayers } from '../../scripts/layers.ts';
 
-/** file:line of each breach in these sources. */
+/** file:line of each violation in these sources. */
 function breaches(files: Record<string, string>): string[] {
   return checkLayers(new Map(Object.entries(files))).map(({ file, line, text }) => `${file}:${line} ${text}`);
 }

@@ -1,4 +1,4 @@
-// Manual pages: one for each command and one for the configuration, that a formatter reads without a complaint.
+// Manual pages: one for each command and one for the configuration; all format without warnings.
 import { spawnSync } from 'node:child_process';
 import { expect, it } from 'vitest';
 import { manualPages } from '../../scripts/manual.ts';

@@ -1,4 +1,4 @@
-// Maps of folders: one line a file from its own head, in the head of the seam, the same however often they are made.
+// Folder maps in the seam's head: one line per file, taken from its head; regeneration is idempotent.
 import { expect, it } from 'vitest';
 import { phraseOf, withMap } from '../../scripts/maps.ts';
 

@@ -1,4 +1,4 @@
-// Licences and bill of materials of what is bundled: every package with its text, equal builds with equal bytes, nothing unlicensed.
+// Licence notices and bill of materials: every bundled package has its licence text, and the output is reproducible.
 import { mkdirSync, mkdtempSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';

@@ -1,4 +1,4 @@
-// A release is the same bytes, whatever folder, umask, time zone, language and number of processors it is built with.
+// A release is byte-identical regardless of folder, umask, time zone, locale and number of processors.
 import { spawnSync } from 'node:child_process';
 import path from 'node:path';
 import { describe, expect, it } from 'vitest';

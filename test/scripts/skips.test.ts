@@ -1,4 +1,4 @@
-// What a run skipped is listed with its reason; in CI a skip without one that holds here fails the run.
+// Skipped tests are listed with their reason; in CI, a skip without a valid reason fails the run.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
@@ -12,7 +12,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** The output and exit code for one skipped test with these names around it. */
+/** The output and exit code for one skipped test in groups with these titles. */
 function run(names: readonly string[], strict = true, PATH = process.env.PATH): { text: string; code: number | null } {
   const file = path.join(folder, 'report.json');
   const test = { status: 'skipped', title: names.at(-1), ancestorTitles: names.slice(0, -1) };
@@ -38,7 +38,7 @@ it('a program that is missing is a reason and its package is named; one that is 
     code: 0,
     text: expect.stringContaining('apt-get install fish'),
   });
-  // sh is found by a shell in any case: gcc stands for a program that may be there.
+  // A shell always finds sh, so gcc serves as the program that may be installed.
   writeFileSync(path.join(without, 'gcc'), '#!/bin/sh\n', { mode: 0o755 });
   expect(run(['with gcc (skipped without gcc)'], true, `${without}:/usr/bin:/bin`).code).toBe(1);
 });

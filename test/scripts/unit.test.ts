@@ -1,5 +1,5 @@
-// The unit of the packages: systemd reads it without complaint, its score does not get worse, and what it takes away is not
-// needed: every system call of a gateway at work is one that the filter lets through.
+// The packaged systemd unit: it loads without warnings, its security score does not regress, and its filter allows
+// every system call of a working gateway.
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -12,7 +12,7 @@ const ROOT = path.join(import.meta.dirname, '../..');
 const unit = readFileSync(path.join(ROOT, 'etc/systemd/tidegate.service'), 'utf8');
 const hasSystemd = spawnSync('systemd-analyze', ['--version']).status === 0;
 const hasStrace = existsSync('/usr/bin/strace');
-/** Of 10; lower is better. */
+/** Out of 10; lower is better. */
 const MOST_EXPOSURE = 2;
 let folder: string;
 beforeAll(() => {
@@ -20,7 +20,7 @@ beforeAll(() => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-/** The calls of a set of systemd, the sets within it included. */
+/** The system calls in a systemd set, including nested sets. */
 function callsOf(set: string): string[] {
   const lines = execFileSync('systemd-analyze', ['syscall-filter', set], { encoding: 'utf8' }).split('\n').slice(1);
   const names = lines.map((line) => line.trim()).filter((line) => line !== '' && !line.startsWith('#'));

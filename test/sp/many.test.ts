@@ -1,4 +1,4 @@
-// Runs of messages: sendMany() of native sockets does what send() does for each of them, whatever the protocol, transport and policy.
+// sendMany() on native sockets is equivalent to repeated send(), for every protocol, transport and policy.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';

@@ -1,4 +1,5 @@
-// The driver over libnanomsg: the common contract as far as the library goes. Skipped, with the reason, where the package is not built.
+// The driver over libnanomsg: the common contract as far as the library goes. Skipped, with the reason, where the
+// package is not built.
 import { describe, expect, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
 import { errorText, GatewayError } from '../../src/base/errors.ts';

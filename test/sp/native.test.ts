@@ -1,4 +1,4 @@
-// The native SP driver: the common contract, and what only it promises: bytes on the wire, bounds, policies.
+// The native SP driver: the common contract, and its own guarantees: bytes on the wire, bounds, policies.
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -213,7 +213,7 @@ describe('native socket on the wire', () => {
     await watch.until(() => watch.count('pipe-down') === 1);
   });
 
-  /** Fills a peer that does not read with numbered frames; what it finds when it reads on. */
+  /** Floods a stalled peer with numbered frames; returns the frames it receives when it resumes. */
   const stopped = async (
     overflow: 'drop_oldest' | 'drop_newest',
   ): Promise<{ got: number[]; total: number; dropped: number }> => {

@@ -1,4 +1,5 @@
-// Requests, surveys and buses of the native driver: bytes on the wire, many requests at once, peers that go away; and the same with libnng.
+// Requests, surveys and buses of the native driver: bytes on the wire, many requests at once, peers that go away; and
+// the same with libnng.
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
 import type { Protocol, SendReply, SpOptions, SpSocket } from '../../src/sp/sp.ts';
@@ -69,7 +70,7 @@ describe('req0 and rep0', () => {
     expect(frame[8] & 0x80).toBe(0x80);
     expect(frame.subarray(12).toString()).toBe('hi');
     const number = frame.subarray(8, 12).toString('latin1');
-    // An answer to what nobody asked comes first and is nothing.
+    // An unsolicited reply arrives first and is ignored.
     peer.write(frameHex('\x80\x00\x00\x01no'));
     peer.write(frameHex(`${number}yes`));
     expect(await answered).toEqual({ replies: ['yes'], how: 'answered' });

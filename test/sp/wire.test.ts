@@ -13,7 +13,7 @@ import vectors from '../vectors/sp-wire.json' with { type: 'json' };
 
 const hex = (text: string): Buffer => Buffer.from(text.replaceAll(' ', ''), 'hex');
 
-/** Feeds the chunks; what came out, and the first fault. */
+/** Feeds the chunks; returns the output and the first fault. */
 function read(
   ipc: boolean,
   max: number,

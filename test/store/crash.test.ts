@@ -1,4 +1,4 @@
-// kill -9 in the middle of everything, again and again on one database. TIDEGATE_CRASH_ROUNDS=300 makes it a long run.
+// Repeated kill -9 under load on one database. TIDEGATE_CRASH_ROUNDS=300 makes it a long run.
 import { spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
@@ -10,7 +10,7 @@ const ROUNDS = Number(process.env.TIDEGATE_CRASH_ROUNDS ?? 8);
 /** Rounds on one database. */
 const FRESH = 10;
 
-/** What the killed processes have said so far, over all rounds. */
+/** The output of the killed processes over all rounds so far. */
 class Said {
   readonly told = new Map<string, number[]>();
   readonly acknowledged = new Set<string>();
@@ -77,10 +77,10 @@ function check(restored: Restored, said: Said): void {
     expect(queue.map((m) => m.sequence)).toEqual([...present].sort((x, y) => x - y));
     let missing: number | null = null;
     for (const sequence of said.told.get(id) ?? []) {
-      // The next round begins a new stretch of sequences; what the last one left unwritten stays so.
+      // The next round starts a new sequence range; anything the last one did not write stays unwritten.
       if (missing !== null && Math.floor(sequence / 1_000_000) !== Math.floor(missing / 1_000_000)) missing = null;
       if (present.has(sequence)) {
-        // What is stored has no hole before it, or the order of the session would be lost.
+        // No gap may precede a stored message, or the session's order would be lost.
         if (missing !== null) throw new Error(`session ${id}: ${sequence} is there and ${missing} is not`);
       } else if (!said.done.has(`${id} ${sequence}`)) {
         if (said.acknowledged.has(`${id} ${sequence}`))
@@ -108,7 +108,7 @@ test(`nothing acknowledged is lost and order is kept over ${ROUNDS} kills`, {
   let said = new Said();
   let acknowledged = 0;
   for (let round = 1; round <= ROUNDS; round++) {
-    // A store that only grows makes the rounds long: now and then a new one begins.
+    // A growing store slows the rounds, so start a new one periodically.
     if (round % FRESH === 0) {
       path = storePath();
       said = new Said();

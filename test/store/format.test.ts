@@ -1,4 +1,5 @@
-// Files of earlier formats: they open, are brought up to date once, and lose nothing. The files are those that the earlier version wrote.
+// Files of earlier formats: they open, are migrated once, and lose nothing. The files are those that the earlier
+// version wrote.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { gunzipSync } from 'node:zlib';

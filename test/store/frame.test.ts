@@ -1,4 +1,4 @@
-// Batches as bytes between the threads: what goes in comes out, for any event.
+// The byte format of batches between threads: every event survives a round trip.
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Origin } from '../../src/mqtt/message.ts';

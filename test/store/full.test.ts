@@ -1,4 +1,4 @@
-// A disk that is full or fails: what is refused, what waits, how it ends.
+// A full or failing disk: refusals, pending changes and recovery.
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -36,7 +36,7 @@ async function until(journal: Journal, accepting: boolean): Promise<void> {
   while (journal.accepting !== accepting) await new Promise((resolve) => setTimeout(resolve, 5));
 }
 
-/** Queues message `sequence` for session c; the code its publisher gets. */
+/** Queues message `sequence` for session c; returns the code its publisher gets. */
 function publish(journal: Journal, sequence: number, bytes = 100): Promise<number> {
   journal.messageQueued('c', queued(sequence, message('t', Buffer.alloc(bytes, sequence))));
   return settled(journal);
@@ -65,7 +65,7 @@ describe('a store that cannot write', () => {
       expect(journal.accepting).toBe(false);
       expect(logged).toContain('STO-FAILED');
       expect(await publish(journal, 5)).toBe(0x97);
-      // Told meanwhile and never promised: kept in memory.
+      // Changes reported in the meantime and never acknowledged are kept in memory.
       journal.messageDone('c', 1);
       journal.messageState('c', 2, 'sent', 77);
       journal.messageState('c', 4, 'sent', 78);
@@ -172,7 +172,7 @@ describe('a start on a full disk', () => {
     expect(found.queue.map((m) => m.sequence)).toEqual([1]);
     expect(journal.accepting).toBe(false);
     expect(logged).toContain('STO-FAILED');
-    // Its number was free in memory: the row of the expired one must not come between.
+    // Its number was free in memory: the row of the expired one must not interfere.
     expect(await publish(journal, 2)).toBe(0x97);
     journal.messageDone('c', 1);
     rmSync(`${path}.fail`);

@@ -1,4 +1,4 @@
-// The open log of changes and its compaction: only the last word of each row is written.
+// The open log of changes and its compaction: only the latest state of each row is written.
 import { describe, expect, test } from 'vitest';
 import { Hold } from '../../src/mqtt/message.ts';
 import { compact } from '../../src/store/compact.ts';
@@ -45,7 +45,7 @@ function waiting(log: OpenLog, slot: Slot, sequence: number): Event {
   return told(log, QUEUED, slot, sequence, queued(sequence, message('t')));
 }
 
-/** Closes once; gives the sequences written. */
+/** Closes once; returns the sequences written. */
 function close(log: OpenLog, all = false): { batch: Batch; written: number[]; bytes: number } {
   const batch = new Batch(++serial);
   const frame = new FrameWriter();

@@ -1,4 +1,4 @@
-// Opening a database: damaged, foreign, newer, in use, read-only; what is set aside and what is left alone.
+// Opening a database: damaged, foreign, newer, in use, read-only; which files are set aside or left untouched.
 import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import {
@@ -32,7 +32,7 @@ async function start(path: string, options = {}): Promise<ReturnType<typeof test
   return made;
 }
 
-/** A database of about 400 KB, closed in order. */
+/** A database of about 400 KB, closed cleanly. */
 async function filled(): Promise<string> {
   const path = storePath();
   const { journal } = await start(path);
@@ -101,7 +101,7 @@ describe('a damaged database', () => {
   });
 });
 
-/** Offsets in the header (https://www.sqlite.org/fileformat2.html, 1.3) and what a flipped byte there makes of the file. */
+/** Offsets in the header (https://www.sqlite.org/fileformat2.html, 1.3) and the effect of flipping the byte there. */
 const FLIPS: Record<string, number> = {
   'page size': 16,
   'write version': 18,
@@ -187,7 +187,7 @@ describe('a database that is not ours to open', () => {
     expect(child.stdout).toContain('in use by another process');
   });
 
-  // root may write whatever the mode says.
+  // root can write regardless of the file mode.
   test.skipIf(process.geteuid?.() === 0)(
     'is refused when it is read-only, and not touched (not shown as root: root writes everywhere)',
     async () => {
@@ -276,7 +276,7 @@ test('bytes overwritten anywhere never stop the start, and what is restored is w
     const { journal } = testJournal(copy);
     open.push(journal);
     const restored = await journal.load().catch((error: GatewayError) => error.code);
-    // A header that names a newer format is not damage that can be told from one.
+    // Damage that makes the header name a newer format is indistinguishable from that format.
     if (typeof restored === 'string') expect(restored).toBe('STORE-OPEN');
     else {
       for (const m of restored.retained)

@@ -1,4 +1,4 @@
-// The files of a store that are deleted, moved or replaced while a gateway uses them: what was and is acknowledged is found at the next start.
+// Store files that are deleted, moved or replaced while in use: every acknowledged message survives the next restart.
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
@@ -26,7 +26,7 @@ function publish(journal: Journal, sequence: number): Promise<number> {
   return settled(journal);
 }
 
-/** Publishes until one is acknowledged; gives its sequence. */
+/** Publishes until one is acknowledged; returns its sequence. */
 async function publishUntilTaken(journal: Journal, from: number): Promise<number> {
   for (let n = from; ; n++) {
     if ((await publish(journal, n)) === 0) return n;
@@ -53,7 +53,7 @@ for (const [what, remove] of Object.entries(WAYS)) {
     const last = await publishUntilTaken(journal, 4);
     expect(logged).toContain('STO-FAILED');
     expect(await sequences(crashCopy(path))).toEqual(Array.from({ length: last }, (_, n) => n + 1));
-    // And it goes on.
+    // The store keeps working.
     journal.messageDone('c', 1);
     expect(await publish(journal, last + 1)).toBe(0);
     await journal.close();

@@ -1,4 +1,5 @@
-// sync = interval and off: nobody waits, what is lost in a crash is bounded, an orderly stop loses nothing, and a disk that fails still counts.
+// sync = interval and off: nothing waits for the disk, loss in a crash is bounded, a graceful stop loses nothing, and
+// disk failures are still handled.
 import { rmSync, writeFileSync } from 'node:fs';
 import { afterEach, describe, expect, test } from 'vitest';
 import { SQLITE_FULL } from '../../src/store/driver.ts';

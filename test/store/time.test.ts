@@ -1,4 +1,4 @@
-// How much time a store takes to have passed while the gateway was down.
+// How a store estimates the gateway's downtime.
 import { expect, test } from 'vitest';
 import { LONGEST_REST_MS, type Noted, resumedMs } from '../../src/store/time.ts';
 
@@ -7,7 +7,7 @@ const DAY_MS = 24 * HOUR_MS;
 const WALL_MS = Date.UTC(2026, 5, 1);
 const noted: Noted = { steadyMs: 1_000_000, wallMs: WALL_MS, boot: { id: 'a', uptimeMs: 5 * HOUR_MS } };
 
-/** Milliseconds believed to have passed. */
+/** The estimated downtime in milliseconds. */
 function passed(wallMs: number, id: string | null, uptimeMs: number, note: Noted = noted): number {
   return resumedMs(note, { wallMs, boot: { id, uptimeMs } }) - note.steadyMs;
 }

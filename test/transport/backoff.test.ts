@@ -1,4 +1,4 @@
-// Waits between attempts, on a fake clock and with fixed dice.
+// Retry delays, with a fake clock and fixed random numbers.
 import { describe, expect, it } from 'vitest';
 import { Backoff } from '../../src/transport/backoff.ts';
 import { FakeClock } from '../harness/clock.ts';

@@ -1,4 +1,4 @@
-// Runs the transport contract over every carrier there is.
+// Runs the transport contract over every carrier.
 
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';

@@ -1,9 +1,9 @@
-// What is left of the file descriptors, and a start that refuses to call itself ready without any for clients.
+// Counting free file descriptors; startup fails if none are left for clients.
 import { expect, test } from 'vitest';
 import { checkDescriptors } from '../../src/gateway/transports.ts';
 import { ACCEPT_RESERVE, Descriptors } from '../../src/transport/descriptors.ts';
 
-/** As if so many were left. */
+/** Simulates this number of free descriptors. */
 function withFree(count: number): Descriptors {
   const now = new Descriptors(1 << 20).free;
   if (now === null) throw new Error('a limit was given');

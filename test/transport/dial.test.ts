@@ -1,4 +1,4 @@
-// Outgoing connections that fail: refused, silent, given up, nonsense.
+// Outgoing connections that fail: refused, silent, aborted, invalid.
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -14,7 +14,7 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.close();
 });
 
-/** A server that accepts and does what `then` says. */
+/** A server that accepts a connection and calls `then`. */
 async function server(then: (socket: Socket) => void = () => {}): Promise<number> {
   const made = createServer((socket) => {
     sockets.push(socket);

@@ -1,4 +1,4 @@
-// Questions to a name server on this machine: records with their times, cut answers over TCP, forged ones ignored, limits in time.
+// Queries to a local name server: records with TTLs, TCP fallback for truncated responses, forged responses, timeouts.
 import { createSocket, type Socket } from 'node:dgram';
 import { createServer, type Server } from 'node:net';
 import dnsPacket, { type Answer, type DecodedPacket } from 'dns-packet';
@@ -16,7 +16,7 @@ function answer(question: DecodedPacket, answers: Answer[], fields: object = {})
   return dnsPacket.encode({ type: 'response', id: question.id, questions: question.questions, answers, ...fields });
 }
 
-/** Sockets for UDP and TCP on one port of the system's choice; a port that TCP cannot have is left for the next. */
+/** UDP and TCP sockets on the same free port; tries another port if TCP cannot bind it. */
 async function bothOnOnePort(tcp: Server | null): Promise<Socket> {
   for (let tries = 0; ; tries++) {
     const socket = createSocket('udp4');
@@ -34,7 +34,7 @@ async function bothOnOnePort(tcp: Server | null): Promise<Socket> {
   }
 }
 
-/** A name server over UDP, and over TCP on the same port where `tcp` is given. Gives its "host:port". */
+/** A name server over UDP, and over TCP on the same port where `tcp` is given. Returns its "host:port". */
 async function nameServer(udp: Reply, tcp?: Reply): Promise<string> {
   const server =
     tcp === undefined

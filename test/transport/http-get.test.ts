@@ -1,4 +1,4 @@
-// One GET: its answer, its bounds in bytes and time, and what it does not do.
+// A single GET: the response, size and time limits, and unsupported features.
 import { readFileSync } from 'node:fs';
 import { createServer, type RequestListener, type Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';

@@ -1,4 +1,4 @@
-// What memory connections have beyond the contract: names, pieces, limits.
+// Features of memory connections beyond the contract: names, chunking, limits.
 import { describe, expect, it } from 'vitest';
 import { dial } from '../../src/transport/dial.ts';
 import { listenMemory, MemoryNetwork, memoryPair } from '../../src/transport/memory.ts';

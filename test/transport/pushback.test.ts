@@ -1,4 +1,4 @@
-// Connections that were read from before: the bytes come first, then the rest, under the same contract.
+// Connections with pushed-back bytes: those are read first, then the rest, under the same contract.
 import { describe, expect, it } from 'vitest';
 import { memoryPair } from '../../src/transport/memory.ts';
 import { withPushback } from '../../src/transport/pushback.ts';
@@ -18,7 +18,7 @@ describeTransport(
   },
 );
 
-/** A far end whose first bytes were read already and are given back. */
+/** A far end whose first bytes were read already and are pushed back. */
 async function preread(): Promise<[near: Connection, far: Connection]> {
   const [near, far] = memoryPair();
   near.write(Buffer.from('first '), () => {});

@@ -1,4 +1,4 @@
-// Reading into buffers that are used again: nothing is lost, mixed up or overwritten while somebody needs it, and large buffers come back.
+// Reused read buffers: no data is lost, mixed up or overwritten while in use, and large buffers are returned.
 import { once } from 'node:events';
 import { type AddressInfo, createServer, connect as dialSocket, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -92,7 +92,7 @@ describe.each(['dialled', 'accepted'] as const)('a connection that was %s', (whi
       take: (buffer, bytes) => {
         expect(bytes).toBeLessThanOrEqual(buffer.length);
         sink.reader(buffer.subarray(0, bytes));
-        // Now and then it wants nothing for a while.
+        // It pauses from time to time.
         if (turn % 50 === 0) {
           ours.pause();
           setImmediate(() => ours.resume());
@@ -113,7 +113,7 @@ describe.each(['dialled', 'accepted'] as const)('a connection that was %s', (whi
     theirs.write('one');
     await first.reached(3);
     ours.pause();
-    // Bytes that Node reads before it notices, or leaves to the system: both must come, and in order.
+    // Node may read some bytes early and leave others in the kernel: all must arrive, in order.
     theirs.write('two');
     await new Promise((resolve) => setImmediate(resolve));
     await new Promise((resolve) => setImmediate(resolve));

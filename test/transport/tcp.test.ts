@@ -1,4 +1,4 @@
-// The TCP listener: where it binds, what it refuses, the PROXY protocol on it.
+// The TCP listener: binding, refusals and the PROXY protocol.
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';

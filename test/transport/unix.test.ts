@@ -1,4 +1,4 @@
-// Unix socket listeners: the file's mode and group, dead and living sockets in its place, abstract names.
+// Unix socket listeners: the file's mode and group, stale and live sockets at its path, abstract names.
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -148,7 +148,7 @@ describe('listenUnix', () => {
     const { ino } = lstatSync(path);
     await expect(listener(new Door()).start()).rejects.toThrow('address already in use (EADDRINUSE)');
     expect(lstatSync(path).ino).toBe(ino);
-    (await door.next()).destroy(); // whoever looked whether the socket lives
+    (await door.next()).destroy(); // the probe that checked whether the socket is live
     expect(await reaches(door)).toBe(true);
   });
 
@@ -237,7 +237,7 @@ describe.runIf(process.platform === 'linux')('listenUnix with an abstract name',
   it('shows the name with an at sign and leaves no file', async () => {
     const [{ address }] = await listener(new Door(), { path: name }).start();
     expect(address).toBe(`@${name.slice(1)}`);
-    // To the byte: a name padded with NULs would be another name to every other program.
+    // Exact bytes: other programs would treat a NUL-padded name as a different one.
     const names = readFileSync('/proc/net/unix', 'latin1')
       .split('\n')
       .map((line) => line.split(' ').at(-1));

@@ -1,5 +1,5 @@
-// Faults that the gateway once had, each as the edit that brings it back, with the generator that has to find it.
-// Read by run.ts. `now` must occur exactly once in the folder; a row whose text has changed fails as stale.
+// Past bugs, each as the edit that reintroduces it, with the generator that has to find it. Read by run.ts. `now` must
+// occur exactly once in the folder; a row whose text has changed fails as stale.
 
 export interface Mend {
   readonly fault: string;

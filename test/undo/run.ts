@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { MENDS, type Mend } from './mends.ts';
 
-/** Of processor time, so that a busy machine gives the same verdict. */
+/** In CPU time, so that a busy machine gives the same verdict. */
 const LIMIT_SECONDS = 60;
 const MODEL = ['--import', 'tsx', 'test/model/run.ts', '--no-shrink'];
 const VITEST = ['node_modules/vitest/vitest.mjs', 'run', '--bail=1', '--maxWorkers=1'];
@@ -47,7 +47,7 @@ function attempt(mend: Mend): { found: boolean; text: string } {
   const { passed, output, seconds } = node(search);
   writeFileSync(file, source);
   if (passed) return { found: false, text: 'the generator passed' };
-  // A copy that does not compile or start has shown nothing.
+  // A copy that does not compile or start proves nothing.
   const evidence = /--seed (\d+): .*|AssertionError: .*/.exec(output);
   if (evidence === null) return { found: false, text: `no verdict:\n${output.slice(-1500)}` };
   const control = mend.tests ? search : [...MODEL, `--seed=${evidence[1]}`, '--scripts=1'];

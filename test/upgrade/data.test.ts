@@ -10,7 +10,7 @@ import { KillRemote } from '../harness/kill-remote.ts';
 import { frameHex, HELLO, RawSp } from '../harness/raw-sp.ts';
 import { login, PROPERTIES, restoreData, sceneConf } from './scene.ts';
 
-/** Of user_version in the header of an SQLite file. */
+/** Offset of user_version in the header of an SQLite file. */
 const FORMAT_AT = 60;
 
 let program: Program;

@@ -1,6 +1,6 @@
-// Records the data folder that a version leaves behind when it is killed: tsx test/upgrade/record.ts COMMIT.
-// Run it once for each new format of the store. For an earlier format it also tries the way back: that version must
-// refuse the folder, and leave it unchanged, after this tree has migrated it.
+// Records the data folder that a version leaves behind when it is killed: tsx test/upgrade/record.ts COMMIT. Run it
+// once for each new format of the store. For an earlier format it also tries a downgrade: that version must refuse the
+// folder, and leave it unchanged, after this tree has migrated it.
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';

@@ -1,5 +1,5 @@
-// A gateway with something of everything in its store, and its data folder as one file of test/vectors/upgrade.
-// Used by record.ts, which plays the scene with an earlier version, and by data.test.ts, which takes over from it.
+// A gateway with every kind of data in its store, and its data folder as one file of test/vectors/upgrade. Used by
+// record.ts, which plays the scene with an earlier version, and by data.test.ts, which takes over from it.
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';

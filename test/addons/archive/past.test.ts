@@ -1,5 +1,5 @@
-// Figures over time and events: which step an answer has, what a file that does not answer leaves, what is bounded, and
-// that a restart goes on where the gateway stopped. On the real file, without its thread.
+// Metric history and events: the resolution of results, an unresponsive file, bounds, and continuity across a restart.
+// Uses the real file, without its thread.
 import { mkdtempSync, rmSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -58,7 +58,7 @@ afterEach(() => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Moves in steps of a look and lets what was started end. */
+/** Advances one sampling interval at a time and lets pending work finish. */
 async function pass(clock: FakeClock, ms: number): Promise<void> {
   for (let gone = 0; gone < ms; gone += 10_000) {
     clock.advance(10_000);

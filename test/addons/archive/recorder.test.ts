@@ -1,4 +1,4 @@
-// What the recorder takes, and what becomes of it while the archive takes nothing.
+// Which messages the recorder accepts, and how it handles them while the archive is unavailable.
 import { expect, test } from 'vitest';
 import type { Archive } from '../../../src/addons/archive/archive.ts';
 import type { Written } from '../../../src/addons/archive/protocol.ts';

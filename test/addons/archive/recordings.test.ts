@@ -1,4 +1,4 @@
-// Recorded messages in their file: found by filter and time as a plain list would be, thinned out, and kept within bounds.
+// The recording file: queries by filter and time compared with a plain list, downsampling, and size limits.
 import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -55,7 +55,7 @@ function shown({ time, topic, payload }: MessageRow): Recorded {
   return { time, topic, payload: Buffer.from(payload).toString() };
 }
 
-/** All pages of a question. */
+/** All pages of a query. */
 function found(filter: string, from: number, to: number, newestFirst: boolean, limit: number): Recorded[] {
   const all: Recorded[] = [];
   let after: string | null = null;
@@ -159,7 +159,7 @@ test('a page reads only the payloads that it gives', () => {
   });
   expect(rows).toHaveLength(2);
   expect(next).toBe(`1-${2}`);
-  // Two that are given, one that was too much.
+  // Two are returned; one more was read but did not fit.
   expect(read.reduce((sum, bytes) => sum + bytes, 0)).toBe(3 * large.length);
 });
 

@@ -1,4 +1,4 @@
-// What a rule reads of a JSON object by names alone is what JSON.parse gives for them, on any bytes.
+// For any input, reading named fields from a JSON object gives the same result as JSON.parse.
 import { describe, expect, test } from 'vitest';
 import { PayloadFieldReader } from '../../../src/addons/rules/fields.ts';
 
@@ -10,7 +10,7 @@ function reader(): PayloadFieldReader {
   return made;
 }
 
-/** What JSON.parse gives for the names; undefined where it gives no object. */
+/** The named fields according to JSON.parse; undefined if the input is not an object. */
 function wanted(text: string): Record<string, unknown> | undefined {
   try {
     const value: unknown = JSON.parse(text);
@@ -26,7 +26,7 @@ function read(text: string, by = reader()): Record<string, unknown> | null {
   return by.read(bytes, 2, bytes.length - 2);
 }
 
-/** Numbers that look random and are the same in each run. */
+/** Deterministic pseudo-random numbers. */
 function random(seed: number): (below: number) => number {
   let state = seed;
   return (below) => {

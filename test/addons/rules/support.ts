@@ -1,4 +1,4 @@
-// What the tests of rules share.
+// Shared helpers for rule tests.
 import type { RuleOptions } from '../../../src/addons/rules/rules.ts';
 
 export const RULE: RuleOptions = {

@@ -1,5 +1,4 @@
-// Rules on messages: src/addons/rules/transform.ts by the vectors of test/vectors/rules.json, each with its exact
-// result, and what no rule may say.
+// Runs src/addons/rules/transform.ts on test/vectors/rules.json and checks exact results and invalid rules.
 import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { type CompiledRule, Compiler } from '../../../src/addons/rules/compiler.ts';
@@ -18,9 +17,9 @@ interface Vector {
   readonly topic: string;
   readonly payload: string | null;
   readonly base64?: string;
-  /** Opening, how often, closing: nested that deep. */
+  /** Opening text, nesting depth, closing text. */
   readonly repeat?: [string, number, string];
-  /** Before, filling, how often, after. */
+  /** Prefix, filler, repeat count, suffix. */
   readonly fill?: [string, string, number, string];
   readonly properties?: Properties;
   readonly expect: { payload?: string; base64?: string; topic?: string; outcome?: string; error?: string };
@@ -35,7 +34,7 @@ function payloadOf({ payload, base64, repeat, fill }: Vector): Buffer {
   if (fill !== undefined) return Buffer.from(fill[0] + fill[1].repeat(fill[2]) + fill[3]);
   return Buffer.from(payload ?? '');
 }
-/** The fields of an object in the order of its text, which an object with __proto__ would not have. */
+/** An object's fields in source order, which an object with __proto__ would not preserve. */
 function compiled({ rule, from }: Pick<Vector, 'rule' | 'from'>): CompiledRule {
   const { set = {}, sql, ...rest } = rule;
   const read = sql === undefined ? {} : readSql(sql);
@@ -62,7 +61,7 @@ describe('rule vectors', () => {
     };
     const before = process.cpuUsage();
     const outcome = transform.run(rule.sources[0], input, 1, 'dev-1', 'ann');
-    // Whatever a message is, it takes a moment at most.
+    // No message may take long to process.
     expect(process.cpuUsage(before).user / 1000).toBeLessThan(500);
     const { payload, base64, topic, outcome: wanted = 'passed', error } = vector.expect;
     expect([outcome, error === undefined ? '' : transform.error]).toEqual([wanted, error ?? '']);

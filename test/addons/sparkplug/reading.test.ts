@@ -1,4 +1,4 @@
-// Payloads that Eclipse Tahu has encoded, read back; and payloads that are meant to do harm.
+// Decoding of payloads encoded by Eclipse Tahu, and of malicious payloads.
 import { deflateSync, gzipSync } from 'node:zlib';
 import fc from 'fast-check';
 import type { UMetric } from 'sparkplug-payload/lib/sparkplugbpayload.js';

@@ -1,4 +1,4 @@
-// Sparkplug B in a whole gateway: what REST, ctl, Prometheus, rules and subscribers see of the messages of edge nodes.
+// Sparkplug B in a full gateway: edge node messages as seen by REST, ctl, Prometheus, rules and subscribers.
 
 import { appendFileSync } from 'node:fs';
 import { Command } from 'commander';

@@ -1,4 +1,4 @@
-// The exporter against a collector of the test: batches, failures, bounds, metrics.
+// The exporter against a fake collector: batches, failures, bounds, metrics.
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Exporter } from '../../../src/addons/tracing/exporter.ts';
 import type { TracingSettings } from '../../../src/addons/tracing/options.ts';
@@ -12,7 +12,7 @@ import { Collector } from '../../harness/collector.ts';
 let collector: Collector;
 let exporter: Exporter | null = null;
 let metrics: Metrics;
-/** Pauses that were asked for; they pass at once. */
+/** Requested delays; they are skipped. */
 let pauses: number[];
 
 beforeEach(async () => {
@@ -27,7 +27,7 @@ afterEach(async () => {
   expect(collector.problems).toEqual([]);
 });
 
-/** The system's, but what waits for a second or more does not. */
+/** The system clock, except that delays of a second or more are skipped. */
 const hasty: Clock = {
   ...systemClock,
   now: () => systemClock.now(),

@@ -1,4 +1,4 @@
-// Traces of messages through a whole gateway, at a collector of the test that checks every field.
+// Message traces through a full gateway, sent to a fake collector that checks every field.
 import mqtt, { type MqttClient } from 'mqtt';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { Collector } from '../../harness/collector.ts';
@@ -77,7 +77,7 @@ bridges.nng.pub.p { enable = true, pub_url = "inproc://traced", forwards = [ { l
   expect(named('rule')).toMatchObject([{ ...inside, kind: 1, attributes: { 'tidegate.rule': 'warm' } }]);
   expect(named('bridge')).toMatchObject([{ ...inside, kind: 4, attributes: { 'tidegate.part': 'nng:p' } }]);
   expect(named('deliver')).toMatchObject([{ ...inside, kind: 4, attributes: { 'messaging.client.id': 'sub-1' } }]);
-  // What the rule made of it goes on with the trace.
+  // The rule's output continues the trace.
   expect(named('receive').map((span) => [span.traceId, span.attributes['messaging.destination.name']])).toContainEqual([
     TRACE,
     'out/warm',

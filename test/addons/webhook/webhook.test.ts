@@ -1,4 +1,4 @@
-// Webhooks against a server of the test: bodies, order, bounds, a server that is slow or gone.
+// Webhooks against a test server: bodies, order, bounds, and a server that is slow or down.
 
 import { once } from 'node:events';
 import { copyFileSync, readFileSync } from 'node:fs';
@@ -19,22 +19,22 @@ import { StubBroker } from '../../harness/stub-broker.ts';
 
 interface Post {
   readonly headers: IncomingHttpHeaders;
-  /** Of the one event, empty for a batch. */
+  /** The fields of a single event; empty for a batch. */
   readonly body: Record<string, unknown>;
   /** Payloads of a batch. */
   readonly batch: readonly unknown[] | null;
-  /** Which of the connections it came over. */
+  /** The connection it arrived on. */
   readonly connection: number;
 }
 
-/** An HTTP service that answers as the test says. */
+/** An HTTP server with scripted responses. */
 class Service {
   readonly posts: Post[] = [];
   /** Status codes of the next answers; then 200. null = the connection is cut. */
   readonly answers: (number | null)[] = [];
   /** The status of all other answers, by the body. */
   verdict: (body: string) => number = () => 200;
-  /** Set: answers wait here. */
+  /** If set, responses are held here. */
   held: ServerResponse[] | null = null;
   readonly server: Server;
   private wake: (() => void)[] = [];

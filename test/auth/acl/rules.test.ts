@@ -1,4 +1,4 @@
-// NanoMQ's acl.rules: who, what, placeholders, order, and what a wide subscription may not bring.
+// NanoMQ's acl.rules: subjects, actions, placeholders, order, and filtering of deliveries to broad subscriptions.
 import { describe, expect, it } from 'vitest';
 import { type AclRuleOptions, AclRules, type Action } from '../../../src/auth/acl/rules.ts';
 import { identity } from '../support.ts';

@@ -1,4 +1,4 @@
-// NanoMQ's http_auth against a server of the test: requests byte by byte, answers, caches, a server that is down.
+// NanoMQ's http_auth against a test server: requests byte by byte, answers, caches, a server that is down.
 
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { type AddressInfo, createServer as createTcpServer, type Socket } from 'node:net';
@@ -18,7 +18,7 @@ interface Seen {
   readonly body: string;
 }
 
-/** A web server that answers with `status` and keeps what it was asked. */
+/** A web server that answers with `status` and records the requests. */
 class Web {
   status = 200;
   /** When set, answers wait for it. */
@@ -50,7 +50,7 @@ class Web {
     });
   }
 
-  /** Resolves when so many requests have come. */
+  /** Resolves when this number of requests has arrived. */
   async arrived(count: number): Promise<void> {
     while (this.seen.length < count) {
       await new Promise<void>((resolve) => {
@@ -345,7 +345,7 @@ describe('http_auth.acl_req', () => {
     const strict = (await control(rights({ timeoutMs: 300 }), { allowAnonymous: true })).access('tcp').authorizer;
     await expect(strict.publish(identity('u'), 't', 0, false)).rejects.toMatchObject({ reasonCode: 0x89 });
     expect(web.seen.length).toBeGreaterThan(1);
-    // It is asked again, and a denial is one again.
+    // The server is queried again, and denials apply again.
     web.status = 403;
     expect(await strict.publish(identity('u'), 't', 0, false)).toBe(false);
   });
@@ -392,7 +392,10 @@ describe('http_auth.acl_req', () => {
 });
 
 describe('a kept connection that the server has closed', () => {
-  /** Answers the first request on each connection and resets it at the second, as a server does whose idle time is over. */
+  /**
+   * Answers the first request on each connection and resets it at the second, like a server whose idle timeout has
+   * expired.
+   */
   async function closing(): Promise<{ port: number; requests: () => number; stop: () => void }> {
     let requests = 0;
     const sockets = new Set<Socket>();

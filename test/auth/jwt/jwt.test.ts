@@ -1,4 +1,4 @@
-// Tokens in the password field: keys, claims, rights, expiry, reload; what must never pass.
+// Tokens in the password field: keys, claims, permissions, expiry, reload, and tokens that must be refused.
 import { createSecretKey, generateKeyPairSync, type KeyObject } from 'node:crypto';
 import { CompactSign, exportJWK, SignJWT } from 'jose';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';

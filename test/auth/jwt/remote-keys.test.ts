@@ -1,4 +1,5 @@
-// Keys of tokens by URL and by discovery: rotation, unknown key ids, servers that are down, slow, huge or somebody else's.
+// Token keys by URL and by discovery: rotation, unknown key ids, huge responses, and servers that are down, slow or
+// impostors.
 import { generateKeyPairSync, type KeyPairKeyObjectResult } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type ServerResponse } from 'node:http';
@@ -27,7 +28,7 @@ async function jwk(pair: KeyPairKeyObjectResult, kid: string): Promise<object> {
 let clock: FakeClock;
 let server: Server;
 let origin: string;
-/** What /keys answers. */
+/** The response of /keys. */
 let answer: (response: ServerResponse) => void;
 let discovery: Record<string, unknown>;
 let fetches: number;

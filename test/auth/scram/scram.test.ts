@@ -34,7 +34,10 @@ function dataOf(step: EnhancedStep): string {
   return Buffer.from(step.data ?? []).toString();
 }
 
-/** The client's half, written from RFC 5802 without the code under test. Gives the last step and what the server had to sign. */
+/**
+ * The client's half, written from RFC 5802 without the code under test. Returns the last step and the expected server
+ * signature.
+ */
 async function converse(
   to: EnhancedExchange,
   name: string,

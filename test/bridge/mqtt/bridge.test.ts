@@ -1,4 +1,5 @@
-// A bridge to a remote broker against a scripted remote: connecting, both directions, store and forward, loops, malice.
+// A bridge to a remote broker against a scripted remote: connecting, both directions, store and forward, loops,
+// malicious peers.
 
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -426,7 +427,7 @@ describe('local to remote', () => {
     await call.texts(2);
     const last = await call.publish();
     await resume({ receiveMaximum: 1 });
-    // It answers one that it has not got again: that frees no place.
+    // It acknowledges a message that was not resent: that frees no slot.
     call.ack(PUBACK, last.packetId);
     await b.clock.advanceAsync(1);
     expect([await call.texts(1), call.unread]).toEqual([['a'], 0]);
@@ -511,7 +512,7 @@ describe('store and forward', () => {
     b.publish('up/a', 'next', 1);
     expect(await call.texts(1)).toEqual(['next']);
     expect(b.dropped('expired')).toBe(1);
-    // A new session knows of no exchange.
+    // A new session has no open exchanges.
     const anew = bench(options, entries, true);
     await anew.connected(null, false);
     await anew.clock.advanceAsync(1);
@@ -930,7 +931,7 @@ describe('loops', () => {
 
   const forwarded = (b: MqttBench): number => b.bridge.status().rules[0].forwarded;
 
-  /** One message until the bridge suspects a loop; the last one is held. */
+  /** Repeats one message until the bridge suspects a loop; the last copy is held. */
   async function suspicious(b: MqttBench, qos: 0 | 1): Promise<void> {
     const suspected = (): number | undefined =>
       b.metrics.value('tidegate_bridge_loops_suspected_total', { bridge: 'up', type: 'mqtt' });
@@ -938,7 +939,7 @@ describe('loops', () => {
     await b.clock.advanceAsync(1);
   }
 
-  /** Time goes on until one more message has left. */
+  /** Advances time until one more message is sent. */
   async function oneMore(b: MqttBench): Promise<void> {
     for (const before = forwarded(b); forwarded(b) === before; ) await b.clock.advanceAsync(50);
   }

@@ -1,4 +1,4 @@
-// Bridges to remote brokers as the supervisor has them: what waits outlives workers and processes, and goes with the bridge.
+// MQTT bridges under the supervisor: queued messages outlive workers and processes, and are removed with the bridge.
 import { expect, test } from 'vitest';
 import { systemClock } from '../../../src/base/clock.ts';
 import { Metrics } from '../../../src/base/metrics.ts';

@@ -1,4 +1,4 @@
-// What such a bridge keeps for its remote, as bytes.
+// The byte format of an MQTT bridge's spooled messages.
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeSpooled, encodeSpooled } from '../../../src/bridge/mqtt/spool.ts';

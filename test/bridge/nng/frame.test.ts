@@ -1,5 +1,5 @@
-// Frames without topics, trace headers and topics from JSON fields: src/bridge/nng/outgoing.ts and incoming.ts, byte for byte, as the bridge
-// and its tester have them.
+// Frames without topics, trace headers and topics from JSON fields: src/bridge/nng/outgoing.ts and incoming.ts, byte
+// for byte, in both the bridge and its rule tester.
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ForwardOptions, SubscriptionOptions } from '../../../src/bridge/bridge.ts';
 import { publishOf } from '../../../src/bridge/nng/incoming.ts';

@@ -13,7 +13,7 @@ async function start(rules: SubscriptionOptions[], more: Partial<SubBridgeOption
   await bench.supervisor.start();
   return bench.peer('pub0', 'inproc://s-sub');
 }
-/** Sends the bodies and an end mark; what was published before it. */
+/** Sends the bodies and an end marker; returns the messages published before the marker. */
 async function through(peer: Peer, ...bodies: string[]): Promise<string[]> {
   for (const body of [...bodies, 'end:~']) sendText(peer.socket, body);
   await bench.broker.until(() => bench.broker.published.some(({ topic }) => topic === 'l/end'));

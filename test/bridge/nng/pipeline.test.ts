@@ -35,7 +35,7 @@ test('push bridge gives a peer that does not read no more than it can take, othe
   const big = 'x'.repeat(10_000);
   for (let i = 0; i < 2000; i++) bench.broker.publish('a', `${String(i).padStart(4, '0')}${big}`, 1);
   await quick.watch.until(() => quick.watch.bodies.at(-1)?.startsWith('r:1999') === true);
-  // 20 MB went through; the peer that does not read has what its connection holds.
+  // 20 MB went through; the peer that does not read got only as much as its connection buffers.
   expect(quick.watch.bodies.length).toBeGreaterThan(1900);
   const numbers = quick.watch.bodies.map((body) => Number(body.slice(2, 6)));
   expect(numbers).toEqual([...numbers].sort((a, b) => a - b));

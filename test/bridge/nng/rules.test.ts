@@ -82,7 +82,8 @@ describe('messages from frames', () => {
         const want = Array.isArray(own) ? [own[0], own[1], showBytes(bytesOf(own[2]))] : own;
         test(`table ${number} (${compat}) takes "${row.body}" as ${JSON.stringify(own)}`, () => {
           const body = bytesOf(row.body);
-          // A fresh extractor, one that has seen the table, and one that has just seen the same body: caches may not matter.
+          // A fresh extractor, one that has seen the table, and one that has just seen the same body: caches must not
+          // affect the result.
           expect(run(new Extractor(entry.rules.map(subscription), compat), body)).toEqual(want);
           expect(run(extractor, body)).toEqual(want);
           expect(run(extractor, body)).toEqual(want);

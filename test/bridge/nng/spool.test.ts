@@ -1,4 +1,4 @@
-// What is kept for peers that are not there: src/bridge/nng/spool.ts and bridge/nng/backlog.ts behind bridges over a stub broker.
+// Spooling for absent peers: src/bridge/nng/spool.ts and bridge/nng/backlog.ts behind bridges over a stub broker.
 
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.ts';
@@ -95,7 +95,7 @@ test('frames that went down with their only peer are sent to the next one', asyn
   const second = await bench?.peer('pull0', 'inproc://p-pub');
   await second?.watch.until(() => second.watch.bodies.at(-1)?.startsWith('r:0099') === true);
   const numbers = second?.watch.bodies.map((body) => Number(body.slice(2, 6))) ?? [];
-  // What the first one's connection had taken is its own; everything behind comes in order.
+  // Frames already written to the first peer stay with it; all later ones arrive in order.
   expect(numbers).toEqual(Array.from({ length: 100 }, (_, i) => i).slice(100 - numbers.length));
 });
 test('a bridge that is restarted goes on with what waits', async () => {

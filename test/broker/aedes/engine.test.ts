@@ -1,4 +1,4 @@
-// The engine aedes: what every engine owes its users, and what it makes of clients, rights and limits that aedes does not know of.
+// The aedes engine: the engine contract, plus handling of clients, permissions and limits that aedes itself lacks.
 import { afterEach, describe, expect, test } from 'vitest';
 import { loadAedes } from '../../../src/broker/aedes/parts.ts';
 import { CONNACK, PUBACK } from '../../../src/mqtt/packet-type.ts';
@@ -11,7 +11,7 @@ const KEEP = { version: 4, cleanStart: false } as const;
 
 brokerContract('the engine aedes', openAedesRoom);
 
-describe('the engine aedes', () => {
+describe('the aedes engine', () => {
   let room: Room;
   afterEach(() => room.stop());
 

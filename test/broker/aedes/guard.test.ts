@@ -1,9 +1,9 @@
-// Packet boundaries in any stream of bytes: what the engine aedes is shielded by.
+// The guard that shields the aedes engine by finding packet boundaries in any byte stream.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { PacketGuard } from '../../../src/broker/aedes/guard.ts';
 
-/** A packet of this type with so many bytes behind its header. */
+/** A packet of this type with the given body length. */
 function packet(type: number, length: number): Buffer {
   const header = [type << 4];
   let left = length;

@@ -21,7 +21,7 @@ class Place {
     onReturn: () => this.returned++,
   });
 
-  /** What it has told last comes back. */
+  /** Echoes its last message back to it. */
   echo(): void {
     this.inStep.heard(this.told[this.told.length - 1][1]);
   }

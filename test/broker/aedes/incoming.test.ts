@@ -1,11 +1,11 @@
-// QoS 2 from clients of the engine aedes when its store fails in between: an identifier is remembered only with its message.
+// QoS 2 publishes to the aedes engine when its store fails midway: an identifier is only stored with its message.
 import { expect, test } from 'vitest';
 import { IncomingQos2 } from '../../../src/broker/aedes/incoming.ts';
 import type { EngineClient, EnginePacket, Persistence } from '../../../src/broker/aedes/parts.ts';
 
 type Stored = Pick<Persistence, 'incomingStorePacket' | 'incomingGetPacket' | 'incomingDelPacket'>;
 
-/** A store that is there, or away. */
+/** A store that can be made unavailable. */
 class Place {
   away = false;
   readonly stored = new Set<number>();

@@ -1,5 +1,5 @@
-// Several gateways as one broker through a real Redis: what is published at one reaches clients of all, queues and retained messages are
-// shared, and a Redis that goes away loses nothing that was acknowledged.
+// Several gateways as one broker through a real Redis: messages reach clients of every gateway, queues and retained
+// messages are shared, and a Redis outage loses nothing that was acknowledged.
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { Elsewhere } from '../../../src/broker/aedes/elsewhere.ts';
 import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
@@ -11,7 +11,7 @@ const V4 = { version: 4 } as const;
 const KEEP = { version: 4, cleanStart: false } as const;
 const missing = noRedis();
 
-/** Turns of the loop until something holds; the test's own time limit ends it. */
+/** Runs the event loop until a condition is met, or the test times out. */
 async function until(holds: () => boolean): Promise<void> {
   while (!holds()) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -245,7 +245,7 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     const subscriber = await a.client('s', V4);
     await subscriber.subscribe('#', 0);
     const publisher = await a.client('p', V4);
-    // Both are in to the end: what aedes still asks of Redis after CONNACK is answered.
+    // Both are fully connected: Redis has answered the requests that aedes makes after CONNACK.
     await publisher.published('t', 'first', 1);
     expect((await subscriber.message()).payload).toBe('first');
     await redis.pause();

@@ -1,4 +1,4 @@
-// Stored messages that a session is owed: one search for each subscription, however often it is made anew.
+// Stored messages due to a session: one search per subscription, however often it is renewed.
 import { expect, test } from 'vitest';
 import { Backlogs } from '../../../src/broker/delivery/backlogs.ts';
 import type { Backlog, Target } from '../../../src/broker/delivery/delivery.ts';

@@ -1,4 +1,4 @@
-// What a hostile client or an unlucky configuration can do with mount points, delays, checks, quotas and streams.
+// Mount points, delays, checks, quotas and streams with hostile clients or awkward configurations.
 import { duplexPair } from 'node:stream';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Metrics } from '../../../src/base/metrics.ts';

@@ -1,4 +1,4 @@
-// Payload checks: what passes, what happens to the rest, at every QoS and from every kind of publisher.
+// Payload checks: handling of valid and invalid payloads, at every QoS and from every kind of publisher.
 import { afterEach, describe, expect, test } from 'vitest';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { compileSchema } from '../../../src/broker/policy/json-schema.ts';

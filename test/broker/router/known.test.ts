@@ -1,4 +1,4 @@
-// Topics known by their bytes: found as they are, bounded in number, forgotten without a trace.
+// The cache of topics by their bytes: exact lookup, bounded size, complete eviction.
 import { expect, it } from 'vitest';
 import { TopicTable } from '../../../src/broker/router/known.ts';
 

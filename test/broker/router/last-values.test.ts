@@ -1,4 +1,4 @@
-// Last values of topics: exact by every way a message takes, bounded in memory and in copies.
+// Last values of topics: correct on every message path, bounded in memory and in copies.
 import { once } from 'node:events';
 import net from 'node:net';
 import fc from 'fast-check';

@@ -1,4 +1,4 @@
-// Routes: found once and kept, never stale, never without bound.
+// Routes: computed once and cached, never stale, always bounded.
 import { describe, expect, it } from 'vitest';
 import type { Receiver } from '../../../src/broker/delivery/delivery.ts';
 import { Routes } from '../../../src/broker/router/routes.ts';

@@ -1,4 +1,4 @@
-// Counts of topics: they belong to the topic whatever happens to routes, are bounded, and nothing is lost between them.
+// Per-topic counts: independent of route changes, bounded, and lossless in total.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Receiver } from '../../../src/broker/delivery/delivery.ts';

@@ -1,5 +1,5 @@
-// Rights of clients that are not here: wills after a restart, retained messages of publishers that came another way, restored sessions.
-// All with real files, tokens and rules; a restart is a second broker on the same store.
+// Permissions of offline clients: wills after a restart, retained messages from publishers on other listeners, restored
+// sessions. Uses real files, tokens and rules; a restart is a second broker on the same store.
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { SignJWT } from 'jose';
@@ -64,7 +64,7 @@ async function token(claims: Record<string, unknown>): Promise<Buffer> {
   return Buffer.from(await made.sign(Buffer.from(SECRET)));
 }
 
-/** Ways in which somebody may write dev/x/# only, and how he comes. */
+/** Ways to restrict a client to writing dev/x/#, and how that client connects. */
 const LIMITED: Record<string, () => Promise<{ options: Partial<AuthOptions>; how: object }>> = {
   'an ACL file of the listener': async () => ({
     options: {
@@ -99,7 +99,7 @@ const LIMITED: Record<string, () => Promise<{ options: Partial<AuthOptions>; how
     how: { username: 'dev', password: await token({ sub: 'dev', acl: { all: ['dev/x/#'] } }) },
   }),
 };
-/** Who may read and write everything with them. */
+/** A client with full access under these settings. */
 const FREE = { listener: 'open', remoteAddress: '10.9.9.9' };
 
 describe.each(Object.keys(LIMITED))('with %s', (limit) => {
@@ -166,7 +166,7 @@ it('a retained message is judged by the rights of its publisher, not by those of
   const reader = await room.client('reader', { listener: 'outer' });
   await reader.subscribe('#');
   expect((await reader.messages()).map((m) => m.topic)).toEqual(['a/1']);
-  // The right is withdrawn where the publisher came in.
+  // The permission is revoked on the publisher's listener.
   folder.put('inner', 'topic read a/#\n');
   await of.reload({ ...OFF, allowAnonymous: true, listeners });
   room.broker.accessChanged();
@@ -200,7 +200,7 @@ it('a retained message of a publisher whose rights a web server knows is deliver
   const room = await start(of);
   const publisher = await room.client('p', { listener: 'tcp', remoteAddress: '10.0.0.7' });
   for (const topic of ['a/1', 'a/2', 'b/1']) await publisher.published(topic, topic, 1, { retain: true });
-  // What the server has said before does not hold any more.
+  // The server's earlier answer no longer applies.
   await room.advance(5000);
   asked.length = 0;
   const reader = await room.client('reader', { listener: 'tcp', remoteAddress: '10.0.0.8' });

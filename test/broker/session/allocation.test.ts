@@ -1,6 +1,6 @@
-// The hot path allocates nothing for a message: bytes allocated while many are handled, divided by their number, by V8's
-// own sampling, what the collector has taken back included. The smallest object has 16 bytes; what one chunk needs (a view
-// to write, its callback) is one or two bytes a message here.
+// The hot path allocates nothing per message. V8's sampling profiler measures the bytes allocated for many messages,
+// including collected ones. The smallest object is 16 bytes; per-chunk allocations (a view to write, its callback) come
+// to one or two bytes per message here.
 import { Session as Inspector } from 'node:inspector/promises';
 import { afterEach, expect, it } from 'vitest';
 import { newFrame } from '../../../src/mqtt/codec/codec.ts';
@@ -16,7 +16,7 @@ import { openRoom, type Room } from '../room.ts';
 let room: Room;
 afterEach(() => room.stop());
 
-/** A connection without a network: bytes are given to it, and what is written to it is taken at once. */
+/** A fake connection: the test feeds it bytes, and writes complete immediately. */
 class Wire implements Connection {
   readonly kind = 'tcp';
   readonly remote = '';
@@ -24,7 +24,7 @@ class Wire implements Connection {
   readonly local = '';
   readonly tls = null;
   readonly queuedBytes = 0;
-  /** Sees what was written, if set. */
+  /** If set, called with the written bytes. */
   onWritten: ((bytes: Uint8Array) => void) | null = null;
   private intake: Intake | null = null;
 
@@ -81,7 +81,7 @@ function connected(clientId: string, version: Version): Wire {
   return wire;
 }
 
-/** Less than an object in four messages. */
+/** Less than one object per four messages. */
 const LEAST_BYTES = 4;
 const MEASURED = 20;
 const TOPICS = 100;
@@ -102,13 +102,13 @@ function chunkOf(version: Version, qos: Qos): Buffer {
   return Buffer.concat(Array.from({ length: CHUNK }, (_, n) => one(n)));
 }
 
-/** Answers of a receiver, written over and over in one buffer. */
+/** A receiver's acknowledgements, written to one reused buffer. */
 class Answers {
   private readonly bytes = Buffer.alloc(4 * CHUNK * 2);
   private used = 0;
   private readonly frame = newFrame();
 
-  /** Notes what the packets in `bytes` are to be answered with. */
+  /** Prepares the responses to the packets in `bytes`. */
   note(bytes: Uint8Array): void {
     const { frame } = this;
     for (let at = 0; readFrame(bytes, at, bytes.length, frame, Number.POSITIVE_INFINITY) === 1; at = frame.end) {
@@ -121,7 +121,7 @@ class Answers {
     }
   }
 
-  /** What was noted, to be given to the wire. */
+  /** The prepared responses, ready to send. */
   take(): Uint8Array | null {
     if (this.used === 0) return null;
     const bytes = this.bytes.subarray(0, this.used);
@@ -134,7 +134,7 @@ class Answers {
     bytes: Uint8Array,
     idAt: number,
   ): void {
-    // Without the codec: what is allocated here is not the gateway's.
+    // Avoids the codec, so that allocations here are not attributed to the gateway.
     this.bytes[this.used] = (type << 4) | (type === PUBREL ? 2 : 0);
     this.bytes[this.used + 1] = 2;
     this.bytes[this.used + 2] = bytes[idAt];

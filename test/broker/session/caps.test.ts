@@ -1,4 +1,5 @@
-// Bounds on sessions, subscriptions and retained messages: what is above them is refused, counted and told; what is below goes on.
+// Limits on sessions, subscriptions and retained messages: any excess is refused, counted and logged; the rest keeps
+// working.
 import { afterEach, describe, expect, it } from 'vitest';
 import { CONNACK, PUBACK } from '../../../src/mqtt/packet-type.ts';
 import { openRoom, type Room, type RoomLimits } from '../room.ts';

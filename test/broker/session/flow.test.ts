@@ -1,4 +1,4 @@
-// Flow control, limits of packets, and what happens while something is waited for: commits, rights, authentication.
+// Flow control, packet limits, and behaviour while waiting for commits, authorization or authentication.
 import { afterEach, describe, expect, it } from 'vitest';
 import type { Authenticator } from '../../../src/auth/auth.ts';
 import type { Will } from '../../../src/mqtt/packet.ts';
@@ -460,7 +460,7 @@ it('a client whose token has expired is disconnected, and not before', async () 
 });
 
 describe('while a client is being authenticated', () => {
-  /** Lets in who is called for. */
+  /** Admits clients when the test releases them. */
   class Door implements Authenticator {
     readonly waiting: { clientId: string; let: (accepted: boolean) => void }[] = [];
 

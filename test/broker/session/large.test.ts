@@ -1,6 +1,5 @@
-// Large packets over sockets: they are read to where they are put together and sent from there. Memory is used again
-// and again here, so every message is compared whole, at receivers that read at once, slowly, later, or in another
-// form.
+// Large packets over sockets are read straight into their assembly buffer and sent from there. Buffers are reused, so
+// every message is compared in full, at receivers that read immediately, slowly, later or in another encoding.
 import { once } from 'node:events';
 import { type AddressInfo, createServer, connect as dialSocket } from 'node:net';
 import { afterEach, expect, it } from 'vitest';
@@ -17,7 +16,7 @@ afterEach(async () => {
   await room.stop();
 });
 
-/** Over TCP: connections inside the process have no place to read to. */
+/** Over TCP, because in-memory connections cannot read into a given buffer. */
 async function tcpClients(): Promise<(id: string, version: Version, expiry?: number) => Promise<RoomClient>> {
   const server = createServer({ allowHalfOpen: true, noDelay: true }, (socket) =>
     room.accept(new StreamConnection('tcp', socket, peerOf(socket))),
@@ -57,7 +56,7 @@ it.each([
     ];
     for (const reader of readers) await reader.subscribe('t/#', qos);
     readers[3].connection.pause();
-    // Comes back for what was kept for it.
+    // Reconnects to fetch its queued messages.
     const away = await client('away', 4, 600);
     await away.subscribe('t/#', qos);
     if (qos > 0) await away.drop();

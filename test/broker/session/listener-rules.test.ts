@@ -1,4 +1,4 @@
-// What a listener asks of its clients beyond what holds for all, and two limits on all: through a whole gateway, over TCP.
+// Per-listener restrictions on clients, and two global limits, in a full gateway over TCP.
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type TestGateway, testGateway } from '../../harness/gateway.ts';
@@ -26,7 +26,7 @@ function hello(clientId: string, username: string | null = null): Buffer {
   return packet(0x10, field('MQTT'), Buffer.from([5, flags, 0, 60, 0]), field(clientId), name);
 }
 
-/** Everything the server says to these packets and a PINGREQ, until it answers that or closes. */
+/** All responses to these packets and a PINGREQ, until the server answers that or closes. */
 function talk(port: number, packets: readonly Buffer[]): Promise<Buffer> {
   return new Promise((resolve, reject) => {
     let said = Buffer.alloc(0);

@@ -1,4 +1,5 @@
-// Whose a session is: the user's, in the realm of its listener. Nobody else continues it, ends it or disturbs who is connected.
+// A session belongs to its user, in the realm of its listener. No other user can resume it, end it or disturb its
+// client.
 import { afterEach, describe, expect, it } from 'vitest';
 import type { AccessControl } from '../../../src/auth/chain.ts';
 import { build, Folder, line7 } from '../../auth/support.ts';
@@ -18,7 +19,7 @@ afterEach(async () => {
   folder.done();
 });
 
-/** Listeners tcp.a and tcp.b with users of their own, tcp.a2 with those of tcp.a, tcp with those of everybody else. */
+/** Listeners tcp.a and tcp.b have their own users, tcp.a2 shares those of tcp.a, and tcp uses the global ones. */
 async function users(allowAnonymous = true): Promise<AccessControl> {
   folder = new Folder();
   const a = folder.put('a', `${line7('alice', 'p')}\n${line7('bob', 'p')}\n`);

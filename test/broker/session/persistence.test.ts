@@ -1,5 +1,5 @@
-// Sessions, queues and retained messages over disconnects and over restarts of the broker on a real store.
-// The tags B0nn are rows of the casebook.
+// Sessions, queues and retained messages across disconnects and broker restarts, on a real store. The tags B0nn are
+// rows of the casebook.
 import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -21,7 +21,7 @@ async function room(options: RoomOptions = {}): Promise<Room> {
   return made;
 }
 
-/** Brokers one after the other on the same database. */
+/** Successive brokers on the same database. */
 class Place {
   readonly path = storePath();
   private room: Room | null = null;
@@ -49,7 +49,7 @@ class Place {
     return this.room;
   }
 
-  /** Starts a broker; the one before is stopped as SIGTERM does it, `downMs` before. */
+  /** Stops the previous broker gracefully and starts a new one `downMs` later. */
   async next(options: RoomOptions = {}, downMs = 0): Promise<Room> {
     await this.room?.stop();
     this.clock.setWall(this.clock.now() + downMs);
@@ -356,7 +356,7 @@ describe('over a restart', () => {
     await other.drop();
     const after = bind(await place.next({}, 120_000));
     expect((await (await after.client('other', KEEP)).messages()).map((m) => m.payload)).toEqual(['x']);
-    // What has moved is stored in its new place.
+    // Moved messages are stored in their new location.
     const later = bind(await place.next());
     expect(await (await later.client('other', KEEP)).messages()).toEqual([]);
   });
@@ -613,7 +613,7 @@ function bind(of: Room) {
   return { room: of, broker: of.broker, client: of.client.bind(of) };
 }
 
-/** Payloads of everything that comes, acknowledged, until nothing more does. */
+/** Receives and acknowledges all pending messages; returns their payloads. */
 async function drained(client: Awaited<ReturnType<Room['client']>>): Promise<string[]> {
   const got: string[] = [];
   for (;;) {

@@ -1,4 +1,4 @@
-// Sessions that the configuration makes before their clients come (NanoMQ's preset.session).
+// Sessions created by the configuration before their clients connect (NanoMQ's preset.session).
 import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, expect, it } from 'vitest';

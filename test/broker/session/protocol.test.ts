@@ -1,5 +1,5 @@
-// What a client may not send, and what it is owed: acknowledgements of the right kind, filters that are filters, AUTH with a method; its own
-// will as it was sent first; a session that it ended stays ended; what one member of a group cannot take goes to another.
+// Protocol violations (wrong acknowledgement types, invalid filters, AUTH without a method) and guarantees: a will
+// stays as first sent, an ended session stays ended, and a message that one group member cannot take goes to another.
 import { afterEach, describe, expect, it } from 'vitest';
 import type { AckPacket } from '../../../src/mqtt/packet.ts';
 import {
@@ -54,7 +54,7 @@ describe('an acknowledgement of the wrong kind', () => {
           await settled();
         }
         expect(await endOf(client)).toBe(version === 5 ? 0x82 : null);
-        // The message is not lost by it.
+        // This does not lose the message.
         const back = await room.client(`c${version}`, { version, ...KEEP });
         if (steps.length === 1) expect(await back.message()).toMatchObject({ payload: 'x', dup: true });
         await back.drop();
@@ -191,7 +191,7 @@ describe('a message of a shared subscription that is too large for one member', 
     const publisher = await room.client('p');
     await publisher.published('t', 'short', 1);
     diary.mode = 'held';
-    // It is the limited one's turn at one of the two.
+    // One of the two messages falls to the limited member.
     for (let n = 0; n < 2; n++) publisher.publish('t', 'x'.repeat(200), 1);
     await settled();
     expect(diary.waiting).toBeGreaterThan(1);

@@ -1,4 +1,4 @@
-// Quotas by packets, on a clock that stands still: what each limit does to who exceeds it, and that nobody else notices.
+// Quotas at packet level, with a fake clock: each limit affects the client that exceeds it and no other.
 
 import { afterEach, describe, expect, test } from 'vitest';
 import { type QuotaOptions, QuotaSet } from '../../../src/broker/policy/quota.ts';
@@ -36,7 +36,7 @@ function flood(client: RoomClient, count: number, topic = 't'): void {
   client.raw(Buffer.concat(Array.from({ length: count }, (_, i) => client.publishBytes(topic, String(i), 0))));
 }
 
-/** Payloads that have come to a client so far; a message of its own marks the end. */
+/** The payloads a client has received so far; it sends itself a message to mark the end. */
 async function came(client: RoomClient, mark: RoomClient): Promise<string[]> {
   mark.publish('mark', 'mark');
   const found: string[] = [];
@@ -94,7 +94,7 @@ describe('publishes a second', () => {
     expect(first).toHaveLength(2);
     await room.advance(3000);
     const later = await came(all, mark);
-    // Two a second, each of the three now and then.
+    // Two per second, shared among the three.
     expect(later).toHaveLength(6);
     await room.advance(2000);
     expect(await came(all, mark)).toHaveLength(4);
@@ -247,7 +247,7 @@ describe('what is there at the same time', () => {
     expect(await second.packet(CONNACK)).toMatchObject({ reasonCode: 0x97 });
     await a.drop();
     await room.client('a', keep);
-    // It comes from elsewhere from now on.
+    // From now on it connects from another address.
     await room.client('a', { ...keep, remoteAddress: '10.0.0.2' });
     await room.client('b', keep);
   });
@@ -266,7 +266,7 @@ describe('what is there at the same time', () => {
     await put(a, '1', '');
     expect(await put(a, '4')).not.toBe(0x97);
     expect([...room.broker.retained('#')].map(({ topic }) => topic).sort()).toEqual(['2', '3', '4']);
-    // Counted again for other quotas.
+    // Recounted under the new quotas.
     room.broker.setQuotas(new QuotaSet([{ ...NONE, retained: 2 }], room.metrics));
     expect(await put(a, '5')).toBe(0x97);
     expect(await put(b, '5')).not.toBe(0x97);

@@ -1,4 +1,5 @@
-// A store that is full or cannot write: nothing is acknowledged that a restart would not find, and what needs no store goes on.
+// A store that is full or cannot write: nothing is acknowledged that a restart would not find, and traffic that needs
+// no store continues.
 import { rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, beforeAll, describe, expect, it } from 'vitest';
@@ -25,7 +26,7 @@ import { type Came, openRoom, type Room, type RoomClient, type RoomOptions } fro
 const KEEP = { cleanStart: false, expiry: 3600 } as const;
 const keep = (version: Version) => (version === 5 ? { ...KEEP, version } : { cleanStart: false, version });
 const VERSIONS = [4, 5] as const;
-/** What a version says where there is no room. */
+/** Each version's code for a full store. */
 const CONNECT_CODE = { 4: 3, 5: 0x97 } as const;
 const SUBSCRIBE_CODE = { 4: 0x80, 5: 0x97 } as const;
 
@@ -61,7 +62,7 @@ class Place {
     return new Place(path, journal, room);
   }
 
-  /** What a crash at this moment leaves, started. */
+  /** Starts a broker on the files as a crash would leave them now. */
   crashed(): Promise<Place> {
     return Place.open(crashCopy(this.path));
   }
@@ -256,7 +257,7 @@ describe.each(VERSIONS)('QoS 2, version %i', (version) => {
     }
   }
 
-  /** As many as were asked for, or all until the connection is closed. */
+  /** The requested number, or all until the connection closes. */
   async function answers(publisher: RoomClient): Promise<Came[]> {
     const came: Came[] = [];
     for (let packet = await publisher.next(); packet !== null; packet = await publisher.next()) {
@@ -272,7 +273,7 @@ describe.each(VERSIONS)('QoS 2, version %i', (version) => {
     const publisher = await place.room.client('p', keep(version));
     place.fail();
     publishAll(publisher, false);
-    // No PUBREC of failure: the messages are on their way, and the client would send them as others.
+    // No negative PUBREC: the messages are already being delivered, and the client would resend them as new ones.
     const came = await publisher.untilClosed();
     expect(came.filter((packet) => packet.type === PUBREC)).toEqual([]);
     await place.recover();
@@ -341,7 +342,7 @@ it('a disk that hangs holds back what waits for it, and nobody else', async () =
 describe('while the store is full', () => {
   const payload = Buffer.alloc(20_000, 'x');
 
-  /** Full, with a kept client that waits for nothing. */
+  /** A full store and a persistent session with an empty queue. */
   async function full(): Promise<{ place: Place; asker: RoomClient }> {
     const place = await Place.open(storePath(), { maxSize: 512 * 1024 });
     const reader = await place.room.client('reader', KEEP);
@@ -366,7 +367,7 @@ describe('while the store is full', () => {
     const publisher = await room.client('p');
     expect(await publisher.published('r/new', 'x', 1, { retain: true })).toBe(0x97);
     publisher.publish('r/new', 'x', 0, { retain: true });
-    // A value that takes the place of another is stored: nothing grows.
+    // Replacing a value is allowed, because nothing grows.
     expect(await publisher.published('r/known', 'new', 1, { retain: true })).toBeLessThan(0x80);
     const seer = await room.client('seer');
     await seer.subscribe('r/#');

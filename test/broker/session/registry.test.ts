@@ -1,4 +1,4 @@
-// What a broker does with the sessions it finds in its store.
+// How a broker restores the sessions in its store.
 import { afterEach, expect, it } from 'vitest';
 import type { RestoredSession } from '../../../src/store/store.ts';
 import { FakeClock } from '../../harness/clock.ts';

@@ -1,5 +1,5 @@
-// What the configuration makes of clients' topics, by packets: rewriting, mount points, subscriptions by configuration,
-// exclusive subscriptions. Each with who might want to get around rights with it.
+// Topic policies at packet level: rewriting, mount points, configured subscriptions, exclusive subscriptions, and
+// attempts to bypass permissions with each.
 import { afterEach, describe, expect, test } from 'vitest';
 import { type TopicOptions, TopicPolicies } from '../../../src/broker/policy/topics.ts';
 import { openRoom, type Room, type RoomOptions, settled } from '../room.ts';

@@ -1,4 +1,4 @@
-// Verdicts remembered for a client: bounded in number, and in bytes where topics are long.
+// Verdicts cached for a client: bounded in number, and in bytes where topics are long.
 import { expect, it } from 'vitest';
 import { Ledger } from '../../../src/base/ledger.ts';
 import { TopicVerdicts, UNKNOWN, Verdicts } from '../../../src/broker/session/verdicts.ts';

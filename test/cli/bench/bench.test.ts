@@ -1,4 +1,4 @@
-// `tidegate bench`: its loads against a broker in the process, its figures against what is known to be true.
+// `tidegate bench`: runs its loads against an in-process broker and compares its figures with known values.
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import net from 'node:net';
@@ -140,7 +140,7 @@ describe('a load', () => {
   });
 });
 
-/** A broker that answers CONNECT and SUBSCRIBE and passes on what `change` leaves of each chunk. */
+/** A broker that answers CONNECT and SUBSCRIBE and forwards each chunk through `change`. */
 async function passer(change: (chunk: Buffer) => Buffer): Promise<{ port: number; close: () => void }> {
   let subscriber: net.Socket | null = null;
   const sockets = new Set<net.Socket>();

@@ -23,7 +23,7 @@ interface Outcome {
   readonly code: number;
 }
 
-/** Runs `ctl` with these words; rejects as the command does. */
+/** Runs `ctl` with these arguments; rejects as the command does. */
 async function run(words: readonly string[], env: Env, io: FakeIo = fakeIo(), tty = false): Promise<Outcome> {
   const program = new Command('tidegate').exitOverride().enablePositionalOptions();
   program.configureOutput({ writeErr: () => {}, writeOut: () => {} });

@@ -1,4 +1,4 @@
-// `tidegate ctl events` against a console server: pages, what is asked for, what is printed.
+// `tidegate ctl events` against a console server: paging, queries, output.
 import { Command } from 'commander';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
@@ -13,7 +13,7 @@ const asked: Asked[] = [];
 const past: PastControl = {
   figures: async () => ({ times: [], values: {} }),
   recording: null,
-  // Numbers KEPT down to 1, as the archive gives them.
+  // Numbers KEPT down to 1, as the archive returns them.
   events: async (query) => {
     asked.push(query);
     const top = query.before === 0 ? KEPT : query.before - 1;

@@ -1,4 +1,4 @@
-// `tidegate doctor`: what each check finds, and its exit code. The system's own programs are stand-ins.
+// `tidegate doctor`: the findings of each check, and the exit code. The system's own programs are stand-ins.
 import { chmodSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import os from 'node:os';

@@ -1,4 +1,4 @@
-// `tidegate pub` and `tidegate sub` against a broker in the process; a few compared with the programs of mosquitto.
+// `tidegate pub` and `tidegate sub` against an in-process broker, partly compared with mosquitto's clients.
 import { EventEmitter } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
@@ -77,7 +77,7 @@ async function messages(count: number): Promise<Seen[]> {
   return seen;
 }
 
-/** Publishes as somebody else. */
+/** Publishes from another client. */
 async function publish(
   name: string,
   payload: string | Buffer,

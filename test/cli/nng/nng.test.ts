@@ -1,4 +1,5 @@
-// `tidegate nng pub` and `nng sub`: src/cli/nng/nng.ts through the command line, against each other and against native sockets.
+// `tidegate nng pub` and `nng sub`: src/cli/nng/nng.ts through the command line, against each other and against native
+// sockets.
 import { afterEach, describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/cli.ts';
 import type { Protocol, SpSocket } from '../../../src/sp/sp.ts';
@@ -19,7 +20,7 @@ function run(args: string[], input: string | null = ''): Run {
   const io = fakeIo(input);
   return { io, code: runCli(['nng', ...args], io) };
 }
-/** A socket that listens; gives its URL with the port. */
+/** A listening socket; returns its URL with the port. */
 async function listening(protocol: Protocol): Promise<{ socket: SpSocket; watch: Watch; url: string }> {
   const socket = testDriver().open(protocol, SP_DEFAULTS);
   sockets.push(socket);

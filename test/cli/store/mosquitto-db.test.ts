@@ -1,4 +1,4 @@
-// `tidegate store import FILE mosquitto.db`: what a real mosquitto has stored is in the store of a gateway.
+// `tidegate store import FILE mosquitto.db`: imports the data stored by a real mosquitto.
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -55,7 +55,7 @@ it.skipIf(programPath('mosquitto') === null)('the database of mosquitto comes in
     ['a/1', 'first', 1, 'queued'],
     ['a/2', 'second', 2, 'queued'],
   ]);
-  // Cut anywhere, it is refused or read as the whole chunks before the cut, never anything else.
+  // A truncated file is either refused or read up to its last complete chunk.
   const bytes = readFileSync(copy);
   const time = { wallMs: Date.now(), steadyMs: 0 };
   for (let end = 0; end < bytes.length; end++) {

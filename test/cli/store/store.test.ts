@@ -107,7 +107,7 @@ test('check says that a damaged store is damaged and leaves it alone', async () 
   expect(readFileSync(path).equals(before)).toBe(true);
 });
 
-/** A file of the format before this one. */
+/** A file in the previous format. */
 function ofFormat1(): string {
   const path = storePath();
   mkdirSync(dirname(path), { recursive: true });
@@ -138,7 +138,7 @@ test('export of a damaged store gives what can be read and says what cannot', as
   expect(await settled(journal)).toBe(0);
   await journal.close();
   const bytes = readFileSync(path);
-  // The later half of the pages: rows of retained, whose first ones stay readable.
+  // The second half of the pages holds retained messages; the first rows stay readable.
   bytes.fill(0xff, bytes.length >> 1);
   writeFileSync(path, bytes);
   const out = new Sink();
@@ -146,7 +146,7 @@ test('export of a damaged store gives what can be read and says what cannot', as
   expect(faults.join()).toMatch(/retained/);
   expect(out.text()).toMatch(/"clientId":"c"/);
   const checked = new Sink();
-  // The driver keeps a file locked for as long as its process lives: another look needs another file.
+  // The driver locks a file until the process exits, so a second read needs another file.
   expect(checkStore(crashCopy(path), checked)).toBe(false);
   expect(checked.text()).toMatch(/^damaged: /m);
 });

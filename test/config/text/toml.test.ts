@@ -1,4 +1,4 @@
-// TOML as HOCON has it: the same tree, the same places in errors, nothing on prototypes, bounded.
+// TOML behaves like HOCON: the same tree and error locations, no prototype pollution, bounded input.
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ConfigError } from '../../../src/config/problem.ts';

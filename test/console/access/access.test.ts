@@ -1,4 +1,5 @@
-// Who gets into the HTTP API: Basic, open on loopback, sessions with their cookie, bearer tokens, roles, pages of other origins.
+// Access to the HTTP API: Basic, open on loopback, sessions with their cookie, bearer tokens, roles, cross-origin
+// pages.
 import { generateKeyPairSync } from 'node:crypto';
 import { mkdtemp, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -22,7 +23,7 @@ afterEach(async () => {
   for (const made of stages.splice(0)) await made.stop();
 });
 
-/** The session cookie that an answer sets. */
+/** The session cookie that a response sets. */
 function cookieOf(reply: Reply): string {
   return (reply.headers['set-cookie']?.[0] ?? '').split(';')[0];
 }

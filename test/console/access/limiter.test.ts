@@ -1,4 +1,4 @@
-// Failed logins by address: the lock, its end, the bound of the table.
+// Failed logins by address: lockout, its expiry, and the size limit of the table.
 import { expect, test } from 'vitest';
 import { ownerOf } from '../../../src/base/networks.ts';
 import { LoginLimiter } from '../../../src/console/access/limiter.ts';

@@ -1,4 +1,4 @@
-// Console sessions that survive a restart: what is kept, and what is not.
+// Persistence of console sessions across a restart.
 import { mkdtempSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
@@ -34,7 +34,7 @@ test('a session goes on after a restart with what is left of its time, one of a 
   expect(after.find(byToken.token)).toBeUndefined();
   expect(restarted(before, clock.now() + 15 * MINUTE).find(token)).toEqual(session);
   expect(restarted(before, clock.now() + 31 * MINUTE).find(token)).toBeUndefined();
-  // A clock that was set back makes nothing last longer than a new session would.
+  // Setting the clock back must not make a session outlast a new one.
   expect(restarted(before, clock.now() - 1e12).dump()[0].endsAt).toBeLessThanOrEqual(
     clock.now() - 1e12 + 12 * 60 * MINUTE + 1000,
   );

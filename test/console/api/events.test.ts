@@ -1,4 +1,4 @@
-// Server-sent events: what is told, to whom, and what happens to readers who do not keep up.
+// Server-sent events: content, recipients and slow readers.
 import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { connect } from 'node:net';
 import { afterEach, beforeEach, expect, test } from 'vitest';
@@ -51,7 +51,7 @@ class Reader {
     });
   }
 
-  /** Waits until the text fits. */
+  /** Waits until the text matches. */
   async until(pattern: RegExp): Promise<string> {
     while (!pattern.test(this.text)) {
       if (this.ended) throw new Error(`stream ended: ${this.text}`);

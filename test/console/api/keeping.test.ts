@@ -1,4 +1,4 @@
-// ?keep=true: who may keep, what is passed on, and what is said where nothing can be kept.
+// ?keep=true: the required role, how the flag is passed on, and the error if changes cannot be kept.
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { ask } from '../request.ts';
 import { ConsoleStage, OPERATOR } from '../stand-ins.ts';

@@ -1,4 +1,4 @@
-// The stream of messages for the console: what it shows, what it counts instead, and when it ends.
+// The console's message stream: which messages are shown or only counted, and when it ends.
 import { type IncomingMessage, request } from 'node:http';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import type { LocalOptions, LocalSubscription } from '../../../src/broker/broker.ts';
@@ -11,7 +11,7 @@ import { ADMIN, ConsoleStage, OPERATOR, VIEWER } from '../stand-ins.ts';
 
 const AT = '/api/v4/mqtt/messages';
 
-/** A stage whose broker keeps what streams subscribe to. */
+/** A fixture whose broker records the subscriptions of streams. */
 class MessageStage extends ConsoleStage {
   readonly subscriptions: LocalSubscription[] = [];
   readonly users: LocalOptions[] = [];

@@ -1,4 +1,4 @@
-// REST: bridges to remote brokers in NanoMQ's shapes.
+// REST: bridges to remote brokers in NanoMQ's formats.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ask, type Reply } from '../request.ts';
 import { ConsoleStage } from '../stand-ins.ts';

@@ -1,4 +1,4 @@
-// REST: NNG bridges at run time, and trying a rule.
+// REST: NNG bridges at run time, and the rule tester.
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { ask, type Reply } from '../request.ts';
 import { ConsoleStage, OPERATOR, VIEWER } from '../stand-ins.ts';

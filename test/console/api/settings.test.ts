@@ -1,4 +1,4 @@
-// Keys of the configuration through REST: listing, checking, setting; who may come in; draining; the order of clients; bridge events.
+// Configuration keys through REST (list, validate, set); access overview; draining; client sorting; bridge events.
 import { afterEach, describe, expect, test } from 'vitest';
 import type { ConfigControl, ConsoleOptions, ProxyControl } from '../../../src/console/console.ts';
 import { FakeClock } from '../../harness/clock.ts';
@@ -24,7 +24,7 @@ const KEY = {
   secret: false,
 };
 
-/** The configuration stand-in with the calls that may be absent. */
+/** The fake configuration, including its optional methods. */
 function config(more: Partial<ConfigControl>): ConfigControl {
   const plain = new ConfigStandIn();
   return {

@@ -1,4 +1,4 @@
-// REST: what the gateway tells about itself.
+// REST: gateway status.
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { uptimeText } from '../../../src/console/api/text.ts';
 import { ask } from '../request.ts';

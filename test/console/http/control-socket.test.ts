@@ -1,4 +1,4 @@
-// The control socket: who gets in by it, what `tidegate ctl` finds, what a gateway that was killed leaves.
+// The control socket: access, discovery by `tidegate ctl`, and stale sockets after a kill.
 import { chmodSync, chownSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { createServer, type Server } from 'node:net';
 import os from 'node:os';
@@ -86,7 +86,7 @@ describe('the control socket', () => {
     await listen(live, path.join(folder, '1.sock'));
     const dead = createServer();
     await listen(dead, path.join(folder, 'moved'));
-    // As a process that was killed leaves it: the file without a listener.
+    // The state after a kill: a socket file without a listener.
     const { renameSync } = await import('node:fs');
     renameSync(path.join(folder, 'moved'), path.join(folder, '2.sock'));
     await new Promise((resolve) => dead.close(resolve));

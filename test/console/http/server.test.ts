@@ -1,4 +1,4 @@
-// The server as a peer on the wire meets it: limits, malformed requests, paths, headers, start and stop, TLS.
+// The server at the wire level: limits, malformed requests, paths, headers, start and stop, TLS.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, readFileSync } from 'node:fs';
 import { request } from 'node:https';
@@ -168,7 +168,7 @@ describe('paths', () => {
   ])('the client id %s arrives as it is', async (id, escaped) => {
     stage.broker.addClient(id);
     const reply = await ask(stage.server.port, 'GET', `/api/v4/clients/${escaped}`);
-    // Dots alone never stand for an id in a path, however they are written.
+    // A segment of only dots is never an id, however it is encoded.
     if (id === '..') expect(reply.status).toBe(400);
     else expect(reply.json.data.map((row: { client_id: string }) => row.client_id)).toEqual([id]);
   });
@@ -366,7 +366,7 @@ describe('TLS', () => {
     return secure.start();
   }
 
-  /** Logs in over TLS and gives the cookie. */
+  /** Logs in over TLS and returns the cookie. */
   function login(port: number, server: Files, client: Files | null): Promise<string> {
     const shown = client === null ? {} : { key: readFileSync(client.keyfile), cert: readFileSync(client.certfile) };
     const where = {
@@ -426,7 +426,7 @@ describe('TLS', () => {
 });
 
 describe('rooms', () => {
-  /** A login that begins and sends its body no further. */
+  /** A login request that stalls in its body. */
   function slowLogin(): Promise<Socket> {
     return new Promise((resolve) => {
       const socket = connect(stage.server.port, '127.0.0.1', () => {
@@ -434,7 +434,7 @@ describe('rooms', () => {
         resolve(socket);
       });
       socket.on('error', () => {});
-      // The answer is not looked at.
+      // The response is ignored.
       socket.resume();
     });
   }
@@ -485,7 +485,7 @@ test('the body of a login has five seconds', async () => {
     'POST /api/v4/login HTTP/1.1\r\nHost: x\r\nContent-Length: 100\r\n\r\n{',
     /"code":208/,
   );
-  // One timer more: the body is waited for.
+  // One more timer: the body timeout.
   while (clock.waiting === before) await new Promise((resolve) => setImmediate(resolve));
   clock.advance(5001);
   expect(statusOf(await answer)).toBe(408);

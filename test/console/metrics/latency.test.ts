@@ -1,4 +1,4 @@
-// Percentiles of the last minute or two over the latency histogram, and that turns are measured into it.
+// Percentiles of the latency histogram over the last minute or two, and the sampling of turns.
 import { expect, test } from 'vitest';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { Turn } from '../../../src/base/turn.ts';

@@ -1,4 +1,4 @@
-// Figures of the process that are asked for by timers: they never throw, whatever the system has run out of.
+// Process metrics polled by timers never throw, even when system resources run out.
 import { afterEach, expect, test, vi } from 'vitest';
 import { Metrics } from '../../../src/base/metrics.ts';
 import { ProcessMetrics, residentBytes } from '../../../src/console/metrics/process.ts';
@@ -9,7 +9,7 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-/** What Node does when a process has no file descriptor left. */
+/** Simulates Node.js running out of file descriptors. */
 function outOfDescriptors(): never {
   throw Object.assign(new Error('EMFILE: too many open files, uv_resident_set_memory'), { code: 'EMFILE' });
 }

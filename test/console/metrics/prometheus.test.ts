@@ -12,7 +12,7 @@ function promtoolMissing(): string | null {
   return spawnSync('promtool', ['--version']).error === undefined ? null : 'promtool is not installed';
 }
 
-/** Throws with what promtool says when it refuses the page. */
+/** Throws with promtool's output if it rejects the page. */
 function checkWithPromtool(text: string): void {
   const result = spawnSync('promtool', ['check', 'metrics'], { input: text });
   expect(`${result.stdout}${result.stderr}`.trim()).toBe('');

@@ -1,5 +1,5 @@
-// The description of the REST API against a gateway: every answer has the shape that is described, documents that the
-// schema refuses are refused, and a client made from it by a generator compiles and works.
+// Checks the OpenAPI document against a gateway: responses match their schemas, invalid documents are refused, and a
+// generated client compiles and works.
 import { spawnSync } from 'node:child_process';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
@@ -75,7 +75,7 @@ function compile(schema: Schema): ValidateFunction {
   return ajv.compile(JSON.parse(JSON.stringify(schema).replaceAll('"#/components', '"doc#/components')));
 }
 
-/** What is wrong with an answer by the description; an answer whose status is not described is wrong too. */
+/** The schema violations of a response; an undocumented status is one too. */
 function faultsOf(method: string, at: string, status: number, json: unknown): string[] {
   const operation = description.paths[at][method.toLowerCase()];
   const described = operation.responses[String(status)];
@@ -97,7 +97,7 @@ describe('the description', () => {
   });
 });
 
-/** A real name for each gap of a path. */
+/** A real value for each path parameter. */
 function filled(at: string): string {
   const names: readonly [RegExp, string][] = [
     [/\/rules\//, 'r'],
@@ -111,7 +111,7 @@ function filled(at: string): string {
   return at.replace(/\{\w+\}/, names.find(([pattern]) => pattern.test(at))?.[1] ?? 'nobody');
 }
 
-/** Members that are not in snake_case, but for the fields of log lines and the names of mosquitto's rights. */
+/** Members that are not in snake_case, except the fields of log lines and the names of mosquitto's rights. */
 function misnamed(value: unknown): string[] {
   if (typeof value !== 'object' || value === null) return [];
   return Object.entries(value).flatMap(([key, member]) => {
@@ -218,7 +218,7 @@ describe('documents of bridges', () => {
   });
 });
 
-/** Compiled with the generated client, and run: what it prints is the answer. */
+/** Compiled with the generated client and run; it prints its result. */
 const USE = `import { Api } from './Api.ts';
 
 export async function use(baseUrl: string): Promise<string[]> {

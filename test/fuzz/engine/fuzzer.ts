@@ -21,7 +21,7 @@ export class Fuzzer {
   private words: readonly string[] | null = null;
 
   /**
-   * @param run gives the part of the input that was used
+   * @param run returns the part of the input that was used
    * @param hits the counters; its length is a multiple of 4
    */
   constructor(run: (input: Buffer) => Promise<Buffer>, hits: Uint8Array, files: readonly SourceFile[]) {
@@ -32,7 +32,7 @@ export class Fuzzer {
     this.seen = new Uint8Array(hits.length);
   }
 
-  /** Runs an input and keeps it if it is new. Rejects as the target throws. */
+  /** Runs an input and keeps it if it is new. Rejects if the target throws. */
   async offer(given: Buffer): Promise<void> {
     const { hits, hitWords, seen } = this;
     hits.fill(0);
@@ -58,7 +58,7 @@ export class Fuzzer {
     const { entries, seen } = this;
     this.words ??= this.files.filter((f) => seen.subarray(f.first, f.end).some(Boolean)).flatMap((f) => f.words);
     const [one, other] = [random.pick(entries).input, random.pick(entries).input];
-    // The shorter one runs faster, and a change is more likely to hit what matters.
+    // The shorter one runs faster, and a change is more likely to hit a relevant byte.
     let input = one.length <= other.length ? one : other;
     for (let left = random.pick([1, 1, 2, 4]); left > 0; left--)
       input = mutate(input, random.pick(entries).input, this.words, random);

@@ -1,5 +1,5 @@
-// Inputs of fuzz targets: how they are fed, mutated and kept. Used by fuzzer.ts, worker.ts and targets.test.ts.
-// A corpus is one file for each target: gzip of inputs, each behind its length (u16, big-endian).
+// Inputs of fuzz targets: how they are fed, mutated and kept. Used by fuzzer.ts, worker.ts and targets.test.ts. A
+// corpus is one file for each target: gzip of inputs, each prefixed with its length (u16, big-endian).
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import type { ByteTarget, FuzzTarget } from '../../harness/fuzz.ts';
@@ -8,7 +8,7 @@ import { Random } from '../../harness/random.ts';
 export type Target = FuzzTarget | ByteTarget;
 export const LONGEST_INPUT = 4096;
 
-/** Decisions read from bytes, one byte for a small one; behind their end every decision is 0. */
+/** Decisions read from bytes, one byte for a small one; past their end every decision is 0. */
 class Tape extends Random {
   private readonly input: Buffer;
   at = 0;
@@ -29,7 +29,7 @@ class Tape extends Random {
   }
 }
 
-/** Runs one input and returns the part of it that was used. Rejects as the target throws. */
+/** Runs one input and returns the part of it that was used. Rejects if the target throws. */
 export async function feed(target: Target, input: Buffer): Promise<Buffer> {
   if ('read' in target) {
     await target.read(Buffer.from(input));
@@ -72,7 +72,7 @@ function wordEdge(bytes: Buffer, at: number, step: 1 | -1): number {
   return at;
 }
 
-/** One change: a bit, a byte, a range removed or repeated, a part of `other`, or a word put in or in place of one. */
+/** One change: a bit, a byte, a range removed or repeated, a part of `other`, or a word inserted or replaced. */
 export function mutate(bytes: Buffer, other: Buffer, words: readonly string[], random: Random): Buffer {
   const at = random.below(bytes.length + 1);
   const length = 1 + random.below(random.pick([2, 8, 64]));

@@ -16,7 +16,7 @@ export interface SourceFile {
   /** Its counters are [first, end). */
   readonly first: number;
   readonly end: number;
-  /** Its string literals: what its parsers compare their input with. */
+  /** Its string literals, which its parsers compare with their input. */
   readonly words: readonly string[];
 }
 

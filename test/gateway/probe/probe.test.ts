@@ -1,5 +1,5 @@
-// "Test connection": each way in which a bridge does not reach its other side is told with the key it hangs on, and a
-// test changes nothing over there.
+// "Test connection": each kind of failure is reported with the key responsible, and a test changes nothing on the
+// remote.
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';

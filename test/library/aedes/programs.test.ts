@@ -1,5 +1,5 @@
-// Three programs as they are written for aedes, run over aedes and over this broker: only the import and the options differ, and what
-// their clients see is the same.
+// Runs three programs written for aedes on both aedes and this broker: only the import and the options differ, and
+// clients see the same behaviour.
 import { type EventEmitter, once } from 'node:events';
 import { createServer, type Server } from 'node:net';
 import type { Duplex } from 'node:stream';
@@ -8,7 +8,7 @@ import mqtt, { type IClientOptions, type MqttClient } from 'mqtt';
 import { afterEach, describe, expect, test } from 'vitest';
 import { Aedes as OurAedes } from '../../../src/library/aedes/aedes.ts';
 
-/** What the programs use of either. */
+/** The API that the programs use. */
 interface AnyBroker {
   handle: (stream: Duplex) => unknown;
   on(event: string, listener: (...args: never[]) => void): unknown;
@@ -111,7 +111,7 @@ function branches(create: Create): Promise<AnyBroker> {
   });
 }
 
-/** Writes down what happens, answers requests from inside. */
+/** Records events and answers requests in-process. */
 async function journal(create: Create, lines: string[]): Promise<AnyBroker> {
   const broker = await create({
     published(packet: { topic: string; payload: Buffer }, client: { id: string } | null, done: () => void) {
@@ -180,7 +180,7 @@ describe.each(BROKERS)('a program over %s', (name, create) => {
     const boss = await clientOf(port, { clientId: 'boss' });
     const meter = await clientOf(port, { clientId: 'meter' });
     const granted = await boss.subscribeAsync(['meter/#', 'secret/x'], { qos: 1 }).catch((error: unknown) => error);
-    // The client library reports a refused filter as an error, with the grants in it or not by its version.
+    // The client library reports a refused filter as an error, with or without the grants, depending on its version.
     expect(granted).toBeDefined();
     await meter.subscribeAsync('meter/#', { qos: 1 });
     const seen: string[] = [];

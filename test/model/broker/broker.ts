@@ -42,7 +42,7 @@ function followLink(model: Model, link: Link, entry: Entry): void {
   else if (entry.is === 'violated') close(model, link, VIOLATIONS[entry.how].codes, VIOLATIONS[entry.how].clause);
   else if (entry.is === 'sent') {
     link.heardMs = model.nowMs;
-    // One acknowledgement can bring the turn of a refusal: those behind it are not read any more.
+    // An acknowledgement can trigger a pending refusal; later packets are then not read.
     const reason = /^pub(ack|re|comp)/.test(entry.packet.cmd) ? reasonToClose(model, link) : null;
     if (reason !== null && model.perhaps()) close(model, link, ...reason);
     if (entry.packet.cmd === 'connect') connect(model, link, entry.packet);
@@ -55,7 +55,7 @@ function followLink(model: Model, link: Link, entry: Entry): void {
   }
 }
 
-/** Since when a client has been silent for too long. */
+/** The time at which a client's keep alive ran out. */
 const overdueMs = (link: Link): number => link.heardMs + (link.keepAliveMs * 1.5 || Infinity);
 
 /** Why the broker may end a connection at a moment of its own choice: codes and clause. */
@@ -83,7 +83,7 @@ function checkClosing(model: Model, link: Link, code: number | null): void {
   demand(code === null || (link.version === 5 && codes.includes(code)), clause, `expected one of the codes [${codes}]`);
 }
 
-/** As Answer has them. "No matching subscribers" is a success that a broker need not tell apart. */
+/** In Answer's format. A broker need not distinguish "No matching subscribers" from success. */
 export function codesOf(packet: Packet): number[] {
   if (packet.cmd === 'connack') return [packet.reasonCode ?? packet.returnCode ?? 0, Number(packet.sessionPresent)];
   if ('granted' in packet) return packet.granted as number[];
@@ -105,7 +105,7 @@ function receive(model: Model, link: Link, packet: Packet): void {
     demand(answer && answer.packetId === packet.messageId, '4.6.0-2', 'an answer that is not owed, or out of order');
     answers.splice(answers.indexOf(answer), 1);
     const codes = codesOf(packet);
-    // After a failed write a message may be refused that has been passed on; at QoS 2 only if no session remains.
+    // After a failed write, an already forwarded message may be refused; at QoS 2 only if no session remains.
     const refusable = packet.cmd === 'puback' || (packet.cmd === 'pubrec' && session?.expiryMs === 0);
     if (model.disk === 'failing' && refusable && codes[0] === QUOTA_EXCEEDED) {
       session?.unreleased.delete(packet.messageId ?? 0);

@@ -1,5 +1,5 @@
-// A kill in the middle of one packet's work. What the broker has confirmed by then must have happened; anything else
-// has happened or not, and QoS 2 as a whole. Source: "What an acknowledgement means" in docs/durability.md.
+// A kill while one packet is being handled. Everything the broker has confirmed by then must have happened; anything
+// else may or may not have, atomically for QoS 2. Source: "What an acknowledgement means" in docs/durability.md.
 import type { Packet } from 'mqtt-packet';
 import type { Entry } from '../trace.ts';
 import { excuse } from './routing.ts';
@@ -40,7 +40,7 @@ export class Crash {
     this.stored = this.answered || begunOnce || model.perhaps();
   }
 
-  /** At the kill. That a QoS 1 message has been sent need not be stored yet: it may come again like a new one. */
+  /** At the kill. The sending of a QoS 1 message need not be stored yet, so it may be redelivered as a new one. */
   finish(): void {
     for (const session of this.model.sessions.values()) {
       const fresh = session.flights.filter((flight) => flight.awaits === 'puback' && !this.before.has(flight));

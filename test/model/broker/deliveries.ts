@@ -24,7 +24,7 @@ function topicOf(link: Link, packet: IPublishPacket): string {
   return topic;
 }
 
-/** The copies that the packet can be. */
+/** The copies that could match the packet. */
 function identify(model: Model, link: Link, packet: IPublishPacket, copies: readonly Copy[]): readonly Copy[] {
   let left = copies;
   const narrow = (clause: string, text: string, fits: (copy: Copy) => boolean | undefined): void => {
@@ -110,7 +110,7 @@ export function receivePublish(model: Model, link: Link, session: Session, raw: 
   session.flights.splice(place, 0, { copy: sent, packetId, awaits: qos === 1 ? 'puback' : 'pubrec', due: false });
 }
 
-/** What a member cannot take may go to another one, unless it has been sent at QoS 2 (3.1.2-25, 4.8.2-5). */
+/** A message that a member cannot take may go to another one, unless it has been sent at QoS 2 (3.1.2-25, 4.8.2-5). */
 function passOn(model: Model, session: Session, payload?: string): void {
   const unsent = session.flights.filter(({ due, awaits }) => due && awaits === 'puback').map(({ copy }) => copy);
   for (const { message, offer, optional } of [...session.waiting, ...unsent]) {
@@ -127,13 +127,13 @@ function overtakenBy({ waiting }: Session, copy: Copy): Copy[] {
   return waiting.slice(0, waiting.indexOf(copy)).filter((one) => precedes(one, copy));
 }
 
-/** The copy has arrived: what it has overtaken, and the copies of other members, can no longer come. */
+/** The copy has arrived: messages it has overtaken, and the copies of other members, can no longer arrive. */
 function take(model: Model, session: Session, copy: Copy): void {
   const overtaken = overtakenBy(session, copy);
   for (const { optional, message } of overtaken) demand(optional, '4.6.0-5', `it overtakes ${label(message)}`);
   session.waiting = session.waiting.filter((one) => one !== copy && !overtaken.includes(one));
   const { offer } = copy;
-  // What reached a session in its last moment was never acknowledged: QoS 1 has gone on to another member.
+  // Messages that reached a session just before it ended were never acknowledged: QoS 1 ones went to another member.
   if (offer === undefined || (copy.qos === 1 && model.sessions.get(session.owner.clientId) !== session)) return;
   offer.state = 'taken';
   for (const other of model.sessions.values()) other.waiting = other.waiting.filter((one) => one.offer !== offer);
@@ -145,7 +145,7 @@ export function receivePubrel(session: Session, packetId: number | undefined): v
   flight.due = false;
 }
 
-/** Excuses what has expired, is too large for its receiver (3.1.2-25), or may no longer be read. */
+/** Excuses messages that have expired, are too large for their receiver (3.1.2-25), or may no longer be read. */
 export function excuseUndeliverable(model: Model): void {
   for (const session of model.sessions.values()) {
     for (const copy of session.waiting) {

@@ -1,5 +1,5 @@
-// What the model does with the packets of a connected client, and which answers it then owes.
-// Sources: MQTT 5.0, 3.3 to 3.13 and 4.3; "When the disk is full or fails" and "Limits" in docs/durability.md.
+// How the model handles the packets of a connected client, and which answers it then owes. Sources: MQTT 5.0, 3.3 to
+// 3.13 and 4.3; "When the disk is full or fails" and "Limits" in docs/durability.md.
 import type { IPublishPacket, ISubscription, Packet } from 'mqtt-packet';
 import { isShared, matches, may } from './rights.ts';
 import { copyFor, exceedsRetained, excuse, matching, mayWait, messageOf, retain, route } from './routing.ts';
@@ -50,7 +50,7 @@ function publish(model: Model, link: Link, session: Session, packet: IPublishPac
   link.answers.push({ cmd: qos === 1 ? 'puback' : 'pubrec', packetId, codes: [code], clause: '3.3.4-1' });
 }
 
-/** Whether the close for a refusal is put off. */
+/** Whether the close for a refusal is deferred. */
 function readsOn(model: Model, link: Link): boolean {
   const ahead = model.ahead(link);
   if (ahead.some(({ atMs }) => atMs > model.nowMs)) return true;
@@ -58,7 +58,7 @@ function readsOn(model: Model, link: Link): boolean {
   return matters && link.answers.some(({ cmd }) => cmd.startsWith('pub')) !== model.perhaps();
 }
 
-/** What the broker has chosen for a message that it may take or refuse. */
+/** The broker's choice for a message that it may accept or refuse. */
 function isRefused(model: Model, link: Link, packetId: number): boolean {
   for (const entry of model.ahead(link)) {
     if (entry.is !== 'received' || entry.packet.messageId !== packetId) continue;
@@ -81,7 +81,7 @@ function needsStore(model: Model, message: Message, inDoubt: () => boolean): boo
   return doubtful && inDoubt();
 }
 
-/** Gives the reason code. */
+/** Returns the reason code. */
 function accept(model: Model, message: Message, inDoubt: () => boolean): number {
   if (!may(model, message.from, 'write', message.topic)) return NOT_AUTHORIZED;
   const exceeds = exceedsRetained(model, message, model.disk === 'full');

@@ -49,12 +49,12 @@ export function enqueue(model: Model, session: Session, copy: Copy): void {
   const { max_mqueue_len: limit = Infinity, queue_qos0: keepsQos0 } = model.limits;
   const { link, waiting, flights } = session;
   const room = limit + (link === null ? 0 : link.window - flights.length);
-  // What is to be sent again beyond a smaller window waits in the queue, and stays there if the client leaves.
+  // Retransmissions that exceed a smaller window wait in the queue, and stay there if the client leaves.
   const crowded = waiting.length + (link === null ? flights.filter((one) => one.due).length : 0) >= room;
   const certain = waiting.filter((one) => one.qos > 0 && !(one.optional || one.maybeSent || one.offer || one.foundBy));
   const dropped = copy.qos === 0 ? link === null && !keepsQos0 : certain.length >= Math.max(limit, room);
   if (dropped || copy.message.refused || crowded) excuse(copy);
-  // Which of several copies of one message finds the queue full is open.
+  // Which of several copies of one message finds the queue full is unspecified.
   if (crowded) waiting.filter((one) => one.message === copy.message).forEach(excuse);
   if (!canTake(model, session, copy.message)) {
     if (mayWait(session)) excuse(copy);
@@ -103,7 +103,7 @@ export function exceedsRetained(model: Model, { retain, payload, topic }: Messag
   const exceeds = (kept: Message[]): boolean => kept.length >= most && kept.every((one) => one.topic !== topic);
   const all = [...model.retained.values()];
   const alive = all.filter((one) => one.expiresMs > model.nowMs);
-  // What has expired takes up room until the broker notices.
+  // Expired messages take up space until the broker notices.
   const worst = all.filter((one) => one.topic !== topic || alive.includes(one));
   const best = all.filter((one) => one.topic === topic || alive.includes(one));
   if (exceeds(worst) === exceeds(best)) return exceeds(best);
@@ -114,7 +114,7 @@ export function retain(model: Model, message: Message): void {
   if (!message.retain) return;
   if (message.payload === '') model.retained.delete(message.topic);
   else model.retained.set(message.topic, message);
-  // A search that is under way may miss the old value. It may find the new one, unless that would double QoS 2.
+  // A search that is under way may miss the old value. It may find the new one, unless that would duplicate QoS 2.
   for (const session of model.sessions.values()) {
     for (const copy of session.waiting) if (copy.foundBy && copy.message.topic === message.topic) excuse(copy);
     for (const [foundBy, subscription] of session.searches) {

@@ -18,7 +18,7 @@ export function expiryMs(model: Model, packet: IConnectPacket): number {
   return packet.clean ? 0 : grantedMs(model, Infinity);
 }
 
-/** Why a CONNECT is refused: the code of 5.0, the one before, the source. */
+/** Why a CONNECT is refused: the 5.0 code, the pre-5.0 code, the source. */
 function refusal(model: Model, who: Identity, packet: IConnectPacket): [number, number, string] | null {
   const old = model.sessions.get(who.clientId);
   const stored = old !== undefined && old.expiryMs > 0;
@@ -110,7 +110,7 @@ function endSession(model: Model, session: Session): void {
   if (willFirst) publishWill(model, session);
   // Shared messages go to another member, except those of QoS 2 that have been sent (4.8.2-5).
   for (const { copy, awaits } of session.flights) {
-    // One that could not be sent again, for want of the right to read it, may be gone already.
+    // One that could not be resent for lack of read permission may already be gone.
     const state = copy.optional ? 'excused' : 'open';
     if (copy.offer && awaits === 'puback') offerToMembers(model, { ...copy.offer, state });
   }
@@ -136,7 +136,7 @@ export function advance(model: Model, toMs: number): void {
   model.nowMs = toMs;
 }
 
-/** The broker starts again with what it has stored. */
+/** The broker restarts from its stored state. */
 export function restart(model: Model): void {
   model.state = 'running';
   model.links.clear();

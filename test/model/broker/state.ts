@@ -1,4 +1,4 @@
-// All that the model broker knows: lists and maps, no indexes, no caches. The model is written from MQTT 3.1.1 and 5.0
+// The state of the model broker: lists and maps, no indexes, no caches. The model is written from MQTT 3.1.1 and 5.0
 // and from docs/, and imports nothing from src/. It sends nothing: it reads a trace, works out what a broker owes, and
 // throws a Difference when the trace shows something else. Statements are numbered as in 5.0.
 import type { Access, Limits, Listener, Qos, Settings, Version } from '../script.ts';
@@ -68,7 +68,7 @@ export interface Will {
   /** The message, if it were published at that time. */
   readonly at: (nowMs: number) => Message;
   readonly delayMs: number;
-  /** Takes the place of the delay if the connection ends with the broker, and counts from the next start. */
+  /** Replaces the delay if the connection ends with the broker, and counts from the next start. */
   readonly graceMs: number;
   dueMs: number;
 }
@@ -146,12 +146,12 @@ export class Model {
   readonly retained = new Map<string, Message>();
   offers: Offer[] = [];
   /**
-   * Where two things may have happened and only the future tells which. False first; judge.ts tries both.
+   * A guess between two outcomes that only later entries can distinguish. False first; judge.ts tries both.
    * @param payload the guess concerns only this message
    */
   readonly perhaps: (payload?: string) => boolean;
 
-  /** What happens next on a connection, until the broker is quiet. Saves a guess where the choice shows at once. */
+  /** The next events on a connection, until the broker is quiet. Saves a guess where the choice shows at once. */
   readonly ahead: (link: Link) => Entry[];
 
   /** The rest of the trace. Only for the order in which guesses are tried. */
@@ -166,7 +166,7 @@ export class Model {
     this.perhaps = perhaps;
   }
 
-  /** One of a list that is not empty, the first by preference. */
+  /** Picks from a non-empty list, preferring the first element. */
   anyOf<T>(list: readonly T[], payload?: string): T {
     let i = 0;
     while (i < list.length - 1 && this.perhaps(payload)) i++;

@@ -1,5 +1,4 @@
-// A packet in pieces: whatever the cuts, it comes whole; a large one is read to where it belongs, and memory follows
-// what has come.
+// Packet reassembly for any split: large packets are read in place, and memory grows only with the bytes received.
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { SpareBuffers } from '../../../src/base/shared-bytes.ts';
@@ -33,7 +32,7 @@ it('packets of any size come whole through any cuts, in chunks or to the region 
             // Large packets in large pieces, or the test takes minutes.
             const cut = Math.min(Math.max(list[turn++ % list.length], whole.length >> 7), whole.length - at);
             const { region } = assembler;
-            // Now and then bytes come another way although a region was asked for.
+            // Occasionally, deliver bytes outside the requested region.
             if (region !== null && (obeys || turn % 3 > 0)) {
               const part = Math.min(cut, region.length);
               whole.copy(region, 0, at, at + part);

@@ -1,4 +1,4 @@
-// Packets out of chunks: whatever the cuts, each is shown once, whole and in order.
+// Cutting chunks into packets: for any split, each packet is emitted once, whole and in order.
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { PacketCutter } from '../../../src/mqtt/codec/cutter.ts';
@@ -10,12 +10,12 @@ function packet(bytes: number, seed: number): Buffer {
   return encodePublish(4, { topic: 't', payload, qos: 0, retain: false, dup: false, packetId: 0, properties: null });
 }
 
-/** The packets that a cutter shows of `stream` in pieces of `cuts` bytes, in turn. */
+/** The packets that a cutter emits for `stream`, split into pieces that cycle through the sizes in `cuts`. */
 function shown(cutter: PacketCutter, stream: Buffer, cuts: readonly number[]): Buffer[] {
   const found: Buffer[] = [];
   for (let at = 0, turn = 0; at < stream.length; turn++) {
     const end = at + cuts[turn % cuts.length];
-    // A chunk is the reader's own: it is written over when the next one comes.
+    // The reader owns a chunk and overwrites it with the next one.
     const chunk = Buffer.from(stream.subarray(at, end));
     cutter.feed(chunk, (buffer) => {
       found.push(Buffer.from(buffer.subarray(cutter.frame.packetStart, cutter.frame.end)));

@@ -1,5 +1,5 @@
-// Properties of the whole codec: what is encoded is decoded again, and no bytes make a decoder throw anything but ProtocolError
-// or look behind the packet.
+// Properties of the whole codec: packets survive a round trip, and no bytes make a decoder throw anything but
+// ProtocolError or read past the packet.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ProtocolError } from '../../../src/base/errors.ts';
@@ -123,7 +123,7 @@ describe('writeVarint', () => {
   );
 });
 
-/** Offset of the variable header; plain on purpose, it stands against the code under test. */
+/** Offset of the variable header; deliberately independent of the code under test. */
 function bodyStart(packet: Buffer): number {
   let at = 1;
   while (packet[at] > 127) at++;

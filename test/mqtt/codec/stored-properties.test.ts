@@ -1,4 +1,4 @@
-// Properties as a store keeps them: what goes in comes out.
+// Properties survive a round trip through their stored format.
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { packProperties, unpackProperties } from '../../../src/mqtt/codec/property.ts';

@@ -12,7 +12,7 @@ import {
 } from '../../../src/mqtt/codec/text.ts';
 import { caught } from '../../harness/thrown.ts';
 
-/** The string alone in the middle of other bytes. */
+/** The string, surrounded by other bytes. */
 function read(bytes: Uint8Array): string {
   const chunk = Buffer.concat([Buffer.from([0xff]), bytes, Buffer.from([0x80, 0xff])]);
   return readText(chunk, 1, 1 + bytes.length);

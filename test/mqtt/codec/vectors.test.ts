@@ -1,4 +1,5 @@
-// Every packet vector, decoded and encoded: test/vectors/mqtt/*.json (one row a packet, expectation from the specification).
+// Every packet vector, decoded and encoded: test/vectors/mqtt/*.json (one row per packet, expectation from the
+// specification).
 import { describe, expect, it } from 'vitest';
 import { ProtocolError } from '../../../src/base/errors.ts';
 import { newFrame } from '../../../src/mqtt/codec/codec.ts';

@@ -1,4 +1,4 @@
-// The server name in a TLS client's first message: real ones of Node's own TLS, cut anywhere, damaged anyhow.
+// The server name in a TLS ClientHello: real ones from Node.js, truncated and corrupted at random.
 import { createServer, type Server, type Socket } from 'node:net';
 import { connect } from 'node:tls';
 import fc from 'fast-check';
@@ -14,7 +14,7 @@ beforeAll(async () => {
 });
 afterAll(() => new Promise((resolve) => server.close(resolve)));
 
-/** What a client sends first. */
+/** A client's first message. */
 async function hello(servername: string | undefined): Promise<Buffer> {
   const address = server.address();
   const port = typeof address === 'object' && address !== null ? address.port : 0;

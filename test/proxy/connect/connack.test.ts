@@ -1,4 +1,4 @@
-// The server's first packet: what is read of it, and the identifier that is put in for a client that has none.
+// The server's first packet: parsing, and insertion of the assigned identifier for a client without one.
 import { describe, expect, it } from 'vitest';
 import { encodeConnack } from '../../../src/mqtt/codec/connect.ts';
 import { CONNACK } from '../../../src/mqtt/packet-type.ts';

@@ -51,7 +51,7 @@ describe('a map', () => {
   });
 });
 
-/** MurmurHash2 in whole numbers without limits, as its author describes it. */
+/** MurmurHash2 in arbitrary-precision integers, as its author describes it. */
 function reference(data: Uint8Array): number {
   const mask = 0xffffffffn;
   const m = 0x5bd1e995n;

@@ -1,4 +1,4 @@
-// The first bytes of a client: what is a CONNECT, when that is known, and how much is held for it.
+// A client's first bytes: recognising a CONNECT, how early that happens, and how much is buffered.
 import { describe, expect, it } from 'vitest';
 import { Preread, type PrereadResult } from '../../../src/proxy/connect/preread.ts';
 import { connectBytes } from '../../harness/proxy-parts.ts';

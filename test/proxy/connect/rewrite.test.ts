@@ -1,5 +1,5 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// CONNECT with other fields: the bytes that a server gets, vectors first, then the rules for each version.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Rewriting CONNECT: the bytes that a server gets, vectors first, then the rules for each version.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { newFrame } from '../../../src/mqtt/codec/codec.ts';

@@ -1,5 +1,5 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// Where a client goes: conditions, their order, captures, and the lists of who may come.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Client routing: conditions, their order, captures, and access lists.
 import { describe, expect, it } from 'vitest';
 import type { Facts } from '../../../src/proxy/connect/facts.ts';
 import { chooseUpstream, isAllowed } from '../../../src/proxy/connect/route.ts';

@@ -1,4 +1,4 @@
-// Alternative names of certificates as Node writes them: texts made to look like several names stay one.
+// Subject alternative names in Node's format: a name crafted to look like several stays one.
 import { expect, it } from 'vitest';
 import { altNames } from '../../../src/proxy/connect/tls-facts.ts';
 

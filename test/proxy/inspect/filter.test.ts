@@ -1,5 +1,5 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// Topic rules of a client behind a proxy: what a filter covers and touches, whose prefix is whose.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Topic rules of a client behind a proxy: filter coverage and overlap, and prefix ownership.
 import { describe, expect, it } from 'vitest';
 import type { Facts } from '../../../src/proxy/connect/facts.ts';
 import { ClientFilter, compileFilter, covers, overlaps } from '../../../src/proxy/inspect/filter.ts';

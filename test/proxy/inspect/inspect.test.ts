@@ -1,6 +1,6 @@
-// biome-ignore-all lint/suspicious/noTemplateCurlyInString: templates of the proxy are written like this
-// Every packet between a client and its server with `inspect`: prefixes on and off, refusals answered in place, bytes otherwise untouched,
-// in chunks of every size.
+// biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
+// Every packet between a client and its server with `inspect`: prefixes on and off, refusals answered in place, bytes
+// otherwise untouched, in chunks of every size.
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ProtocolError } from '../../../src/base/errors.ts';

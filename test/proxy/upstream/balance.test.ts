@@ -1,4 +1,4 @@
-// Which server is next: the sequences and hash places of NGINX 1.22, and what failures, weights and limits do to them.
+// Server selection: the sequences and hash positions of NGINX 1.22, and the effect of failures, weights and limits.
 import { describe, expect, it } from 'vitest';
 import type { ServerOptions, UpstreamOptions } from '../../../src/proxy/proxy.ts';
 import { type Balanced, makeGroup, Selection } from '../../../src/proxy/upstream/balance.ts';
@@ -30,7 +30,7 @@ function pool(
   };
 }
 
-/** The hosts chosen by `count` clients after each other; `hold` keeps their connections. */
+/** The hosts chosen by `count` successive clients; `hold` keeps their connections. */
 function sequence(of: Balanced, count: number, hold: boolean, key = ''): string {
   let out = '';
   for (let i = 0; i < count; i++) {
@@ -182,7 +182,7 @@ describe('random', () => {
   it.each([2, 3])('gives each of %i servers its weight in connections that do not stay', (count) => {
     const { of } = pool('random', [['a:1', { weight: 5 }], ['b:1', { weight: 2 }], ['c:1']].slice(0, count) as never);
     const chosen = new Map<string, number>();
-    // Every pair of draws once: no chance in the test.
+    // Tries every pair of draws once, so the test is deterministic.
     const steps = 8 * 7 * 5;
     for (let i = 0; i < steps; i++) {
       for (let k = 0; k < steps; k += 5) {

@@ -1,4 +1,4 @@
-// A pool over time: failures and rests, names and their addresses, health checks, slow start, draining, reloads.
+// A pool over time: failures and cool-downs, names and their addresses, health checks, slow start, draining, reloads.
 import { describe, expect, it } from 'vitest';
 import { addressFacts } from '../../../src/proxy/connect/facts.ts';
 import type { UpstreamOptions } from '../../../src/proxy/proxy.ts';
@@ -19,7 +19,7 @@ function make(options: UpstreamOptions) {
 }
 type Made = ReturnType<typeof make>;
 
-/** What one client gets: the server's address, or null. */
+/** The address of the server that one client reaches, or null. */
 function choose({ pool, clock }: Made): string | null {
   const peer = pool.select(client).next(clock.mono());
   if (peer === null) return null;

@@ -1,4 +1,4 @@
-// OCSP stapling with responses that OpenSSL makes and verifies; revocation lists at the console; files that are none.
+// OCSP stapling with responses that OpenSSL makes and verifies; revocation lists at the console; invalid files.
 import { execFile, execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { get } from 'node:https';

@@ -1,4 +1,4 @@
-// TLS: what the server shows and asks, every way a handshake fails and the word for it, reload, the client's care.
+// TLS: server and client certificates, each handshake failure and its reason, reload, and verification when dialling.
 import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -65,7 +65,7 @@ function describeTls(): void {
     return made;
   }
 
-  /** A client of Node itself, for what dial() would never do. */
+  /** A plain Node.js client, for behaviour that dial() does not allow. */
   function raw(port: number, options: ConnectionOptions = {}): TLSSocket {
     const socket = connect({
       host: '127.0.0.1',
@@ -184,7 +184,7 @@ function describeTls(): void {
       expect(socket.getEphemeralKeyInfo()).toMatchObject({ name: 'secp384r1' });
     });
 
-    /** Whether a session of the first is taken up by the second. */
+    /** Whether the second resumes a session of the first. */
     async function resumes(first: Partial<TlsServerOptions>, second = first): Promise<boolean[]> {
       const [a, b] = [
         await listen(new Door(), { ...must, ...first }),

@@ -1,4 +1,5 @@
-// WebSockets on the wire: requests that are refused, frames of every cut, closing, limits. The client writes its frames by hand.
+// WebSockets on the wire: requests that are refused, frames split at any point, closing, limits. The client writes its
+// frames by hand.
 import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
@@ -154,7 +155,7 @@ async function client(port: number, first: Buffer | string = ''): Promise<Client
   return made;
 }
 
-/** A client that is through the handshake, and the connection made of it. */
+/** A client that has completed the handshake, and its server-side connection. */
 async function open(port: number, door: Door): Promise<[Client, Catch]> {
   const made = await client(port, request());
   expect((await made.answer())?.status).toBe(101);

@@ -1,4 +1,4 @@
-// Delayed messages: published when they are due, by the rights of then; kept over crashes once they are acknowledged.
+// Delayed messages are published when due, under the permissions at that time, and survive crashes once acknowledged.
 import { rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
@@ -169,7 +169,7 @@ describe('on a store', () => {
     const left = crashCopy(path);
     const second = await place({ journal: opened(left), clock });
     expect([...second.broker.delayedMessages()]).toMatchObject([{ topic: 't', clientId: 'a', qos, retain: true }]);
-    // None of it is a session that people or the client see.
+    // None of this is visible as a session to operators or the client.
     expect([...second.broker.clients()].map(({ clientId }) => clientId)).toEqual(['a']);
     const b = await second.client('b');
     await b.subscribe('#', 2);

@@ -1,5 +1,4 @@
-// Runs of QoS 0 packets: whatever lies in one chunk, every receiver gets what it would have got packet by packet, and
-// counts agree.
+// Runs of QoS 0 packets in one chunk: deliveries and counts are the same as for single packets.
 import fc from 'fast-check';
 import { afterEach, expect, it } from 'vitest';
 import type { Version } from '../../../../src/mqtt/packet.ts';
@@ -31,7 +30,7 @@ const sent: fc.Arbitrary<Sent> = fc.record({
   bytes: fc.oneof(fc.nat(20), fc.integer({ min: 100, max: 140 }), fc.integer({ min: 16_000, max: 17_000 })),
 });
 
-/** What came until the message on `end`, as topic and payload. */
+/** Topic and payload of the messages before the one on `end`. */
 async function until(client: RoomClient, end: string): Promise<string[]> {
   const came: string[] = [];
   const aliases = new Map<number, string>();
