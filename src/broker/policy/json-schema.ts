@@ -73,6 +73,30 @@ function allDifferent(items: readonly unknown[]): boolean {
   return seen.size === items.length;
 }
 
+/** 0.3 / 0.1 is not quite 3 in binary: allows for the rounding of both numbers and of their quotient. */
+function isMultiple(step: number, value: number): boolean {
+  if (Number.isInteger(step)) return value % step === 0;
+  const quotient = value / step;
+  return Math.abs(quotient - Math.round(quotient)) <= 2 * Number.EPSILON * Math.abs(quotient);
+}
+
+function setKeywords(engine: Ajv): void {
+  engine.removeKeyword('uniqueItems').addKeyword({
+    keyword: 'uniqueItems',
+    type: 'array',
+    schemaType: 'boolean',
+    validate: (unique: boolean, items: readonly unknown[]) => !unique || allDifferent(items),
+  });
+  engine.removeKeyword('multipleOf').addKeyword({
+    keyword: 'multipleOf',
+    type: 'number',
+    schemaType: 'number',
+    validate: isMultiple,
+  });
+  // ajv resolves anchors, but its strict mode does not know the keyword.
+  engine.addKeyword('$anchor');
+}
+
 function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
@@ -100,13 +124,7 @@ export function compileSchema(text: string): SchemaCheck | string {
   try {
     const steps = new StepBudget();
     const engine = engineFor(schema, steps);
-    engine.removeKeyword('uniqueItems');
-    engine.addKeyword({
-      keyword: 'uniqueItems',
-      type: 'array',
-      schemaType: 'boolean',
-      validate: (unique: boolean, items: readonly unknown[]) => !unique || allDifferent(items),
-    });
+    setKeywords(engine);
     const validate = engine.compile(schema);
     return (value, maxValues = MOST_VALUES) => {
       steps.renew(maxValues);

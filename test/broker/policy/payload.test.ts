@@ -205,3 +205,13 @@ describe('through the broker', () => {
     expect(room.metric('payload_checks_total', { check: 'r', outcome: 'refused' })).toBe(0);
   });
 });
+
+test.each([
+  [{ multipleOf: 0.1 }, [0, 0.3, 19.9, -21.7, 123_456_789.1], [0.35, 1e-12, 0.300_000_001, 123_456_789.15, 1e308]],
+  [{ multipleOf: 2 }, [4, 1e30, 'text'], [3, 4.5, Number.MAX_SAFE_INTEGER]],
+  [{ $ref: '#n', $defs: { n: { $anchor: 'n', type: 'number' } } }, [1], ['1']],
+])('the schema %j accepts %j and refuses %j', (schema, valid, invalid) => {
+  const check = compileSchema(JSON.stringify(schema));
+  if (typeof check === 'string') throw new Error(check);
+  expect([...valid, ...invalid].filter((value) => check(value))).toEqual(valid);
+});
