@@ -44,7 +44,7 @@ export class TopicPolicies implements Policies {
     const own = autoSubscribe.filter((one) => one.listener === '' || one.listener === listener);
     const plain = mount === '' && publishes.empty && subscribes.empty && own.length === 0;
     if (plain && this.payloads === null && this.delayed === null) return null;
-    return new OneClient(this, mount, publishes, subscribes, subscriptionsOf(own, mount ?? '', identity));
+    return new OneClient(this, mount, publishes, subscribes, subscriptionsOf(own, identity));
   }
 
   planInside(topic: string): TopicPlan | null {
@@ -94,7 +94,10 @@ class OneClient implements ClientPolicy {
     this.unfit = mount === null ? 'the client id or user name is not valid in the mount point' : null;
     this.publishes = publishes;
     this.subscribes = subscribes;
-    this.subscriptions = subscriptions;
+    this.subscriptions = subscriptions.map((one) => {
+      const [prefix, filter] = this.split(one.topicFilter);
+      return { ...one, topicFilter: prefix + this.mount + filter };
+    });
   }
 
   plan(topic: string): TopicPlan | null {
@@ -122,9 +125,9 @@ class OneClient implements ClientPolicy {
 }
 
 /** The client's automatic subscriptions, skipping those where its names cannot be substituted. */
-function subscriptionsOf(all: readonly AutoSubscription[], mount: string, names: Names): SubscriptionRequest[] {
+function subscriptionsOf(all: readonly AutoSubscription[], names: Names): SubscriptionRequest[] {
   return all.flatMap(({ topic, listener: _, ...options }) => {
     const filter = withNames(topic, names);
-    return filter === null ? [] : [{ ...options, topicFilter: mount + filter }];
+    return filter === null ? [] : [{ ...options, topicFilter: filter }];
   });
 }

@@ -255,6 +255,18 @@ describe('a mount point', () => {
 });
 
 describe('a subscription by configuration', () => {
+  test.each(['$share/g/', '$exclusive/'])('with %s receives under a mount point', async (prefix) => {
+    await place({
+      autoSubscribe: [{ ...AUTO, topic: `${prefix}a` }],
+      exclusive: true,
+      mounts: new Map([['test', 'm/']]),
+    });
+    const a = await room.client('a');
+    expect([...room.broker.subscriptions('a')].map((s) => s.topicFilter)).toEqual([`${prefix}m/a`]);
+    a.publish('a', 'one');
+    expect(await a.message()).toMatchObject({ topic: 'a', payload: 'one' });
+  });
+
   test('is there behind the CONNACK, with retained messages, and once', async () => {
     await place({
       autoSubscribe: [
