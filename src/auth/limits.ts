@@ -1,10 +1,11 @@
 // Lockout against password guessing, per address and per user. Too many failures cause a lock that doubles in length
 // each time. authenticator.ts checks it before verifying a password and reports the outcome. Memory is bounded: long
 // names are hashed and the oldest entries evicted. A user locked out by others can still log in from an address that
-// has succeeded before.
+// has succeeded before. An IPv6 /64 is counted too, with higher limits: it may be one guesser, or a whole LAN.
 import { boundedKey, brief } from '../base/brief.ts';
 import type { Clock } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
+import { ownerOf } from '../base/networks.ts';
 import type { AuthConfig } from '../config/config.ts';
 import { addressTest } from './address.ts';
 
@@ -20,6 +21,8 @@ interface Record {
   known: string[];
 }
 
+/** An IPv6 /64 may fail as often as this many addresses, so that a few faulty devices do not lock their LAN. */
+const ADDRESSES_PER_NETWORK = 10;
 /** Addresses remembered per user. */
 const KNOWN = 8;
 /** Maximum entries per table: about 3 MB regardless of name length. */
@@ -38,6 +41,8 @@ export class FailureLimits {
   private readonly addresses = new Map<string, Record>();
   private readonly users = new Map<string, Record>();
   private readonly pairs = new Map<string, Record>();
+  /** Pairs of IPv6 address and user that have logged in; a lock of their network spares them. */
+  private readonly proven = new Map<string, true>();
 
   constructor(clock: Clock, log: Log) {
     this.clock = clock;
@@ -46,7 +51,7 @@ export class FailureLimits {
 
   /** Estimated memory of all tables; key length is bounded. */
   get bytes(): number {
-    return RECORD_BYTES * (this.addresses.size + this.users.size + this.pairs.size);
+    return RECORD_BYTES * (this.addresses.size + this.users.size + this.pairs.size + this.proven.size);
   }
 
   /** Sets the limits (null = none) and keeps the failure counts. Throws AUTH-SOURCE on an invalid network. */
@@ -61,20 +66,20 @@ export class FailureLimits {
     if (this.options === null) return false;
     const now = this.clock.mono();
     const exempt = this.isExempt(address);
-    if (!exempt && isLocked(this.addresses.get(address), now)) return true;
+    if (!exempt && (this.isLockedAt(address, username, now) || this.isNetworkLocked(address, username, now)))
+      return true;
     if (username === null) return false;
-    if (!exempt && isLocked(this.pairs.get(pairKey(address, username)), now)) return true;
     const user = this.users.get(boundedKey(username));
     return isLocked(user, now) && user?.known.includes(address) !== true;
   }
 
   failed(address: string, username: string | null): void {
     if (this.options === null) return;
-    const { perAddress, perUser, perUserAndAddress } = this.options;
-    const exempt = this.isExempt(address);
-    if (perAddress > 0 && !exempt) this.count(this.addresses, address, perAddress, { address });
-    if (perUserAndAddress > 0 && !exempt && username !== null) {
-      this.count(this.pairs, pairKey(address, username), perUserAndAddress, { address, username: shown(username) });
+    const { perUser } = this.options;
+    if (!this.isExempt(address)) {
+      this.failedAt(address, username, 1);
+      const network = networkOf(address);
+      if (network !== null) this.failedAt(network, username, ADDRESSES_PER_NETWORK);
     }
     // Count unknown names too, or the response would reveal which names exist.
     if (perUser > 0 && username !== null)
@@ -85,7 +90,9 @@ export class FailureLimits {
   passed(address: string, username: string | null): void {
     if (username === null) return;
     this.pairs.delete(pairKey(address, username));
-    if (this.options === null || this.options.perUser === 0) return;
+    if (this.options === null) return;
+    if (networkOf(address) !== null) this.remember(this.proven, pairKey(address, username), true);
+    if (this.options.perUser === 0) return;
     const key = boundedKey(username);
     const user = this.users.get(key);
     const known = (user?.known ?? []).filter((one) => one !== address).slice(1 - KNOWN);
@@ -93,6 +100,28 @@ export class FailureLimits {
     const fresh = user ?? newRecord(this.clock.mono());
     // A successful login does not reset the failures that others caused for this user.
     this.remember(this.users, key, { ...fresh, known });
+  }
+
+  /** @param place an address or a network */
+  private isLockedAt(place: string, username: string | null, now: number): boolean {
+    if (isLocked(this.addresses.get(place), now)) return true;
+    return username !== null && isLocked(this.pairs.get(pairKey(place, username)), now);
+  }
+
+  private isNetworkLocked(address: string, username: string | null, now: number): boolean {
+    const network = networkOf(address);
+    if (network === null || !this.isLockedAt(network, username, now)) return false;
+    return username === null || !this.proven.has(pairKey(address, username));
+  }
+
+  /** Counts a failure of an address or a network against `factor` times the limits. */
+  private failedAt(place: string, username: string | null, factor: number): void {
+    if (this.options === null) return;
+    const { perAddress, perUserAndAddress } = this.options;
+    if (perAddress > 0) this.count(this.addresses, place, factor * perAddress, { address: place });
+    if (perUserAndAddress === 0 || username === null) return;
+    const fields = { address: place, username: shown(username) };
+    this.count(this.pairs, pairKey(place, username), factor * perUserAndAddress, fields);
   }
 
   private count(records: Map<string, Record>, key: string, most: number, fields: { [key: string]: string }): void {
@@ -119,7 +148,7 @@ export class FailureLimits {
   }
 
   /** Maps keep insertion order, so the first entry is the least recently used. */
-  private remember(records: Map<string, Record>, key: string, record: Record): void {
+  private remember<T>(records: Map<string, T>, key: string, record: T): void {
     records.delete(key);
     records.set(key, record);
     if (records.size > REMEMBERED) {
@@ -127,6 +156,12 @@ export class FailureLimits {
       if (!oldest.done) records.delete(oldest.value);
     }
   }
+}
+
+/** The /64 of an IPv6 address; null for other addresses. */
+function networkOf(address: string): string | null {
+  const owner = ownerOf(address);
+  return owner.endsWith('/64') ? owner : null;
 }
 
 /** Unambiguous, because addresses contain no spaces. */

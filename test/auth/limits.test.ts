@@ -124,3 +124,23 @@ describe('failure limits', () => {
     expect(Math.max(...keys.map((key) => key.length))).toBeLessThan(128);
   });
 });
+
+describe.each([{ perAddress: 3 }, { perAddress: 0, perUserAndAddress: 3 }])('an IPv6 network under %j', (options) => {
+  it('is locked by guesses from ever new addresses, except where the user has logged in', () => {
+    const { limits: set } = limits({ ...options, perUser: 0 });
+    for (let i = 0; i < 30; i++) {
+      set.passed('2001:db8::a:1', 'u');
+      set.passed('2001:db8::b:1', 'guesser');
+      set.failed(`2001:db8::${i + 1}`, 'u');
+    }
+    expect(set.locked('2001:db8::b:1', 'u')).toBe(true);
+    expect(set.locked('2001:db8::a:1', 'u')).toBe(false);
+    expect(set.locked('2001:db8:0:1::1', 'u')).toBe(false);
+  });
+
+  it('is not locked with one of its devices', () => {
+    const { limits: set } = limits({ ...options, perUser: 0 });
+    fail(set, 3, '2001:db8::1');
+    expect([set.locked('2001:db8::1', 'u'), set.locked('2001:db8::2', 'u')]).toEqual([true, false]);
+  });
+});
