@@ -2,6 +2,7 @@
 // the block is present. Serves only /metrics. With auth = basic it requires the credentials of http_server.
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { Clock } from '../../base/clock.ts';
+import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Service } from '../../base/service.ts';
@@ -57,7 +58,10 @@ export class MetricsServer implements Service {
       SERVER_OPTIONS,
       oneAtATime((incoming, outgoing) => {
         outgoing.on('error', () => {});
-        void this.answer(incoming).then((answer) => this.finish(answer, incoming, outgoing));
+        this.answer(incoming)
+          .catch((error: unknown) => this.internal(error))
+          .then((answer) => this.finish(answer, incoming, outgoing))
+          .catch(() => outgoing.destroy());
       }),
     );
     this.listening = await Listening.open(server, host, port, 'metrics', MAX_CONNECTIONS);
@@ -83,6 +87,11 @@ export class MetricsServer implements Service {
       if ('status' in caller) return caller;
     }
     return { status: 200, contentType: PROMETHEUS_TYPE, body: renderMetrics(this.options.metrics) };
+  }
+
+  private internal(error: unknown): Answer {
+    this.options.log('error', 'WEB-FAILED', { error: errorText(error) });
+    return fail('internal');
   }
 
   private finish(answer: Answer, incoming: IncomingMessage, outgoing: ServerResponse): void {

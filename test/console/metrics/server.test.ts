@@ -1,8 +1,9 @@
 // The small server of `metrics`.
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, test, vi } from 'vitest';
 import { systemClock } from '../../../src/base/clock.ts';
 import { nullLog } from '../../../src/base/log.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
+import { WebAccess } from '../../../src/console/access/access.ts';
 import type { MetricsSettings } from '../../../src/console/console.ts';
 import { MetricsServer } from '../../../src/console/metrics/server.ts';
 import { ask } from '../request.ts';
@@ -55,4 +56,11 @@ test('a busy port is an error that names the block', async () => {
     code: 'TRANSPORT-BIND',
     message: expect.stringContaining(`metrics 127.0.0.1:${port}`),
   });
+});
+
+test('answers 500 to a request that fails unexpectedly, and goes on', async () => {
+  const port = await start({ auth: 'basic' });
+  vi.spyOn(WebAccess.prototype, 'admit').mockRejectedValueOnce(new Error('unexpected'));
+  expect((await ask(port, 'GET', '/metrics')).status).toBe(500);
+  expect((await ask(port, 'GET', '/metrics')).status).toBe(200);
 });
