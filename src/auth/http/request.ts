@@ -59,14 +59,16 @@ function bytesOf(parts: readonly Part[], fields: Placeholders): Buffer {
   return Buffer.concat(parts.map((part) => Buffer.from('text' in part ? part.text : fields[part.field])));
 }
 
-/** application/x-www-form-urlencoded of any bytes (WHATWG URL section 5.2). */
+/** Each byte in application/x-www-form-urlencoded (WHATWG URL section 5.2). */
+const FORM_BYTES: readonly string[] = Array.from({ length: 256 }, (_, byte) => {
+  const char = String.fromCharCode(byte);
+  if (/[A-Za-z0-9*\-._]/.test(char)) return char;
+  return char === ' ' ? '+' : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;
+});
+
 function formEncode(bytes: Buffer): string {
   let text = '';
-  for (const byte of bytes) {
-    const char = String.fromCharCode(byte);
-    if (/[A-Za-z0-9*\-._]/.test(char)) text += char;
-    else text += byte === 0x20 ? '+' : `%${byte.toString(16).toUpperCase().padStart(2, '0')}`;
-  }
+  for (const byte of bytes) text += FORM_BYTES[byte];
   return text;
 }
 
