@@ -63,4 +63,9 @@ export class AbsentAccess implements Access {
   vouches(identity: Identity): boolean {
     return this.ways().some((access) => access.vouches(identity));
   }
+
+  /** No login is valid here. */
+  watchLogin(): () => boolean {
+    return () => true;
+  }
 }

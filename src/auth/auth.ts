@@ -157,9 +157,9 @@ export interface Access {
   vouches(identity: Identity): boolean;
   /**
    * Call when a login begins. The result tells whether its user has been revoked since: a client that still waits for a
-   * quota, a hook or a server has no session that a revocation could close. Absent = users never change.
+   * quota, a hook or a server has no session that a revocation could close.
    */
-  watchLogin?(username: string | null): (identity: Identity) => boolean;
+  watchLogin(username: string | null): (identity: Identity) => boolean;
   readonly authenticator: Authenticator;
   readonly authorizer: Authorizer;
   readonly enhanced: readonly EnhancedMethod[];

@@ -117,11 +117,13 @@ function acceptAs(
 async function withClaims(
   result: AuthResult,
   credentials: Credentials,
-  enrich: NonNullable<Realm['enrich']>,
+  { enrich, useUsernameAsClientId }: Realm,
 ): Promise<AuthResult> {
-  if (!result.accepted || result.identity.claims !== null) return result;
-  // Where a certificate names the user, the name in CONNECT is unverified.
-  const claims = await enrich({ ...credentials, username: result.identity.username });
+  if (enrich === null || !result.accepted || result.identity.claims !== null) return result;
+  // Ask about the names that the client will have: those in CONNECT are unverified where the listener replaces them.
+  const { username } = result.identity;
+  const clientId = useUsernameAsClientId ? (username ?? '') : credentials.clientId;
+  const claims = await enrich({ ...credentials, username, clientId });
   return { accepted: true, identity: { ...result.identity, claims } };
 }
 
@@ -162,7 +164,7 @@ export class ChainAuthenticator implements Authenticator {
     const last = enrich === null && hook === null;
     if (!(decided instanceof Promise) && (last || !decided.accepted)) return this.counters.count(decided);
     return Promise.resolve(decided)
-      .then((result) => (enrich === null ? result : withClaims(result, credentials, enrich)))
+      .then((result) => withClaims(result, credentials, realm))
       .then((result) => (hook === null ? result : this.confirm(result, credentials, realm, hook)))
       .then(
         (result) => this.counters.count(result),

@@ -3,7 +3,7 @@
 // security commands. Verdicts are fast and not cached here; callers that cache them compare `version`.
 
 import type { Clock } from '../base/clock.ts';
-import type { AccountAction } from './accounts/judge.ts';
+import { type AccountAction, allowsByDefault } from './accounts/judge.ts';
 import type { Explanation } from './acl/file.ts';
 import type { Action } from './acl/rules.ts';
 import { READ, WRITE } from './acl/tree.ts';
@@ -32,18 +32,39 @@ function mayWrite(topic: string): boolean {
   return !topic.startsWith('$CONTROL') && !topic.startsWith('$share');
 }
 
-/** Accounts either decide, or defer to the other sources; 'nobody' if there are none. */
+/** Accounts either decide, or defer to the other sources; 'nobody' if none of them could grant the action. */
 type Decision = 'allowed' | 'denied' | 'others' | 'nobody';
 
 /** The decision of the accounts. Internal clients without an account are left to the other sources. */
 function decide(realm: Realm, identity: Identity, action: AccountAction, topic: string): Decision {
-  const { accounts, acl, rules, rights } = realm;
+  const { accounts } = realm;
   if (accounts === null) return 'others';
   if (identity.internal && (identity.username === null || accounts.get(identity.username) === undefined))
     return 'others';
   const verdict = accounts.verdict(identity, action, topic);
   if (verdict !== null) return verdict.allowed ? 'allowed' : 'denied';
-  return acl === null && rules === null && rights.length === 0 ? 'nobody' : 'others';
+  if (isGoverned(realm, identity, action)) return 'others';
+  // A user without an account gets no default access, except to use and end subscriptions that another source grants.
+  const follows = (action === 'deliver' || action === 'unsubscribe') && isGoverned(realm, identity, 'subscribe');
+  return follows && allowsByDefault(accounts.book, action, topic) ? 'others' : 'nobody';
+}
+
+/** Whether a source other than the accounts could grant this action to this client. */
+function isGoverned({ acl, rules, rights }: Realm, identity: Identity, action: AccountAction): boolean {
+  // As in mosquitto, an ACL file grants every UNSUBSCRIBE. The other sources do not know this action.
+  if (action === 'unsubscribe') return acl !== null;
+  if (acl !== null || rules !== null) return true;
+  for (let i = 0; i < rights.length; i++) if (rights[i].governs(identity, action)) return true;
+  return false;
+}
+
+/** Whether accounts, ACL file and acl.rules allow a subscription. The realm's `rights` may still deny it. */
+export function maySubscribeLocally(realm: Realm, identity: Identity, topicFilter: string): boolean {
+  const { acl, aclSubscribe, rules } = realm;
+  const decision = decide(realm, identity, 'subscribe', topicFilter);
+  if (decision !== 'others') return decision === 'allowed';
+  if (acl !== null && aclSubscribe === 'truthful' && !acl.reaches(identity, topicFilter)) return false;
+  return rules === null || rules.allows(identity, 'subscribe', topicFilter);
 }
 
 export class ChainAuthorizer implements Authorizer {
@@ -84,13 +105,8 @@ export class ChainAuthorizer implements Authorizer {
 
   subscribe(identity: Identity, topicFilter: string, qos: number): Verdict {
     const realm = this.realm();
-    const { acl, aclSubscribe, rules, rights } = realm;
-    const decision = decide(realm, identity, 'subscribe', topicFilter);
-    if (decision === 'denied' || decision === 'nobody') return false;
-    if (decision === 'others') {
-      if (acl !== null && aclSubscribe === 'truthful' && !acl.reaches(identity, topicFilter)) return false;
-      if (rules !== null && !rules.allows(identity, 'subscribe', topicFilter)) return false;
-    }
+    const { rights } = realm;
+    if (!maySubscribeLocally(realm, identity, topicFilter)) return false;
     let verdict: Verdict = true;
     for (let i = 0; i < rights.length && verdict !== false; i++) {
       verdict = allOf([verdict, rights[i].subscribe(identity, topicFilter, qos)]);
@@ -99,7 +115,8 @@ export class ChainAuthorizer implements Authorizer {
   }
 
   unsubscribe(identity: Identity, topicFilter: string): boolean {
-    return decide(this.realm(), identity, 'unsubscribe', topicFilter) !== 'denied';
+    const decision = decide(this.realm(), identity, 'unsubscribe', topicFilter);
+    return decision === 'allowed' || decision === 'others';
   }
 
   /** Sending commands requires a matching entry in a role. */

@@ -17,7 +17,7 @@ import type {
   RealmView,
 } from './auth.ts';
 import { AuthCounters, ChainAuthenticator } from './authenticator.ts';
-import { ChainAuthorizer } from './authorizer.ts';
+import { ChainAuthorizer, maySubscribeLocally } from './authorizer.ts';
 import { Gate } from './gate.ts';
 import { HookedAccess } from './hooks.ts';
 import type { Directory } from './ldap/directory.ts';
@@ -214,7 +214,8 @@ export class AccessControl {
   /** Applies the options and rereads their files, atomically. Never rejects; calls are serialized. */
   reload(options: AuthOptions): Promise<AuthReload> {
     const before = this.reloading ?? Promise.resolve(null);
-    const mine = before.then(() => this.apply(options));
+    const apply = (): Promise<AuthReload> => this.apply(options);
+    const mine = before.then(() => this.accounts?.exclusively(apply) ?? apply());
     this.reloading = mine;
     return mine;
   }
@@ -264,11 +265,16 @@ export class AccessControl {
     return username !== null && ended.has(username) && realmOf(this.state, listener).accounts !== null;
   }
 
-  /** Whether accounts or groups deny a subscription that was granted before. */
+  /**
+   * Whether accounts or groups deny a subscription that was granted before. It is then deleted, so denials that only
+   * reflect the client's absence do not count: an expired token, details that were not stored, a hook.
+   */
   deniesSubscription(identity: Identity, topicFilter: string): boolean {
-    const { accounts } = realmOf(this.state, identity.listener);
-    if ((accounts === null && identity.via !== 'ldap') || identity.internal) return false;
-    const verdict = this.access(identity.listener).authorizer.subscribe(identity, topicFilter, 0);
+    const realm = realmOf(this.state, identity.listener);
+    if ((realm.accounts === null && identity.via !== 'ldap') || identity.internal) return false;
+    if (identity.partial === true) return !maySubscribeLocally(realm, identity, topicFilter);
+    const { validUntil: _, ...lasting } = identity;
+    const verdict = this.bareAccess(identity.listener).authorizer.subscribe(lasting, topicFilter, 0);
     abandon(verdict);
     return verdict === false;
   }
@@ -295,6 +301,7 @@ function isGlobal(listener: string): boolean {
 
 /** Applies the accounts that were read. Returns the users who must be disconnected. */
 function adopt({ reading }: RealmsState, tools: Tools): ReadonlySet<string> {
+  if (tools.accounts !== null) tools.accounts.retired = tools.accounts !== reading?.accounts;
   tools.accounts = reading?.accounts ?? null;
   if (reading === null) return new Set();
   reading.accounts.served = reading.served;

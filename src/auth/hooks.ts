@@ -334,4 +334,8 @@ export class HookedAccess implements Access {
   vouches(identity: Identity): boolean {
     return this.inner.vouches(identity);
   }
+
+  watchLogin(username: string | null): (identity: Identity) => boolean {
+    return this.inner.watchLogin(username);
+  }
 }

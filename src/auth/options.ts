@@ -20,6 +20,8 @@ export interface ListenerAuthOptions {
   readonly identity?: CertificateField | null;
   /** The CA file for those certificates. Listeners with the same file share their users. */
   readonly authority?: string | null;
+  /** After the login, the user name replaces the client id in CONNECT. */
+  readonly useUsernameAsClientId?: boolean;
 }
 
 export interface AuthOptions {

@@ -32,12 +32,14 @@ export interface Realm {
   /** The embedding program's hooks, called for every accepted or unknown client; null without `authenticate`. */
   readonly hook: Hooks | null;
   readonly identity: CertificateField | null;
+  /** After the login, the user name replaces the client id in CONNECT. */
+  readonly useUsernameAsClientId: boolean;
   readonly acl: AclFile | null;
   readonly aclSubscribe: 'mosquitto' | 'truthful';
   readonly rules: AclRules | null;
   readonly rights: readonly Rights[];
   readonly enhanced: readonly EnhancedMethod[];
-  /** Fetches claims for a client that another source authenticated; null if not needed. */
+  /** Fetches claims for an accepted client that has none; null if not needed. */
   readonly enrich: ((credentials: Credentials) => Promise<ReadonlyMap<string, unknown>>) | null;
   /**
    * Milliseconds after which verdicts may change by themselves (remote answers, expiring tokens); 0 = never.
@@ -85,7 +87,10 @@ export function revoked(before: Realm, after: Realm, username: string | null, vi
 export function vouches(realm: Realm, identity: Identity): boolean {
   if (identity.internal) return true;
   const { username, via } = identity;
-  if ((realm.accounts?.bar(username, identity.clientId) ?? null) !== null) return false;
+  const bar = realm.accounts?.bar(username, identity.clientId) ?? null;
+  // An account is bound to the client id in CONNECT, which is no longer known once the user name has replaced it.
+  const isReplaced = realm.useUsernameAsClientId && identity.clientId === username;
+  if (bar !== null && !(bar === 'client-id' && isReplaced)) return false;
   if ((identity.realm ?? (identity.realm === null ? null : '')) !== realm.name) return false;
   if (via === 'certificate') return realm.identity !== null;
   if (realm.identity !== null) return false;

@@ -152,6 +152,7 @@ export async function loadRealms(options: AuthOptions, tools: Tools): Promise<Re
   }
   tools.limits.configure(options.limits);
   warn(passwords, acls, tools.deps.log);
+  if (reading !== null) warnOfOpenDelivery(reading.reading.book, [base, ...made.values()], tools.deps.log);
   return { base, listeners: made, reading };
 }
 
@@ -162,6 +163,15 @@ function warn(passwords: readonly PasswordFile[], acls: readonly AclFile[], log:
     }
   }
   for (const acl of acls) for (const text of acl.warnings) log('warn', 'AUTH-WARNING', { text });
+}
+
+/** An ACL file grants subscriptions and filters deliveries, but is not asked about those that the accounts allow. */
+function warnOfOpenDelivery({ defaults }: Book, realms: readonly Realm[], log: Log): void {
+  if (!defaults.publishClientReceive || !realms.some(({ accounts, acl }) => accounts !== null && acl !== null)) return;
+  const text =
+    'acl_file lets accounts and anonymous clients subscribe to #, and does not limit what they receive ' +
+    'while the default access of dynamic_security allows publishClientReceive';
+  log('warn', 'AUTH-WARNING', { text });
 }
 
 /** Reads the accounts file. Reuses the Accounts object if the path is unchanged. */
@@ -207,6 +217,7 @@ async function baseRealm(
     remote: http?.authenticates ? http : null,
     hook,
     identity: null,
+    useUsernameAsClientId: false,
     acl: options.aclFile === null ? null : await files.acl(options.aclFile),
     aclSubscribe: options.aclSubscribe,
     rules: options.rules === null ? null : new AclRules({ ...options.rules, groupsOf }),
@@ -286,6 +297,7 @@ async function listenerRealm(
     realm.enhanced = [];
     realm.name = `certificate ${own.authority ?? ''}`.trimEnd();
   }
+  realm.useUsernameAsClientId = own.useUsernameAsClientId ?? false;
   if (typeof own.allowAnonymous === 'boolean') realm.allowAnonymous = own.allowAnonymous;
   if (typeof own.passwordFile === 'string') {
     const file = await files.password(own.passwordFile);

@@ -29,6 +29,8 @@ export interface UserSource {
 
 /** An additional source of permissions (HTTP, token). All must agree; none can grant what another denies. */
 export interface Rights {
+  /** Whether its `true` for this client and action is a grant. Otherwise `true` only means that it does not object. */
+  governs(identity: Identity, action: Action): boolean;
   publish(identity: Identity, topicName: string, qos: number, retain: boolean): Verdict;
   subscribe(identity: Identity, topicFilter: string, qos: number): Verdict;
   deliver(identity: Identity, topicName: string): boolean;

@@ -99,7 +99,9 @@ class Reader {
       else rights.push(right);
     }
     if (rights.length > MOST_RIGHTS) throw new BookError(at, `more than ${MOST_RIGHTS} acls`);
-    this.roles.set(name, { ...described(json, at), rights: inOrder(rights) });
+    const { allowwildcardsubs: allowsWildcards = true } = json;
+    if (typeof allowsWildcards !== 'boolean') throw new BookError(`${at}/allowwildcardsubs`, 'true or false expected');
+    this.roles.set(name, { ...described(json, at), rights: inOrder(rights), allowsWildcards });
   }
 
   private uses(json: JsonRecord, list: string, key: string, at: string, known: ReadonlyMap<string, unknown>): Use[] {

@@ -53,6 +53,8 @@ export interface Group extends Described {
 
 export interface AccountRole extends Described {
   readonly rights: readonly Right[];
+  /** mosquitto 2.1's allowwildcardsubs. If false, a filter with a wildcard is denied on reaching this role. */
+  readonly allowsWildcards: boolean;
 }
 
 /** All accounts, groups and roles, by name. Immutable: each change creates a new Book. */
@@ -88,14 +90,16 @@ export function wrongName(name: string): string | null {
     : null;
 }
 
-/** Stable sort, highest priority first. */
-export function byPriority<T extends { readonly priority: number }>(list: readonly T[]): T[] {
-  return [...list].sort((a, b) => b.priority - a.priority);
+/** Highest priority first, then by the bytes of the name, as in mosquitto. */
+export function byPriority(uses: readonly Use[]): Use[] {
+  return [...uses].sort((a, b) => b.priority - a.priority || Buffer.compare(Buffer.from(a.name), Buffer.from(b.name)));
 }
 
-/** In the order of the file: by kind, then by priority. */
+/** In the order of the file: by kind, then by priority. Entries of equal priority keep their order. */
 export function inOrder(rights: readonly Right[]): Right[] {
-  return RIGHTS.flatMap((kind) => byPriority(rights.filter((right) => right.kind === kind)));
+  return RIGHTS.flatMap((kind) =>
+    rights.filter((right) => right.kind === kind).sort((a, b) => b.priority - a.priority),
+  );
 }
 
 export type JsonRecord = Readonly<Record<string, unknown>>;
@@ -178,6 +182,7 @@ export function roleJson(rolename: string, role: AccountRole): JsonRecord {
     rolename,
     textname: role.textName,
     textdescription: role.textDescription,
+    allowwildcardsubs: role.allowsWildcards ? null : false,
     acls: role.rights.map(shownRight),
   };
 }

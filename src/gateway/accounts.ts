@@ -9,11 +9,12 @@ import { CONTROL_RESPONSE, CONTROL_TOPIC } from '../auth/authorizer.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { DEFAULTS, objectOf } from '../base/accounts.ts';
 import { BookError } from '../base/accounts-file.ts';
+import { errorText } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Engine, LocalClient } from '../broker/broker.ts';
 import type { AccountsControl, AccountsOutcome, JsonObject } from '../console/console.ts';
 import type { Publication } from '../mqtt/message.ts';
-import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
+import { QUOTA_EXCEEDED, UNSPECIFIED_ERROR } from '../mqtt/reason.ts';
 
 type Noted = (change: AccountsChange) => void;
 
@@ -110,7 +111,10 @@ export class AccountsService {
     const { broker } = this;
     directory?.follow({
       identities: () => [...broker.clients()].flatMap(({ clientId }) => broker.identity(clientId) ?? []),
-      changed: () => void this.enforce((_, username, via) => via === 'ldap' && directory.bars(username)),
+      changed: () => {
+        const enforced = this.enforce((_, username, via) => via === 'ldap' && directory.bars(username));
+        enforced.catch((error: unknown) => this.internal(error));
+      },
     });
   }
 
@@ -162,11 +166,22 @@ export class AccountsService {
   ): void {
     const hold = publication.qos > 0 ? publication.hold() : null;
     hold?.add();
-    void accounts.run(commands, by).then((outcome) => {
-      if (!outcome.ok) this.warn('warn', 'AUTH-NOT-KEPT', { error: outcome.message });
-      this.reply(clientId, outcome.ok ? { responses: outcome.responses } : failed(outcome.message));
-      hold?.done(outcome.ok ? 0 : QUOTA_EXCEEDED);
-    });
+    void accounts.run(commands, by).then(
+      (outcome) => {
+        if (!outcome.ok) this.warn('warn', 'AUTH-NOT-KEPT', { error: outcome.message });
+        this.reply(clientId, outcome.ok ? { responses: outcome.responses } : failed(outcome.message));
+        hold?.done(outcome.ok ? 0 : QUOTA_EXCEEDED);
+      },
+      (error: unknown) => {
+        this.internal(error);
+        this.reply(clientId, failed('Internal error'));
+        hold?.done(UNSPECIFIED_ERROR);
+      },
+    );
+  }
+
+  private internal(error: unknown): void {
+    this.warn('error', 'GW-INTERNAL', { error: errorText(error) });
   }
 
   private reply(clientId: string, value: object): void {

@@ -356,11 +356,14 @@ describe('a large book of accounts', () => {
   });
 
   it('is not overwritten by a request that began before a reload', async () => {
-    const accounts = await large();
-    const reading = await accounts.read();
-    const running = accounts.run(Array(10).fill({ command: 'disableClient', username: 'u1' }), BY);
-    setImmediate(() => accounts.adopt(reading));
-    expect(await running).toMatchObject({ ok: false, why: 'busy' });
+    const accountsFile = folder.put('ds.json', INITIAL);
+    const control = await build({ accountsFile });
+    const running = control.accounts?.run(Array(1000).fill({ command: 'disableClient', username: 'admin' }), BY);
+    writeFileSync(accountsFile, INITIAL.replace('"admin"', '"boss"'));
+    await control.reload({ ...OFF, accountsFile });
+    expect(await running).toMatchObject({ ok: false });
+    expect(control.accounts?.get('boss')).toBeDefined();
+    expect(readFileSync(accountsFile, 'utf8')).toContain('boss');
   });
 
   it('is never written larger than it is read', async () => {

@@ -334,7 +334,7 @@ it.each([
   const run = (command: string) =>
     control.accounts?.run([{ command, username: 'ann', password: command }], { user: '', remote: '', via: 'http' });
   await run('createClient');
-  const isRevoked = control.access('tcp').watchLogin?.('ann');
+  const isRevoked = control.access('tcp').watchLogin('ann');
   await run(command);
-  expect(isRevoked?.(identity('ann', { via: 'users' }))).toBe(revoked);
+  expect(isRevoked(identity('ann', { via: 'users' }))).toBe(revoked);
 });

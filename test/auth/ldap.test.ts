@@ -3,15 +3,16 @@ import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { Client } from 'ldapts';
 import { connectAsync, type IClientOptions } from 'mqtt';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { AccessControl } from '../../src/auth/chain.ts';
+import { UserLookup } from '../../src/auth/ldap/lookup.ts';
 import { loadConfig } from '../../src/config/load.ts';
 import { authOptions } from '../../src/gateway/options.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { freePort } from '../harness/port.ts';
 import { hasSlapd, SIZE_LIMIT, Slapd } from '../harness/slapd.ts';
-import { credentials, deps, Folder, line7, word } from './support.ts';
+import { credentials, deps, Folder, identity as identityOf, line7, word } from './support.ts';
 
 const LISTEN = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence.enable = false\n';
 const PATIENT = { timeout: 15_000 };
@@ -225,6 +226,18 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
     const down = await login();
     await slapd.start();
     expect([down, await login(), reasons.at(-1)]).toEqual(['source-down', 'ok', 'AUTH-SOURCE-UP']);
+  });
+
+  it.each([1, 7])('rechecks a user behind %i whose lookups always fail', async (count) => {
+    const find = vi.spyOn(UserLookup.prototype, 'find').mockImplementation(async (_, name) => {
+      if (name !== 'gone') throw new Error('adminLimitExceeded');
+      return 'unknown';
+    });
+    onTestFinished(() => find.mockRestore());
+    const { directory } = (await source(slapd.conf('recheck = 50ms'))).control;
+    const names = [...Array.from({ length: count }, (_, i) => `failing${i}`), 'gone'];
+    directory?.follow({ identities: () => names.map((name) => identityOf(name, { via: 'ldap' })), changed() {} });
+    await expect.poll(() => names.filter((name) => directory?.bars(name)), PATIENT).toEqual(['gone']);
   });
 
   async function gatewayWith(text: string) {

@@ -164,6 +164,7 @@ export class Room {
     };
     this.access = {
       realm: '',
+      watchLogin: () => () => false,
       vouches: (identity) => options.vouches?.(identity) ?? true,
       authenticator: options.authenticator ?? everybody,
       authorizer: this.authorizer,

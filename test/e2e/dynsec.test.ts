@@ -5,7 +5,9 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { promisify } from 'node:util';
 import type { MqttClient } from 'mqtt';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Accounts } from '../../src/auth/accounts/accounts.ts';
+import { Folder, line7 } from '../auth/support.ts';
 import { Administrator, CONTROL, type Command, dial, INITIAL, login } from '../harness/dynsec.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { Mosquitto, programPath } from '../harness/mosquitto.ts';
@@ -229,6 +231,87 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec', () => {
   });
 });
 
+describe.skipIf(missing)('rights beside those in mosquitto', () => {
+  const role = (rolename: string, allow: boolean) => ({
+    rolename,
+    acls: [{ acltype: 'publishClientSend', topic: 'x', allow }],
+  });
+  const user = (username: string, ...roles: string[]) => ({
+    ...JSON.parse(INITIAL).clients[0],
+    username,
+    roles: roles.map((rolename) => ({ rolename })),
+  });
+  const BOOK = {
+    clients: [user('writer', 'z'), user('no-role'), user('tied-roles', 'z', 'a'), user('tied-groups')],
+    groups: ['z', 'a'].map((name) => ({
+      groupname: name,
+      roles: [{ rolename: name }],
+      clients: [{ username: 'tied-groups' }],
+    })),
+    roles: [role('z', true), role('a', false)],
+  };
+  const succeeds = (answer: Promise<unknown>) =>
+    answer.then(
+      () => true,
+      () => false,
+    );
+
+  async function rights(port: number, username?: string) {
+    const writer = await dial(port, { username: 'writer', password: 'pw' });
+    const client = await dial(port, username === undefined ? {} : { username, password: 'pw' });
+    const received = vi.fn();
+    const publish = await succeeds(client.publishAsync('x', '', { qos: 1 }));
+    const subscribe = await succeeds(client.on('message', received).subscribeAsync('x'));
+    await writer.publishAsync('x', '', { qos: 1 });
+    const { granted: unsubscribe } = (await client.unsubscribeAsync('x')) as { granted: number[] };
+    await Promise.all([writer.endAsync(true), client.endAsync(true)]);
+    return { username, publish, subscribe, received: received.mock.calls.length, unsubscribe: unsubscribe[0] < 0x80 };
+  }
+
+  const USUAL = JSON.parse(INITIAL).defaultACLAccess;
+  const DEFAULTS = [{}, USUAL, { ...USUAL, publishClientSend: true, subscribe: true }];
+  it.each(DEFAULTS.flatMap((one) => [false, true].map((withAcl) => [withAcl, one])))(
+    'are equal, ACL file: %s, default access %j',
+    async (withAcl, defaultACLAccess) => {
+      const files = {
+        ds: JSON.stringify({ ...BOOK, defaultACLAccess }),
+        pw: `${line7('no-account', 'pw')}\n`,
+        acl: 'user other\ntopic y\n',
+      };
+      const lines = [
+        'allow_anonymous true',
+        'password_file {dir}/pw',
+        `plugin ${PLUGIN}`,
+        'plugin_opt_config_file {dir}/ds',
+      ];
+      const theirs = await Mosquitto.start(withAcl ? [...lines, 'acl_file {dir}/acl'] : lines, files);
+      onTestFinished(() => theirs.stop());
+      const folder = new Folder();
+      onTestFinished(() => folder.done());
+      const acl = withAcl ? `, acl_file = "${folder.put('acl', files.acl)}"` : '';
+      const ours = await gatewayWith(`, password_file = "${folder.put('pw', files.pw)}"${acl}`, files.ds);
+      onTestFinished(() => ours.stop());
+      for (const name of [undefined, 'no-account', 'no-role', 'tied-roles', 'tied-groups'])
+        expect(await rights(ours.port, name)).toEqual(await rights(theirs.port, name));
+    },
+  );
+});
+
+it('the will of a user bound to a client id is sent where the user name replaces that id', async () => {
+  const gateway = await gatewayWith('}\nlisteners.tcp { use_username_as_clientid = true');
+  onTestFinished(() => gateway.stop());
+  const admin = await Administrator.open(gateway.port);
+  await admin.done(
+    { command: 'createClient', username: 'u', password: 'p', clientid: 'dev-1' },
+    { command: 'setDefaultACLAccess', acls: [{ acltype: 'publishClientSend', allow: true }] },
+  );
+  await admin.close();
+  const will = { topic: 'will', payload: Buffer.from('x'), retain: true };
+  (await dial(gateway.port, { username: 'u', password: 'p', clientId: 'dev-1', will })).stream.destroy();
+  await expect.poll(() => [...gateway.gateway.broker.retained('will')]).toHaveLength(1);
+  expect(await login(gateway.port, { username: 'u', password: 'p', clientId: 'u' })).toBe(135);
+});
+
 describe('a change of users over MQTT', () => {
   let gateway: TestGateway;
   let admin: Administrator;
@@ -364,6 +447,12 @@ describe('a change of users over MQTT', () => {
     writeFileSync(file, before);
     expect(await gateway.gateway.reload()).toMatchObject({ ok: true });
     await admin.done({ command: 'createClient', username: 'kept-again', password: 'p' });
+  });
+
+  it('is answered when it fails unexpectedly', async () => {
+    const failing = vi.spyOn(Accounts.prototype, 'run').mockRejectedValueOnce(new Error('unexpected'));
+    onTestFinished(() => failing.mockRestore());
+    expect(await admin.run({ command: 'listClients' })).toMatchObject([{ error: 'Internal error' }]);
   });
 
   it('is bounded in bytes and in commands', async () => {

@@ -67,6 +67,7 @@ const TEST_METHOD: EnhancedMethod = {
 /** Allows everything except secret/. */
 const OPEN: Access = {
   realm: '',
+  watchLogin: () => () => false,
   vouches: () => true,
   authenticator: {
     authenticate: ({ clientId, username, remoteAddress, listener }) => {

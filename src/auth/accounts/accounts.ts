@@ -60,6 +60,8 @@ export class Accounts {
   readonly path: string;
   /** Whether authorized clients may send commands over MQTT. */
   served = false;
+  /** A reload has selected another file, or none: changes to this one would have no effect. */
+  retired = false;
   /** Called once a change is in effect. The response waits until its revocations are complete. Never rejects. */
   onChange: (change: AccountsChange) => Promise<void> = async () => {};
   private readonly deps: AccountsDeps;
@@ -82,6 +84,13 @@ export class Accounts {
 
   get(username: string): Account | undefined {
     return this.current.accounts.get(username);
+  }
+
+  /** Runs `work` after earlier requests and before later ones. A reload must read() and adopt() within one call. */
+  exclusively<T>(work: () => Promise<T>): Promise<T> {
+    const next = this.line.then(work);
+    this.line = next.catch(() => {});
+    return next;
   }
 
   /** Reads the file without applying it. A missing file is an empty book. Throws AUTH-SOURCE. */
@@ -133,10 +142,8 @@ export class Accounts {
   run(requests: readonly unknown[], by: Changer, whole = false): Promise<CommandsOutcome> {
     return this.inLine(async () => {
       const hashes = await this.hashesOf(requests);
-      const before = this.current;
-      const draft = new BookDraft(before);
+      const draft = new BookDraft(this.current);
       const answered = await answerAll(draft, requests, hashes);
-      if (this.current !== before) return { ok: false, why: 'busy', message: 'the file was reloaded meanwhile' };
       const responses = answered.map(({ response }) => response);
       const done = answered.flatMap(({ changed }) => changed ?? []);
       if (!draft.changed || (whole && responses.some(({ error }) => error !== undefined)))
@@ -167,6 +174,7 @@ export class Accounts {
     change: AccountsChange,
     responses: CommandResult['response'][],
   ): Promise<CommandsOutcome> {
+    if (this.retired) return { ok: false, why: 'busy', message: `${this.path}: no longer in use since a reload` };
     const { book } = draft;
     try {
       await this.file.write(bookText(book, this.texts));
@@ -190,11 +198,9 @@ export class Accounts {
     if (this.waiting >= MOST_WAITING)
       return Promise.resolve({ ok: false, why: 'busy', message: `more than ${MOST_WAITING} requests are waiting` });
     this.waiting++;
-    const next = this.line.then(work).finally(() => {
+    return this.exclusively(work).finally(() => {
       this.waiting--;
     });
-    this.line = next.catch(() => {});
-    return next;
   }
 
   /** Hashes the password of each request, off the event loop. */

@@ -14,7 +14,7 @@ import {
   type Use,
 } from '../../base/accounts.ts';
 import { type BookDraft, Refused, refuse } from './draft.ts';
-import { accountOf, clientId, described, type Hashed, name, priority, rights, uses } from './request.ts';
+import { accountOf, clientId, described, type Hashed, name, priority, roleOf, uses } from './request.ts';
 import { shownAccount, shownGroup, shownRole } from './shown.ts';
 
 export interface CommandResult {
@@ -255,15 +255,13 @@ function roleToChange(draft: BookDraft, rolename: string): AccountRole {
 const ROLES: Record<string, Command> = {
   createRole: (draft, request) => {
     const rolename = name(request, 'rolename');
-    const given = rights(request);
-    draft.addRole(rolename, { ...described(request), ...(given === undefined ? {} : { rights: given }) });
+    draft.addRole(rolename, roleOf(request));
     return undefined;
   },
   modifyRole: (draft, request) => {
     const rolename = name(request, 'rolename');
     roleToChange(draft, rolename);
-    const given = rights(request);
-    draft.changeRole(rolename, { ...described(request), ...(given === undefined ? {} : { rights: given }) });
+    draft.changeRole(rolename, roleOf(request));
     return undefined;
   },
   deleteRole: (draft, request) => {

@@ -10,7 +10,6 @@ import {
   inOrder,
   MOST_NAMES,
   MOST_RIGHTS,
-  type Right,
   type Use,
   wrongName,
 } from '../../base/accounts.ts';
@@ -157,10 +156,10 @@ export class BookDraft {
     return this.book.roles.get(name) ?? refuse('Role not found');
   }
 
-  addRole(name: string, role: Described<{ readonly rights?: readonly Right[] }>): void {
+  addRole(name: string, role: Partial<AccountRole>): void {
     if (this.book.roles.has(name)) refuse('Role already exists');
     this.fits(name, this.book.roles, 'rolename');
-    this.setRole(name, { ...NO_TEXT, rights: [], ...role });
+    this.setRole(name, { ...NO_TEXT, rights: [], allowsWildcards: true, ...role });
   }
 
   changeRole(name: string, change: Partial<AccountRole>): void {

@@ -18,7 +18,12 @@ interface Line {
   readonly rule: string;
 }
 
-type Lines = Readonly<Record<AccountAction, readonly Line[]>>;
+/** Precedes the entries of a role that denies every filter with a wildcard. */
+interface WildcardBan {
+  readonly denial: Explanation;
+}
+
+type Lines = Readonly<Record<AccountAction, readonly (Line | WildcardBan)[]>>;
 
 const KINDS: Readonly<Record<AccountAction, readonly RightKind[]>> = {
   publish: ['publishClientSend'],
@@ -33,6 +38,11 @@ const FALLBACK: Readonly<Record<AccountAction, DefaultKind>> = {
   unsubscribe: 'unsubscribe',
 };
 
+/** Whether the default access allows an action. $CONTROL topics require an explicit entry. */
+export function allowsByDefault({ defaults }: Book, action: AccountAction, topic: string): boolean {
+  return defaults[FALLBACK[action]] && !topic.startsWith('$CONTROL');
+}
+
 export class Judge {
   private readonly book: Book;
   /** By user name; null = clients without one. */
@@ -45,14 +55,12 @@ export class Judge {
   /** The verdict, or null to leave the decision to other sources. O(entries). */
   judge(who: Subject, action: AccountAction, topic: string): Explanation | null {
     const { username } = who;
-    // No verdict for users without an account.
+    // No verdict for users without an account, not even the default access: as in mosquitto.
     if (username !== null && !this.book.accounts.has(username)) return null;
     const found = this.find(who, action, topic);
     if (found !== null) return found;
-    const fallback = FALLBACK[action];
-    // $CONTROL topics require an explicit entry.
-    if (!this.book.defaults[fallback] || topic.startsWith('$CONTROL')) return null;
-    return { allowed: true, rule: `defaultACLAccess ${fallback}` };
+    if (!allowsByDefault(this.book, action, topic)) return null;
+    return { allowed: true, rule: `defaultACLAccess ${FALLBACK[action]}` };
   }
 
   private find(who: Subject, action: AccountAction, topic: string): Explanation | null {
@@ -63,6 +71,10 @@ export class Judge {
     const inner = isFilter ? sharedFilter(topic) : topic;
     const innerParts = inner === topic ? null : levels(inner);
     for (const line of lines) {
+      if ('denial' in line) {
+        if (/[+#]/.test(topic)) return line.denial;
+        continue;
+      }
       const matched =
         matchesLine(line, who, topic, parts, isFilter) ||
         // A shared subscription must not bypass a denial.
@@ -103,21 +115,24 @@ export class Judge {
 }
 
 function linesFor(roles: readonly { readonly role: AccountRole; readonly name: string }[]): Lines {
-  const of = (action: AccountAction): Line[] =>
-    roles.flatMap(({ role, name }) =>
-      KINDS[action].flatMap((kind) =>
-        role.rights
-          .filter((right) => right.kind === kind)
-          .map(({ topic, allow }) => ({
-            literal: kind.endsWith('Literal'),
-            topic,
-            parts: levels(topic),
-            allow,
-            rule: `role ${name}: ${kind} ${topic} ${allow ? 'allow' : 'deny'}`,
-          })),
-      ),
-    );
+  const of = (action: AccountAction) => roles.flatMap(({ role, name }) => linesOfRole(role, name, action));
   return { publish: of('publish'), deliver: of('deliver'), subscribe: of('subscribe'), unsubscribe: of('unsubscribe') };
+}
+
+function linesOfRole(role: AccountRole, name: string, action: AccountAction): (Line | WildcardBan)[] {
+  const lines = KINDS[action].flatMap((kind) =>
+    role.rights
+      .filter((right) => right.kind === kind)
+      .map(({ topic, allow }) => ({
+        literal: kind.endsWith('Literal'),
+        topic,
+        parts: levels(topic),
+        allow,
+        rule: `role ${name}: ${kind} ${topic} ${allow ? 'allow' : 'deny'}`,
+      })),
+  );
+  if (action !== 'subscribe' || role.allowsWildcards) return lines;
+  return [{ denial: { allowed: false, rule: `role ${name}: allowwildcardsubs false` } }, ...lines];
 }
 
 function matchesLine(line: Line, who: Subject, topic: string, parts: readonly string[], isFilter: boolean): boolean {

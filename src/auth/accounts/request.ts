@@ -2,6 +2,7 @@
 // Called by commands.ts for each command. Pure.
 import {
   type Account,
+  type AccountRole,
   type JsonRecord,
   objectOf,
   priorityOf,
@@ -51,7 +52,7 @@ export function uses(request: JsonRecord, list: string, key: 'username' | 'group
   });
 }
 
-export function rights(request: JsonRecord): Right[] | undefined {
+function rights(request: JsonRecord): Right[] | undefined {
   const { acls } = request;
   if (acls === undefined) return undefined;
   if (!Array.isArray(acls)) refuse('Invalid/missing acls');
@@ -83,5 +84,16 @@ export function accountOf(request: JsonRecord, hash: Hashed | null): Partial<Acc
     ...described(request),
     ...(roles === undefined ? {} : { roles }),
     ...(groups === undefined ? {} : { groups }),
+  };
+}
+
+export function roleOf(request: JsonRecord): Partial<AccountRole> {
+  const given = rights(request);
+  const { allowwildcardsubs: allowsWildcards } = request;
+  if (allowsWildcards !== undefined && typeof allowsWildcards !== 'boolean') refuse('Invalid allowwildcardsubs');
+  return {
+    ...described(request),
+    ...(given === undefined ? {} : { rights: given }),
+    ...(allowsWildcards === undefined ? {} : { allowsWildcards }),
   };
 }

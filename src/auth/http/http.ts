@@ -8,6 +8,7 @@ import { type Log, limitLog } from '../../base/log.ts';
 import type { HttpAuthConfig } from '../../config/config.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
 import type { Explanation } from '../acl/file.ts';
+import type { Action } from '../acl/rules.ts';
 import type { Credentials, Identity, Verdict } from '../auth.ts';
 import { type Asker, Gate } from '../gate.ts';
 import type { Rights, SourceAnswer, UserSource } from '../source.ts';
@@ -110,7 +111,7 @@ export class HttpAuth implements UserSource, Rights {
     const outcome = await this.ask(this.auth, fields, this.logins, askerOf(credentials));
     if (outcome === 'refused') return { kind: 'refuse', reasonCode: NOT_AUTHORIZED, why: 'http-refused' };
     if (outcome !== 'allowed') return { kind: 'refuse', reasonCode: SERVER_UNAVAILABLE, why: outcome };
-    return { kind: 'accept', claims: await this.claims(credentials), via: 'http' };
+    return { kind: 'accept', via: 'http' };
   }
 
   /** Checks whether the client is a superuser, exempt from acl_req. Called at login, while the password is known. */
@@ -119,6 +120,10 @@ export class HttpAuth implements UserSource, Rights {
     const fields = fieldsOf(credentials, this.options.portOf?.(credentials.listener) ?? 0);
     const outcome = await this.ask(this.superuser, fields, this.logins, askerOf(credentials));
     return outcome === 'allowed' ? new Map([[SUPERUSER, true]]) : new Map();
+  }
+
+  governs(identity: Identity, action: Action): boolean {
+    return this.acl !== null && action !== 'deliver' && !identity.internal;
   }
 
   publish(identity: Identity, topicName: string): Verdict {
@@ -134,7 +139,7 @@ export class HttpAuth implements UserSource, Rights {
     return true;
   }
 
-  explain(identity: Identity, action: 'publish' | 'subscribe' | 'deliver', topic: string): Explanation | null {
+  explain(identity: Identity, action: Action, topic: string): Explanation | null {
     if (this.acl === null || action === 'deliver' || this.exempt(identity)) return null;
     const known = this.verdicts.get(this.key(identity, topic, action === 'publish' ? PUBLISH : SUBSCRIBE));
     return known === undefined ? null : { allowed: known, rule: 'auth.http_auth.acl_req' };

@@ -200,6 +200,10 @@ export class JwtAuth implements UserSource, Rights {
     return { ...accepted, validUntil: (payload.exp + toleranceSeconds(this.options)) * 1000 };
   }
 
+  governs(identity: Identity): boolean {
+    return this.rulesFor(identity) instanceof AclRules;
+  }
+
   publish(identity: Identity, topicName: string): boolean {
     return this.may(identity, 'publish', topicName);
   }

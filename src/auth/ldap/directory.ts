@@ -22,6 +22,8 @@ const GROUPS = 'groups';
 const LONGEST_NAME = 256;
 /** Above this count, users without a session are evicted. */
 const REMEMBERED_USERS = 10_000;
+/** A lookup may fail for one user only. After this many failures in a row, the directory is taken to be down. */
+const FAILURES_ENDING_RECHECK = 3;
 
 /** The latest groups by user name; null: the user is gone. Outlives reloads. */
 export type Memberships = Map<string, readonly string[] | null>;
@@ -65,6 +67,8 @@ export class Directory implements UserSource, Rights {
   private readonly recheckMs: number;
   private clients: DirectoryClients | null = null;
   private timer: Timer | null = null;
+  /** Users to recheck, the longest waiting first, so that a round continues where the last one gave up. */
+  private due = new Set<string>();
   private forgetAbove = REMEMBERED_USERS;
 
   private constructor(options: LdapOptions, secureContext: SecureContext, deps: DirectoryDeps) {
@@ -128,6 +132,11 @@ export class Directory implements UserSource, Rights {
     return identity.via !== 'ldap' || this.suffice(this.groupsOf(identity));
   }
 
+  /** Groups get their rights from acl.rules; the directory itself grants none. */
+  governs(): boolean {
+    return false;
+  }
+
   readonly publish = this.admits;
   readonly subscribe = this.admits;
   readonly deliver = this.admits;
@@ -172,10 +181,16 @@ export class Directory implements UserSource, Rights {
     const users = this.users();
     // Until now, restored sessions were checked against their stored groups.
     let changed = [...users].some((username) => !memberships.has(username));
-    for (const username of users) {
+    this.due = new Set([...this.due, ...users].filter((username) => users.has(username)));
+    let failures = 0;
+    for (const username of [...this.due]) {
+      this.due.delete(username);
+      this.due.add(username);
       const found = await this.pool.run((client) => this.lookup.find(client, username, null), { key: 'recheck' });
       if (this.clients === null) return;
-      if (found === 'source-down' || found === 'source-busy') break;
+      failures = found === 'source-down' || found === 'source-busy' ? failures + 1 : 0;
+      if (failures === FAILURES_ENDING_RECHECK) break;
+      if (failures > 0) continue;
       if (this.remember(username, typeof found === 'string' ? null : found)) changed = true;
     }
     if (changed) this.clients?.changed();

@@ -79,7 +79,7 @@ export class AedesSessions {
     // aedes has assigned an id if the client sent none.
     const packet = { ...connect, clientId: client.id };
     const credentials = credentialsOf(packet, connection, listener.name, () => front.destroyed);
-    const isRevoked = listener.access().watchLogin?.(packet.username);
+    const isRevoked = listener.access().watchLogin(packet.username);
     const decide = (result: Awaited<ReturnType<Access['authenticator']['authenticate']>>): void => {
       if (front.destroyed || this.parts.stopping()) return;
       if (!result.accepted) {
@@ -88,7 +88,7 @@ export class AedesSessions {
         done(refusal(code, ''), false);
         return;
       }
-      if (isRevoked?.(result.identity)) {
+      if (isRevoked(result.identity)) {
         decide({ accepted: false, reasonCode: NOT_AUTHORIZED, why: 'changed' });
         return;
       }

@@ -100,6 +100,7 @@ const MQTT_ROLE = component(
     'rolename?': TEXT,
     'textname?': TEXT,
     'textdescription?': TEXT,
+    'allowwildcardsubs?': FLAG,
     'acls?': arrayOf(ACL),
   }),
 );
@@ -147,7 +148,7 @@ const KINDS: readonly Kind[] = [
     key: 'rolename',
     shape: MQTT_ROLE,
     command: 'Role',
-    keys: [...TEXTS, 'acls'],
+    keys: [...TEXTS, 'allowwildcardsubs', 'acls'],
     names: (accounts) => accounts.roles(),
     one: (accounts, name) => accounts.role(name),
   },

@@ -438,7 +438,7 @@ it('a cached login does not answer a superuser request with the same path and bo
   await other.start();
   onTestFinished(async () => void (await other.stop()));
   const superReq = request('', { url: `${other.url}/check` });
-  const of = await control(http({ cacheTtlMs: 60_000, authReq: request('/check'), superReq }));
+  const of = await control(http({ cacheTtlMs: 60_000, aclReq: request('/acl'), authReq: request('/check'), superReq }));
   const result = await of.access('tcp').authenticator.authenticate(credentials('u', 'p'));
   expect(result.accepted && result.identity.claims).toEqual(new Map());
 });
@@ -495,4 +495,26 @@ it('the superuser request names the user of the certificate, not the one that th
   const tls = { version: 'TLSv1.3', cipher: '', serverName: null, peer };
   await of.access('ssl').authenticator.authenticate(credentials('admin', null, { listener: 'ssl', tls }));
   expect(web.seen.map((seen) => seen.body)).toEqual(['username=device']);
+});
+
+it.each(['local', 'remote'])(
+  'super_req names the client id that replaces the claimed one of a %s user',
+  async (name) => {
+    const of = await control(
+      http({ authReq: request('/auth'), superReq: request('/super'), aclReq: request('/acl') }),
+      {
+        passwords: new Map([['local', 'p']]),
+        listeners: new Map([['tcp', { useUsernameAsClientId: true }]]),
+      },
+    );
+    await of.access('tcp').authenticator.authenticate(credentials(name, 'p', { clientId: 'root' }));
+    expect(web.seen.at(-1)).toMatchObject({ url: '/super', body: `clientid=${name}&username=${name}&password=p` });
+  },
+);
+
+it('a form encodes every ASCII character as URLSearchParams does', async () => {
+  const password = String.fromCharCode(...Array.from({ length: 127 }, (_, i) => i + 1), 0xe9);
+  const of = await control(http({ authReq: request('/auth') }));
+  await of.access('tcp').authenticator.authenticate(credentials('u', password));
+  expect(web.seen[0].body).toBe(String(new URLSearchParams({ clientid: 'c', username: 'u', password })));
 });

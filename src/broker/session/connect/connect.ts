@@ -76,10 +76,10 @@ function takeTurnByName({ core, identity }: Admission): ReturnType<Step> {
 function authenticate(admission: Admission): ReturnType<Step> {
   const { packet, listener, client } = admission;
   const credentials = credentialsOf(packet, client.connection, listener.name, () => client.isClosed());
-  const isRevoked = listener.access().watchLogin?.(packet.username);
+  const isRevoked = listener.access().watchLogin(packet.username);
   // An account is bound to the client id in CONNECT, which nameByUsername may replace.
   const { clientId } = packet;
-  if (isRevoked !== undefined) admission.isRevoked = () => isRevoked({ ...admission.identity, clientId });
+  admission.isRevoked = () => isRevoked({ ...admission.identity, clientId });
   const method = packet.properties?.authenticationMethod;
   if (method !== undefined) {
     admission.exchangeAuth(method, credentials);
