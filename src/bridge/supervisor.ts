@@ -22,6 +22,8 @@ interface Entry {
   worker: BridgeWorker | null;
   /** Takes the messages while `worker` is being replaced. */
   successor?: BridgeWorker | null;
+  /** Made in advance for the next change. */
+  preloaded: BridgeWorker | null;
   /** Tail of the queue of changes. */
   busy: Promise<void>;
 }
@@ -34,7 +36,7 @@ export class Supervisor implements Service {
 
   constructor(parts: BridgeParts, bridges: readonly BridgeOptions[]) {
     this.parts = parts;
-    for (const options of bridges) this.entries.set(keyOf(options), { options, worker: null, busy: Promise.resolve() });
+    for (const options of bridges) this.entries.set(keyOf(options), newEntry(options));
   }
 
   /** Resolves once every listener has tried to bind; does not wait for dialers. */
@@ -88,7 +90,7 @@ export class Supervisor implements Service {
   async add(options: BridgeOptions): Promise<ChangeOutcome> {
     const key = keyOf(options);
     if (this.entries.has(key)) return 'exists';
-    const entry: Entry = { options, worker: null, busy: Promise.resolve() };
+    const entry = newEntry(options);
     this.entries.set(key, entry);
     if (this.state === 'running') await this.open(entry, this.prepare(entry));
     return 'ok';
@@ -113,8 +115,54 @@ export class Supervisor implements Service {
     const key = `${type}:${name}`;
     const entry = this.entries.get(key);
     if (entry === undefined) return 'missing';
+    await this.retire(entry, null);
+    return 'ok';
+  }
+
+  /**
+   * Reconciles the bridges with the list; unchanged ones keep running. All switch their rules at the same moment, so a
+   * rule that moves to another bridge misses no message.
+   */
+  async apply(bridges: readonly BridgeOptions[]): Promise<void> {
+    const wanted = new Set(bridges.map(keyOf));
+    const gone = [...this.entries.values()].filter((entry) => !wanted.has(keyOf(entry.options)));
+    const changes = bridges.map((options) => ({ options, entry: this.entryFor(options) }));
+    const loaded = Promise.all([
+      ...gone.map((entry) => entry.busy),
+      ...changes.map(({ entry, options }) => this.load(entry, options)),
+    ]);
+    const removed = Promise.all(gone.map((entry) => this.retire(entry, loaded)));
+    const changed = changes.map(({ entry, options }) =>
+      this.inLine(entry, async () => {
+        await loaded;
+        await this.changeNow(entry, options, gone.length > 0 ? removed : null);
+      }),
+    );
+    await Promise.all([removed, ...changed]);
+  }
+
+  /** A bridge that is new begins as a disabled one. */
+  private entryFor(options: BridgeOptions): Entry {
+    const key = keyOf(options);
+    const entry = this.entries.get(key) ?? newEntry({ ...options, enable: false });
+    this.entries.set(key, entry);
+    return entry;
+  }
+
+  /** Makes the worker of a bridge that is about to be enabled, which may have to load code. */
+  private load(entry: Entry, options: BridgeOptions): Promise<void> {
+    return this.inLine(entry, async () => {
+      if (this.state === 'running' && options.enable && !entry.options.enable) entry.preloaded = await this.make(options);
+    });
+  }
+
+  /** Removes a bridge; it takes messages until its successors are `loaded`. */
+  private retire(entry: Entry, loaded: Promise<unknown> | null): Promise<void> {
+    const { type, name } = entry.options;
+    const key = keyOf(entry.options);
     this.entries.delete(key);
-    await this.inLine(entry, async () => {
+    return this.inLine(entry, async () => {
+      if (loaded !== null) await loaded;
       const { worker } = entry;
       entry.worker = null;
       worker?.leave();
@@ -125,28 +173,23 @@ export class Supervisor implements Service {
       else this.parts.spools?.forget({ type, name });
       this.parts.metrics.drop({ bridge: name, type });
     });
-    return 'ok';
   }
 
-  /** Reconciles the bridges with the list; unchanged ones keep running. */
-  async apply(bridges: readonly BridgeOptions[]): Promise<void> {
-    const wanted = new Set(bridges.map(keyOf));
-    const gone = [...this.entries.values()].filter((entry) => !wanted.has(keyOf(entry.options)));
-    // Remove first: new bridges may need the same addresses.
-    await Promise.all(gone.map((entry) => this.remove(entry.options.type, entry.options.name)));
-    await Promise.all(
-      bridges.map((options) => (this.entries.has(keyOf(options)) ? this.change(options) : this.add(options))),
-    );
-  }
-
-  private async changeNow(entry: Entry, options: BridgeOptions): Promise<void> {
+  /** @param freed new endpoints wait for it: a removed bridge may still hold their address or client id */
+  private async changeNow(entry: Entry, options: BridgeOptions, freed: Promise<unknown> | null = null): Promise<void> {
     if (this.state === 'stopped') return;
     const before = entry.options;
     entry.options = options;
     if (this.state !== 'running' || same(before, options)) return;
     const { worker } = entry;
-    if (worker !== null && options.enable && worker.change(options)) return;
-    const next = options.enable ? await this.make(options) : null;
+    const atOnce = freed === null ? options : withEndpointsOf(before, options);
+    if (worker !== null && options.enable && worker.change(atOnce)) {
+      await freed;
+      if (!same(atOnce, options)) worker.change(options);
+      return;
+    }
+    const next = options.enable ? (entry.preloaded ?? (await this.make(options))) : null;
+    entry.preloaded = null;
     // Switch synchronously, so that exactly one worker gets each message.
     worker?.leave();
     next?.take();
@@ -154,6 +197,7 @@ export class Supervisor implements Service {
     await worker?.stop(next === null ? REMOVE_DEADLINE_MS : CHANGE_DEADLINE_MS, next !== null);
     entry.worker = next;
     entry.successor = null;
+    await freed;
     await next?.start();
   }
 
@@ -187,6 +231,16 @@ export class Supervisor implements Service {
     });
     return entry.busy;
   }
+}
+
+function newEntry(options: BridgeOptions): Entry {
+  return { options, worker: null, preloaded: null, busy: Promise.resolve() };
+}
+
+/** Only NNG bridges change their endpoints without a new worker. */
+function withEndpointsOf(before: BridgeOptions, options: BridgeOptions): BridgeOptions {
+  if (before.type === 'mqtt' || options.type === 'mqtt') return options;
+  return { ...options, mode: before.mode, urls: before.urls };
 }
 
 function keyOf(options: BridgeOptions): string {

@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { Supervisor } from '../../src/bridge/supervisor.ts';
 import { BridgeBench, forward, pubBridge, subBridge, taking } from '../harness/bridges.ts';
-import { MqttBench, mqttOptions } from '../harness/mqtt-remote.ts';
+import { MqttBench, mqttForward, mqttOptions } from '../harness/mqtt-remote.ts';
 import { sendText } from '../harness/sp-sockets.ts';
 
 let bench: BridgeBench;
@@ -145,4 +145,34 @@ test('a driver that cannot be loaded is the state error', async () => {
   await bench.supervisor.add(pubBridge('p', [], { urls: ['foo://x'] }));
   expect(bench.state('pub', 'p')).toBe('error');
   expect(bench.supervisor.get('pub', 'p')?.lastError).toMatch(/unknown scheme/);
+});
+test.each(['new', 'changed'])('a %s bridge takes over the rule of a removed one that still drains', async (kind) => {
+  bench = new BridgeBench();
+  const forwards = [mqttForward('a')];
+  const [old, next] = [
+    new MqttBench({ forwards }),
+    new MqttBench({ name: 'next', forwards: kind === 'new' ? forwards : [] }),
+  ];
+  const make = async ({ name }: { name: string }) => (name === 'next' ? next : old).bridge;
+  const before = (kind === 'new' ? [old] : [old, next]).map(({ bridge }) => bridge.options);
+  const supervisor = new Supervisor({ ...bench.parts, mqtt: { make, forget: () => {} } }, before);
+  await supervisor.start();
+  await old.connected();
+  old.publish('a', 'never acknowledged', 1);
+  const applied = supervisor.apply([{ ...next.bridge.options, forwards }]);
+  await new Promise(setImmediate);
+  for (const one of [old, next]) one.publish('a', 'meanwhile', 1);
+  expect([old.outbox.length, next.outbox.length]).toEqual([1, 1]);
+  // It may have the same client id, so it dials only when the old one has gone.
+  if (kind === 'new') expect(next.targets).toEqual([]);
+  await old.clock.advanceAsync(3000);
+  await applied;
+  expect(await (await next.connected()).texts(1)).toEqual(['meanwhile']);
+});
+test.each(['new', 'changed'])('a %s bridge gets the address of a removed one', async (name) => {
+  bench = new BridgeBench(pubBridge('old', []), pubBridge('changed', []));
+  await bench.supervisor.start();
+  await bench.supervisor.apply([pubBridge(name, [], { urls: ['inproc://old-pub'] })]);
+  await new Promise(setImmediate);
+  expect(bench.state('pub', name)).toBe('listening');
 });
