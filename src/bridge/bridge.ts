@@ -11,6 +11,7 @@
 //   trace.ts       Adds and strips the trace header that eKuiper and Neuron put before a payload
 // mqtt/
 //   acks.ts         Acknowledges a remote broker's QoS 1 and 2 messages once they are accepted locally
+//   blockage.ts     Finds the message on which a remote broker keeps closing the connection
 //   bridge.ts       A bridge to a remote MQTT broker: stays connected and relays messages both ways by rule
 //   bridges.ts      Creates MQTT bridge workers for the supervisor, loading their code on first use
 //   condition.ts    Tracks and logs the state and last error of an MQTT bridge
@@ -20,17 +21,21 @@
 //   exchanges.ts    Tracks current and recent QoS 2 exchanges with one remote broker
 //   fetch.ts        Remote to local: subscribes at the remote broker and republishes its messages locally
 //   flights.ts      The messages sent to a remote broker, by packet id and in the order sent
+//   forwarding.ts   Local to remote: subscribes locally by the `forwards` rules and hands their messages to the outbox
 //   guard.ts        Stops message loops on pre-5.0 bridges
 //   inbox.ts        Handles a remote broker's messages from decoded PUBLISH to acknowledgement
 //   loop.ts         Detects possible loops by sampling one forwarded message at a time and counting repeats
 //   notice.ts       Publishes the bridge state (1 or 0) as a retained message, locally and remotely
 //   options.ts      Options and dependencies of an MQTT bridge
 //   out-message.ts  The outbox's view of an outgoing message and of the connection to the remote broker
-//   outbox.ts       Bounded, ordered queue for one remote broker, plus messages awaiting PUBACK or PUBCOMP
+//   outbox.ts       Sends the queue of one remote broker (queue.ts) and follows it to PUBACK or PUBCOMP
 //   passing.ts      One reusable object for QoS 0 messages sent to a remote broker without queueing
 //   probe.ts        Tests a bridge's settings against the remote broker over a separate connection
 //   pulse.ts        Keep-alive for a remote broker connection: when to send PINGREQ and when to give up
+//   queue.ts        The messages kept for one remote broker, waiting or in flight: admission, limits
+//   reader.ts       Splits a remote broker's chunks into packets
 //   records.ts      Journal records of one outbox: its messages and which QoS 2 ones the remote has received
+//   refusals.ts     Messages that a remote broker has refused with Quota exceeded, and when to retry them
 //   remote.ts       One connection to a remote broker: the client side of MQTT over an open Connection
 //   requests.ts     Pending SUBSCRIBE and UNSUBSCRIBE requests to a remote broker
 //   rules.ts        MQTT bridge rules at run time: a receiver per forward, a mapper per subscription

@@ -100,6 +100,7 @@ export type DropReason =
   | 'store-full'
   | 'expired'
   | 'too-large'
+  | 'excluded'
   | 'refused-by-remote';
 
 /** Drop reasons per kind of rule. Their series are created up front, at 0. */
@@ -115,10 +116,10 @@ export const DROPS = {
   /** To a remote broker. */
   forward: [
     ...(['loop', 'invalid-topic', 'missing-field', 'slow', 'away', 'queue-full', 'store-full', 'expired'] as const),
-    ...(['too-large', 'refused-by-remote', 'stopped'] as const),
+    ...(['too-large', 'excluded', 'refused-by-remote', 'stopped'] as const),
   ],
   /** From a remote broker. */
-  fetch: ['loop', 'denied', 'refused', 'invalid-topic', 'missing-field'],
+  fetch: ['loop', 'denied', 'refused', 'invalid-topic', 'missing-field', 'too-large'],
 } as const satisfies Record<string, readonly DropReason[]>;
 
 /** Counters of one rule. A new rule at the same index of the same bridge continues the counts. */

@@ -152,7 +152,8 @@ export class Supervisor implements Service {
   /** Makes the worker of a bridge that is about to be enabled, which may have to load code. */
   private load(entry: Entry, options: BridgeOptions): Promise<void> {
     return this.inLine(entry, async () => {
-      if (this.state === 'running' && options.enable && !entry.options.enable) entry.preloaded = await this.make(options);
+      if (this.state === 'running' && options.enable && !entry.options.enable)
+        entry.preloaded = await this.make(options);
     });
   }
 

@@ -6,6 +6,11 @@ import { ACK_BYTES, encodeAck, writeAck } from '../../mqtt/codec/ack.ts';
 import type { Hold } from '../../mqtt/message.ts';
 import type { AckPacket, Version } from '../../mqtt/packet.ts';
 
+/** A pause without progress for this long may be a deadlock. */
+const STALL_MS = 1000;
+/** A remote with more unacknowledged messages than this has reused a packet id. */
+const PACKET_IDS = 65_535;
+
 interface Pending extends Settled {
   readonly type: AckPacket['type'];
   readonly packetId: number;
@@ -27,6 +32,10 @@ export interface AcksOptions {
 
 export class RemoteAcks {
   paused = false;
+  /** Reading goes on beyond the limit; see look(). */
+  private overdrawn = false;
+  /** Since when a pause has kept publishers waiting without any progress; -1 = it does not. */
+  private stalledMs = -1;
   private readonly writer: Writer;
   private readonly options: AcksOptions;
   private readonly pending = new InOrder<Pending>(({ type, packetId, reasonCode }) =>
@@ -57,11 +66,28 @@ export class RemoteAcks {
         return;
       }
       this.pending.settle(pending);
+      this.stalledMs = -1;
       if (this.pending.length * 2 <= this.options.most) this.pause(false);
     });
     const { most, version } = this.options;
     // A 5.0 remote stops at the Receive Maximum by itself; its messages may be waiting for its own acknowledgements.
-    if (most > 0 && this.pending.length >= (version === 5 ? most + 1 : most)) this.pause(true);
+    const limit = version === 5 ? most + 1 : most;
+    if (most > 0 && this.pending.length >= (this.overdrawn ? PACKET_IDS + 1 : limit)) this.pause(true);
+  }
+
+  /**
+   * Breaks the deadlock of bridges that relay to each other: each waits for room in the other's queue, and neither
+   * reads the acknowledgements that would make it. Called periodically.
+   * @param awaited publishers wait for room in this bridge's queue
+   */
+  look(nowMs: number, awaited: boolean): void {
+    if (!awaited) this.overdrawn = false;
+    if (!awaited || !this.paused) this.stalledMs = -1;
+    else if (this.stalledMs < 0) this.stalledMs = nowMs;
+    else if (nowMs - this.stalledMs >= STALL_MS && this.pending.length <= PACKET_IDS) {
+      this.overdrawn = true;
+      this.pause(false);
+    }
   }
 
   /** Sends the four-byte form immediately: PUBREL is not subject to this ordering. */

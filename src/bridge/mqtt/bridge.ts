@@ -12,9 +12,7 @@ import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import type { Hold, Publication } from '../../mqtt/message.ts';
-import type { AckPacket, ConnackPacket, Qos } from '../../mqtt/packet.ts';
-import type { Properties } from '../../mqtt/property.ts';
-import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
+import type { AckPacket, ConnackPacket } from '../../mqtt/packet.ts';
 import type { Connection } from '../../transport/transport.ts';
 import {
   type BridgeOptions,
@@ -23,20 +21,18 @@ import {
   deniedText,
   type MqttBridgeOptions,
 } from '../bridge.ts';
-import { BRIDGE_METRICS, RuleCounters } from '../counters.ts';
+import { BRIDGE_METRICS } from '../counters.ts';
 import { Condition } from './condition.ts';
 import { connectPacket, sameConnection } from './connect.ts';
-import { Fetcher, type Loops } from './fetch.ts';
-import { type GuardUser, LOOP_PAUSE_MS, LoopGuard } from './guard.ts';
+import { Fetcher } from './fetch.ts';
+import { RemoteForwarding } from './forwarding.ts';
 import { noteHere, noteThere } from './notice.ts';
 import type { MqttParts } from './options.ts';
 import type { MqttOutbox } from './outbox.ts';
 import { type EndKind, Remote, type RemoteUser } from './remote.ts';
-import { describeFetch, describeForward, type Forwarder, RemoteForwardRule } from './rules.ts';
+import { describeFetch, describeForward } from './rules.ts';
 import { Servers, type ServersUser } from './servers.ts';
-import type { RemoteSession } from './session.ts';
-import type { HeldForward } from './trial.ts';
-import { BridgeTrail } from './via.ts';
+import type { RemoteSession, Takers } from './session.ts';
 
 const WARN_EVERY_MS = 1000;
 /** Poll interval while stop() drains the outbox. */
@@ -52,27 +48,24 @@ export interface BridgeHoldings {
   readonly session: RemoteSession;
 }
 
-export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, GuardUser, ServersUser {
+export class MqttBridge implements BridgeWorker, RemoteUser, ServersUser {
   options: MqttBridgeOptions;
   readonly clientId: string;
   private readonly parts: MqttParts;
   private readonly outbox: MqttOutbox;
   private readonly session: RemoteSession;
   private readonly log: Log;
-  private readonly warn: Log;
   private readonly labels: { readonly bridge: string; readonly type: 'mqtt' };
   private readonly connects: Cell;
   private readonly servers: Servers;
   private client: LocalClient | null = null;
-  private forwards: RemoteForwardRule[] = [];
+  private readonly forwarding: RemoteForwarding;
   private readonly fetcher: Fetcher;
-  private readonly condition: Condition;
+  readonly condition: Condition;
   private stopped = false;
-  private remote: Remote | null = null;
+  remote: Remote | null = null;
   private openedMs = 0;
-  private readonly via = new BridgeTrail();
-  private readonly guard: LoopGuard;
-  private readonly loops: Cell;
+
   /** @param kept state that outlives this worker */
   constructor(options: MqttBridgeOptions, parts: MqttParts, kept: BridgeHoldings) {
     const { outbox, session } = kept;
@@ -83,7 +76,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     // 3.1 allows at most 23 characters.
     this.clientId = options.clientId || `tidegate-${randomBytes(4).toString('hex')}`;
     this.log = parts.log;
-    this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
+    const warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.condition = new Condition(parts.log, this.labels);
     const { metrics } = parts;
@@ -91,11 +84,9 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     metrics.read(BRIDGE_METRICS.connected, () => (this.condition.state === 'connected' ? 1 : 0), this.labels);
     metrics.read(BRIDGE_METRICS.queuedMessages, () => outbox.length, this.labels);
     metrics.read(BRIDGE_METRICS.queued, () => outbox.bytes + (this.remote?.unsentBytes ?? 0), this.labels);
-    this.loops = metrics.cell(BRIDGE_METRICS.loops, this.labels);
-    // In 5.0, messages carry marks and cannot loop.
-    this.guard = new LoopGuard(parts.clock, this, () => this.options.loopGuard && this.options.protoVer !== 5);
+    this.forwarding = new RemoteForwarding(options, parts, warn, outbox, this);
     this.servers = new Servers(options, parts, this);
-    this.fetcher = new Fetcher(options, parts, this.warn, this);
+    this.fetcher = new Fetcher(options, parts, warn, this.forwarding);
   }
 
   take(): void {
@@ -117,7 +108,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
 
   change(options: BridgeOptions): boolean {
     if (options.type !== 'mqtt' || !sameConnection(this.options, options)) return false;
-    this.leaveRules();
+    this.forwarding.leave(this.client);
     this.options = options;
     this.takeRules();
     const { remote } = this;
@@ -130,7 +121,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
   }
 
   leave(): void {
-    this.leaveRules();
+    this.forwarding.leave(this.client);
   }
 
   quiet(): void {
@@ -166,13 +157,14 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
       name: options.name,
       enabled: options.enable,
       // A paused rule shows as an error even though the connection is healthy.
-      state: state !== 'connected' ? state : this.guard.pausing ? 'error' : denied === null ? 'connected' : 'denied',
+      state:
+        state !== 'connected' ? state : this.forwarding.pausing ? 'error' : denied === null ? 'connected' : 'denied',
       lastError: lastError ?? deniedText(denied),
       options,
       clientId: this.clientId,
       endpoints: this.servers.view(state, lastError, remote?.name ?? null),
       peers: [],
-      rules: this.forwards.map((rule, index) => rule.counters.view(index)),
+      rules: this.forwarding.rules.map((rule, index) => rule.counters.view(index)),
       refused: 0,
       unmatched: this.fetcher.unmatched.value,
       dropped: 0,
@@ -184,85 +176,6 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
         connects: this.connects.value,
       },
     };
-  }
-
-  // ---- local to remote
-
-  get stores(): boolean {
-    return this.parts.journal.durable;
-  }
-
-  crossed(properties: Properties | null): boolean {
-    return properties !== null && this.options.loopGuard && this.via.crossed(properties);
-  }
-
-  /** Adds this bridge's mark if the protocol version supports it. */
-  marked(properties: Properties | null): Properties | null {
-    const { loopGuard, protoVer } = this.options;
-    return loopGuard && protoVer === 5 ? this.via.marked(properties) : properties;
-  }
-
-  forward(publication: Publication, topic: string, qos: Qos, retain: boolean, rule: number): void {
-    const { outbox } = this;
-    const properties = this.marked(publication.properties);
-    if (this.guard.pauses(rule)) {
-      this.forwards[rule].counters.drop('loop');
-      return;
-    }
-    if (this.guard.holds(publication, topic, qos, retain, rule)) return;
-    if (qos === 0) {
-      const { remote } = this;
-      if (outbox.pass(publication, topic, retain, properties, rule)) return;
-      const open = remote?.open === true;
-      if (open ? !remote.room : !this.options.retryQos0) {
-        this.forwards[rule].counters.drop(open ? 'slow' : 'away');
-        return;
-      }
-    }
-    const outcome = outbox.take(publication.message(), topic, qos, retain, rule, properties, publication);
-    if (outcome === 'taken') {
-      // The publisher's acknowledgement waits for the commit, unless the remote is quicker.
-      if (qos > 0 && this.parts.journal.durable) publication.stored = true;
-      return;
-    }
-    this.warn('warn', 'MQB-DROPPED', { ...this.labels, reason: outcome, queued: outbox.length, bytes: outbox.bytes });
-    if (outcome !== 'store-full' || publication.qos === 0) return;
-    const hold = publication.hold();
-    hold.add();
-    hold.done(QUOTA_EXCEEDED);
-  }
-
-  // ---- loops
-
-  suspected(topic: string): void {
-    this.loops.value++;
-    this.warn('warn', 'MQB-LOOP', { ...this.labels, topic });
-  }
-
-  letGo({ message, topic, qos, retain, rule, hold }: HeldForward): void {
-    const { turn, journal } = this.parts;
-    turn.enter();
-    let refused = false;
-    if (qos === 0 && this.remote?.open !== true && !this.options.retryQos0) this.forwards[rule]?.counters.drop('away');
-    else refused = this.outbox.take(message, topic, qos, retain, rule) === 'store-full';
-    turn.leave();
-    if (hold === null) return;
-    // As for any message: the publisher's acknowledgement waits for the commit.
-    if (qos > 0 && !refused && journal.durable) journal.barrier(hold);
-    hold.done(refused ? QUOTA_EXCEEDED : 0);
-  }
-
-  paused(rule: number, topic: string, left: readonly HeldForward[]): void {
-    this.condition.lastError = `loop: what forwards[${rule}] sends comes back; the rule is paused`;
-    this.log('error', 'MQB-LOOP-PAUSED', { ...this.labels, rule, topic, again_ms: LOOP_PAUSE_MS });
-    for (const { hold } of left) {
-      this.forwards[rule].counters.drop('loop');
-      hold?.done();
-    }
-  }
-
-  resumed(): void {
-    if (this.condition.state === 'connected') this.condition.lastError = null;
   }
 
   // ---- the connection
@@ -298,7 +211,7 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     this.outbox.attach(remote, resumed);
     this.note(true);
     const { client } = this;
-    if (client !== null) for (const rule of this.forwards) rule.takeStored(client);
+    if (client !== null) for (const rule of this.forwarding.rules) rule.takeStored(client);
   }
 
   /** Publishes the bridge state locally and remotely, if configured. */
@@ -327,6 +240,10 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     return this.outbox.inflight > 0;
   }
 
+  awaited(): boolean {
+    return this.outbox.queue.crowd.size > 0;
+  }
+
   ended(kind: EndKind, reason: string): void {
     const wasOpen = this.condition.state === 'connected';
     this.remote = null;
@@ -335,7 +252,8 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
     this.outbox.detach(this.options.retryQos0, kind === 'cut');
     // A server that accepts and soon disconnects is treated like one that does not answer.
     const served = wasOpen && this.parts.clock.mono() - this.openedMs >= this.options.backoffMaxMs;
-    this.failed(kind === 'lost' || kind === 'cut' ? 'retrying' : 'error', reason, served);
+    const text = wasOpen && kind === 'cut' ? this.outbox.blockage.explain(reason) : reason;
+    this.failed(kind === 'lost' || kind === 'cut' ? 'retrying' : 'error', text, served);
   }
 
   /** @param served the connection was stable for a while */
@@ -362,8 +280,12 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
 
   // ---- remote to local
 
-  received(publication: Publication, identifiers: readonly number[] | null): number {
-    return this.fetcher.received(publication, identifiers);
+  received(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number {
+    return this.fetcher.received(publication, identifiers, takers);
+  }
+
+  skipped(topic: string, packetBytes: number): void {
+    this.fetcher.skipped(topic, packetBytes);
   }
 
   hold(): Hold | null {
@@ -373,25 +295,13 @@ export class MqttBridge implements BridgeWorker, Forwarder, Loops, RemoteUser, G
   // ---- rules
 
   private takeRules(): void {
-    const { client, options, outbox, parts } = this;
-    const { name } = options;
-    this.forwards = options.forwards.map((rule, i) => new RemoteForwardRule(i, rule, name, this, parts.metrics));
-    outbox.maxLength = options.maxSendQueueLen;
-    outbox.maxInflight = options.maxInflight;
-    outbox.tally.rules = this.forwards.map((rule) => rule.counters);
-    // Created lazily, for queued messages whose rule was removed.
-    outbox.tally.orphans = () => new RuleCounters(parts.metrics, name, 'mqtt', 'removed', []);
-    for (const { subscription } of this.forwards) if (subscription.topicFilter !== '') client?.subscribe(subscription);
+    const { options } = this;
+    this.forwarding.take(options, this.client);
     this.log('info', 'MQB-RULES', {
       ...this.labels,
       clientid: this.clientId,
       forwards: options.forwards.map(describeForward),
       subscription: options.subscription.map(describeFetch),
     });
-  }
-
-  private leaveRules(): void {
-    for (const { subscription } of this.forwards) this.client?.unsubscribe(subscription);
-    this.guard.end();
   }
 }

@@ -30,6 +30,8 @@ export class MqttBridges implements MqttWorkers {
   private readonly kept = new Map<string, BridgeHoldings>();
   private readonly spools: Map<string, readonly SpoolEntry[]>;
   private readonly sessions: Map<string, RestoredSession>;
+  /** Kept so that no message can arrive while a worker is being replaced. */
+  private code: typeof import('./bridge.ts') | null = null;
 
   /** @param names all configured bridges, enabled or not; stored data of any other is deleted */
   constructor(options: MqttBridgesOptions, names: readonly string[]) {
@@ -50,8 +52,8 @@ export class MqttBridges implements MqttWorkers {
   }
 
   async make(options: MqttBridgeOptions): Promise<BridgeWorker> {
-    const { MqttBridge } = await import('./bridge.ts');
-    return new MqttBridge(options, this.options, await this.of(options.name));
+    this.code ??= await import('./bridge.ts');
+    return new this.code.MqttBridge(options, this.options, await this.of(options.name));
   }
 
   forget(name: string): void {
@@ -84,7 +86,7 @@ export class MqttBridges implements MqttWorkers {
     );
     this.spools.delete(name);
     this.spools.delete(marks);
-    if (outbox.damaged > 0) log('error', 'MQB-SPOOL', { bridge, damaged: outbox.damaged });
+    if (outbox.queue.damaged > 0) log('error', 'MQB-SPOOL', { bridge, damaged: outbox.queue.damaged });
     const session = new RemoteSession(sessionKey(bridge), journal, this.sessions.get(sessionKey(bridge)) ?? null);
     const kept = { outbox, session };
     this.kept.set(bridge, kept);

@@ -127,11 +127,11 @@ export function connackText(version: number, { reasonCode, properties }: Connack
   return `reason code 0x${reasonCode.toString(16)}${text}`;
 }
 
+const LIVE_KEYS = ['source', 'forwards', 'subscription', 'dropTopics', 'maxSendQueueLen'];
+
 /** True if only the rules or the queue length differ, so no reconnect is needed. */
 export function sameConnection(a: MqttBridgeOptions, b: MqttBridgeOptions): boolean {
   const plain = (options: MqttBridgeOptions): string =>
-    JSON.stringify(options, (key, value: unknown) =>
-      key === 'source' || key === 'forwards' || key === 'subscription' || key === 'maxSendQueueLen' ? undefined : value,
-    );
+    JSON.stringify(options, (key, value: unknown) => (LIVE_KEYS.includes(key) ? undefined : value));
   return plain(a) === plain(b);
 }

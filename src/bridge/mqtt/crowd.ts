@@ -1,4 +1,4 @@
-// Back-pressure on publishers: delays acknowledgements while a bridge's queue is full. Made by outbox.ts. Publishers
+// Back-pressure on publishers: delays acknowledgements while a bridge's queue is full. Made by queue.ts. Publishers
 // are released if the remote stays offline longer than a reconnect takes.
 import type { Clock, Timer } from '../../base/clock.ts';
 import { Fifo } from '../../base/queue.ts';

@@ -14,6 +14,7 @@ import type { Traced } from '../trace.ts';
 import type { MqttBridgeOptions, MqttParts, MqttSubscription } from './options.ts';
 import type { Remote } from './remote.ts';
 import { FetchRule } from './rules.ts';
+import type { Takers } from './session.ts';
 import { type FilterSink, Transparent } from './transparent.ts';
 
 /** Detects and marks messages that have crossed the bridge. */
@@ -91,9 +92,9 @@ export class Fetcher {
   // ---- messages
 
   /** Handles a message from the remote; returns the reason code for its acknowledgement. */
-  received(publication: Publication, identifiers: readonly number[] | null): number {
+  received(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number {
     this.lastHold = null;
-    const code = this.byRules(publication, identifiers);
+    const code = this.byRules(publication, identifiers, takers);
     if (code >= 0) return code;
     const { topic, retain } = publication;
     if (this.transparent?.wants(topic) === true) return this.publish(publication, plainOf(publication), topic, retain);
@@ -102,19 +103,30 @@ export class Fetcher {
     return SUCCESS;
   }
 
+  /** Counts a message over the size limit for the first rule that matches it. */
+  skipped(topic: string, packetBytes: number): void {
+    const counters = this.rules.find((rule) => rule.takes(topic))?.counters;
+    (counters?.matched ?? this.unmatched).value++;
+    counters?.drop('too-large');
+    this.warn('warn', 'MQB-DROPPED', { ...this.labels, reason: 'too-large', topic, bytes: packetBytes });
+  }
+
   /** The hold on the acknowledgement of the message just received. */
   hold(): Hold | null {
     return this.lastHold;
   }
 
   /** Returns -1 if no rule matches. Subscription Identifiers select the rules, but the topic is still checked. */
-  private byRules(publication: Publication, identifiers: readonly number[] | null): number {
+  private byRules(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number {
     const { rules } = this;
     let code = -1;
     if (identifiers !== null && this.options.subProperties.identifier === null) {
       for (const identifier of identifiers) {
         const rule: FetchRule | undefined = rules[identifier - 1];
-        if (rule?.takes(publication.topic) === true) code = Math.max(code, this.accept(rule, publication));
+        if (rule?.takes(publication.topic) !== true) continue;
+        const own = takers === null ? this.accept(rule, publication) : this.acceptOnce(rule, publication, takers);
+        // A message that any rule has published counts as accepted.
+        code = code < 0 ? own : Math.min(code, own);
       }
       // A kept session may hold messages with the identifiers of an earlier list of rules.
       if (code >= 0) return code;
@@ -122,6 +134,21 @@ export class Fetcher {
     for (const rule of rules) {
       if (rule.takes(publication.topic)) return this.accept(rule, publication);
     }
+    return code;
+  }
+
+  private acceptOnce(rule: FetchRule, publication: Publication, takers: Takers): number {
+    const { remoteTopic } = rule.options;
+    const earlier = takers.get(remoteTopic);
+    if (earlier !== undefined && earlier?.refused !== true) {
+      if (earlier?.open === true) this.also(earlier);
+      return SUCCESS;
+    }
+    const others = this.lastHold;
+    this.lastHold = null;
+    const code = this.accept(rule, publication);
+    if (code === SUCCESS) takers.set(remoteTopic, this.lastHold);
+    this.also(others);
     return code;
   }
 
@@ -173,6 +200,7 @@ export class Fetcher {
       return;
     }
     const both = new Hold();
+    both.refused = before.refused || hold.refused;
     for (const one of [before, hold]) {
       both.add();
       one.whenDone((code) => (one.refused ? both.done(code) : both.unstored(code)));

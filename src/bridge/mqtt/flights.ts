@@ -1,4 +1,4 @@
-// The messages sent to a remote broker, by packet id and in the order sent. Owned by outbox.ts.
+// The messages sent to a remote broker, by packet id and in the order sent. Owned by queue.ts.
 import { Fifo } from '../../base/queue.ts';
 import { type OutMessage, PUBLISH_IDS, packetIdOf } from './out-message.ts';
 
@@ -18,6 +18,11 @@ export class Flights {
   add(message: OutMessage): void {
     this.byId.set(packetIdOf(message), message);
     this.order.push(message);
+  }
+
+  /** Messages whose PUBLISH on the current connection has had no answer, oldest first. */
+  unanswered(): OutMessage[] {
+    return [...this.order].filter((message) => message.state === 'sent' && !this.owed.has(message));
   }
 
   /** False if the packet id of `message` would wrap around to that of the oldest message. */

@@ -1,6 +1,6 @@
 // Stops message loops on pre-5.0 bridges. A suspect message is held for a trial, and a looping rule is paused for a
-// minute. Made by bridge.ts, which calls it for every forwarded message. loop.ts detects suspects; trial.ts confirms
-// them.
+// minute. Made by forwarding.ts, which calls it for every forwarded message. loop.ts detects suspects; trial.ts
+// confirms them.
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';

@@ -5,10 +5,10 @@ import { ProtocolError } from '../../base/errors.ts';
 import type { Hold, Publication } from '../../mqtt/message.ts';
 import { PUBACK, PUBREC } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import { PROTOCOL_ERROR, TOPIC_ALIAS_INVALID } from '../../mqtt/reason.ts';
+import { IMPLEMENTATION_SPECIFIC_ERROR, PROTOCOL_ERROR, TOPIC_ALIAS_INVALID } from '../../mqtt/reason.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
 import type { RemoteAcks } from './acks.ts';
-import type { RemoteSession } from './session.ts';
+import type { RemoteSession, Takers } from './session.ts';
 
 /** The consumer of the messages. */
 export interface Receiving {
@@ -16,7 +16,9 @@ export interface Receiving {
    * Handles a message; a reason code of 0x80 or above refuses it permanently. The publication is valid only during the
    * call.
    */
-  received(publication: Publication, identifiers: readonly number[] | null): number;
+  received(publication: Publication, identifiers: readonly number[] | null, takers: Takers | null): number;
+  /** A message was over the size limit. */
+  skipped(topic: string, packetBytes: number): void;
   /** The hold on the acknowledgement of the message just received. */
   hold(): Hold | null;
 }
@@ -38,8 +40,8 @@ export class RemoteInbox {
     this.aliasMaximum = aliasMaximum;
   }
 
-  /** Throws ProtocolError on an invalid alias or topic. */
-  message(publication: Publication): void {
+  /** Throws ProtocolError on an invalid alias or topic. @param oversize the packet size if over the limit, else 0 */
+  message(publication: Publication, oversize: number): void {
     if (this.deaf) return;
     const { qos, packetId } = publication;
     let identifiers: readonly number[] | null = null;
@@ -59,21 +61,27 @@ export class RemoteInbox {
       this.acks.answer(PUBREC, packetId, 0, session.again(packetId));
       return;
     }
+    if (oversize > 0) {
+      this.user.skipped(publication.topic, oversize);
+      if (qos > 0) this.acks.answer(qos === 1 ? PUBACK : PUBREC, packetId, IMPLEMENTATION_SPECIFIC_ERROR, null);
+      return;
+    }
     if (qos === 2) {
       this.exactlyOnce(publication, identifiers);
       return;
     }
-    const code = this.user.received(publication, identifiers);
+    const code = this.user.received(publication, identifiers, null);
     if (qos === 1) this.acks.answer(PUBACK, packetId, code, this.user.hold());
   }
 
   private exactlyOnce(publication: Publication, identifiers: readonly number[] | null): void {
     const { session, user } = this;
-    const { packetId } = publication;
+    const { packetId, dup } = publication;
+    const takers = identifiers !== null && identifiers.length > 1 ? session.takersOf(packetId, dup) : null;
     // One journal unit, however many rules match: the message is never stored without its packet id.
     session.gather(true);
     try {
-      const code = user.received(publication, identifiers);
+      const code = user.received(publication, identifiers, takers);
       const hold = user.hold();
       this.acks.answer(PUBREC, packetId, code, code < 0x80 ? session.received(packetId, hold) : hold);
     } finally {

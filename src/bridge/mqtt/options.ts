@@ -23,7 +23,7 @@ export type MqttWillOptions = NonNullable<MqttBridgeConfig['will']>;
 export interface MqttBridgeOptions
   extends Given<
     Omit<MqttBridgeConfig, 'forwards' | 'subscription' | 'tls'>,
-    'notifications' | 'maxPacketSize' | 'alpn'
+    'notifications' | 'maxPacketSize' | 'alpn' | 'dropTopics'
   > {
   readonly type: 'mqtt';
   /** null with a TLS server: verify against the system CAs. */

@@ -17,13 +17,15 @@ export interface OutMessage extends PublishContent {
   /** Position in `forwards`. */
   readonly rule: number;
   readonly spooled: boolean;
+  /** Cleared if a newer retained message has overtaken it. */
+  retain: boolean;
   /** It may have been sent in a previous run. */
   again: boolean;
   /** QoS it was sent with, which the remote may have lowered. */
   sentQos: Qos;
   /** Commits that its next packet waits for. */
   commits: number;
-  state: 'waiting' | 'sent' | 'received' | 'doubted' | 'done';
+  state: 'waiting' | 'sent' | 'refused' | 'received' | 'doubted' | 'done';
 }
 
 /** An open connection to the remote broker as the outbox sees it. */

@@ -1,135 +1,91 @@
-// Bounded, ordered queue for one remote broker, plus messages awaiting PUBACK or PUBCOMP. Used by bridge.ts. Survives
+// Sends the queue of one remote broker (queue.ts) and follows it to PUBACK or PUBCOMP. Used by bridge.ts. Survives
 // reconnects, bridge restarts and, through the journal's spool, process restarts. Knows no sockets. Every message is
 // either sent and acknowledged, or dropped and counted by reason.
 //
 //   waiting -> sent (-> doubted) -> done      QoS 1
 //   waiting -> sent -> received -> done       QoS 2
+//              sent <-> refused               Quota exceeded (refusals.ts)
 //
 // The packet id is derived from the sequence number, so after a crash a message is resent with the same id, and a
 // remote that kept the session recognizes it (section 4.3.3, 4.4). At QoS 2 each step waits for a commit: PUBLISH for
 // the message and its id, PUBREL for "received". At QoS 1 PUBLISH is sent immediately; if it is acknowledged before the
 // commit, it is never written. Sources: MQTT 5.0 sections 4.3, 4.4, 4.9; 3.1.1 sections 4.3, 4.4.
-import { Fifo } from '../../base/queue.ts';
-import type { Message, Publication } from '../../mqtt/message.ts';
+import type { Publication } from '../../mqtt/message.ts';
 import type { AckPacket, Qos } from '../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
+import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
+import { matches } from '../../mqtt/topic.ts';
 import type { SpoolEntry } from '../../store/store.ts';
 import type { DropReason } from '../counters.ts';
-import { Crowd } from './crowd.ts';
+import { Blockage } from './blockage.ts';
 import { Doubts } from './doubt.ts';
 import { RemoteExchanges } from './exchanges.ts';
-import { Flights } from './flights.ts';
-import { isOpen, type OutLink, type OutMessage, outMessage, packetIdOf, restoredMessages } from './out-message.ts';
+import type { Flights } from './flights.ts';
+import { isOpen, type OutLink, type OutMessage, packetIdOf } from './out-message.ts';
 import { Passing } from './passing.ts';
-import { Records, type RecordsOptions } from './records.ts';
-import { encodeSpooled } from './spool.ts';
-import { RuleTally } from './tally.ts';
+import { type QueueSender, type RemoteOutboxOptions, RemoteQueue } from './queue.ts';
+import { RemoteRefusals } from './refusals.ts';
 import { Window } from './window.ts';
 
-export interface RemoteOutboxOptions extends Omit<RecordsOptions<OutMessage>, 'stored'> {
-  /** Limit on the total size of all messages. */
-  readonly maxBytes: number;
-}
-
-/** Beyond this queue length, a message may wait a long time. */
-const SHORT_QUEUE = 64;
-
-export class MqttOutbox {
-  /** Total size of queued and in-flight messages. */
-  bytes = 0;
-  /** Messages; 0 = no limit. Set by the bridge. */
-  maxLength = 0;
+export class MqttOutbox implements QueueSender {
+  readonly queue: RemoteQueue;
+  readonly blockage = new Blockage();
+  /** Filters of remote topics that are dropped instead of sent. Set by the bridge. */
+  dropTopics: readonly string[] = [];
   /** In-flight limit; 0 = as many as the remote can handle. Set by the bridge. */
   maxInflight = 0;
-  /** Per-rule counters; the bridge sets the rules. */
-  readonly tally = new RuleTally();
-  /** Spooled messages that could not be read. */
-  damaged = 0;
   private readonly options: RemoteOutboxOptions;
-  private readonly waiting = new Fifo<OutMessage>();
-  private readonly flights = new Flights();
+  private readonly flights: Flights;
+  private readonly refusals: RemoteRefusals;
   private readonly passing = new Passing();
   private resumed = false;
   private held = false;
   private readonly exchanges: RemoteExchanges;
-  private readonly crowd: Crowd;
   private link: OutLink | null = null;
   private openedMs = 0;
   private readonly window = new Window();
-  private readonly records: Records<OutMessage>;
   private readonly doubts: Doubts<OutMessage>;
 
   /** Restores messages from a previous run, with marks for those the remote had received. */
   constructor(options: RemoteOutboxOptions, restored: readonly SpoolEntry[], marks: readonly SpoolEntry[] = []) {
     this.options = options;
-    const stored = (messages: readonly OutMessage[]): void => this.stored(messages);
-    this.records = new Records({ ...options, stored }, restored, marks);
+    this.queue = new RemoteQueue(options, restored, marks, this);
+    this.flights = this.queue.flights;
+    this.refusals = new RemoteRefusals(options.clock, this.flights, () => this.pump());
     this.doubts = new Doubts(options.clock, (message) => {
-      this.sent(message);
-      this.settle();
+      this.queue.sent(message);
+      this.queue.settle();
     });
-    this.crowd = new Crowd(options.clock);
     this.exchanges = new RemoteExchanges(options.clock);
-    this.crowd.expect();
-    this.restore(restored, new Set(marks.map(({ sequence }) => sequence)));
   }
 
   /** Queued and in-flight messages. */
   get length(): number {
-    return this.waiting.length + this.flights.byId.size;
+    return this.queue.length;
+  }
+
+  get bytes(): number {
+    return this.queue.bytes;
+  }
+
+  get online(): boolean {
+    return this.link !== null;
   }
 
   get inflight(): number {
     return this.flights.count;
   }
 
-  /**
-   * Enqueues a message. Any result other than 'taken' is already counted as a drop.
-   * @param from its acknowledgement is delayed if `maxLength` is reached while the remote is online; null = cannot wait
-   */
-  take(
-    message: Message,
-    topic: string,
-    qos: Qos,
-    retain: boolean,
-    rule: number,
-    properties: Properties | null = message.properties,
-    from: Publication | null = null,
-  ): 'taken' | Extract<DropReason, 'queue-full' | 'store-full'> {
-    const { records } = this;
-    const { maxBytes } = this.options;
-    const crowded = this.maxLength > 0 && this.length >= this.maxLength;
-    const waits = crowded && qos > 0 && !this.crowd.dispersed ? from : null;
-    if ((crowded && waits === null) || this.bytes + message.bytes > maxBytes) {
-      this.tally.drop(rule, 'queue-full');
-      return 'queue-full';
-    }
-    const spooled = qos > 0 && records.durable;
-    if (spooled && !records.accepting && from?.promised !== true) {
-      this.tally.drop(rule, 'store-full');
-      return 'store-full';
-    }
-    if (this.link === null || this.length >= SHORT_QUEUE) message.settle();
-    const { payload, expiresAt, bytes } = message;
-    const form = { topic, payload, qos, retain, properties, expiresAt, rule };
-    const sequence = spooled ? records.put(encodeSpooled(form)) : records.number();
-    const taken = outMessage(form, sequence, bytes, spooled);
-    this.waiting.push(taken);
-    if (spooled && qos === 2) this.commit(taken);
-    this.bytes += bytes;
-    if (waits !== null) this.crowd.join(waits.hold());
-    this.pump();
-    return 'taken';
-  }
-
   /** Sends a QoS 0 message without queueing. Returns false if offline, congested, or other messages come first. */
   pass(publication: Publication, topic: string, retain: boolean, properties: Properties | null, rule: number): boolean {
     const { link, passing } = this;
-    if (link === null || this.held || !link.room || this.waiting.length > 0 || this.flights.owed.size > 0) return false;
+    if (link === null || this.held || !link.room || this.queue.waiting.length > 0 || this.flights.owed.size > 0)
+      return false;
     passing.load(publication, topic, retain, properties);
-    if (link.publish(passing, 0, false) < 0) this.tally.drop(rule, 'too-large');
-    else this.tally.forwarded(rule, passing.payload.length);
+    if (this.excludes(topic)) this.queue.tally.drop(rule, 'excluded');
+    else if (link.publish(passing, 0, false) < 0) this.queue.tally.drop(rule, 'too-large');
+    else this.queue.tally.forwarded(rule, passing.payload.length);
     return true;
   }
 
@@ -139,7 +95,7 @@ export class MqttOutbox {
    */
   attach(link: OutLink, resumed: boolean): void {
     this.link = link;
-    this.crowd.back();
+    this.queue.crowd.back();
     this.held = false;
     this.resumed = resumed;
     this.exchanges.open();
@@ -153,24 +109,10 @@ export class MqttOutbox {
         this.exchanges.begin();
         if (message.commits === 0) link.release(packetIdOf(message));
       }
-      for (const message of this.flights.order) if (message.state === 'sent') this.flights.owed.add(message);
-    } else this.startAgain();
+      for (const message of this.flights.order)
+        if (message.state === 'sent' || message.state === 'refused') this.flights.owed.add(message);
+    } else this.queue.startAgain();
     this.pump();
-  }
-
-  /** A new session knows nothing of in-flight messages: requeue them at the front as new ones. */
-  private startAgain(): void {
-    // A mark that survived a crash would cause a PUBREL for a message the remote does not have.
-    const unmarked = this.records.unmark();
-    for (const message of [...this.flights.order].reverse()) {
-      if (isOpen(message)) {
-        message.state = 'waiting';
-        if (unmarked && message.qos === 2) this.commit(message);
-      }
-      this.waiting.unshift(message);
-    }
-    this.flights.clear();
-    for (const message of this.waiting) message.again = false;
   }
 
   /**
@@ -178,16 +120,14 @@ export class MqttOutbox {
    * @param cut closed by the remote or the network
    */
   detach(keepQos0: boolean, cut: boolean): void {
-    if (cut && this.link !== null && this.exchanges.mix) this.doubt();
-    this.link = null;
-    this.crowd.expect();
-    if (keepQos0) return;
-    for (let left = this.waiting.length; left > 0; left--) {
-      const message = this.waiting.shift();
-      if (message === undefined) return;
-      if (message.qos > 0 || message.state === 'done') this.waiting.push(message);
-      else this.drop(message, 'away');
+    if (cut && this.link !== null) {
+      this.blockage.cut(this.flights.unanswered());
+      if (this.exchanges.mix) this.doubt();
     }
+    this.refusals.end();
+    this.link = null;
+    this.queue.crowd.expect();
+    if (!keepQos0) this.queue.dropQos0();
   }
 
   /** Reopens recently acknowledged messages, which the remote may have dropped. */
@@ -201,8 +141,8 @@ export class MqttOutbox {
 
   /** Treats all acknowledgements as final. Called when we close the connection ourselves. */
   trust(): void {
-    for (const message of this.doubts.take()) this.sent(message);
-    this.settle();
+    for (const message of this.doubts.take()) this.queue.sent(message);
+    this.queue.settle();
   }
 
   /** Stops sending on this connection; in-flight messages can still be acknowledged. */
@@ -213,21 +153,22 @@ export class MqttOutbox {
   /** Sends as much as possible. Called when the window or the connection has room again. */
   pump(): void {
     const { link } = this;
-    if (link === null || this.held) return;
+    if (link === null || this.held || this.refusals.pausing) return;
     for (const message of this.flights.owed) {
       if (!link.room || !this.fits) return;
       this.flights.owed.delete(message);
-      this.flew(message, link.publish(message, packetIdOf(message), true));
+      this.resend(message, link);
     }
+    if (this.refusals.pending) return;
     const nowMs = this.options.clock.steady();
-    for (let message = this.waiting.peek(); message !== undefined; message = this.waiting.peek()) {
+    for (let message = this.queue.waiting.peek(); message !== undefined; message = this.queue.waiting.peek()) {
       if (!isOpen(message)) this.flights.order.push(message);
       else if (message.expiresAt > 0 && message.expiresAt <= nowMs && !this.mayBeOpen(message))
-        this.skip(message, 'expired');
+        this.queue.skip(message, 'expired');
       else if (!link.room || !this.mayFly(message) || !this.send(message, link)) break;
-      this.waiting.shift();
+      this.queue.waiting.shift();
     }
-    this.settle();
+    this.queue.settle();
   }
 
   /** Handles PUBACK, PUBREC or PUBCOMP from the remote. */
@@ -241,29 +182,26 @@ export class MqttOutbox {
     // PUBCOMP without a preceding PUBREC does not prove that the remote has the message.
     if (type === PUBCOMP && message.state !== 'received') return;
     this.flights.owed.delete(message);
-    if (reasonCode >= 0x80 && type !== PUBCOMP) this.finish(message, 'refused-by-remote');
+    if (reasonCode === QUOTA_EXCEEDED && message.state !== 'received' && this.refusals.add(message)) {
+      if (message.sentQos === 2) this.exchanges.end();
+    } else if (reasonCode >= 0x80 && type !== PUBCOMP) this.finish(message, 'refused-by-remote');
     else if (type === PUBACK || type === PUBCOMP) this.finish(message, null);
     else if (type === PUBREC) this.received(message);
   }
 
   private received(message: OutMessage): void {
+    this.refusals.remove(message);
     if (message.state !== 'received') {
       message.state = 'received';
       if (message.spooled) {
-        this.records.mark(message.sequence);
-        this.commit(message);
+        this.queue.records.mark(message.sequence);
+        this.queue.commit(message);
       }
     }
     if (message.commits === 0) this.link?.release(packetIdOf(message));
   }
 
-  /** Delays this message's next packet until its journal changes are committed. */
-  private commit(message: OutMessage): void {
-    message.commits++;
-    this.records.settle(message);
-  }
-
-  private stored(messages: readonly OutMessage[]): void {
+  stored(messages: readonly OutMessage[]): void {
     for (const message of messages) {
       if (--message.commits > 0 || message.state !== 'received') continue;
       if (this.flights.byId.get(packetIdOf(message)) === message) this.link?.release(packetIdOf(message));
@@ -274,29 +212,13 @@ export class MqttOutbox {
   /** Drops everything, in memory and in the journal, when the bridge is removed. */
   clear(): void {
     this.trust();
-    this.crowd.release(0);
-    for (const message of this.flights.byId.values()) this.drop(message, 'stopped');
-    for (const message of this.waiting) if (message.state !== 'done') this.drop(message, 'stopped');
-    this.waiting.clear();
-    this.flights.clear();
-    this.records.clear();
+    this.queue.clear();
   }
 
   // ---- inside
 
-  private restore(entries: readonly SpoolEntry[], marks: ReadonlySet<number>): void {
-    for (const message of restoredMessages(entries, marks)) {
-      if (message === null) this.damaged++;
-      else {
-        this.bytes += message.bytes;
-        if (message.state === 'waiting') this.waiting.push(message);
-        else this.flights.add(message);
-      }
-    }
-  }
-
   private get fits(): boolean {
-    return this.inflight < this.window.size;
+    return this.inflight < (this.blockage.isolating ? 1 : this.window.size);
   }
 
   /** QoS 0 needs no in-flight slot, but stays in order. */
@@ -315,10 +237,15 @@ export class MqttOutbox {
   private send(message: OutMessage, link: OutLink): boolean {
     const packetId = packetIdOf(message);
     if (message.qos > 0 && this.flights.byId.has(packetId)) return false;
+    if (this.excludes(message.topic)) {
+      if (this.mayBeOpen(message)) link.release(packetId);
+      this.queue.skip(message, 'excluded');
+      return true;
+    }
     const qos = link.publish(message, packetId, message.again && this.resumed && message.qos > 0);
-    if (qos < 0) this.skip(message, 'too-large');
+    if (qos < 0) this.queue.skip(message, 'too-large');
     else if (qos === 0) {
-      this.sent(message);
+      this.queue.sent(message);
       if (message.spooled) this.flights.order.push(message);
     } else {
       message.state = 'sent';
@@ -326,6 +253,25 @@ export class MqttOutbox {
       this.flew(message, qos);
     }
     return true;
+  }
+
+  private resend(message: OutMessage, link: OutLink): void {
+    const packetId = packetIdOf(message);
+    // A refusal has ended the exchange [MQTT-4.4.0-2]: what follows is a new PUBLISH, not a retransmission.
+    const dup = message.state !== 'refused';
+    message.state = 'sent';
+    if (this.excludes(message.topic)) {
+      // The remote may hold the exchange open, and would take the next message with this id for a duplicate.
+      if (dup && message.sentQos === 2) link.release(packetId);
+      this.finish(message, 'excluded');
+    } else if (!dup && message.expiresAt > 0 && message.expiresAt <= this.options.clock.steady())
+      this.finish(message, 'expired');
+    else this.flew(message, link.publish(message, packetId, dup));
+  }
+
+  private excludes(topic: string): boolean {
+    for (const topicFilter of this.dropTopics) if (matches(topicFilter, topic)) return true;
+    return false;
   }
 
   /** @param qos the QoS it was sent with, -1 = too large */
@@ -340,42 +286,19 @@ export class MqttOutbox {
     else if (qos === 0) this.finish(message, null);
   }
 
-  private skip(message: OutMessage, reason: DropReason): void {
-    this.drop(message, reason);
-    if (message.spooled) this.flights.order.push(message);
-  }
-
   private finish(message: OutMessage, failure: DropReason | null): void {
+    this.refusals.remove(message);
     this.flights.byId.delete(packetIdOf(message));
     if (message.sentQos === 2) this.exchanges.end();
     this.window.done();
-    if (failure !== null) this.drop(message, failure);
+    if (failure !== null) this.queue.drop(message, failure);
     else if (message.sentQos === 1 && this.mayBeLost && this.doubts.add(message)) message.state = 'doubted';
-    else this.sent(message);
-    this.settle();
+    else this.queue.sent(message);
+    this.queue.settle();
   }
 
   /** Whether a remote that disconnects now may have dropped messages it acknowledged. */
   private get mayBeLost(): boolean {
     return this.window.untold && this.exchanges.mix;
-  }
-
-  private sent(message: OutMessage): void {
-    message.state = 'done';
-    this.bytes -= message.bytes;
-    this.tally.forwarded(message.rule, message.payload.length);
-  }
-
-  private drop(message: OutMessage, reason: DropReason): void {
-    message.state = 'done';
-    this.bytes -= message.bytes;
-    this.tally.drop(message.rule, reason);
-  }
-
-  /** Removes the leading run of completed messages. */
-  private settle(): void {
-    const last = this.flights.shiftDone();
-    if (last >= 0) this.records.forget(last);
-    if (this.crowd.size > 0) this.crowd.release(Math.max(0, this.length - this.maxLength));
   }
 }

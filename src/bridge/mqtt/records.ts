@@ -1,4 +1,4 @@
-// Journal records of one outbox: its messages and which QoS 2 ones the remote has received. Used by outbox.ts. Reports
+// Journal records of one outbox: its messages and which QoS 2 ones the remote has received. Used by queue.ts. Reports
 // when a step is durable, which a QoS 2 PUBLISH and PUBREL wait for. Steps of one turn share a commit. Marks go in a
 // separate spool under their messages' sequence numbers, so no message is written twice.
 import type { Clock } from '../../base/clock.ts';

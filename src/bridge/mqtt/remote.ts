@@ -5,7 +5,8 @@
 import type { Timer } from '../../base/clock.ts';
 import { errorText, ProtocolError } from '../../base/errors.ts';
 import { Writer } from '../../base/writer.ts';
-import { PacketCutter } from '../../mqtt/codec/cutter.ts';
+import { ackPacketId } from '../../mqtt/codec/ack.ts';
+import type { Frame } from '../../mqtt/codec/codec.ts';
 import { checkFrame, decodePacket, encodePacket } from '../../mqtt/codec/packet.ts';
 import { encodedPropertiesBytes } from '../../mqtt/codec/property.ts';
 import {
@@ -40,7 +41,7 @@ import {
   UNSUBSCRIBE,
 } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';
-import { PROTOCOL_ERROR, reasonText } from '../../mqtt/reason.ts';
+import { PACKET_TOO_LARGE, PROTOCOL_ERROR, reasonText } from '../../mqtt/reason.ts';
 import type { CloseReason, Connection } from '../../transport/transport.ts';
 import { RemoteAcks } from './acks.ts';
 import { connackText, subscribePacket } from './connect.ts';
@@ -48,6 +49,7 @@ import { type Receiving, RemoteInbox } from './inbox.ts';
 import type { MqttBridgeOptions, MqttParts } from './options.ts';
 import { type OutLink, PUBLISH_IDS, type PublishContent } from './out-message.ts';
 import { Pulse } from './pulse.ts';
+import { RemoteReader } from './reader.ts';
 import { Requests } from './requests.ts';
 import type { RemoteSession } from './session.ts';
 
@@ -70,6 +72,8 @@ export interface RemoteUser extends Receiving {
   ready(): void;
   /** Whether any sent message is unacknowledged. */
   waits(): boolean;
+  /** Whether publishers wait for room that only the remote's acknowledgements can make. */
+  awaited(): boolean;
   /** Called once, unless close() was called before. */
   ended(kind: EndKind, reason: string): void;
 }
@@ -93,13 +97,13 @@ export class Remote implements OutLink {
   private timer: Timer | null = null;
   private readonly startedMs: number;
   private readonly pulse: Pulse;
-  private readonly cutter: PacketCutter;
+  private readonly reader: RemoteReader;
   private readonly scan = newScan();
   private readonly publication = new Publication(ORIGIN);
   private readonly inbox: RemoteInbox;
   private readonly acks: RemoteAcks;
   private readonly requests = new Requests();
-  private readonly onPacket = (buffer: Buffer): boolean => this.packet(buffer);
+  private readonly onPacket = (buffer: Buffer, oversize: number): boolean => this.packet(buffer, oversize);
   private readonly out: PublishParts;
 
   constructor(
@@ -127,7 +131,7 @@ export class Remote implements OutLink {
       },
     });
     this.inbox = new RemoteInbox(session, this.acks, user, options.connProperties.topicAliasMaximum);
-    this.cutter = new PacketCutter(Remote.maxPacketBytes(options, parts));
+    this.reader = new RemoteReader(Remote.maxPacketBytes(options, parts), this.onPacket);
     this.startedMs = parts.clock.mono();
     const { keepaliveMs: keepAliveMs, resendIntervalMs: progressMs, cancelTimeoutMs: answerMs } = options;
     this.pulse = new Pulse({ keepAliveMs, progressMs, answerMs, patience: session.patience }, this.startedMs);
@@ -235,7 +239,7 @@ export class Remote implements OutLink {
     this.pulse.heard = true;
     turn.enter();
     try {
-      this.cutter.feed(chunk, this.onPacket);
+      this.reader.feed(chunk);
     } catch (error) {
       this.fail('protocol', errorText(error), error instanceof ProtocolError ? error.reasonCode : PROTOCOL_ERROR);
     }
@@ -244,14 +248,17 @@ export class Remote implements OutLink {
   }
 
   /** Returns false if the packet ended the connection. */
-  private packet(buffer: Buffer): boolean {
-    const { frame } = this.cutter;
+  private packet(buffer: Buffer, oversize: number): boolean {
+    const { frame } = this.reader;
     const version = this.options.protoVer;
     if (frame.type === PUBLISH) {
       checkFrame(version, frame, 'server');
       this.needOpen(PUBLISH);
       decodePublish(buffer, frame, version, this.scan, this.publication);
-      this.inbox.message(this.publication);
+      this.inbox.message(this.publication, oversize);
+    } else if (version === 5 && this.open && refusesSize(buffer, frame)) {
+      const type = frame.type === PUBACK ? PUBACK : PUBREC;
+      this.control({ type, packetId: ackPacketId(buffer, frame), reasonCode: PACKET_TOO_LARGE, properties: null });
     } else this.control(decodePacket(version, buffer, frame, 'server'));
     return this.state !== 'closed';
   }
@@ -289,7 +296,7 @@ export class Remote implements OutLink {
       case DISCONNECT: {
         const { reasonCode, properties } = packet;
         const text = properties?.reasonString === undefined ? '' : `: ${properties.reasonString}`;
-        this.fail('lost', `disconnected by the remote broker, ${reasonText(reasonCode)}${text}`, null);
+        this.fail('cut', `disconnected by the remote broker, ${reasonText(reasonCode)}${text}`, null);
         return;
       }
       default:
@@ -343,6 +350,7 @@ export class Remote implements OutLink {
       if (nowMs - this.startedMs >= this.options.cancelTimeoutMs) this.fail('lost', 'no CONNACK in time', null);
       return;
     }
+    this.acks.look(nowMs, this.user.awaited());
     // While reading is paused, silence proves nothing.
     if (this.acks.paused) this.pulse.heard = true;
     const verdict = this.pulse.look(nowMs, this.user.waits());
@@ -382,4 +390,9 @@ export class Remote implements OutLink {
     this.acks.close();
     this.requests.clear();
   }
+}
+
+/** Beyond its message_size_limit, mosquitto answers with a reason code that PUBACK and PUBREC may not have. */
+function refusesSize(buffer: Buffer, { type, bodyStart, end }: Frame): boolean {
+  return (type === PUBACK || type === PUBREC) && end - bodyStart > 2 && buffer[bodyStart + 2] === PACKET_TOO_LARGE;
 }

@@ -1,5 +1,5 @@
-// MQTT bridge rules at run time: a receiver per forward, a mapper per subscription. Made by bridge.ts. A rule maps
-// topics, counts, and keeps messages from returning to their source; it sends and publishes nothing itself.
+// MQTT bridge rules at run time: a receiver per forward, a mapper per subscription. Made by forwarding.ts and fetch.ts.
+// A rule maps topics, counts, and keeps messages from returning to their source; it sends and publishes nothing itself.
 import type { Metrics } from '../../base/metrics.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import { Publication } from '../../mqtt/message.ts';

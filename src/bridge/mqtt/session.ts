@@ -12,6 +12,9 @@ export type SessionJournal = Pick<
   'durable' | 'sessionPut' | 'sessionDelete' | 'inboundPut' | 'inboundDelete' | 'gather' | 'barrier' | 'barrierAll'
 >;
 
+/** The rules that have published one QoS 2 message, by remote filter. A hold tells if it was refused after all. */
+export type Takers = Map<string, Hold | null>;
+
 /** Never expires; ends only with its bridge. */
 const ENDLESS = { expiresAt: Number.POSITIVE_INFINITY, expiryInterval: 0xffff_ffff, version: 5 } as const;
 
@@ -20,6 +23,8 @@ export class RemoteSession {
   private readonly key: string;
   private readonly journal: SessionJournal;
   private readonly inbound: Set<number>;
+  /** By packet id, for messages that match several rules. In memory only. */
+  private readonly takers = new Map<number, Takers>();
   /** Client id and server of the session; null = not known yet. */
   private identity: string | null;
 
@@ -52,6 +57,13 @@ export class RemoteSession {
     return this.inbound.has(packetId);
   }
 
+  /** If one rule cannot keep a message, the remote repeats it (`dup`), and the others must not publish it again. */
+  takersOf(packetId: number, dup: boolean): Takers {
+    const takers: Takers = (dup ? this.takers.get(packetId) : undefined) ?? new Map();
+    this.takers.set(packetId, takers);
+    return takers;
+  }
+
   /** Groups everything published from now on as one remote message, until received() or `on` = false. */
   gather(on: boolean): void {
     if (this.journal.durable) this.journal.gather(on);
@@ -74,6 +86,7 @@ export class RemoteSession {
   /** Handles PUBREL. Returns the hold for PUBCOMP, after which the remote may reuse the id. */
   released(packetId: number): Hold | null {
     const { journal } = this;
+    this.takers.delete(packetId);
     const known = this.inbound.delete(packetId);
     if (!journal.durable) return null;
     const hold = new Hold();
@@ -92,6 +105,7 @@ export class RemoteSession {
   /** Called when the bridge is removed. */
   forget(): void {
     this.inbound.clear();
+    this.takers.clear();
     this.identity = null;
     if (this.journal.durable) this.journal.sessionDelete(this.key);
   }
@@ -109,5 +123,6 @@ export class RemoteSession {
   private clear(): void {
     if (this.journal.durable) for (const packetId of this.inbound) this.journal.inboundDelete(this.key, packetId);
     this.inbound.clear();
+    this.takers.clear();
   }
 }

@@ -1,4 +1,4 @@
-// Encodes and decodes spooled messages for a remote broker. Called by outbox.ts. Pure. The file may be damaged:
+// Encodes and decodes spooled messages for a remote broker. Called by queue.ts. Pure. The file may be damaged:
 // unreadable entries decode to null and are counted by the caller.
 //
 //   byte 0       format, 1

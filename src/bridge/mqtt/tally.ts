@@ -1,4 +1,4 @@
-// A bridge's rule counters by rule index. Made by outbox.ts, whose messages outlive rules; bridge.ts sets the rules.
+// A bridge's rule counters by rule index. Made by queue.ts, whose messages outlive rules; forwarding.ts sets them.
 import type { DropReason, RuleCounters } from '../counters.ts';
 
 export class RuleTally {

@@ -1,6 +1,6 @@
 // Loop prevention: a User Property lists the bridges a message has crossed. A bridge that finds its own mark breaks the
-// loop. Made by bridge.ts; serves rules.ts for outgoing messages and fetch.ts for incoming ones. 5.0 only, since other
-// versions have no properties. Format: tidegate-via = comma-separated marks in the order crossed.
+// loop. Made by forwarding.ts; serves rules.ts for outgoing messages and fetch.ts for incoming ones. 5.0 only, since
+// other versions have no properties. Format: tidegate-via = comma-separated marks in the order crossed.
 import { randomBytes } from 'node:crypto';
 import type { Properties } from '../../mqtt/property.ts';
 

@@ -198,6 +198,10 @@ export const MQTT_BRIDGE = block(
       default: '0B',
       text: 'Largest packet to send; larger messages are dropped and counted. 0 = the limit of the remote broker.',
     }),
+    drop_topics: list(text({ text: 'A topic filter.', check: checkTopicFilter }), {
+      text: 'Topic filters. Messages to these remote topics are dropped and counted, even if already queued.',
+      example: ['up/forbidden/#'],
+    }),
     notifications: optional(
       {
         topic: text({

@@ -1,5 +1,5 @@
 // Splits a connection's chunks into packets. Packets are read in place; only one that spans chunks is copied. Used by
-// bridge/mqtt/remote.ts, bridge/mqtt/probe.ts and proxy/topics/cutter.ts. Client connections use
+// bridge/mqtt/probe.ts and proxy/topics/cutter.ts. Client connections use
 // broker/session/reader.ts instead, which chooses the read buffer.
 import { SpareBuffers } from '../../base/shared-bytes.ts';
 import { Assembler } from './assembler.ts';

@@ -440,7 +440,7 @@ describe('local to remote', () => {
     const call = await b.connected();
     b.publish('up/a', 'x', 1);
     const { packetId } = await call.publish();
-    call.ack(PUBACK, packetId, 0x97);
+    call.ack(PUBACK, packetId, 0x87);
     await b.clock.advanceAsync(1);
     expect([b.outbox.length, b.dropped('refused-by-remote')]).toEqual([0, 1]);
   });
@@ -873,10 +873,10 @@ describe('remote to local', () => {
     expect(b.broker.seen()).toEqual(['here/a ']);
   });
 
-  test('a packet above the limit ends the connection at its header', async () => {
+  test('a packet other than PUBLISH above the limit ends the connection at its header', async () => {
     const b = bench(FETCH);
     const call = await b.connected();
-    call.send(Buffer.from([0x30, 0xff, 0xff, 0xff, 0x7f]));
+    call.send(Buffer.from([0x90, 0xff, 0xff, 0xff, 0x7f]));
     await b.state('error');
   });
 

@@ -81,7 +81,7 @@ describe('local to remote', () => {
     benches.push(b);
     b.bridge.take();
     void b.bridge.start();
-    b.outbox.maxLength = 1;
+    b.outbox.queue.maxLength = 1;
     const call = await b.connected();
     b.broker.publish('up/a', `${HEADER.toString('latin1')}1`, 1);
     const hold = b.broker.publish('up/a', `${HEADER.toString('latin1')}2`, 1);

@@ -163,6 +163,8 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Maximum number of unacknowledged QoS 1 and 2 messages. 0 = the Receive Maximum of the remote broker with MQTT 5, else 19; fewer if the remote broker closes the connection because of them.':
     '未确认的 QoS 1 和 2 消息的最大数量。0 = MQTT 5 时为远端代理的 Receive Maximum，否则为 19；远端代理因此断开时会减少。',
   'Messages kept while the remote broker is unreachable. 0 = no limit.': '远端代理不可达时保留的消息数。0 = 不限。',
+  'Topic filters. Messages to these remote topics are dropped and counted, even if already queued.':
+    '主题过滤器。发往这些远端主题的消息会被丢弃并计数，已排队的消息也不例外。',
   'Messages received and not yet published. 0 = no limit.': '已接收但尚未发布的消息数。0 = 不限。',
   'After this time without an acknowledgement, the bridge pings the remote broker.':
     '超过此时间没有确认时，桥接向远端代理发送 PING。',

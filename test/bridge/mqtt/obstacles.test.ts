@@ -1,0 +1,211 @@
+// Messages that one side of an MQTT bridge cannot take: too large, refused, or behind a full queue.
+import { describe, expect, test } from 'vitest';
+import type { MqttBridgeOptions } from '../../../src/bridge/mqtt/options.ts';
+import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
+import type { Hold } from '../../../src/mqtt/message.ts';
+import type { Qos } from '../../../src/mqtt/packet.ts';
+import { PUBACK, PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
+import { MqttBench, mqttForward, mqttOptions, mqttSubscription, type RemoteCall } from '../../harness/mqtt-remote.ts';
+
+async function open(options: Partial<MqttBridgeOptions> = {}) {
+  const rules = { forwards: [mqttForward('up/#')], subscription: [mqttSubscription('down/#')] };
+  const b = new MqttBench({ ...rules, cleanStart: false, keepaliveMs: 0, ...options }, [], true);
+  b.bridge.take();
+  await b.bridge.start();
+  return { b, call: await b.connected() };
+}
+
+async function reconnect(b: MqttBench, call: RemoteCall, resumed = true): Promise<RemoteCall> {
+  call.drop();
+  await b.state('retrying');
+  await b.clock.advanceAsync(5000);
+  return b.connected(null, resumed);
+}
+
+/** What the remote has received after some time. */
+async function arrived(b: MqttBench, call: RemoteCall, afterMs = 1) {
+  await b.clock.advanceAsync(afterMs);
+  await new Promise(setImmediate);
+  return call.drain().publishes;
+}
+
+function packet(payload: string, qos: Qos, packetId: number): Buffer {
+  const flags = { retain: true, dup: false, properties: null };
+  return encodePublish(4, { topic: 'down/a', payload: Buffer.from(payload), qos, packetId, ...flags });
+}
+
+describe('an incoming message over the size limit', () => {
+  const connProperties = { ...mqttOptions().connProperties, maximumPacketSize: 100, topicAliasMaximum: 1 };
+
+  test.each([1, 2, 7, 150, 5000])('is skipped, acknowledged, counted and logged in chunks of %i', async (size) => {
+    const { b, call } = await open({ connProperties });
+    const large = ([0, 1, 2] as const).map((qos) => packet('x'.repeat(200), qos, qos));
+    const bytes = Buffer.concat([packet('before', 0, 0), ...large, packet('after', 0, 0)]);
+    for (let at = 0; at < bytes.length; at += size) {
+      call.send(bytes.subarray(at, at + size));
+      await new Promise(setImmediate);
+    }
+    expect(b.broker.seen()).toEqual(['down/a before', 'down/a after']);
+    expect([(await call.packet(PUBACK)).packetId, (await call.packet(PUBREC)).packetId]).toEqual([1, 2]);
+    call.ack(PUBREL, 2);
+    await call.packet(PUBCOMP);
+    expect(b.dropped('too-large', 'subscription.0')).toBe(3);
+    expect(b.lines.find(({ id }) => id === 'MQB-DROPPED')?.fields).toMatchObject({ topic: 'down/a' });
+  });
+
+  test('is refused in 5.0, and its topic alias holds', async () => {
+    const { b, call } = await open({ connProperties, protoVer: 5 });
+    call.message('down/a', 'x'.repeat(300_000), 1, 1, { topicAlias: 1 });
+    call.message('', 'small', 0, 0, { topicAlias: 1 });
+    expect((await call.packet(PUBACK)).reasonCode).toBe(0x83);
+    await arrived(b, call);
+    expect(b.broker.seen()).toEqual(['down/a small']);
+  });
+});
+
+describe('a message on which the remote closes the connection', () => {
+  test.each([true, false])('is singled out and named, but never dropped (session kept: %s)', async (resumed) => {
+    let { b, call } = await open();
+    for (const topic of ['up/before', 'up/bad', 'up/after']) b.publish(topic, 'x', 1);
+    for (let i = 0; i < 20; i++) {
+      // A reset also discards the acknowledgements of the messages that arrived with the bad one.
+      const got = await arrived(b, call);
+      if (got.some(({ topic }) => topic === 'up/bad')) call = await reconnect(b, call, resumed);
+      else for (const { packetId } of got) call.ack(PUBACK, packetId);
+    }
+    call.drop();
+    await b.state('retrying');
+    expect(b.bridge.status().lastError).toContain('"up/bad"');
+    expect(JSON.stringify(b.lines)).not.toContain('up/before');
+    expect(b.outbox.length).toBe(2);
+  });
+
+  test('may be due to a bad link: all arrives, and the window opens again', async () => {
+    let { b, call } = await open();
+    b.publish('up/a', 'x', 1);
+    for (let i = 0; i < 10; i++) call = await reconnect(b, call);
+    call.ack(PUBACK, (await call.publish()).packetId);
+    for (let i = 0; i < 5; i++) b.publish('up/a', 'x', 1);
+    expect(await arrived(b, call)).toHaveLength(5);
+  });
+
+  test.each([true, false])('leaves the queue by drop_topics (session kept: %s)', async (resumed) => {
+    const { b, call } = await open();
+    for (const topic of ['up/bad/1', 'up/good']) b.publish(topic, 'x', 2);
+    await arrived(b, call);
+    expect(b.bridge.change({ ...b.bridge.options, dropTopics: ['up/bad/#'] })).toBe(true);
+    const again = await reconnect(b, call, resumed);
+    if (resumed) await again.packet(PUBREL);
+    b.publish('up/bad/2', 'x', 0);
+    expect((await arrived(b, again)).map(({ topic }) => topic)).toEqual(['up/good']);
+    expect([b.dropped('excluded'), b.spool.entries.length]).toEqual([2, 1]);
+  });
+});
+
+describe('a message refused with Quota exceeded', () => {
+  test.each([1, 2] as const)('is published again after a pause, before the queue (QoS %i)', async (qos) => {
+    const { b, call } = await open({ protoVer: 5 });
+    const type = qos === 1 ? PUBACK : PUBREC;
+    b.publish('up/a', 'first', qos);
+    const { packetId } = await call.publish();
+    call.ack(type, packetId, 0x97);
+    await arrived(b, call);
+    b.publish('up/a', 'second', qos);
+    expect([await arrived(b, call, 100), b.spool.entries.length]).toEqual([[], 2]);
+    expect(await arrived(b, call, 200)).toMatchObject([{ payload: 'first', dup: false }]);
+    call.ack(type, packetId);
+    expect(await arrived(b, call)).toMatchObject([{ payload: 'second' }]);
+  });
+
+  test('is dropped after seven retries, and the next one does not hold up the queue', async () => {
+    const { b, call } = await open({ protoVer: 5 });
+    for (const expected of [8, 1]) {
+      b.publish('up/a', 'x', 1);
+      let attempts = 0;
+      for (let second = 0; second < 60; second++) {
+        for (const { packetId } of await arrived(b, call, 1000)) {
+          attempts++;
+          call.ack(PUBACK, packetId, 0x97);
+        }
+      }
+      expect(attempts).toBe(expected);
+    }
+    expect([b.dropped('refused-by-remote'), b.spool.entries.length]).toEqual([2, 0]);
+  });
+
+  test.each([true, false])('survives a reconnect (session kept: %s)', async (resumed) => {
+    const { b, call } = await open({ protoVer: 5 });
+    b.publish('up/a', 'x', 1);
+    call.ack(PUBACK, (await call.publish()).packetId, 0x97);
+    await arrived(b, call);
+    expect(await arrived(b, await reconnect(b, call, resumed))).toHaveLength(1);
+  });
+
+  test('does not replace a newer retained message that has overtaken it', async () => {
+    const { b, call } = await open({ protoVer: 5 });
+    for (const payload of ['old', 'new']) b.publish('up/a', payload, 1, true);
+    for (const code of [0x97, 0]) call.ack(PUBACK, (await call.publish()).packetId, code);
+    await arrived(b, call);
+    expect(await arrived(b, call, 300)).toMatchObject([{ payload: 'old', retain: false }]);
+  });
+});
+
+test('PUBACK 0x95, which mosquitto sends beyond message_size_limit, is a final refusal', async () => {
+  const { b, call } = await open({ protoVer: 5 });
+  b.publish('up/a', 'x', 1);
+  const { packetId } = await call.publish();
+  call.send(Buffer.from([0x40, 3, packetId >> 8, packetId & 255, 0x95]));
+  await arrived(b, call);
+  expect([b.bridge.status().state, b.dropped('refused-by-remote')]).toEqual(['connected', 1]);
+});
+
+describe('a QoS 2 message for two rules', () => {
+  const subscription = [mqttSubscription('down/#', 'one'), mqttSubscription('down/+', 'two')];
+  const both = { subscriptionIdentifiers: [1, 2] };
+
+  test.each([
+    ['is repeated only for the rule that could not keep it', true, ['two x']],
+    ['is not mistaken for an earlier one with its packet id', false, ['one x', 'two x']],
+  ])('%s', async (_name, dup, expected) => {
+    const { b, call } = await open({ protoVer: 5, subscription });
+    const holds: Hold[] = [];
+    b.broker.holds = holds;
+    call.message('down/a', 'x', 2, 7, both);
+    await arrived(b, call);
+    holds[0].done();
+    holds[1].done(0x97);
+    b.broker.holds = null;
+    const again = await reconnect(b, call);
+    again.message('down/a', 'x', 2, 7, both, dup);
+    await again.packet(PUBREC);
+    expect(b.broker.seen().slice(2)).toEqual(expected);
+  });
+
+  test('is published once if one rule is denied and PUBREC is lost', async () => {
+    const { b, call } = await open({ protoVer: 5, subscription });
+    b.broker.denied.add('two');
+    call.message('down/a', 'x', 2, 7, both);
+    await call.packet(PUBREC);
+    const again = await reconnect(b, call);
+    again.message('down/a', 'x', 2, 7, both, true);
+    await again.packet(PUBREC);
+    expect([b.broker.seen(), b.dropped('denied', 'subscription.1')]).toEqual([['one x'], 1]);
+  });
+});
+
+describe('a 3.1.1 bridge at max_recv_queue_len', () => {
+  test.each([
+    ['reads on if publishers wait for its full queue', 2, 0],
+    ['stays paused if nobody waits for it', 1, 1],
+  ])('%s', async (_name, published, left) => {
+    const { b, call } = await open({ maxRecvQueueLen: 2, maxSendQueueLen: 1 });
+    b.broker.holds = [];
+    for (const packetId of [1, 2]) call.message('down/a', 'in', 1, packetId);
+    for (let i = 0; i < published; i++) b.publish('up/a', 'out', 1);
+    const sent = await arrived(b, call);
+    call.message('down/a', 'in', 1, 3);
+    for (const { packetId } of sent) call.ack(PUBACK, packetId);
+    await arrived(b, call, 2000);
+    expect(b.outbox.length).toBe(left);
+  });
+});
