@@ -26,7 +26,7 @@ function judgeOf(rights: readonly [string, string, boolean, number?][], more = {
 
 const U = { username: 'u', clientId: 'c' };
 
-describe('the file of accounts', () => {
+describe('the accounts file', () => {
   it('is read as it was written', () => {
     const { book } = parseBook(INITIAL);
     const again = parseBook(bookText(book, new WeakMap())).book;
@@ -68,11 +68,11 @@ describe('the file of accounts', () => {
     ['{"roles":[{"rolename":"r","acls":[{"acltype":"subscribePattern","topic":"a/#/b"}]}]}', 'Invalid ACL topic'],
     ['{"roles":[{"rolename":"r","acls":[{"acltype":"subscribePattern","topic":"a","allow":"no"}]}]}', 'allow'],
     ['{"defaultACLAccess":{"subscribe":1}}', '/defaultACLAccess/subscribe'],
-  ])('%s is refused by its place', (text, message) => {
+  ])('%s is refused with its location', (text, message) => {
     expect(() => parseBook(text)).toThrow(message);
   });
 
-  it('names that lead nowhere are left out with a warning', () => {
+  it('dangling references are skipped with a warning', () => {
     const { book, warnings } = parseBook(
       '{"clients":[{"username":"a","roles":[{"rolename":"x"}]}],"groups":[{"groupname":"g","clients":[{"username":"b"}]}],"anonymousGroup":"h"}',
     );
@@ -81,7 +81,7 @@ describe('the file of accounts', () => {
   });
 });
 
-describe('what roles allow', () => {
+describe('role permissions', () => {
   it.each<[string, readonly [string, string, boolean, number?][], string, boolean | null]>([
     ['publish', [['publishClientSend', 'a/#', true]], 'a/b', true],
     [
@@ -185,7 +185,7 @@ describe('a listener with accounts', () => {
     return build({ ...OFF, accountsFile: folder.put('ds.json', text), accountsControl: true, ...more });
   }
 
-  it('lets its users in by their hash and nobody else', async () => {
+  it('accepts only its own users, by password hash', async () => {
     const { authenticator } = (await withAccounts()).access('tcp');
     expect(await word(authenticator.authenticate(credentials('admin', 'pw')))).toBe('ok');
     expect(await word(authenticator.authenticate(credentials('admin', 'other')))).toBe('bad-password');
@@ -193,7 +193,7 @@ describe('a listener with accounts', () => {
     expect(await word(authenticator.authenticate(credentials(null, null)))).toBe('anonymous');
   });
 
-  it('asks the password file about names without an account only', async () => {
+  it('consults the password file only for names without an account', async () => {
     const passwordFile = folder.put('passwd', `${line7('admin', 'from-file')}\n${line7('file', 'p')}\n`);
     const { authenticator } = (await withAccounts({ passwordFile })).access('tcp');
     expect(await word(authenticator.authenticate(credentials('file', 'p')))).toBe('ok');
@@ -217,7 +217,7 @@ describe('a listener with accounts', () => {
     ]);
   });
 
-  it('keeps a disabled user out, whatever vouches for the name', async () => {
+  it('refuses a disabled user, even if another source accepts the name', async () => {
     const control = await withAccounts({ listeners: new Map([['tls', { identity: 'cn' }]]) });
     await control.accounts?.run([{ command: 'disableClient', username: 'admin' }], BY);
     expect(await word(control.access('tcp').authenticator.authenticate(credentials('admin', 'pw')))).toBe('disabled');
@@ -227,7 +227,7 @@ describe('a listener with accounts', () => {
     expect(control.access('tcp').vouches(identity('admin', { realm: '', via: 'users' }))).toBe(false);
   });
 
-  it('leaves to the ACL file what no entry decides', async () => {
+  it('falls back to the ACL file when no entry matches', async () => {
     const aclFile = folder.put('acl', 'user admin\ntopic write plant\n');
     const text = INITIAL.replace('"topic":"#"', '"topic":"other/#"');
     const { authorizer } = (await withAccounts({ aclFile }, text)).access('tcp');
@@ -236,7 +236,7 @@ describe('a listener with accounts', () => {
     expect(authorizer.subscribe(identity('admin'), 'anything', 0)).toBe(true);
   });
 
-  it('takes commands only from those that an entry names, and never retained', async () => {
+  it('accepts commands only from clients that an entry names, and never retained ones', async () => {
     const control = await withAccounts();
     const { authorizer } = control.access('tcp');
     const topic = '$CONTROL/dynamic-security/v1';
@@ -255,7 +255,7 @@ describe('a listener with accounts', () => {
     expect(authorizer.publish(identity('u'), topic, 1, false)).toBe(false);
   });
 
-  it('does not start with a file it cannot read, and keeps what it has at a reload', async () => {
+  it('does not start with an unreadable file, and keeps its accounts if a reload finds one', async () => {
     await expect(withAccounts({}, '{"clients":[{"username":5}]}')).rejects.toThrow(
       'ds.json: /clients/0: username expected',
     );
@@ -271,7 +271,7 @@ describe('a listener with accounts', () => {
     expect(await word(came)).toBe('ok');
   });
 
-  it('takes a file that is not there for an empty one, and makes it with its first user', async () => {
+  it('treats a missing file as empty and creates it with the first user', async () => {
     const control = await build({ ...OFF, accountsFile: folder.at('new/ds.json') });
     const run = await control.accounts?.run([{ command: 'createClient', username: 'u', password: 'p' }], BY);
     expect(run).toMatchObject({ ok: true });
@@ -279,7 +279,7 @@ describe('a listener with accounts', () => {
     expect(existsSync(folder.at('new/.ds.json.new'))).toBe(false);
   });
 
-  it('changes nothing that cannot be written, nor a file that somebody else has changed', async () => {
+  it('rejects changes if the file cannot be written or was modified externally', async () => {
     const control = await withAccounts();
     writeFileSync(folder.at('ds.json'), INITIAL.replace('"admin"', '"boss"'));
     const run = await control.accounts?.run([{ command: 'createClient', username: 'u', password: 'p' }], BY);
@@ -288,7 +288,7 @@ describe('a listener with accounts', () => {
     expect(readFileSync(folder.at('ds.json'), 'utf8')).toContain('boss');
   });
 
-  it('refuses requests that too many others are in front of', async () => {
+  it('refuses requests when too many are queued', async () => {
     const control = await withAccounts();
     const runs = Array.from({ length: 70 }, () => control.accounts?.run([{ command: 'listClients' }], BY));
     const outcomes = await Promise.all(runs);
@@ -339,7 +339,7 @@ describe('a draft', () => {
   });
 });
 
-describe('a large book of accounts', () => {
+describe('a large set of accounts', () => {
   async function large() {
     const clients = Array.from({ length: 1000 }, (_, i) => ({ username: `u${i}`, textdescription: 'x'.repeat(1000) }));
     const { accounts } = await build({ accountsFile: folder.put('large.json', JSON.stringify({ clients })) });
@@ -366,13 +366,13 @@ describe('a large book of accounts', () => {
     expect(readFileSync(accountsFile, 'utf8')).toContain('boss');
   });
 
-  it('is never written larger than it is read', async () => {
+  it('is never written larger than the read limit', async () => {
     await expect(new KeptText(folder.at('huge')).write('x'.repeat((64 << 20) + 1))).rejects.toThrow('larger than');
     expect(existsSync(folder.at('huge'))).toBe(false);
   });
 });
 
-it('a client id that begins with $ gains no topics of the server from a role, and escapes no denial', () => {
+it('a client id that begins with $ gains no server topics from a role, and escapes no denial', () => {
   const allowed = (entry: string, allow: boolean, topic: string) =>
     judgeOf([['publishClientSend', entry, allow]]).judge({ ...U, clientId: '$CONTROL' }, 'publish', topic)?.allowed;
   expect(allowed('%c/#', true, '$CONTROL/dynamic-security/v1')).toBeUndefined();

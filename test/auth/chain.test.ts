@@ -64,7 +64,7 @@ describe('authentication', () => {
     }
   });
 
-  it('never takes a password with a NUL for the part before it', async () => {
+  it('never truncates a password at a NUL', async () => {
     const control = await build({ passwordFile: folder.put('pw', users('ann')), passwords: new Map([['bob', 'p']]) });
     for (const name of ['ann', 'bob']) {
       for (const bytes of ['p\0zzz', 'p\0', '\0p', '\0'])
@@ -72,7 +72,7 @@ describe('authentication', () => {
     }
   });
 
-  it('checks credentials that are sent where anonymous is allowed', async () => {
+  it('checks supplied credentials even if anonymous access is allowed', async () => {
     const control = await build({ allowAnonymous: true, passwordFile: folder.put('pw', users('ann')) });
     expect(await login(control, null, null)).toBe('ok');
     expect(await login(control, '', null)).toBe('ok');
@@ -83,13 +83,13 @@ describe('authentication', () => {
     expect(await login(control, 'ann', null)).toBe('no-password');
   });
 
-  it('takes every name where anonymous is allowed and there is no source of users', async () => {
+  it('accepts any name if anonymous access is allowed and there is no source of users', async () => {
     const control = await build({ allowAnonymous: true });
     const result = await control.access('tcp').authenticator.authenticate(credentials('ann', 'whatever'));
     expect(result).toMatchObject({ accepted: true, identity: { username: 'ann', internal: false } });
   });
 
-  it('lets nobody in without anonymous and without a source of users', async () => {
+  it('refuses everyone if there is neither anonymous access nor a source of users', async () => {
     const control = await build({});
     for (const [name, password] of [
       [null, null],
@@ -101,12 +101,12 @@ describe('authentication', () => {
     }
   });
 
-  it('takes an empty password file for a source without users', async () => {
+  it('treats an empty password file as a source without users', async () => {
     const control = await build({ allowAnonymous: true, passwordFile: folder.put('pw', '') });
     expect(await login(control, 'ann', 'p')).toBe('unknown-user');
   });
 
-  it('gives listeners their own users, rights and anonymous rule', async () => {
+  it('gives listeners their own users, permissions and anonymous rule', async () => {
     const control = await build({
       passwordFile: folder.put('pw', users('glob')),
       aclFile: folder.put('acl', 'user glob\ntopic readwrite g/#\n'),
@@ -130,7 +130,7 @@ describe('authentication', () => {
     expect(may(control, 'ann', 'g/1', 'tcp.a')).toBe(false);
   });
 
-  it('takes the name from the certificate and leaves credentials aside', async () => {
+  it('takes the name from the certificate and ignores credentials', async () => {
     const control = await build({
       passwordFile: folder.put('pw', users('ann')),
       listeners: new Map([['ssl', { identity: 'cn' }]]),
@@ -175,7 +175,7 @@ describe('start', () => {
     await expect(building).rejects.toThrow(`${path}:1: an argon2id hash needs the package`);
   });
 
-  it('warns of a password file that everybody may read', async () => {
+  it('warns about a world-readable password file', async () => {
     const lines: unknown[] = [];
     const path = folder.put('pw', users('a'), 0o644);
     await build({ passwordFile: path }, { log: (level, id, fields) => lines.push([level, id, fields]) });
@@ -194,8 +194,8 @@ describe('argon2id', () => {
   });
 });
 
-describe('rights', () => {
-  it('allows everything without a source of rights, but topics of the server', async () => {
+describe('permissions', () => {
+  it('without a source of permissions, allows everything except server topics', async () => {
     const control = await build({ allowAnonymous: true });
     expect(may(control, null, 'a/b')).toBe(true);
     for (const topic of ['$SYS', '$SYS/x', '$SYSx', '$CONTROL/dynamic-security/v1', '$share/g/t', '$sharex']) {
@@ -207,7 +207,7 @@ describe('rights', () => {
     expect(may(control, null, '$other/x')).toBe(true);
   });
 
-  it('refuses topics of the server whatever the files say', async () => {
+  it('refuses server topics whatever the files say', async () => {
     const text = 'user s\ntopic write $SYS/#\ntopic write $CONTROL/#\ntopic write $share/#\n';
     const control = await build({ aclFile: folder.put('acl', text) });
     expect(may(control, 's', '$SYS/x')).toBe(false);
@@ -216,7 +216,7 @@ describe('rights', () => {
     expect(may(control, null, '$SYS/broker/connection/c/state')).toBe(false);
   });
 
-  it('needs the consent of both the ACL file and acl.rules', async () => {
+  it('requires both the ACL file and acl.rules to allow', async () => {
     const rule = {
       permit: 'allow',
       action: 'pubsub',
@@ -249,7 +249,7 @@ describe('rights', () => {
     expect(authorizer.deliver(identity('u'), 'ok/1')).toBe(true);
   });
 
-  it('refuses what would never deliver when SUBSCRIBE is to be truthful', async () => {
+  it('refuses a filter that could never deliver, if configured to check SUBSCRIBE', async () => {
     const control = await build({ aclFile: folder.put('acl', 'user u\ntopic read ok/#\n'), aclSubscribe: 'truthful' });
     const { authorizer } = control.access('tcp');
     expect(authorizer.subscribe(identity('u'), 'no/#', 0)).toBe(false);
@@ -264,7 +264,7 @@ describe('reload', () => {
     return result;
   }
 
-  it('applies changed users and tells who has to go', async () => {
+  it('applies user changes and reports which clients to disconnect', async () => {
     const options = { passwordFile: folder.put('pw', users('keep', 'chg', 'del')) };
     const control = await build(options);
     folder.put('pw', `${users('keep', 'new')}${line7('chg', 'q')}\n`);
@@ -277,7 +277,7 @@ describe('reload', () => {
     expect(await login(control, 'chg', 'q')).toBe('ok');
   });
 
-  it('keeps everything when one of the files is wrong', async () => {
+  it('keeps everything when one of the files is invalid', async () => {
     const options = {
       passwordFile: folder.put('pw', users('u')),
       aclFile: folder.put('acl', 'user u\ntopic write ok\n'),
@@ -307,14 +307,14 @@ describe('reload', () => {
     expect(control.access('tcp').authorizer.version).toBeGreaterThan(before);
   });
 
-  it('sends anonymous and unchecked clients away when they are no longer allowed', async () => {
+  it('disconnects anonymous and unchecked clients when they are no longer allowed', async () => {
     const control = await build({ allowAnonymous: true });
     expect((await reloaded(control, { allowAnonymous: true })).revoked('tcp', null)).toBe(false);
     const closed = await reloaded(control, { passwordFile: folder.put('pw', users('ann')) });
     expect([closed.revoked('tcp', null), closed.revoked('tcp', 'ann')]).toEqual([true, true]);
   });
 
-  it('does not let in whose password changed while the old one was checked', async () => {
+  it('refuses a user whose password changed while the old one was being checked', async () => {
     const options = { passwordFile: folder.put('pw', `${line7('u', 'p', 200_000)}\n`) };
     const control = await build(options);
     const pending = login(control, 'u', 'p');

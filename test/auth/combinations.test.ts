@@ -103,7 +103,7 @@ function sources(): Setting[][] {
         grants: /^(outsider.*|(?!bridge).* (publish|subscribe)) open$/,
       },
     ],
-    // A hook can only refuse, so its consent is no grant.
+    // A hook can only refuse, so its consent grants nothing.
     [
       {
         name: 'hooks',
@@ -173,7 +173,7 @@ it.each([
   ['accounts:some http:some', 'account'],
   ['rules:some accounts:some ldap', 'outsider-of-ldap'],
   ['password_file acl_file:some accounts:none', 'outsider-of-file'],
-])('with %s, %s has the rights that it was granted', (settings, client) => {
+])('with %s, %s has the permissions that it was granted', (settings, client) => {
   for (const action of ['publish', 'subscribe', 'deliver', 'unsubscribe'])
     expect(measured.get(settings)).toContain(`${client} ${action} open`);
 });

@@ -38,7 +38,7 @@ function problems(text: string): string[] {
 }
 
 describe('auth in a configuration file', () => {
-  it('takes users of a file and of itself', async () => {
+  it('accepts users from a file and inline users', async () => {
     const pw = folder.put('pw', `${line7('ann', 'p')}\n`);
     const control = await configured(`auth { password_file = "${pw}", password { "bob" : "q#1" } }`);
     expect(await login(control, 'ann', 'p')).toBe('ok');
@@ -46,7 +46,7 @@ describe('auth in a configuration file', () => {
     expect(await login(control, null, null)).toBe('anonymous');
   });
 
-  it('takes tokens', async () => {
+  it('accepts tokens', async () => {
     const control = await configured(`auth { allow_anonymous = false, jwt { secret = "${SECRET}", issuer = me } }`);
     const sign = (issuer: string): Promise<string> =>
       new SignJWT({ sub: 'dev' })
@@ -58,7 +58,7 @@ describe('auth in a configuration file', () => {
     expect(await login(control, 'dev', await sign('you'))).toBe('token-invalid');
   });
 
-  it('takes a token source for a source of users when it decides on anonymous clients', async () => {
+  it('counts tokens as a source of users when deciding on anonymous clients', async () => {
     const control = await configured(`auth { jwt { secret = "${SECRET}" } }`);
     expect(await login(control, null, null)).toBe('anonymous');
   });
@@ -72,7 +72,7 @@ describe('auth in a configuration file', () => {
     expect(await login(control, 'u', 'p')).toBe('ok');
   });
 
-  it('takes acl.rules with what they say of clients', async () => {
+  it('applies acl.rules with their client conditions', async () => {
     const rules =
       '{ permit = deny, ipaddr = "10.0.0.0/8" }, { permit = allow, or = [ { username = a }, { clientid = x } ], topics = ["t/#"] }';
     const control = await configured(`auth { acl { rules = [ ${rules} ] }, no_match = deny }`);
@@ -83,7 +83,7 @@ describe('auth in a configuration file', () => {
     expect(authorizer.explain(identity('a'), 'publish', 't/1').rule).toMatch(/a\.conf:2: auth\.acl\.rules\[1\]$/);
   });
 
-  it('refuses a web server that does not answer', async () => {
+  it('refuses clients when the web server does not answer', async () => {
     const request = 'auth_req { url = "http://127.0.0.1:1/", params { u = "%u" } }';
     const control = await configured(`auth { allow_anonymous = false, http_auth { timeout = 1s, ${request} } }`);
     expect(await login(control, 'u', 'p')).toBe('source-down');

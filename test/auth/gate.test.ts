@@ -20,7 +20,7 @@ class Jobs {
   }
 }
 
-it('lines take turns: who asks for much waits for its own work', async () => {
+it('queues take turns: a heavy requester waits only for its own work', async () => {
   const gate = new Gate(1, 100);
   const jobs = new Jobs();
   for (let n = 0; n < 5; n++) void gate.run(jobs.of(`much${n}`), { key: 'much' });
@@ -31,7 +31,7 @@ it('lines take turns: who asks for much waits for its own work', async () => {
   expect(jobs.began).toEqual(['much0', 'much1', 'other', 'much2']);
 });
 
-it('work for who has gone is dropped when its turn comes', async () => {
+it('work for a requester that has left is dropped when its turn comes', async () => {
   const gate = new Gate(1, 2000);
   const jobs = new Jobs();
   void gate.run(jobs.of('first'), { key: 'a' });
@@ -42,7 +42,7 @@ it('work for who has gone is dropped when its turn comes', async () => {
   expect(new Set(await Promise.all(gone))).toEqual(new Set([null]));
 });
 
-it('a full line makes room for those with less in it, and refuses those with more', async () => {
+it('a full queue makes room for requesters with fewer jobs and refuses those with more', async () => {
   const gate = new Gate(1, 4);
   const jobs = new Jobs();
   const many = Array.from({ length: 5 }, (_, n) => gate.run(jobs.of(`many${n}`), { key: 'many' }));

@@ -60,7 +60,7 @@ const LIMITS = {
 };
 
 describe('authenticate', () => {
-  it('lets in a user whom no configured source knows, with its password', async () => {
+  it('accepts a user whom no configured source knows, with its password', async () => {
     const { asked, hook } = noting(true);
     const control = await hooked({ authenticate: hook }, { passwordFile: folder.put('pw', line7('ann', 'p')) });
     expect(await login(control, 'bob', 'secret')).toBe('ok');
@@ -68,7 +68,7 @@ describe('authenticate', () => {
     expect(asked).toEqual([[client, 'bob', Buffer.from('secret')]]);
   });
 
-  it('lets in an unknown user without a password, an anonymous client, and users where no source is configured', async () => {
+  it('accepts an unknown user without a password, an anonymous client, and users without any source', async () => {
     const { hook } = noting(true);
     const known = await hooked({ authenticate: hook }, { passwordFile: folder.put('pw', line7('ann', 'p')) });
     expect(await login(known, 'bob', null)).toBe('ok');
@@ -79,7 +79,7 @@ describe('authenticate', () => {
     expect(await login(bare, null, null)).toBe('ok');
   });
 
-  it('is not asked where a configured user gives a wrong password or none, nor where a password has a NUL', async () => {
+  it("is not called for a configured user's wrong or missing password, or for a password with a NUL", async () => {
     const { asked, hook } = noting(true);
     const control = await hooked({ authenticate: hook }, { passwordFile: folder.put('pw', line7('ann', 'p')) });
     expect(await login(control, 'ann', 'wrong')).toBe('bad-password');
@@ -88,7 +88,7 @@ describe('authenticate', () => {
     expect(asked).toEqual([]);
   });
 
-  it('is not asked on a listener whose certificates give names, where there is none', async () => {
+  it('is not called without a certificate on a listener that takes names from certificates', async () => {
     const { asked, hook } = noting(true);
     const listeners = new Map([['tcp', { identity: 'cn' as const }]]);
     const control = await hooked({ authenticate: hook }, { listeners });
@@ -96,7 +96,7 @@ describe('authenticate', () => {
     expect(asked).toEqual([]);
   });
 
-  it('may refuse whom a source, the anonymous rule or nobody checks', async () => {
+  it('can refuse a client that was accepted by a source, as anonymous or unchecked', async () => {
     const { asked, hook } = noting(false);
     const control = await hooked({ authenticate: hook }, { passwordFile: folder.put('pw', line7('ann', 'p')) });
     expect(await login(control, 'ann', 'p')).toBe('hook-refused');
@@ -131,7 +131,7 @@ describe('authenticate', () => {
     expect(failures('authenticate', why)).toBe(1);
   });
 
-  it('refuses and is counted once when it does not answer in time, whatever comes later', async () => {
+  it('refuses and is counted once on a timeout, regardless of a late answer', async () => {
     let late: (answer: boolean) => void = () => {};
     const control = await hooked({ authenticate: () => new Promise((resolve) => (late = resolve)) });
     const waiting = login(control, 'bob', 'x');
@@ -142,7 +142,7 @@ describe('authenticate', () => {
     expect(failures('authenticate', 'timeout')).toBe(1);
   });
 
-  it('is followed by the lock that guesses earn, with and without a source, and that lock is not asked away', async () => {
+  it('is subject to the lockout after failed guesses, with or without a source, and cannot lift it', async () => {
     for (const options of [{}, { allowAnonymous: true }, { passwordFile: folder.put('pw', line7('ann', 'p')) }]) {
       let answer = false;
       const control = await hooked({ authenticate: () => answer }, { ...options, limits: LIMITS });
@@ -176,7 +176,7 @@ describe('authenticate', () => {
     });
   });
 
-  it('counts no failure for a client that it lets in, nor for one it could not judge', async () => {
+  it('counts no failure for a client that it accepts, nor for one it could not judge', async () => {
     let fail = false;
     const authenticate = (): boolean => {
       if (fail) throw new Error('down');
@@ -190,7 +190,7 @@ describe('authenticate', () => {
     for (let i = 0; i < 5; i++) expect(await login(control, 'bob', 'x', away)).toBe('hook-failed');
   });
 
-  it('does not clear what an address has tried when it lets a nameless client in', async () => {
+  it("does not clear an address's failures when it accepts an anonymous client", async () => {
     const file = folder.put('pw', line7('ann', 'p'));
     for (const allowAnonymous of [true, false]) {
       const options = { passwordFile: file, allowAnonymous, limits: LIMITS };
@@ -204,7 +204,7 @@ describe('authenticate', () => {
     }
   });
 
-  it('judges a client of an enhanced authentication after its method', async () => {
+  it('runs after the method of an enhanced authentication', async () => {
     const { asked, hook } = noting(false);
     const guarded = new Hooks({ authenticate: hook }, { clock, log: nullLog, metrics }).guard({
       name: 'M',
@@ -219,7 +219,7 @@ describe('authenticate', () => {
 });
 
 describe('authorizePublish and authorizeSubscribe', () => {
-  it('are asked with client, topic, QoS and RETAIN after the sources have allowed', async () => {
+  it('are called with client, topic, QoS and RETAIN after the sources have allowed', async () => {
     const pub = noting(true);
     const sub = noting(false);
     const control = await hooked({ authorizePublish: pub.hook, authorizeSubscribe: sub.hook });
@@ -231,7 +231,7 @@ describe('authorizePublish and authorizeSubscribe', () => {
     expect(sub.asked).toEqual([[client, { topic: 'a/#', qos: 1 }]]);
   });
 
-  it('are not asked where a source denies, and cannot allow it', async () => {
+  it('are not called when a source denies, and cannot override it', async () => {
     const { asked, hook } = noting(true);
     const aclFile = folder.put('acl', 'user ann\ntopic write a\n');
     const control = await hooked(
@@ -245,7 +245,7 @@ describe('authorizePublish and authorizeSubscribe', () => {
     expect(publish(control, identity('ann'), 'a')).toBe(true);
   });
 
-  it('deny what they could not judge', async () => {
+  it('deny when they fail to decide', async () => {
     let answer: () => unknown = () => undefined;
     const control = await hooked({
       authorizePublish: () => answer() as boolean,
@@ -262,7 +262,7 @@ describe('authorizePublish and authorizeSubscribe', () => {
     expect(failures('authorizePublish', 'timeout')).toBe(1);
   });
 
-  it('let a program that changes what it was given change nothing else', async () => {
+  it('cannot affect anything by mutating their arguments', async () => {
     const seen: unknown[] = [];
     const control = await hooked({
       authorizePublish: (client) => {
@@ -281,7 +281,7 @@ describe('authorizePublish and authorizeSubscribe', () => {
     expect(seen).toEqual(['ann', 'ann']);
   });
 
-  it('are not asked about clients inside the process', async () => {
+  it('are not called for in-process clients', async () => {
     const { asked, hook } = noting(false);
     const control = await hooked({ authorizePublish: hook, authorizeSubscribe: hook });
     const bridge = identity('b', { internal: true, listener: '' });
@@ -297,17 +297,17 @@ describe('authorizePublish and authorizeSubscribe', () => {
     expect(authorizer.explain(identity('ann'), 'subscribe', 'a').rule).not.toMatch(/hook/);
   });
 
-  it('say that a verdict on a publish holds for one packet, only when they judge publishes', async () => {
+  it('limit a publish verdict to one packet only if they check publishes', async () => {
     expect((await hooked({ authorizePublish: () => true })).access('tcp').authorizer.everyPublish).toBe(true);
     expect((await hooked({ authorizeSubscribe: () => true })).access('tcp').authorizer.everyPublish).toBe(false);
     expect((await build({})).access('tcp').authorizer.everyPublish).toBeUndefined();
   });
 });
 
-describe('clients that are away', () => {
+describe('offline clients', () => {
   const left = identity('bob', { realm: '', via: 'hook' });
 
-  it('are judged by the hooks, once, also when their listener is not there any more or only their names are known', async () => {
+  it('are checked by the hooks once, even if their listener is gone or only their names are known', async () => {
     const { asked, hook } = noting(false);
     const listeners = new Map([
       ['tcp', {}],
@@ -320,7 +320,7 @@ describe('clients that are away', () => {
     expect(asked).toHaveLength(clients.length);
   });
 
-  it('are vouched for by a hook while there is one that authenticates, and not by a source that has their name', async () => {
+  it('are vouched for by an authenticate hook while it exists, not by a source with the same name', async () => {
     const options = { passwordFile: folder.put('pw', line7('ann', 'p')), allowAnonymous: true };
     const same = { passwordFile: folder.put('same', line7('bob', 'p')), allowAnonymous: true };
     for (const client of [left, { ...left, listener: 'gone' }, { ...left, username: null }]) {
@@ -333,12 +333,12 @@ describe('clients that are away', () => {
     }
   });
 
-  it('of a hook are nobody once their name is that of a configured user', async () => {
+  it('accepted by a hook lose their identity once a configured user has their name', async () => {
     const control = await hooked({ authenticate: () => true }, { passwordFile: folder.put('pw', line7('bob', 'p')) });
     expect(control.absentees.access(left).vouches(left)).toBe(false);
   });
 
-  it('of a hook stay through a reload, unless their name has become that of a configured user', async () => {
+  it('accepted by a hook survive a reload, unless a configured user now has their name', async () => {
     const control = await hooked({ authenticate: () => true });
     const same = await control.reload(OFF);
     if (!same.ok) throw same.error;
@@ -350,7 +350,7 @@ describe('clients that are away', () => {
 });
 
 describe('hooks of a program', () => {
-  it('are refused when one is misspelt, is no function, or they are no plain object', () => {
+  it('are refused if one is misspelt or not a function, or if they are not a plain object', () => {
     expect(() => checkHooks({ authorisePublish: () => true })).toThrow(/authorisePublish/);
     expect(() => checkHooks({ authenticate: true })).toThrow(/authenticate/);
     expect(() => checkHooks({ toString: () => '' })).toThrow(/toString/);
@@ -358,7 +358,7 @@ describe('hooks of a program', () => {
     expect(() => checkHooks('x')).toThrow(/plain object/);
   });
 
-  it('are none when none is set, and a copy when some are', () => {
+  it('are absent when none is set, and copied otherwise', () => {
     expect(checkHooks(undefined)).toBeNull();
     expect(checkHooks({ authenticate: undefined })).toBeNull();
     const given = { authenticate: () => true };
@@ -373,7 +373,7 @@ describe('hooks of a program', () => {
     ).toBe(true);
   });
 
-  it('cost nothing when there are none: access is that of the sources itself', async () => {
+  it('cost nothing when absent: the sources are used directly', async () => {
     const control = await build({ allowAnonymous: true });
     const { authenticator, authorizer } = control.access('tcp');
     expect(authenticator.authenticate(credentials(null, null))).not.toBeInstanceOf(Promise);

@@ -84,7 +84,7 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
     return server;
   }
 
-  it('accepts the right password only, whoever used the connection before', async () => {
+  it("accepts only the right password, regardless of the connection's previous user", async () => {
     const { login } = await source(slapd.conf('pool_size = 1'));
     const answers = await Promise.all([login(), login('ann', 'wrong'), login('nobody'), login('bob')]);
     expect(answers).toEqual(['ok', 'bad-password', 'unknown-user', 'ok']);
@@ -99,7 +99,7 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
     expect(await control.directory?.check(credentials('ann', ''))).toMatchObject({ why: 'bad-password' });
   });
 
-  it('does not take invalid UTF-8 for the replacement character', async () => {
+  it('does not mistake invalid UTF-8 for the replacement character', async () => {
     await slapd.user('zoë', 'p\ufffd');
     const { login } = await source(slapd.conf());
     expect(await login('zoë', 'p\ufffd')).toBe('ok');
@@ -107,7 +107,7 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
   });
 
   it.each(['*', 'an*', 'ann)(uid=*', '\\61nn', 'ANN', ' ann', 'ann ', 'ａnn', 'cn=ann,ou=people,o=plant', 'EXTERNAL'])(
-    'does not take "%s" for another user',
+    'does not mistake "%s" for another user',
     async (name) => {
       expect(await (await source(slapd.conf())).login(name)).toBe('unknown-user');
     },
@@ -138,7 +138,7 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
     expect([await login('ann'), await login('bob')]).toEqual(['ok', why]);
   });
 
-  it('gives rights by group, but not to a namesake of another source', async () => {
+  it('gives permissions by group, but not to a namesake of another source', async () => {
     const { identity, authorizer } = await source(`${slapd.conf()} auth { no_match = deny, acl.rules = [
       { permit = deny, group = viewers, topics = "a/set" }
       { permit = allow, or = [{ group = operators }, { group = Viewers }], topics = "a/#" } ] }`);
@@ -156,7 +156,7 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
     expect(await own.login()).toBe('unknown-user');
   });
 
-  it('serves a crowd over pool_size connections and turns away what exceeds the queue', async () => {
+  it('serves many clients over pool_size connections and refuses those that overflow the queue', async () => {
     const relay = await relayTo(slapd);
     const { login } = await source(slapd.conf(`url = "${relay.url}", pool_size = 2`));
     const answers = await Promise.all(Array.from({ length: 260 }, () => login()));
@@ -174,7 +174,7 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
     expect(relay.text).not.toMatch(/secret|service/);
   });
 
-  it('does not go on with a server that lacks StartTLS', async () => {
+  it('does not continue with a server that lacks StartTLS', async () => {
     const relay = await relayTo(await another(null));
     const { login, reasons } = await source(slapd.conf(`url = "${relay.url}", ${secure}`));
     expect(await login()).toBe('source-down');
@@ -193,7 +193,7 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
     expect(await outcome('127.0.0.1', 'start_tls = true')).toMatch(/^source-down: .*certificate/);
   });
 
-  it('shows its certificate to a server that demands one', async () => {
+  it('presents its certificate to a server that requires one', async () => {
     const pair = authority.issue({ name: 'both', alt: ['IP:127.0.0.1'] });
     const strict = await another({ ...pair, ca: authority.ca });
     expect(await (await source(strict.conf(secure))).login()).toBe('source-down');
@@ -211,7 +211,7 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
     expect(reasons).toEqual([expect.stringContaining(reason)]);
   });
 
-  it('passes over a silent and a dead server, and stays with the one that answered', async () => {
+  it('skips a silent and a dead server, and stays with the one that answered', async () => {
     const silent = await serve(() => {});
     const urls = [silent.url, `ldap://127.0.0.1:${await freePort()}`, slapd.url];
     const { login } = await source(slapd.conf(`url = ${JSON.stringify(urls)}, timeout = 4s`));
@@ -281,7 +281,7 @@ describe.skipIf(!hasSlapd || !hasOpenssl())('a directory (slapd)', () => {
     await expect.poll(() => broker.client('owl')?.subscriptions, PATIENT).toBe(0);
   });
 
-  it('keeps clients over a reload, which looks their users up at once', async () => {
+  it('keeps clients across a reload, which looks their users up at once', async () => {
     const dn = await slapd.user('temp', 'secret');
     const { client, gateway, broker } = await gatewayWith(slapd.conf());
     const [temp] = [await client('temp'), await client('ann')];
@@ -300,7 +300,7 @@ describe('a server that misbehaves', () => {
     ['an attribute that ends early', hex('300a 020102 6405 0400 3001 30'), 'not valid LDAP'],
     ['an endless message', Buffer.concat([hex('3084 7fffffff'), Buffer.alloc(2 << 20)]), 'larger than'],
     ['endless entries', hex('3009 020102 6404 0400 3000'.repeat(100_000)), 'larger than'],
-  ])('lets nobody in with %s', async (_, answer, reason) => {
+  ])('refuses everyone with %s', async (_, answer, reason) => {
     const { url } = await serve((socket) => socket.once('data', () => socket.write(answer)));
     const { login, reasons } = await source(`auth.ldap { url = "${url}", base_dn = "o=x", timeout = 30s }`);
     expect(await login()).toBe('source-down');
@@ -317,7 +317,7 @@ describe('the keys of auth.ldap', () => {
     ['ldap.user_filter = "(a=b"', 'not an LDAP filter'],
     [`ldap.cacertfile = "${folder.put('empty.pem', '')}"`, 'not a PEM file'],
     ['acl.rules = [{ permit = deny, group = a }]', 'group_base_dn is required'],
-  ])('prevent the start when they are wrong, case %#', async (keys, message) => {
+  ])('prevent startup when invalid, case %#', async (keys, message) => {
     await expect(source(`auth.ldap { url = "ldap://a", base_dn = "o=x" }\nauth.${keys}`)).rejects.toThrow(message);
   });
 });

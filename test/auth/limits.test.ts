@@ -26,7 +26,7 @@ function fail(set: FailureLimits, times: number, address: string, username = 'u'
 }
 
 describe('failure limits', () => {
-  it('lock an address after its failures and let it go after a while', () => {
+  it('lock an address after its failures and unlock it after a while', () => {
     const { limits: set, clock } = limits();
     fail(set, 2, '10.0.0.1');
     expect(set.locked('10.0.0.1', 'x')).toBe(false);
@@ -37,7 +37,7 @@ describe('failure limits', () => {
     expect(set.locked('10.0.0.1', 'x')).toBe(false);
   });
 
-  it('double the lock each time up to the longest', () => {
+  it('double the lock each time up to the maximum', () => {
     const { limits: set, clock } = limits({ perUser: 0 });
     for (const lockMs of [1000, 2000, 4000, 8000, 8000]) {
       fail(set, 3, '10.0.0.1');
@@ -56,7 +56,7 @@ describe('failure limits', () => {
     expect(set.locked('10.0.0.1', null)).toBe(false);
   });
 
-  it('keep the failures of an address after a success, so that one account buys no guesses at others', () => {
+  it("keep an address's failures after a success, so that one account cannot reset them", () => {
     const { limits: set } = limits();
     fail(set, 2, '10.0.0.1');
     set.passed('10.0.0.1', 'u');
@@ -70,14 +70,14 @@ describe('failure limits', () => {
     expect(set.locked('127.0.0.1', 'u')).toBe(false);
   });
 
-  it('hold no longer when they are taken away', () => {
+  it('no longer apply once removed', () => {
     const { limits: set } = limits();
     fail(set, 3, '10.0.0.1');
     set.configure(null);
     expect(set.locked('10.0.0.1', null)).toBe(false);
   });
 
-  it('lock a user for strangers, not for where it has logged in before', () => {
+  it('lock a user for new addresses, but not for those it has logged in from', () => {
     const { limits: set } = limits();
     set.passed('10.0.0.9', 'u');
     for (let i = 0; i < 5; i++) set.failed(`10.1.0.${i}`, 'u');
@@ -94,7 +94,7 @@ describe('failure limits', () => {
     expect(set.locked('10.0.0.2', 'u')).toBe(false);
   });
 
-  it('lock a name that nobody has like any other', () => {
+  it('lock an unknown name like any other', () => {
     const { limits: set } = limits();
     for (let i = 0; i < 5; i++) set.failed(`10.1.0.${i}`, 'nobody');
     expect(set.locked('10.2.0.1', 'nobody')).toBe(true);

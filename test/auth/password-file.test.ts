@@ -28,7 +28,7 @@ describe('password file', () => {
     expect(await kind(users, 'u', 'on')).toBe('refuse');
   });
 
-  it('takes comments, blank lines, CRLF, tabs, inner blanks, third fields and a last line without end', async () => {
+  it('accepts comments, blank lines, CRLF, tabs, inner spaces, third fields and no final newline', async () => {
     const text = `# c: x\n\nno colon here\n${line7('one', 'p')}\r\n\t${line7('two', 'p')}  \n${line7('sp user', 'p')}\n${line7('more', 'p')}:x:y\n ${line7('#x', 'p')}\n\r\nspaced :${line7('', 'p').slice(1)}\n${line7('Ünï', 'p')}`;
     const users = usersOf(text);
     for (const name of ['one', 'two', 'sp user', 'more', '#x', 'spaced', 'Ünï']) {
@@ -58,13 +58,13 @@ describe('password file', () => {
     ['no user', line7('', 'p')],
     ['a blank user', line7('  ', 'p')],
     ['a user that is there already', line7('ok', 'other')],
-  ])('refuses %s with the line and without the text', (_name, line) => {
+  ])('refuses %s, reporting the line number but not the text', (_name, line) => {
     const parse = (): unknown => parsePasswordFile(fileOf(`# first\n${line7('ok', 'p')}\n${line}\n`, '/x/pw'));
     expect(parse).toThrow(/\/x\/pw:3: /);
     expect(parse).not.toThrow(/plain|AAAA|abc/);
   });
 
-  it('refuses bytes that are no UTF-8 with their line', () => {
+  it('refuses invalid UTF-8 with its line number', () => {
     expect(() => fileOf(Buffer.from([0x61, 0x0a, 0xff, 0xfe]), '/x/pw')).toThrow(/\/x\/pw:2: not UTF-8/);
   });
 });
@@ -91,7 +91,7 @@ describe('users', () => {
     expect(await answers[1]).toMatchObject({ kind: 'accept' });
   });
 
-  it('lets a file decide on a name that the configuration has as well', async () => {
+  it('prefers the file for a name that is also in the configuration', async () => {
     const file = parsePasswordFile(fileOf(line7('u', 'file')));
     const users = new Users({ file, passwords: new Map([['u', 'conf']]), scram: null }, new Gate(2, 10), null);
     expect(await kind(users, 'u', 'file')).toBe('accept');

@@ -14,7 +14,7 @@ describe('the URL of a broker', () => {
     expect(remoteTarget(url, OPTIONS)).toMatchObject(where);
   });
 
-  test.each([...BROKER_URLS.refused])('%s is refused with a sentence, and not dialled', (url) => {
+  test.each([...BROKER_URLS.refused])('%s is refused with an explanation, and not dialled', (url) => {
     expect(parseBrokerUrl(url)).toEqual(expect.any(String));
     expect(remoteTarget(url, OPTIONS)).toBeNull();
   });
@@ -24,7 +24,7 @@ describe('the URL of a broker', () => {
     expect(remoteTarget('mqtt-quic://h', OPTIONS)).toBeNull();
   });
 
-  test('as long as a file may hold is taken apart at once', () => {
+  test('of the maximum length is parsed quickly', () => {
     const begun = performance.now();
     for (const url of [
       `mqtt://${'a'.repeat(1 << 20)}`,

@@ -31,14 +31,14 @@ it('two sockets that answer each other are written to at once', () => {
 it.each([
   ['bytes', 32_768, 0],
   ['time', 100, 0.25],
-])('what waits is bounded in %s', (_, bytes, atMs) => {
+])('pending output is bounded in %s', (_, bytes, atMs) => {
   const { output, read } = reads();
   read(1);
   read(2, bytes, atMs);
   expect(output.flushes).toBe(1);
 });
 
-it('settle() sends what waits, for a connection that is about to end', () => {
+it('settle() flushes pending output for a connection that is about to end', () => {
   const { turn, output, read } = reads();
   read(1);
   turn.settle();

@@ -44,7 +44,7 @@ describe('LineWriter', () => {
     writer.end();
   });
 
-  it.skipIf(!existsSync('/dev/full'))('goes on writing after a failure', async () => {
+  it.skipIf(!existsSync('/dev/full'))('keeps writing after a failure', async () => {
     const told: string[] = [];
     const writer = new LineWriter(openSync('/dev/full', 'w'), 5, (text) => told.push(text));
     writer.write('one\n');

@@ -41,7 +41,7 @@ describe('a pattern', () => {
   });
 
   test.each(['^dev-[0-9]+$', '^(?:plant)-[a-z0-9]{4}$', '^sensor-', '^[A-Za-z0-9+/=]+$'])(
-    '%s reads all of the longest client id that MQTT has',
+    '%s reads all of the longest possible client id',
     (source) => {
       expect(compiled(source).most).toBeGreaterThanOrEqual(65_535);
     },
@@ -61,7 +61,7 @@ describe('a pattern', () => {
     expect(sources.map(statesOf)).toEqual([3, 1, 5, 4, 3, 9, 11, 3]);
   });
 
-  test('shares its bound among the texts of one message, and has all of it for the next', () => {
+  test('shares its budget among the texts of one message, and resets it for the next', () => {
     const budget = new StepBudget();
     const pattern = budget.share(new LinearPattern('a', 1000));
     const read = (count: number, maxValues = 1): boolean => {

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { budgetLog, type Fields } from '../../src/base/log.ts';
 import type { MsgId } from '../../src/base/messages.ts';
 
-it('lines of a stranger are bounded for each id, told to be so once, counted, and written again later', () => {
+it('peer-triggered lines are limited per id; suppression is logged once, counted and temporary', () => {
   let nowMs = 0;
   const lines: { id: MsgId; fields?: Fields }[] = [];
   const log = budgetLog(

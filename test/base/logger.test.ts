@@ -72,14 +72,14 @@ describe('a line', () => {
     ]);
   });
 
-  it('holds no control character of what came from outside', async () => {
+  it('contains no control characters from external input', async () => {
     const hostile = 'a\n{"level":"fatal"}\r\u001b[31m\u0000\u007f\u009b2J\u2028\u202e\u200b\ufeffz';
     const { raw, json } = await logged({ clientId: hostile });
     expect(raw).toMatch(/^[\u0020-\u007e]*$/);
     expect(json.clientId).toBe(hostile);
   });
 
-  it('keeps fields apart that are named like the line itself', async () => {
+  it("keeps fields separate whose names clash with the line's own", async () => {
     const { json } = await logged({ level: 'x', msg: 'y', msgid: 'z', time: 1 });
     expect(json).toMatchObject({
       level: 'info',
@@ -97,7 +97,7 @@ describe('a line', () => {
     expect(raw).toContain('"a_b":2');
   });
 
-  it('cuts long text and deep or wide values', async () => {
+  it('truncates long text and deep or wide values', async () => {
     const deep: Record<string, unknown> = {};
     let at = deep;
     for (let i = 0; i < 50; i++) at = at.next = {};
@@ -128,7 +128,7 @@ describe('a line', () => {
 });
 
 describe('the level', () => {
-  it('holds back what is below it, but never what scripts wait for', async () => {
+  it('suppresses lower levels, but never the lines that scripts wait for', async () => {
     const logger = await open({ level: 'error' });
     logger.log('warn', 'CFG-WARNING');
     logger.log('info', 'GW-READY');
@@ -147,7 +147,7 @@ describe('the level', () => {
 });
 
 describe('a log file', () => {
-  it('is rotated by size and keeps so many old ones', async () => {
+  it('is rotated by size and keeps the configured number of old files', async () => {
     const logger = await open({ rotateBytes: 600, rotateCount: 2 });
     for (let n = 0; n < 40; n++) logger.log('info', 'CLI-CONNECT', { n });
     logger.flush();
@@ -157,7 +157,7 @@ describe('a log file', () => {
     expect(errors).toEqual([]);
   });
 
-  it('goes on under its name after somebody moved it away and asked for a reopen', async () => {
+  it('is recreated under its name after a move and a reopen', async () => {
     const logger = await open();
     logger.log('info', 'GW-START');
     await lines(1);
@@ -177,7 +177,7 @@ describe('a log file', () => {
     expect(await lines(500)).toHaveLength(500);
   });
 
-  it('that cannot be written is an error of the start', async () => {
+  it('that cannot be written is a startup error', async () => {
     await expect(open({ file: '/dev/null/x.log' })).rejects.toThrow(/x\.log|ENOTDIR|EEXIST/);
   });
 });
@@ -199,7 +199,7 @@ describe('pretty lines', () => {
     expect(plain).not.toBe(line);
   });
 
-  it('carry no colours on a terminal whose user wants none', async () => {
+  it('carry no colours if the user has turned them off', async () => {
     const { openSync, closeSync } = await import('node:fs');
     const target = path.join(folder, 'plain');
     const fd = openSync(target, 'w');
@@ -212,7 +212,7 @@ describe('pretty lines', () => {
     expect(line).toBe(stripVTControlCharacters(line));
   });
 
-  it('carry no colours where nobody has a terminal', async () => {
+  it('carry no colours without a terminal', async () => {
     const { openSync, closeSync } = await import('node:fs');
     const target = path.join(folder, 'pipe');
     const fd = openSync(target, 'w');

@@ -19,7 +19,7 @@ describe('a list of networks', () => {
     expect(networkTest([network])?.(address)).toBe(has);
   });
 
-  it('that is empty has nobody', () => {
+  it('that is empty matches nothing', () => {
     expect(networkTest([])?.('127.0.0.1')).toBe(false);
   });
 

@@ -25,7 +25,7 @@ function slowSink() {
   return { sink, parts, confirm: () => dones.splice(0).forEach((done) => void done()) };
 }
 
-it('memory is free when the packet is handled and every writer has sent it, and counts once meanwhile', () => {
+it('memory is freed once the packet is handled and sent by every writer, and is counted once', () => {
   const spare = new SpareBuffers();
   const pool = new BlockPool();
   const turn = new Turn();
@@ -52,7 +52,7 @@ it('memory is free when the packet is handled and every writer has sent it, and 
   expect(spare.take(17_000).length).toBe(32_768);
 });
 
-it('memory that somebody keeps a view of is not used again', () => {
+it('memory with a retained view is not reused', () => {
   const spare = new SpareBuffers();
   const shared = make(spare);
   shared.keep();
@@ -60,7 +60,7 @@ it('memory that somebody keeps a view of is not used again', () => {
   expect(spare.bytes).toBe(0);
 });
 
-it('a writer that closes lets go of what it has not sent', () => {
+it('a writer that closes releases its unsent data', () => {
   const spare = new SpareBuffers();
   const pool = new BlockPool();
   const writer = new Writer(new Turn(), pool, slowSink().sink);
@@ -71,7 +71,7 @@ it('a writer that closes lets go of what it has not sent', () => {
   expect([spare.bytes, pool.usedBytes]).toEqual([32_768, 0]);
 });
 
-it('spare memory is bounded, fits what is asked for, and is given up when it is not needed', () => {
+it('spare memory is bounded, fits the request, and is released when not needed', () => {
   const spare = new SpareBuffers();
   const buffers = Array.from({ length: 100 }, () => spare.take(300_000));
   for (const buffer of buffers) spare.give(buffer);
@@ -87,7 +87,7 @@ it('spare memory is bounded, fits what is asked for, and is given up when it is 
   expect(spare.bytes).toBe(0);
 });
 
-it('bytes that need not lie in a row fill the blocks of a writer one after the other', () => {
+it("bytes that need not be contiguous fill a writer's blocks in sequence", () => {
   const { sink, parts, confirm } = slowSink();
   const pool = new BlockPool();
   const turn = new Turn();

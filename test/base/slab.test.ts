@@ -5,7 +5,7 @@ import { Slab } from '../../src/base/slab.ts';
 import { WordView } from '../../src/base/words.ts';
 
 describe('a slab', () => {
-  it('gives pieces that keep their bytes whatever becomes of the chunk and of later pieces', () => {
+  it('returns pieces that are unaffected by changes to the chunk or to later pieces', () => {
     const piece = fc.record({ start: fc.nat(500), bytes: fc.oneof(fc.nat(40), fc.nat(1500)), fill: fc.nat(255) });
     fc.assert(
       fc.property(fc.array(piece, { maxLength: 60 }), (pieces) => {
@@ -23,7 +23,7 @@ describe('a slab', () => {
     );
   });
 
-  it('has no part in a piece that is large', () => {
+  it('is not used for a large piece', () => {
     const slab = new Slab(new WordView());
     const small = slab.copy(Buffer.alloc(10), 0, 10);
     expect(slab.copy(Buffer.alloc(5000), 0, 5000).buffer).not.toBe(small.buffer);

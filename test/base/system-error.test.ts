@@ -10,12 +10,12 @@ function failed(code: string, message: string): Error {
 const refused = failed('ECONNREFUSED', 'connect ECONNREFUSED 127.0.0.1:1');
 
 describe('systemErrorText', () => {
-  it('says a known code in words and keeps the code', () => {
+  it('describes a known code and keeps the code', () => {
     const missing = failed('ENOENT', "ENOENT: no such file or directory, open '/x'");
     expect(systemErrorText(missing)).toBe('no such file or folder (ENOENT)');
   });
 
-  it('leaves a code it does not know as the system wrote it', () => {
+  it('leaves an unknown code unchanged', () => {
     expect(systemErrorText(failed('ESTALE', 'ESTALE: stale file handle'))).toBe('ESTALE: stale file handle');
   });
 
@@ -25,7 +25,7 @@ describe('systemErrorText', () => {
 });
 
 describe('listenErrorText', () => {
-  it('says what is wrong with an address or a folder, not with a file', () => {
+  it('describes the problem in terms of an address or folder, not a file', () => {
     expect(listenErrorText(failed('EADDRINUSE', 'listen'))).toBe('address already in use (EADDRINUSE)');
     expect(listenErrorText(failed('ENOENT', 'listen'))).toBe('no such folder (ENOENT)');
   });
@@ -50,7 +50,7 @@ describe('errorText', () => {
       '809CA7FD347F0000:error:0A000410:SSL routines:ssl3_read_bytes:sslv3 alert handshake failure:../deps/x.c:1605:SSL alert number 40\n',
       'sslv3 alert handshake failure',
     ],
-  ])('takes the reason out of what OpenSSL writes', (message, reason) => {
+  ])('extracts the reason from an OpenSSL message', (message, reason) => {
     expect(errorText(new Error(message))).toBe(reason);
   });
 

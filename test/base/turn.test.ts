@@ -13,7 +13,7 @@ function counting(more: () => void = () => {}): Flushable & { count: number } {
   };
 }
 
-test('what is touched many times in a turn is flushed once at its end', () => {
+test('an object touched many times in a turn is flushed once at its end', () => {
   const turn = new Turn();
   const f = counting();
   turn.enter();
@@ -25,7 +25,7 @@ test('what is touched many times in a turn is flushed once at its end', () => {
   turn.leave();
   expect(f.count).toBe(1);
 });
-test('what is touched outside a turn is flushed soon', async () => {
+test('an object touched outside a turn is flushed soon', async () => {
   const turn = new Turn();
   const f = counting();
   turn.touch(f);
@@ -33,7 +33,7 @@ test('what is touched outside a turn is flushed soon', async () => {
   await new Promise<void>((resolve) => setImmediate(resolve));
   expect(f.count).toBe(1);
 });
-test('what a flush touches is flushed in the same walk', () => {
+test('an object touched during a flush is flushed in the same pass', () => {
   const turn = new Turn();
   const second = counting();
   const first = counting(() => turn.touch(second));
@@ -42,7 +42,7 @@ test('what a flush touches is flushed in the same walk', () => {
   turn.leave();
   expect([first.count, second.count]).toEqual([1, 1]);
 });
-test('a turn inside a flush does not start a second walk', () => {
+test('a turn inside a flush does not start a second pass', () => {
   const turn = new Turn();
   const second = counting();
   const first = counting(() => {

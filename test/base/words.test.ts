@@ -2,7 +2,7 @@
 import { expect, test } from 'vitest';
 import { copyWords, WordView } from '../../src/base/words.ts';
 
-test('copyWords copies any number of bytes from and to any place, whether views are there or not', () => {
+test('copyWords copies any number of bytes between any offsets, with or without views', () => {
   const source = Buffer.from(Array.from({ length: 1000 }, (_, i) => (i * 7) & 255));
   // At a non-zero offset in its memory, like most buffers.
   const target = Buffer.alloc(2000).subarray(100, 1100);

@@ -5,7 +5,7 @@ import { DROPS, RuleCounters } from '../../src/bridge/counters.ts';
 
 const NAME = 'tidegate_bridge_dropped_total';
 
-test.each(Object.entries(DROPS))('what a rule of kind %s may drop is 0 from the start', (_, reasons) => {
+test.each(Object.entries(DROPS))('the drop counters of a rule of kind %s start at 0', (_, reasons) => {
   const metrics = new Metrics();
   const counters = new RuleCounters(metrics, 'b', 'pair', '0', reasons);
   const values = reasons.map((reason) => metrics.value(NAME, { bridge: 'b', type: 'pair', rule: '0', reason }));
@@ -13,7 +13,7 @@ test.each(Object.entries(DROPS))('what a rule of kind %s may drop is 0 from the 
   expect(counters.view(0).dropped).toEqual({});
 });
 
-test('a view names what was dropped', () => {
+test('a view lists the drops', () => {
   const counters = new RuleCounters(new Metrics(), 'b', 'sub', '0', DROPS.in);
   counters.drop('rate');
   counters.drop('rate');

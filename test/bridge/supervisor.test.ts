@@ -9,7 +9,7 @@ import { sendText } from '../harness/sp-sockets.ts';
 let bench: BridgeBench;
 afterEach(() => bench.stop());
 
-test('supervisor starts what is enabled and shows the rest as disabled', async () => {
+test('supervisor starts enabled bridges and shows the rest as disabled', async () => {
   bench = new BridgeBench(pubBridge('on', []), subBridge('off', [], { enable: false }));
   await bench.supervisor.start();
   expect(bench.supervisor.list().map(({ type, name, state }) => [type, name, state])).toEqual([
@@ -31,7 +31,7 @@ test('at start no bridge lets messages in while another one is still being loade
   expect([endpoints, supervisor.get('sub', 'in')?.state]).toEqual([[], 'listening']);
   await supervisor.stop(0);
 });
-test('a bridge with a peer is connected, without it listens again', async () => {
+test('a bridge is connected while it has a peer, and listening otherwise', async () => {
   bench = new BridgeBench(pubBridge('p', []));
   await bench.supervisor.start();
   const peer = await bench.peer('sub0', 'inproc://p-pub');
@@ -40,13 +40,13 @@ test('a bridge with a peer is connected, without it listens again', async () => 
   await peer.socket.stop(200);
   await bench.until(() => bench.state('pub', 'p') === 'listening');
 });
-test('a bridge that dials does not delay the start and shows that it tries', async () => {
+test('a bridge that dials does not delay the start and shows that it is connecting', async () => {
   bench = new BridgeBench(pubBridge('p', [], { mode: 'dial', urls: ['tcp://127.0.0.1:1'] }));
   await bench.supervisor.start();
   await bench.until(() => bench.state('pub', 'p') === 'retrying');
   expect(bench.supervisor.get('pub', 'p')?.lastError).toMatch(/ECONNREFUSED/);
 });
-test('a busy address is the state error of that bridge alone, until it is free', async () => {
+test('a busy address puts only that bridge in the error state, until it is free', async () => {
   const server: Server = createServer();
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = server.address();
@@ -81,7 +81,7 @@ test('add, disable, enable and remove work while it runs', async () => {
   expect(bench.supervisor.list()).toEqual([]);
   expect(bench.metrics.value('tidegate_bridge_unmatched_total', { bridge: 's', type: 'sub' })).toBeUndefined();
 });
-test('change of rules keeps the peers', async () => {
+test('changing the rules keeps the peers', async () => {
   bench = new BridgeBench(pubBridge('p', [forward('a', 'old')]));
   await bench.supervisor.start();
   const peer = await bench.peer('sub0', 'inproc://p-pub');
@@ -91,7 +91,7 @@ test('change of rules keeps the peers', async () => {
   expect(peer.watch.bodies).toEqual(['new:x']);
   expect(peer.watch.count('pipe-down')).toBe(0);
 });
-test('change of the URLs keeps the peers of those that stay', async () => {
+test('changing the URLs keeps the peers on unchanged URLs', async () => {
   bench = new BridgeBench(pubBridge('p', [forward('a', 'r')], { urls: ['inproc://one', 'inproc://two'] }));
   await bench.supervisor.start();
   const one = await bench.peer('sub0', 'inproc://one');
@@ -101,20 +101,20 @@ test('change of the URLs keeps the peers of those that stay', async () => {
   await bench.peer('sub0', 'inproc://three');
   expect(two.watch.count('pipe-down')).toBe(0);
 });
-test('change of what the socket is made of restarts the bridge', async () => {
+test('changing socket options restarts the bridge', async () => {
   bench = new BridgeBench(pubBridge('p', [forward('a', 'r')]));
   await bench.supervisor.start();
   const peer = await bench.peer('sub0', 'inproc://p-pub');
   await bench.supervisor.change(pubBridge('p', [forward('a', 'r')], { sendBuffer: 1024 }));
   await peer.watch.until(() => peer.watch.count('pipe-up') === 2);
 });
-test('change of a bridge that is not there is told', async () => {
+test('changing an unknown bridge is an error', async () => {
   bench = new BridgeBench();
   await bench.supervisor.start();
   expect(await bench.supervisor.change(pubBridge('p', []))).toBe('missing');
   expect(await bench.supervisor.enable('pub', 'p', true)).toBe('missing');
 });
-test('apply touches only what differs', async () => {
+test('apply touches only changed bridges', async () => {
   const keep = pubBridge('keep', [forward('a', 'r')]);
   bench = new BridgeBench(keep, subBridge('gone', []));
   await bench.supervisor.start();
@@ -128,7 +128,7 @@ test('apply touches only what differs', async () => {
   bench.broker.publish('a', 'x');
   await peer.watch.until(() => peer.watch.bodies.length === 1);
 });
-test('a name may be taken anew right after it was removed', async () => {
+test('a name can be reused right after it was removed', async () => {
   bench = new BridgeBench(pubBridge('p', [forward('a', 'r')]));
   await bench.supervisor.start();
   for (let i = 0; i < 20; i++) {
@@ -138,7 +138,7 @@ test('a name may be taken anew right after it was removed', async () => {
   }
   await bench.until(() => bench.state('pub', 'p') === 'listening');
 });
-test('a driver that cannot be loaded is the state error', async () => {
+test('a driver that cannot be loaded causes the error state', async () => {
   bench = new BridgeBench();
   await bench.supervisor.start();
   // The fixture uses one driver for all names, so simulate this with an address that the socket refuses.

@@ -32,7 +32,7 @@ test('a batch holds the packets that a client would send', () => {
     { numRuns: 300 },
   );
 });
-test('a batch takes nothing that does not fit, and nothing large', () => {
+test('a batch refuses large payloads and those that do not fit', () => {
   const batch = new PublishBatch();
   const chunk = Buffer.alloc(10_000);
   const topic = encoded('t');
@@ -42,7 +42,7 @@ test('a batch takes nothing that does not fit, and nothing large', () => {
   expect(count).toBe(Math.floor((65_536 - 8) / 1006));
   expect(batch.bytes).toBe(count * 1006);
 });
-test('a batch takes payloads that lie in a row as it takes each of them', () => {
+test('a batch treats consecutive payloads like single ones', () => {
   const sizes = fc.record({ bytes: fc.integer({ min: 0, max: 300 }), gap: fc.integer({ min: 8, max: 20 }) });
   fc.assert(
     fc.property(

@@ -96,7 +96,7 @@ describe('packets and topics', () => {
     'W < 30 05 00 02 74 32 32',
     'W < 30 05 00 02 74 33 33',
   ]);
-  row('+ takes an empty level, and a/+ does not take a', [
+  row('+ matches an empty level, and a/+ does not match a', [
     ...W4,
     `W > ${subscribe4('a/+/c')}`,
     'W < 90 03 00 01 00',
@@ -139,7 +139,7 @@ describe('packets and topics', () => {
     'A < 70 .. 00 07 92 ...',
     'A quiet',
   ]);
-  row('a QoS 2 PUBLISH that comes again and again is delivered once [MQTT-4.3.3-10]', [
+  row('a repeated QoS 2 PUBLISH is delivered once [MQTT-4.3.3-10]', [
     ...W4,
     `W > ${subscribe4('q', 0)}`,
     'W < 90 03 00 01 00',
@@ -153,7 +153,7 @@ describe('packets and topics', () => {
     'W < 30 04 00 01 71 78',
     'W quiet',
   ]);
-  row('a TLS hello and an HTTP request on the plain port are closed, others go on', [
+  row('a TLS hello and an HTTP request on the plain port are closed, others continue', [
     ...W4,
     'A > 16 03 01 01 01 01 00 00 fd 03 03 78*250',
     'A closed',
@@ -161,7 +161,7 @@ describe('packets and topics', () => {
     'A closed',
     'W quiet',
   ]);
-  row('nothing behind a bad packet in the same segment has an effect [MQTT-3.8.1-1]', [
+  row('nothing after a bad packet in the same segment has an effect [MQTT-3.8.1-1]', [
     ...W4,
     `W > ${subscribe4('#')}`,
     'W < 90 03 00 01 00',
@@ -212,7 +212,7 @@ describe('packets and topics', () => {
     'A < 90 03 00 01 00',
     'A < 31 06 00 03 61 2f 62 31',
   ]);
-  row('the last of two retained QoS 2 values is kept, from a session that stays', [
+  row('the last of two retained QoS 2 values is kept, from a persistent session', [
     'A > 10 0d 00 04 4d 51 54 54 04 00 00 00 00 01 61',
     OK4,
     'A > 35 08 00 01 74 00 01 66 6f 6f',
@@ -242,7 +242,7 @@ describe('packets and topics', () => {
     ]);
   }
   row(
-    'a Remaining Length of four bytes is taken, one of five is not [MQTT-1.5.5-1]',
+    'a Remaining Length of four bytes is accepted, one of five is not [MQTT-1.5.5-1]',
     [C4, OK4, `A > ${packet(0x30, text('t'), '78'.repeat(3 << 20))}`, 'A quiet', 'A > 30 ff ff ff ff 01', 'A closed'],
     { maxPacketSize: 4 << 20 },
   );
@@ -256,7 +256,7 @@ describe('packets and topics', () => {
     'A > 62 02 00 07',
     'A < 70 02 00 07',
   ]);
-  row('a tab in a topic is taken, U+0000 closes [MQTT-1.5.3-2]', [
+  row('a tab in a topic is accepted, U+0000 closes [MQTT-1.5.3-2]', [
     ...W4,
     `W > ${subscribe4('#')}`,
     'W < 90 03 00 01 00',
@@ -276,25 +276,22 @@ describe('packets and topics', () => {
     'A > 10 0d 00 04 4d 51 54 54 05 02 00 3c 00 00 00',
     'A < 20 .. 00 00 .. ... 12 00 ...',
   ]);
-  row('a user name and a password of length 0 are credentials like others', [
+  row('an empty user name and password are ordinary credentials', [
     'A > 10 11 00 04 4d 51 54 54 04 c2 00 3c 00 01 61 00 00 00 00',
     'A < 20 02 00 00',
   ]);
-  row(
-    'a client that only publishes is not silent; after one and a half times the keep alive of silence it is closed [MQTT-3.1.2-24]',
-    [
-      'A > 10 0d 00 04 4d 51 54 54 04 02 00 02 00 01 61',
-      OK4,
-      ...Array.from({ length: 8 }, () => ['A > 30 04 00 01 74 78', 'clock 1s']).flat(),
-      'A quiet',
-      'clock 4s',
-      'A closed',
-      'A > 10 0d 00 04 4d 51 54 54 04 02 00 00 00 01 61',
-      OK4,
-      'clock 10m',
-      'A quiet',
-    ],
-  );
+  row('publishing counts as activity; a client that is silent for 1.5 times the keep alive is closed [MQTT-3.1.2-24]', [
+    'A > 10 0d 00 04 4d 51 54 54 04 02 00 02 00 01 61',
+    OK4,
+    ...Array.from({ length: 8 }, () => ['A > 30 04 00 01 74 78', 'clock 1s']).flat(),
+    'A quiet',
+    'clock 4s',
+    'A closed',
+    'A > 10 0d 00 04 4d 51 54 54 04 02 00 00 00 01 61',
+    OK4,
+    'clock 10m',
+    'A quiet',
+  ]);
 });
 
 describe('MQTT 5.0', () => {
@@ -317,7 +314,7 @@ describe('MQTT 5.0', () => {
     [C5, OK5, 'A > 30 0c 00 04 74 65 73 74 03 23 00 01 68 69', 'A < e0 .. 94 ...', 'A closed'],
     { maxTopicAlias: 0 },
   );
-  row('the older of two connections with one client id is told 0x8E and closed [MQTT-3.1.4-3]', [
+  row('the older of two connections with one client id gets 0x8E and is closed [MQTT-3.1.4-3]', [
     'A > 10 10 00 04 4d 51 54 54 05 02 00 00 00 00 03 64 75 70',
     OK5,
     'B > 10 10 00 04 4d 51 54 54 05 02 00 00 00 00 03 64 75 70',
@@ -328,20 +325,23 @@ describe('MQTT 5.0', () => {
   ]);
   const will = (delay: string, expiry: string): string =>
     packet(0x10, text('MQTT'), '05 06 00 00 05 11', expiry, text('x'), '05 18', delay, text('w'), text('gone'));
-  row('a will comes when its session ends, if that is before its delay is over, and carries no delay [MQTT-3.1.2-8]', [
-    ...W5,
-    `W > ${subscribe5('w')}`,
-    'W < 90 .. 00 01 00 00',
-    `A > ${will('00 00 00 1e', '00 00 00 05')}`,
-    OK5,
-    'A drops',
-    'clock 4s',
-    'W quiet',
-    'clock 2s',
-    'W < 30 08 00 01 77 00 67 6f 6e 65',
-    'W quiet',
-  ]);
-  row('a will with a delay comes at once where the session ends with its connection', [
+  row(
+    'a will is sent when its session ends, if that is before its delay is over, and carries no delay [MQTT-3.1.2-8]',
+    [
+      ...W5,
+      `W > ${subscribe5('w')}`,
+      'W < 90 .. 00 01 00 00',
+      `A > ${will('00 00 00 1e', '00 00 00 05')}`,
+      OK5,
+      'A drops',
+      'clock 4s',
+      'W quiet',
+      'clock 2s',
+      'W < 30 08 00 01 77 00 67 6f 6e 65',
+      'W quiet',
+    ],
+  );
+  row('a will with a delay is sent at once if the session ends with its connection', [
     ...W5,
     `W > ${subscribe5('w')}`,
     'W < 90 .. 00 01 00 00',
@@ -350,32 +350,29 @@ describe('MQTT 5.0', () => {
     'A drops',
     'W < 30 08 00 01 77 00 67 6f 6e 65',
   ]);
-  row(
-    'of two messages that waited the expired one is gone, the other tells the time left [MQTT-3.3.2-5] [MQTT-3.3.2-6]',
-    [
-      'A > 10 13 00 04 4d 51 54 54 05 00 00 00 05 11 00 00 0e 10 00 01 61',
-      OK5,
-      `A > ${subscribe5('t', '01')}`,
-      'A < 90 .. 00 01 00 01',
-      'A drops',
-      ...W5,
-      'W > 32 0c 00 01 74 00 01 05 02 00 00 00 02 31',
-      'W < 40 .. 00 01 ...',
-      'W > 32 0c 00 01 74 00 02 05 02 00 00 00 3c 32',
-      'W < 40 .. 00 02 ...',
-      'clock 5s',
-      'A > 10 13 00 04 4d 51 54 54 05 00 00 00 05 11 00 00 0e 10 00 01 61',
-      'A < 20 .. 01 00 ...',
-      'A < 32 0c 00 01 74 [p] 05 02 00 00 00 37 32',
-      'A quiet',
-    ],
-  );
+  row('of two queued messages the expired one is gone, the other carries the time left [MQTT-3.3.2-5] [MQTT-3.3.2-6]', [
+    'A > 10 13 00 04 4d 51 54 54 05 00 00 00 05 11 00 00 0e 10 00 01 61',
+    OK5,
+    `A > ${subscribe5('t', '01')}`,
+    'A < 90 .. 00 01 00 01',
+    'A drops',
+    ...W5,
+    'W > 32 0c 00 01 74 00 01 05 02 00 00 00 02 31',
+    'W < 40 .. 00 01 ...',
+    'W > 32 0c 00 01 74 00 02 05 02 00 00 00 3c 32',
+    'W < 40 .. 00 02 ...',
+    'clock 5s',
+    'A > 10 13 00 04 4d 51 54 54 05 00 00 00 05 11 00 00 0e 10 00 01 61',
+    'A < 20 .. 01 00 ...',
+    'A < 32 0c 00 01 74 [p] 05 02 00 00 00 37 32',
+    'A quiet',
+  ]);
   row('CONNACK has no property that only a client may send', [
     'A > 10 10 00 04 4d 51 54 54 05 02 00 3c 02 17 01 00 01 61',
     // Receive Maximum, Maximum Packet Size, Topic Alias Maximum.
     'A < 20 0e 00 00 0b 21 00 64 27 00 10 00 00 22 00 0a',
   ]);
-  row('a client that sends a Subscription Identifier in PUBLISH is told 0x82 [MQTT-3.3.4-6]', [
+  row('a client that sends a Subscription Identifier in PUBLISH gets 0x82 [MQTT-3.3.4-6]', [
     C5,
     OK5,
     'A > 30 07 00 01 74 02 0b 01 78',
@@ -406,21 +403,18 @@ describe('MQTT 5.0', () => {
     'A < e0 .. 82 ...',
     'A closed',
   ]);
-  row(
-    'a Response Topic with a wildcard is a protocol error; correlation data and user properties pass unchanged [MQTT-3.3.2-14]',
-    [
-      ...W5,
-      `W > ${subscribe5('t')}`,
-      'W < 90 .. 00 01 00 00',
-      C5,
-      OK5,
-      'A > 30 1c 00 01 74 17 08 00 01 72 09 00 02 ff 00 26 00 01 61 00 01 31 26 00 01 61 00 01 30 78',
-      'W < 30 1c 00 01 74 17 08 00 01 72 09 00 02 ff 00 26 00 01 61 00 01 31 26 00 01 61 00 01 30 78',
-      'A > 30 0b 00 01 74 06 08 00 03 72 2f 23 78',
-      'A < e0 .. 82 ...',
-      'A closed',
-    ],
-  );
+  row('a wildcard in a Response Topic is a protocol error; correlation data and user properties pass [MQTT-3.3.2-14]', [
+    ...W5,
+    `W > ${subscribe5('t')}`,
+    'W < 90 .. 00 01 00 00',
+    C5,
+    OK5,
+    'A > 30 1c 00 01 74 17 08 00 01 72 09 00 02 ff 00 26 00 01 61 00 01 31 26 00 01 61 00 01 30 78',
+    'W < 30 1c 00 01 74 17 08 00 01 72 09 00 02 ff 00 26 00 01 61 00 01 31 26 00 01 61 00 01 30 78',
+    'A > 30 0b 00 01 74 06 08 00 03 72 2f 23 78',
+    'A < e0 .. 82 ...',
+    'A closed',
+  ]);
   row('a property that does not belong to PUBLISH is malformed', [
     C5,
     OK5,
@@ -457,23 +451,20 @@ describe('MQTT 5.0', () => {
     'A < 34 07 00 01 74 .. .. 00 32',
     'A quiet',
   ]);
-  row(
-    'a packet above what the client takes is left out, one above what the broker takes is told 0x95 [MQTT-3.1.2-25]',
-    [
-      'A > 10 13 00 04 4d 51 54 54 05 02 00 00 05 27 00 00 00 1e 00 01 61',
-      'A < 20 .. 00 00 .. ... 27 00 10 00 00 ...',
-      `A > ${subscribe5('t')}`,
-      'A < 90 .. 00 01 00 00',
-      ...W5,
-      `W > ${packet(0x30, text('t'), '00', '78'.repeat(100))}`,
-      'W > 30 05 00 01 74 00 78',
-      'A < 30 05 00 01 74 00 78',
-      'A quiet',
-      'W > 30 81 80 80 01 00 01 74 00',
-      'W < e0 .. 95 ...',
-      'W closed',
-    ],
-  );
+  row("a packet above the client's limit is skipped, one above the broker's limit gets 0x95 [MQTT-3.1.2-25]", [
+    'A > 10 13 00 04 4d 51 54 54 05 02 00 00 05 27 00 00 00 1e 00 01 61',
+    'A < 20 .. 00 00 .. ... 27 00 10 00 00 ...',
+    `A > ${subscribe5('t')}`,
+    'A < 90 .. 00 01 00 00',
+    ...W5,
+    `W > ${packet(0x30, text('t'), '00', '78'.repeat(100))}`,
+    'W > 30 05 00 01 74 00 78',
+    'A < 30 05 00 01 74 00 78',
+    'A quiet',
+    'W > 30 81 80 80 01 00 01 74 00',
+    'W < e0 .. 95 ...',
+    'W closed',
+  ]);
   row('a resumed session gets no retained messages again', [
     'A > 10 13 00 04 4d 51 54 54 05 00 00 00 05 11 00 00 0e 10 00 01 61',
     OK5,

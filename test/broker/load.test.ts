@@ -24,7 +24,7 @@ const willTo = (topicName: string) =>
   ({ topicName, payload: Buffer.from('x'), qos: 0, retain: false, properties: null, delayInterval: 0 }) as const;
 
 describe('before CONNECT', () => {
-  it('a peer that announces a huge packet is closed at its header, one that does not begin with CONNECT at byte 1', async () => {
+  it('a huge packet is refused at its header, and a first packet other than CONNECT at byte 1', async () => {
     const room = await begin();
     const before = room.pool.usedBytes;
     const peers = Array.from({ length: 1000 }, (_, n) => {
@@ -38,14 +38,14 @@ describe('before CONNECT', () => {
     expect(room.metric('connections_refused_total')).toBe(1000);
   });
 
-  it('a CONNECT of more than 64 KB is refused from its header, whatever a packet may have later', async () => {
+  it('a CONNECT of more than 64 KB is refused from its header, regardless of the limit for later packets', async () => {
     const room = await begin({ limits: { maxPacketSize: 10 << 20 } });
     const peer = room.open();
     peer.raw('10 81 80 04');
     expect(await peer.untilClosed()).toEqual([]);
   });
 
-  it('a peer that trickles is closed when its time is over', async () => {
+  it('a peer that trickles bytes is closed at the timeout', async () => {
     const room = await begin();
     const peer = room.open();
     for (const byte of ['10', '0e', '00', '04', '4d', '51']) {
@@ -55,7 +55,7 @@ describe('before CONNECT', () => {
     expect(await peer.untilClosed()).toEqual([]);
   });
 
-  it('the limit of a packet counts the will: a CONNECT above it is answered 0x95', async () => {
+  it('the packet size limit includes the will: a larger CONNECT gets 0x95', async () => {
     const room = await begin({ limits: { maxConnectSize: 1024 } });
     const peer = room.open();
     peer.connect('c', { will: { ...willTo('w'), payload: Buffer.alloc(60_000) } });
@@ -64,7 +64,7 @@ describe('before CONNECT', () => {
     expect(room.broker.client('c')).toBeUndefined();
   });
 
-  it('only so many peers may wait to be let in, and only so many come a second; those who are in stay', async () => {
+  it('pending connections and the connection rate are limited; connected clients stay', async () => {
     const room = await begin({ limits: { maxPendingConnections: 5, maxConnectRate: 50 } });
     const good = await room.client('good');
     const peers = Array.from({ length: 10 }, () => room.open());
@@ -81,7 +81,7 @@ describe('before CONNECT', () => {
     expect(await good.messages()).toEqual([]);
   });
 
-  it('packets behind a CONNECT wait for its answer, and after DISCONNECT no client is left', async () => {
+  it('packets after a CONNECT wait for its answer, and after DISCONNECT no client is left', async () => {
     const room = await begin({
       authenticator: {
         authenticate: async ({ clientId, username, remoteAddress, listener }) => {
@@ -126,7 +126,7 @@ describe('a reader that stops', () => {
     expect(room.broker.client('frozen')).toMatchObject({ connected: false, queued: 100 });
   });
 
-  it('of its own answers is not read any further, and goes on when it reads', async () => {
+  it('reading its responses is paused until it reads again', async () => {
     const room = await begin({ limits: { outbox: { writeBuffer: 1 << 16 } } });
     const c = await room.client('c');
     c.connection.pause();
@@ -141,7 +141,7 @@ describe('a reader that stops', () => {
   });
 });
 
-describe('topics of the server', () => {
+describe('server topics', () => {
   it('are not written by clients, not as a will either, and # does not show them [MQTT-4.7.2-1]', async () => {
     const gateway = await testGateway();
     stops.push(() => gateway.stop());
@@ -172,7 +172,7 @@ describe('topics of the server', () => {
     if (!(evil instanceof Error)) await evil.endAsync(true);
   });
 
-  it('reach who subscribes to them, and no wildcard at the first level', async () => {
+  it('reach explicit subscribers, but not first-level wildcards', async () => {
     const room = await begin({ sysIntervalMs: 10_000 });
     const all = await room.client('all');
     await all.subscribe('#');
@@ -198,7 +198,7 @@ describe('topics of the server', () => {
 });
 
 describe('memory', () => {
-  it('is what it was after many reconnects with QoS 2 exchanges left half done', async () => {
+  it('is unchanged after many reconnects with QoS 2 exchanges left half done', async () => {
     const room = await begin();
     const publisher = await room.client('p');
     for (let n = 0; n < 300; n++) {
@@ -240,7 +240,7 @@ describe('memory', () => {
     expect(room.broker.client('keeper')?.queued).toBeGreaterThan(slowed);
   });
 
-  it('of all queues together ends at its bound, however many sessions are away; what is not taken is counted', async () => {
+  it('of all queues together is bounded for any number of offline sessions; drops are counted', async () => {
     const room = await begin({ limits: { outbox: { queueLength: 0, totalBytes: 1 << 20 } } });
     // A message queued for many sessions counts once; each queue entry counts separately.
     for (let n = 0; n < 100; n++) {
@@ -261,7 +261,7 @@ describe('memory', () => {
     expect((await back.messages()).at(-1)?.payload).toBe('x');
   });
 
-  it('an abundance of routes keeps every one of them right', async () => {
+  it('routes stay correct when there are very many', async () => {
     const room = await begin();
     const c = await room.client('c');
     await c.subscribe('a/+/b', 0);
@@ -280,7 +280,7 @@ describe('memory', () => {
 });
 
 describe('retained messages', () => {
-  it('by the hundred thousand reach a subscriber of # in slices: others are served between', async () => {
+  it('by the hundred thousand reach a subscriber of # in slices: others are served in between', async () => {
     const room = await begin({ limits: { outbox: { writeBuffer: 1 << 26 } } });
     const publisher = await room.client('p');
     for (let n = 0; n < 100_000; n += 1000) {
@@ -301,7 +301,7 @@ describe('retained messages', () => {
   });
 });
 
-describe('what operators see', () => {
+describe('observability', () => {
   it('two programs with one client id are named once, with both addresses, and counted', async () => {
     const room = await begin();
     for (let n = 0; n < 20; n++) await room.client('shared');
@@ -314,7 +314,7 @@ describe('what operators see', () => {
     expect(room.log.filter((line) => line.id === 'SES-CONTEST').length).toBe(2);
   });
 
-  it('many clients that come at once while logins are slow are all let in, none twice', async () => {
+  it('many simultaneous clients are all accepted while logins are slow, none twice', async () => {
     let running = 0;
     const room = await begin({
       authenticator: {
@@ -334,7 +334,7 @@ describe('what operators see', () => {
     expect(room.metric('clients_connected')).toBe(500);
   });
 
-  it('a stop tells 5.0 clients 0x8B and sends no will of a session that is kept for the next start', async () => {
+  it('a stop sends 0x8B to 5.0 clients and publishes no will of a persistent session', async () => {
     const room = await openRoom();
     const five = await room.client('five');
     const four = await room.client('four', { version: 4 });
@@ -345,7 +345,7 @@ describe('what operators see', () => {
     await stopped;
   });
 
-  it('connected clients are counted right through refusals, takeovers and resets', async () => {
+  it('connected clients are counted correctly across refusals, takeovers and resets', async () => {
     const room = await begin({ limits: { retainAvailable: false } });
     for (let n = 0; n < 200; n++) {
       const c = await room.client(`c${n % 7}`);
@@ -363,7 +363,7 @@ describe('what operators see', () => {
 });
 
 describe('as a client of other brokers', () => {
-  it('every property that a CONNACK may carry is taken', () => {
+  it('every property that a CONNACK may carry is accepted', () => {
     const bytes = Buffer.from('20180000151100 00003c2700100000250 12a0129012 2ffff2801'.replaceAll(' ', ''), 'hex');
     const frame = newFrame();
     expect(readFrame(bytes, 0, bytes.length, frame, 1000)).toBe(1);

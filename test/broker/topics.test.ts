@@ -51,7 +51,7 @@ test('a message that is sent again at QoS 2 is counted once', async () => {
   expect(counted()).toEqual(new Map([['t', [1, 1]]]));
 });
 
-test('what rights refuse is not counted', async () => {
+test('denied messages are not counted', async () => {
   await open({ authorizer: { publish: (_, topic) => topic !== 'no' } });
   const client = await room.client('c');
   client.publish('no', 'x');
@@ -60,7 +60,7 @@ test('what rights refuse is not counted', async () => {
   expect(counted()).toEqual(new Map([['yes', [1, 1]]]));
 });
 
-test('what bridges bring is counted, one by one and gathered', async () => {
+test('messages from bridges are counted, singly and in batches', async () => {
   await open();
   const local = room.broker.attach({ clientId: 'b', username: null, kind: 'bridge', bridge: 'nng:b', trusted: true });
   const bytes = Buffer.from('0123456789');
@@ -70,7 +70,7 @@ test('what bridges bring is counted, one by one and gathered', async () => {
   expect(counted()).toEqual(new Map([['t', [7, 14]]]));
 });
 
-test('rates come with time, and go', async () => {
+test('rates rise and decay over time', async () => {
   await open();
   const client = await room.client('c');
   for (let n = 0; n < 10; n++) await client.published('t', 'abc', 1);
@@ -84,7 +84,7 @@ test('rates come with time, and go', async () => {
   expect(view('t')?.byteRate).toBeCloseTo(30 / 7);
 });
 
-test('what a bridge gathers on several topics reaches each receiver in order, by the subscriptions at delivery, and is counted', async () => {
+test("a bridge's batch of mixed topics is counted and delivered in order, by current subscriptions", async () => {
   await open();
   const [all, some, late] = [
     await room.client('all', { version: 4 }),
@@ -118,7 +118,7 @@ test('what a bridge gathers on several topics reaches each receiver in order, by
   );
 });
 
-test('runs from a bridge arrive as single publishes would, and a refused run never arrives under another topic', async () => {
+test('runs from a bridge arrive like single publishes; a refused run never arrives on another topic', async () => {
   await open({ authorizer: { publish: (_, topic) => topic !== 'denied' } });
   const client = await room.client('all', { version: 4 });
   await client.subscribe('#', 0);

@@ -12,7 +12,7 @@ beforeAll(async () => {
 }, 60_000);
 afterAll(() => program?.remove());
 
-test('nothing of a gone connection can be reached but its stored session', { timeout: 300_000 }, async () => {
+test('only the stored session of a closed connection stays reachable', { timeout: 300_000 }, async () => {
   const churn = new Churn({
     program,
     random: new Random(7),
@@ -63,7 +63,7 @@ test.each([
   expect(faults(run(field, (n) => (n === 59 ? 1000 * step : 0)))).toEqual([]);
 });
 
-test('a late step of the heap, held objects, memory that stays taken and an idle part are faults', () => {
+test('a late step of the heap, held objects, unreleased memory and an idle part are faults', () => {
   const steady = run('heapBytes', () => 0);
   expect(faults(run('heapBytes', (n) => (n >= 55 ? 4 * MB : 0)))).toHaveLength(1);
   expect(faults({ ...steady, left: [{ name: 'Client', count: 3, path: 'x' }] })).toHaveLength(1);

@@ -14,7 +14,7 @@ async function run(...argv: string[]) {
 
 describe('tidegate', () => {
   it.each([[['--help']], [['start', '--help']], [['help', 'start']]])(
-    '%j shows help on standard output and ends with 0',
+    '%j shows help on standard output and exits with 0',
     async (argv) => {
       const { code, out, err } = await run(...argv);
       expect(code).toBe(0);
@@ -23,7 +23,7 @@ describe('tidegate', () => {
     },
   );
 
-  it('--version shows the version and ends with 0', async () => {
+  it('--version shows the version and exits with 0', async () => {
     const { code, out } = await run('--version');
     expect(code).toBe(0);
     expect(out).toMatch(/^\d+\.\d+\.\d+\n$/);
@@ -36,7 +36,7 @@ describe('tidegate', () => {
     [['start', 'extra']],
     [['start', '-c']],
     [['start', '--set', 'novalue']],
-  ])('%j is wrong usage: 64, and a hint on standard error', async (argv) => {
+  ])('%j is a usage error: 64, and a hint on standard error', async (argv) => {
     const { code, out, err } = await run(...argv);
     expect(code).toBe(64);
     expect(out).toBe('');
@@ -58,7 +58,7 @@ describe('tidegate', () => {
     [['ctl', '--url', 'https://127.0.0.1:1', '--cafile', '/nonexistent', 'status']],
     [['passwd', '/nonexistent', 'alice']],
     [['pub', '-t', 'a', '-m', 'x', '--capath', '/nonexistent']],
-  ])('%j with a file that is not there fails with one line', async (argv) => {
+  ])('%j with a missing file fails with one line', async (argv) => {
     const { code, err } = await run(...argv);
     expect(code).toBe(1);
     expect(err.trim().split('\n')).toHaveLength(1);
@@ -68,14 +68,14 @@ describe('tidegate', () => {
     for (const name of ['start', 'sub', 'ctl']) expect((await run(name, '--help')).out).not.toContain('[])');
   });
 
-  it('start with a file that is not there ends with 78 and names it', async () => {
+  it('start with a missing file exits with 78 and names it', async () => {
     const { code, err } = await run('start', '-c', '/nonexistent/x.conf');
     expect(code).toBe(78);
     expect(err).toContain('/nonexistent/x.conf');
     expect(err).not.toContain('    at ');
   });
 
-  it('start with a wrong file ends with 78 and tells file, line, column and key', async () => {
+  it('start with an invalid file exits with 78 and reports file, line, column and key', async () => {
     const file = path.join(mkdtempSync(path.join(os.tmpdir(), 'cli-')), 'a.conf');
     writeFileSync(file, 'mqtt {\n  max_qos = banana\n}\n');
     const { code, err } = await run('start', '-c', file);

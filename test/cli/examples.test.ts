@@ -25,7 +25,7 @@ function words(line: string): string[] {
 describe('examples', async () => {
   const commands = all(await wholeProgram(), '');
 
-  it('are there for every command, and for no other', () => {
+  it('exist for every command, and only for commands', () => {
     expect(Object.keys(EXAMPLES).sort()).toEqual(commands.map(({ path }) => path).sort());
   });
 

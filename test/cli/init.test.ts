@@ -21,7 +21,7 @@ async function run(...argv: string[]) {
 }
 
 describe('tidegate init', () => {
-  it.each(KINDS)('%s is a configuration that check accepts, for its owner only', async (kind) => {
+  it.each(KINDS)('%s is a configuration that check accepts, readable only by its owner', async (kind) => {
     const file = path.join(folder, `${kind}.conf`);
     expect(await run('init', kind, '-o', file)).toMatchObject({ code: 0, err: '' });
     expect(statSync(file).mode & 0o777).toBe(0o600);
@@ -33,7 +33,7 @@ describe('tidegate init', () => {
     expect(await check({ config: file }, fakeIo(), { env: {}, cwd: folder })).toBe(0);
   });
 
-  it('prints without -o and leaves a file that is there alone', async () => {
+  it('prints without -o and does not overwrite an existing file', async () => {
     const file = path.join(folder, 'own.conf');
     writeFileSync(file, '# mine\n');
     expect((await run('init', 'local')).out).toContain('listeners.tcp');
@@ -42,7 +42,7 @@ describe('tidegate init', () => {
     expect((await run('init', 'local', '-o', file, '--force')).code).toBe(0);
   });
 
-  it('takes the server of a central broker, and refuses other words', async () => {
+  it('accepts the address of a central broker, and refuses other arguments', async () => {
     expect((await run('init', 'central', '--server', 'tls+mqtt-tcp://b.local:8883')).out).toContain(
       'server    = "tls+mqtt-tcp://b.local:8883"',
     );

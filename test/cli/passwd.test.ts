@@ -52,7 +52,7 @@ const HASH = String.raw`\$7\$\d+\$[A-Za-z0-9+/]{16}\$[A-Za-z0-9+/]{86}==`;
 const MIXED = `# top comment: keep\n\n${line7('ann', 'p')}\n  # indented note\n${line6('bob', 'p')}\r\n\r\n#end of bob\nno colon\n${line7('cy', 'p')}`;
 
 describe('passwd', () => {
-  it('makes a file for its owner alone', async () => {
+  it('creates a file that only its owner can read', async () => {
     expect(await tool(['-c', '-b', folder.at('pw'), 'ann', 'a b$c:d'])).toBe(0);
     expect(await tool(['-b', folder.at('pw'), 'bob', 'pässwörd'])).toBe(0);
     expect(statSync(folder.at('pw')).mode & 0o777).toBe(0o600);
@@ -63,14 +63,14 @@ describe('passwd', () => {
     expect(await accepts(folder.at('pw'), 'bob', 'passwörd')).toBe(false);
   });
 
-  it('reads the first line behind a byte order mark with -D and -U', async () => {
+  it('reads the first line after a byte order mark with -D and -U', async () => {
     folder.put('pw', '\ufeffann:p\n# note: keep\n');
     expect(await tool(['-D', folder.at('pw'), 'ann'])).toBe(0);
     expect(await tool(['-U', folder.at('pw')])).toBe(0);
     expect(readFileSync(folder.at('pw'), 'utf8')).toBe('\ufeff# note: keep\n');
   });
 
-  it('does not make a file that is there unless forced', async () => {
+  it('does not overwrite an existing file unless forced', async () => {
     folder.put('pw', MIXED);
     expect(await tool(['-c', '-b', folder.at('pw'), 'ann', 'p'])).toBe(1);
     expect(text()).toBe(Buffer.from(MIXED).toString('latin1'));
@@ -92,7 +92,7 @@ describe('passwd', () => {
     expect(statSync(folder.at('pw')).mode & 0o777).toBe(0o640);
   });
 
-  it.each(['ann', 'bob', 'cy'])('changes %s where it stands and keeps every other byte', async (user) => {
+  it.each(['ann', 'bob', 'cy'])('changes %s in place and keeps every other byte', async (user) => {
     folder.put('pw', MIXED);
     expect(await tool(['-b', folder.at('pw'), user, 'q'])).toBe(0);
     const before = MIXED.split('\n');
@@ -189,7 +189,7 @@ describe('passwd -H scram-sha-256', () => {
     return (await loadScramFile(folder.at('scram'))).get(user);
   }
 
-  it('makes, changes and deletes stored keys and keeps every other line', async () => {
+  it('creates, changes and deletes stored keys and keeps every other line', async () => {
     const scram = ['-b', '-H', 'scram-sha-256'];
     expect(await tool(['-c', ...scram, folder.at('scram'), 'ann', 'p'])).toBe(0);
     expect(await tool([...scram, '-I', '5000', folder.at('scram'), 'bob', 'q'])).toBe(0);
@@ -218,7 +218,7 @@ const mosquittoPasswd = programPath('mosquitto_passwd');
 describe.skipIf(mosquittoPasswd === null || programPath('mosquitto') === null)(
   'passwd and mosquitto (needs mosquitto)',
   () => {
-    it('edit one file in turns, and mosquitto takes it', async () => {
+    it('take turns editing one file, and mosquitto accepts it', async () => {
       const path = folder.at('pw');
       const theirs = (...words: string[]): unknown => execFileSync(mosquittoPasswd ?? '', words, { stdio: 'pipe' });
       await tool(['-c', '-b', path, 'ann', 'p one']);

@@ -92,7 +92,7 @@ describe('the speed of the engine', () => {
     expect(await speed('persistence.path = "a.db"')).toEqual(['full speed', 'start', 'stop']);
   });
 
-  it('knows a small machine', async () => {
+  it('detects a small machine', async () => {
     const calls = await speed('broker.profile = small\npersistence.path = "none.db"');
     expect(calls).toEqual(['start', 'full speed, small', 'stop']);
   });
@@ -121,7 +121,7 @@ describe('the log of a start', () => {
 });
 
 describe('start', () => {
-  it.each(['SIGTERM', 'SIGINT'])('stops cleanly at %s and ends with 0', async (name) => {
+  it.each(['SIGTERM', 'SIGINT'])('stops cleanly at %s and exits with 0', async (name) => {
     const gateway = new StandIn();
     const { signals, parts, logger } = bench(gateway);
     const running = start({}, fakeIo(), parts);
@@ -152,7 +152,7 @@ describe('start', () => {
     await running;
   });
 
-  it('reloads and opens the log anew at SIGHUP', async () => {
+  it('reloads and reopens the log on SIGHUP', async () => {
     const gateway = new StandIn();
     const { signals, parts, logger } = bench(gateway);
     const running = start({}, fakeIo(), parts);
@@ -177,7 +177,7 @@ describe('start', () => {
     await running;
   });
 
-  it.each(['uncaughtException', 'unhandledRejection'])('logs and ends with 1 at %s', async (name) => {
+  it.each(['uncaughtException', 'unhandledRejection'])('logs and exits with 1 at %s', async (name) => {
     const gateway = new StandIn();
     const { signals, parts, lines, deaths } = bench(gateway);
     const running = start({}, fakeIo(), parts);

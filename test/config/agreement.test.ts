@@ -15,7 +15,7 @@ test.each([
   '\\u00e9',
   'σ',
   '(?<n>a)\\B|\\W',
-])('ignoring case, %s matches what the flag i matches', (source) => {
+])('ignoring case, %s matches like the i flag', (source) => {
   const characters = Array.from({ length: 0x400 }, (_, code) => String.fromCharCode(code));
   const matched = (pattern: RegExp): string => characters.filter((one) => pattern.test(one)).join('');
   expect(matched(compilePattern(source, true) as RegExp)).toBe(matched(new RegExp(source, 'i')));

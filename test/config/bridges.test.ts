@@ -11,7 +11,7 @@ const sub = (rules: string, more = '') =>
   `bridges.nng.sub.s { enable = true, sub_url = "tcp://127.0.0.1:9901", ${more}\n subscription = [ ${rules} ] }`;
 
 describe('bridges.nng', () => {
-  test('bridges and rules keep names, order, defaults and places', () => {
+  test('bridges and rules keep names, order, defaults and locations', () => {
     const { nng } = config(
       `${pub('{ local_topic = "a/#" }, { enable = false, local_topic = "b", remote_topic = r, nng_delimiter = "\\t", qos = 2, retain = live, from = mqtt }')}\n${sub('{ remote_topic = "x/" }')}`,
     ).bridges;
@@ -46,7 +46,7 @@ describe('bridges.nng', () => {
     ]);
   });
 
-  test('an empty delimiter is "/", one URL or several are taken', () => {
+  test('an empty delimiter is "/", one URL or several are accepted', () => {
     const c = config(
       'bridges.nng.pub.p { enable = true, pub_url = ["inproc://a", "ipc:///b"], forwards = [ { local_topic = a, nng_delimiter = "" } ] }',
     );
@@ -222,7 +222,7 @@ describe('loops of NNG bridges', () => {
     ).toHaveLength(1);
   });
 
-  test('are not where topics, prefixes, addresses or sources part', () => {
+  test('are not reported if topics, prefixes, addresses or sources differ', () => {
     expect(loop('{ remote_topic = r, local_topic = "b/x" }', '{ local_topic = "a/#", remote_topic = r }')).toEqual([]);
     expect(loop('{ remote_topic = r, local_topic = "a/x" }', '{ local_topic = "a/#", remote_topic = q }')).toEqual([]);
     expect(
@@ -280,7 +280,7 @@ describe('bridges.mqtt', () => {
     });
   });
 
-  test('a server that is none is refused, QUIC is warned about and does not run', () => {
+  test('an invalid server is refused; QUIC causes a warning and does not run', () => {
     expect(problems('bridges.mqtt.x.server = "http://h"')[0]).toContain('mqtt-tcp://host:port or');
     expect(config('bridges.mqtt.x.server = "mqtt-quic://h:1"').bridges.mqtt[0].enable).toBe(false);
     expect(warnings('bridges.mqtt.x.server = "mqtt-quic://h:1"')[0]).toContain('QUIC is not supported');
@@ -292,11 +292,11 @@ describe('bridges.mqtt', () => {
     expect(problems(other)[0]).toContain('bridges.mqtt.x.hybrid_servers:');
   });
 
-  test.each([...BROKER_URLS.taken.keys()])('a server that can be dialled is taken: %s', (url) => {
+  test.each([...BROKER_URLS.taken.keys()])('a server that can be dialled is accepted: %s', (url) => {
     expect(config(`bridges.mqtt.x.server = ${JSON.stringify(url)}`).bridges.mqtt[0].server).toBe(url);
   });
 
-  test('the name cache and keys of old files are warned about, not taken for bridges', () => {
+  test('the name cache and keys of old files are warned about, not mistaken for bridges', () => {
     const text = 'bridges.mqtt { cache { disk_cache_size = 1 }, nodes = 1, up { server = "mqtt://h" } }';
     expect(config(text).bridges.mqtt.map((b) => b.name)).toEqual(['up']);
     expect(warnings(text).map((w) => w.split(' ')[1])).toEqual(['defaults:', 'needless', 'bridges.mqtt.nodes:']);
@@ -372,7 +372,7 @@ describe('documents of bridges', () => {
     });
   });
 
-  test('single rules are read for a trial', () => {
+  test('single rules are parsed for the rule tester', () => {
     expect(readForward({ local_topic: 'a' }, 'documented')).toMatchObject({
       ok: true,
       value: { localTopic: 'a', nngDelimiter: '/' },

@@ -25,17 +25,17 @@ describe('check', () => {
     expect(await run('mqtt.max_qos = 1')).toEqual({ code: 0, out: 'a.conf: ok\n', err: '' });
   });
 
-  test('warnings have their place and keep the exit code 0', async () => {
+  test('warnings have a location and keep the exit code 0', async () => {
     const { code, out, err } = await run('plugin { libs = [] }');
     expect([code, out]).toEqual([0, 'a.conf: ok, 2 warnings\n']);
     expect(err).toMatch(/^a\.conf:1:8: plugin: .* \(warning\)$/m);
   });
 
-  test('a wrong file throws what is wrong with it', async () => {
+  test('an invalid file throws its errors', async () => {
     await expect(run('mqtt.max_qos = 7')).rejects.toBeInstanceOf(ConfigError);
   });
 
-  test('a wrong expression of a rule is told with its place', async () => {
+  test('an invalid rule expression is reported with its location', async () => {
     const wrong = run('rules.r { from = "a", to = "b",\n where = "payload." }');
     await expect(wrong).rejects.toThrow(/a\.conf:\d+:\d+: rules\.r\.where: Expected IDENTIFIER/);
   });
@@ -62,7 +62,7 @@ describe('check', () => {
     });
   });
 
-  test('what --print shows is a configuration with the same limits', async () => {
+  test('the output of --print is a configuration with the same limits', async () => {
     const { out } = await run(
       'mqtt.max_packet_size = 2MB\nlisteners { tcp.second { connect_timeout = 1500ms, bind = "127.0.0.1:0" } }\nbridges.nng.pub.p { enable = true, pub_url = "inproc://x", forwards = [ { local_topic = a } ] }',
       { print: true },

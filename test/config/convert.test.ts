@@ -52,7 +52,7 @@ describe('convert', () => {
     expect(run('[mqtt]\nmax_qos = 1\n', 'a.toml').out).toBe('mqtt {\n  max_qos = 1\n}\n');
   });
 
-  test('tells what is lost: comments, values of the environment, keys without effect', () => {
+  test('reports losses: comments, environment values, keys without effect', () => {
     const { err, out } = run(
       '# why\nmqtt { retry_interval = 1s, max_qos = 1 }\nlog.dir = ${D}\nplugin { libs = [] }',
       'a.conf',
@@ -76,11 +76,11 @@ describe('convert', () => {
     expect(readFileSync(join(cwd, 'b.toml'), 'utf8')).toBe('[mqtt]\nmax_qos = 1\n');
   });
 
-  test('refuses a wrong configuration', () => {
+  test('refuses an invalid configuration', () => {
     expect(caught(() => run('mqtt.max_qos = 7', 'a.conf'))).toBeInstanceOf(ConfigError);
   });
 
-  test('any tree is written so that it is read again', () => {
+  test('any tree survives being written and read back', () => {
     const at = { file: '', line: 0, column: 0 };
     const key = fc
       .string({ unit: 'grapheme', minLength: 1, maxLength: 8 })

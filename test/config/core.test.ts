@@ -7,7 +7,7 @@ const CERT = 'keyfile = "k.pem", certfile = "c.pem"';
 const MUTUAL = 'verify_peer = true, cacertfile = "a.pem"';
 
 describe('listeners', () => {
-  test('only what is named is there, named and unnamed together, disabled ones not', () => {
+  test('only configured ones exist, named and unnamed together, without disabled ones', () => {
     const { listeners } = config(`listeners {
       tcp { bind = "127.0.0.1:1", max_connections = 7, connect_timeout = 5s }
       tcp.two { bind = "127.0.0.1:2", proxy_protocol = true }
@@ -26,7 +26,7 @@ describe('listeners', () => {
     expect(listeners[3].mode).toBe('0600');
   });
 
-  test('a certificate from the PROXY header needs one, and proxies that are believed', () => {
+  test('a certificate from the PROXY header requires that header and trusted proxies', () => {
     const text = (more: string): string =>
       `listeners.tcp { bind = "0.0.0.0:1", proxy_protocol_certificate = username ${more} }`;
     expect(problems(text(''))).toEqual([expect.stringContaining('needs proxy_protocol = true')]);
@@ -36,7 +36,7 @@ describe('listeners', () => {
     expect(config(believed).listeners).toMatchObject([{ proxyCertificate: true, identity: 'cn' }]);
   });
 
-  test('each but that of a Unix socket may say whose PROXY header is believed', () => {
+  test('all but Unix socket listeners can list trusted PROXY senders', () => {
     const text = `listeners {
       tcp { bind = "0.0.0.0:1", proxy_protocol = true, proxy_protocol_from = [ "10.0.0.0/8", "::1" ] }
       ws { bind = "0.0.0.0:2", proxy_protocol = true }
@@ -79,7 +79,7 @@ describe('listeners', () => {
     );
   });
 
-  test('names from certificates that no client is asked for let nobody in, and are warned about', () => {
+  test('taking names from certificates without requesting any refuses everyone and causes a warning', () => {
     for (const key of ['use_identity_as_username', 'use_subject_as_username'])
       expect(warnings(`listeners.ssl { bind = "127.0.0.1:1", ${CERT}, ${key} = true }`).join('\n')).toContain(
         `${key}: without verify_peer no client is asked for a certificate, so no client can connect`,
@@ -104,7 +104,7 @@ describe('listeners', () => {
     expect(listeners.map((l) => l.tlsNames)).toEqual([[other], [other]]);
   });
 
-  test('origins of web pages are taken as browsers write them', () => {
+  test('origins of web pages are accepted as browsers write them', () => {
     const open = (origins: string) => `listeners.ws { bind = "127.0.0.1:1", origins = ${origins} }`;
     expect(config(open('[]')).listeners[0].origins).toBeNull();
     expect(config(open('"*"')).listeners[0].origins).toEqual(['*']);
@@ -117,7 +117,7 @@ describe('listeners', () => {
       expect(problems(open(`"${wrong}"`))[0]).toContain('an origin such as');
   });
 
-  test('a star is IPv4 and IPv6; two addresses of one port go together where they are of different families', () => {
+  test('a star means IPv4 and IPv6; two addresses can share a port if their families differ', () => {
     expect(config('listeners.tcp.bind = "*:1"').listeners[0]).toMatchObject({ host: '*', port: 1 });
     const both = (a: string, b: string, more = '') =>
       `listeners { tcp.a { bind = "${a}:1"${more} }, tcp.b { bind = "${b}:1" } }`;
@@ -163,7 +163,7 @@ describe('listeners', () => {
     expect(problems('listeners.tcp.x { max_connections = 1 }')[0]).toContain('listeners.tcp.x.bind: is missing');
   });
 
-  test('a proxy alone opens no listener, unless it leads to the broker here', () => {
+  test('a proxy alone opens no listener, unless it leads to the built-in broker', () => {
     const pool = 'upstreams.a { servers = [ { addr = "h:1" } ] }\n';
     expect(config(`${pool}proxy.p { bind = "127.0.0.1:1", default = a }`).listeners).toEqual([]);
     expect(config(`${pool}proxy.p { bind = "127.0.0.1:1", default = local }`).listeners).toHaveLength(1);
@@ -191,7 +191,7 @@ describe('auth.allow_anonymous', () => {
     expect(open('proxy.p { bind = "0.0.0.0:1", default = local }')).toEqual([false]);
   });
 
-  test('is what a listener says for itself, and false for one with users of its own', () => {
+  test('can be set per listener, and is false for one with its own users', () => {
     const text =
       'listeners { tcp.a { bind = "127.0.0.1:1", allow_anonymous = true }, tcp.b { bind = "127.0.0.1:2", allow_anonymous = false }, tcp.c.bind = "127.0.0.1:3" }\n';
     expect(open(`${text}auth.allow_anonymous = false`)).toEqual([true, false, false]);
@@ -201,7 +201,7 @@ describe('auth.allow_anonymous', () => {
     ]);
   });
 
-  test('is warned about where anybody or nobody gets in', () => {
+  test('causes a warning if everyone or no one can connect', () => {
     expect(warnings('listeners.tcp.bind = "0.0.0.0:1"\nauth.allow_anonymous = true')[0]).toContain(
       'anybody who reaches',
     );
@@ -250,7 +250,7 @@ describe('auth', () => {
     expect(config('auth.acl_subscribe = truthful').auth.aclSubscribe).toBe('truthful');
   });
 
-  test('rules that are off or that allow everything are told', () => {
+  test('rules that are off or that allow everything are reported', () => {
     expect(config('auth.acl { enable = false, rules = [ { permit = deny } ] }').auth.acl).toBeNull();
     expect(warnings('auth.acl.rules = []')[0]).toContain('everything is allowed');
     expect(problems('auth.acl.rules = [ { permit = deny, ipaddr = "10.0.0.300" } ]')[0]).toContain(
@@ -262,7 +262,7 @@ describe('auth', () => {
     expect(problems('auth.acl.rules = [ { permit = allow, and = [ { } ] } ]')[0]).toContain('a condition needs');
   });
 
-  test('requests of http_auth are taken with their parameters', () => {
+  test('requests of http_auth are accepted with their parameters', () => {
     const { httpAuth } = config(
       'auth.http_auth { timeout = 2s, auth_req { url = "http://h/a", method = GET, headers.x-y = z, params { clientid = "%c", username = "%u" } } }',
     ).auth;
@@ -354,7 +354,7 @@ describe('http_server and metrics', () => {
 });
 
 describe('log, webhook and broker', () => {
-  test('a target that is not there is warned about and the console stays', () => {
+  test('an unknown target causes a warning, and the console target stays', () => {
     expect(config('log.to = [syslog]').log.to).toEqual(['console']);
     expect(warnings('log.to = [syslog, file]')[0]).toContain('syslog is not supported');
     expect(config('log { to = file, rotation.size = 1KB }').log).toMatchObject({
@@ -381,14 +381,14 @@ describe('log, webhook and broker', () => {
     });
   });
 
-  test('Redis goes with the engine that can share a broker', () => {
+  test('Redis requires the engine that can share a broker', () => {
     expect(problems('broker.redis = "redis://h"')[0]).toContain('only engine = aedes');
     expect(problems('broker { engine = aedes, redis = "http://h" }')[0]).toContain(
       'a redis:// or rediss:// URL expected',
     );
   });
 
-  test('what engine = aedes cannot do is refused where it is asked for', () => {
+  test('features that engine = aedes lacks are refused at their key', () => {
     const refused = (text: string) => problems(`broker.engine = aedes\n${text}`)[0];
     expect(config('broker { engine = aedes, redis = "redis://h" }').broker.engine).toBe('aedes');
     expect(refused('persistence.path = "x.db"')).toMatch(

@@ -47,7 +47,7 @@ test('every file that was read is listed', () => {
   expect(files.map((file) => file.split('/').at(-1))).toEqual(['c.conf', 'a.conf']);
 });
 
-test('a tidegate.d that is no folder is an error, not passed over', () => {
+test('a tidegate.d that is not a folder is an error', () => {
   expect(caught(() => load('', { files: { 'tidegate.d': '' } }))).toMatchObject({ code: 'CFG-READ' });
 });
 
@@ -71,7 +71,7 @@ test('a text without a file reads no tidegate.d', () => {
   expect(read.mqtt.maxMqueueLen).not.toBe(10);
 });
 
-test('kept stands in the place of 50-console.conf without being written', () => {
+test('kept replaces 50-console.conf without being written', () => {
   const dir = folder({ 'c.conf': `${LIMIT} = 1`, 'tidegate.d/50-console.conf': `${LIMIT} = 2` });
   const read = (kept?: string) => loadConfig({ file: 'c.conf', env: {}, cwd: dir, kept }).config.mqtt.maxMqueueLen;
   expect([read(), read(`${LIMIT} = 3`), read('')]).toEqual([2, 3, 1]);

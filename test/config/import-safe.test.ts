@@ -172,7 +172,7 @@ describe('imports of random files', () => {
     ['mosquitto.conf', mosquittoFile],
     ['nanomq.conf', nanomqFile],
   ] as const)(
-    '%s: exit 0 means that check accepts what was written, and nothing fails in another way',
+    '%s: exit 0 means that check accepts the output, and there are no unexpected failures',
     (name, make) => {
       let accepted = 0;
       for (let i = 0; i < FILES; i++) {

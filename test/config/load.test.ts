@@ -54,7 +54,7 @@ describe('loadConfig', () => {
     expect([read('pw'), read('crlf'), read('two')]).toEqual(['from file#1', 'x', 'x\n']);
   });
 
-  test('names the variable whose file is missing, and never shows what is in one', () => {
+  test('names the variable whose file is missing, and never shows file contents', () => {
     expect(problems('', { env: { TIDEGATE__auth__password__u_FILE: '/nonexistent' } })).toEqual([
       'environment TIDEGATE__auth__password__u_FILE auth.password.u: no such file',
     ]);
@@ -62,7 +62,7 @@ describe('loadConfig', () => {
     expect(problems('', { env: { TIDEGATE__mqtt__max_qos_FILE: join(dir, 'pw') } }).join()).toContain('max_qos');
   });
 
-  test('refuses overrides that are none, and wrong values by name', () => {
+  test('refuses malformed overrides, and invalid values by name', () => {
     expect(problems('', { set: ['x', 'a..b=1', '__proto__.x=1'] })).toHaveLength(3);
     expect(problems('', { env: { TIDEGATE__: 'x', TIDEGATE__a____b: 'x', TIDEGATE____proto____x: 'x' } })).toHaveLength(
       3,
@@ -75,7 +75,7 @@ describe('loadConfig', () => {
     ]);
   });
 
-  test('an override does not reach what shares its value by reference', () => {
+  test('an override does not affect keys that share its value by reference', () => {
     const text =
       'base { enable = true, pub_url = "inproc://x", forwards = [] }\nbridges.nng.pub { a = ${base}, b = ${base} }';
     expect(config(text).bridges.nng.pub.map((p) => p.urls)).toEqual([['inproc://x'], ['inproc://x']]);
@@ -98,7 +98,7 @@ describe('loadConfig', () => {
   });
 
   test.skipIf(process.getuid?.() === 0)(
-    'a file that may not be read is not passed over for another (not shown as root: root reads everything)',
+    'an unreadable file is not skipped in favour of another (skipped as root, who reads everything)',
     () => {
       const dir = folder({ 'tidegate.conf': '', 'tidegate.toml': '' });
       chmodSync(join(dir, 'tidegate.conf'), 0);
@@ -203,12 +203,12 @@ describe('the schema', () => {
     ['an empty rule of rights', 'auth.acl.rules = [ { } ]', '1:20 auth.acl.rules[0].permit: is missing'],
   ];
   for (const [name, text, want] of errors) {
-    test(`${name} is refused with place and key`, () => {
+    test(`${name} is refused with location and key`, () => {
       expect(problems(text)).toEqual([want]);
     });
   }
 
-  test('every problem is told at once, in the order of the file', () => {
+  test('all problems are reported together, in file order', () => {
     expect(
       problems('metrics.auth = x\nlog.level = y\nmqtt { max_qos = 7, max_keepalive = -1 }').map((p) => p.split(' ')[0]),
     ).toEqual(['1:16', '2:13', '3:18', '3:37']);
@@ -227,13 +227,13 @@ describe('the schema', () => {
     ]);
   });
 
-  test('null means as if the key were not there', () => {
+  test('null is the same as an absent key', () => {
     expect(load('mqtt.max_qos = null\nlog = null\nhttp_server = null\nbridges.nng.pub.x = null').tree).toEqual(
       load('').tree,
     );
   });
 
-  test('words are taken in any case, truth values in all their spellings', () => {
+  test('keywords are accepted in any case, booleans in all their spellings', () => {
     const { mqtt, log } = config(
       'log.level = WARN\nmqtt { queue_qos0 = yes, retain_available = off, wildcard_available = 0, shared_available = "TRUE" }',
     );
@@ -246,7 +246,7 @@ describe('the schema', () => {
     ]);
   });
 
-  test('a number stands for the text it was written as', () => {
+  test('a number used as a string keeps its original spelling', () => {
     expect(config('auth.password { a = 007, b = 1.10, c = 42, d = true }').auth.users.map((u) => u.password)).toEqual([
       '007',
       '1.10',
@@ -263,7 +263,7 @@ describe('the schema', () => {
     expect(load(toml, { ext: 'toml' }).tree).toEqual(load(hocon).tree);
   });
 
-  test('TOML wants quotes where a delimiter is a text', () => {
+  test('TOML requires quotes around a string delimiter', () => {
     const text =
       '[bridges.nng.pub.p]\nenable = true\npub_url = "inproc://x"\n[[bridges.nng.pub.p.forwards]]\nlocal_topic = "a"\nnng_delimiter = 5\n';
     expect(problems(text, { ext: 'toml' })).toEqual([
@@ -349,7 +349,7 @@ describe('names', () => {
   });
 });
 
-test('the file is not read again when a folder lies in its place later', () => {
+test('the file is not reread if a folder replaces it', () => {
   const dir = folder({ 'x.conf': 'mqtt.max_qos = 1' });
   const { config: c } = loadConfig({ file: 'x.conf', cwd: dir, env: {} });
   writeFileSync(join(dir, 'x.conf'), 'mqtt.max_qos = 0');

@@ -33,7 +33,7 @@ describe('preset', () => {
     expect(pair(`preset = eKuiper, ${rest}`)).toEqual(pair(`preset = ekuiper, ${rest}`));
   });
 
-  test('ekuiper listens for a pair0 that speaks payloads, keeps frames for it and never holds a publisher', () => {
+  test('ekuiper listens for a payload-only pair0, queues frames for it and never blocks a publisher', () => {
     expect(pair(`preset = ekuiper, ${RULES}`)).toMatchObject({
       urls: ['tcp://127.0.0.1:7081'],
       mode: 'listen',
@@ -59,7 +59,7 @@ describe('preset', () => {
     expect(nng.pub[0]).toMatchObject({ spool: 64 << 20, forwards: [{ frame: 'payload' }] });
     expect(nng.sub[0]).toMatchObject({ subscription: [{ frame: 'payload', trace: 'keep' }] });
   });
-  test('everything that is written counts more', () => {
+  test('explicit settings take precedence', () => {
     const text = `preset = ekuiper, pair_url = "ipc:///tmp/neuron-ekuiper.ipc", mode = dial, overflow = block, spool = 0,
       forwards = [ { local_topic = a, frame = topic, qos = 0, trace = add } ], subscription = [ { local_topic = in, trace = keep } ]`;
     expect(pair(text)).toMatchObject({
@@ -71,11 +71,11 @@ describe('preset', () => {
       subscription: [{ frame: 'payload', trace: 'keep' }],
     });
   });
-  test('one way alone warns of nothing', () => {
+  test('using only one direction causes no warning', () => {
     const text = 'bridges.nng.pair.p { enable = true, preset = ekuiper, subscription = [ { local_topic = in } ] }';
     expect(warnings(text)).toEqual([]);
   });
-  test('what it is not made for is refused', () => {
+  test('unsupported uses are refused', () => {
     expect(problems('bridges.nng.push.p { preset = ekuiper, push_url = "ipc:///tmp/x" }')).toEqual([
       'bridges.nng.push.p.preset: "ekuiper" is for bridges.nng.pair',
     ]);
@@ -96,7 +96,7 @@ describe('frame', () => {
     expect(problems(sub('n/{json:a}/#'))).toHaveLength(1);
     expect(problems(sub('n/{json:}'))).toHaveLength(1);
   });
-  test('what has no effect is pointed out', () => {
+  test('settings without effect are pointed out', () => {
     const text = `bridges.nng.pair.p { enable = true, preset = ekuiper, forwards = [ { local_topic = a, remote_topic = b } ],
       subscription = [ { local_topic = "in/{topic}", remote_topic = c, fallback_topic = d } ] }`;
     expect(warnings(text)).toEqual([
@@ -119,7 +119,7 @@ describe('overflow = block', () => {
   test.each(['overflow = drop_oldest,', 'spool = 1MB,'])('%s bounds it', (more) => {
     expect(warnings(push(more))).toEqual([]);
   });
-  test('QoS 0 holds nobody', () => {
+  test('QoS 0 blocks no publisher', () => {
     expect(warnings(push('').replace('qos = 1', 'qos = 0'))).toEqual([]);
   });
 });

@@ -30,7 +30,7 @@ const TLS = 'certfile /c.pem\nkeyfile /k.pem\n';
 describe('lines of a mosquitto.conf', () => {
   const BASE = 'listener 1883 127.0.0.1\n';
 
-  test('a tab keeps the effect of its line and is told', () => {
+  test('a line with a tab keeps its effect and is reported', () => {
     for (const row of ['\tacl_file /a', 'acl_file\t/a', ' \t acl_file \t /a \t'])
       expect(of(`${BASE}${row}`).auth.aclFile).toBe('/a');
     expect(told(`${BASE}\tacl_file /a`)).toContain('2:1: line: has a tab');
@@ -42,7 +42,7 @@ describe('lines of a mosquitto.conf', () => {
     expect(told(text)).toMatch(/1:1: line: begins with a byte order mark[\s\S]*2:3: line: is the first of 2 indented/);
   });
 
-  test('words behind a number or a flag do not count, those behind a text do', () => {
+  test('trailing words are ignored after a number or flag, but not after a string', () => {
     expect(of(`${BASE}max_queued_messages 7 # few\nretain_available false # no`).mqtt).toMatchObject({
       maxMqueueLen: 7,
       retainAvailable: false,
@@ -69,13 +69,13 @@ describe('lines of a mosquitto.conf', () => {
       expect(wrong(`${BASE}${row}`)).toMatch(new RegExp(`m\\.conf:[234]:1: \\w+: .*${what}`));
   });
 
-  test('an unknown option is told; one that may be meant for security is refused', () => {
+  test('an unknown option is reported; one that may affect security is refused', () => {
     expect(told(`${BASE}autosave_intervall 7`)).toContain('did you mean autosave_interval?');
     expect(codes(`${BASE}pasword_file /p`)).toEqual([3, 0]);
     expect(converted(`${BASE}pasword_file /p`).err).toContain('mosquitto.conf:2:1: pasword_file:');
   });
 
-  test('what no client sees is told in one line', () => {
+  test('options that do not affect clients are reported in one line', () => {
     expect(told(`${BASE}pid_file /x\nset_tcp_nodelay true\nautosave_interval 7\nlog_timestamp true`)).toBe(
       '2:1: needless here: left out, no client sees a difference: pid_file, set_tcp_nodelay, autosave_interval, log_timestamp',
     );
@@ -104,7 +104,7 @@ describe('included folders', () => {
     expect(wrong('include_dir c', { 'c/x.conf': 'include_dir c' })).toContain('in the main file only');
   });
 
-  test('begin without a listener of their own: what they say of one is the default listener’s', () => {
+  test('start without a current listener: their listener options apply to the default listener', () => {
     const text = 'listener 1884 127.0.0.1\ninclude_dir c\nmax_connections 7';
     const { listeners: found } = of(text, { 'c/a.conf': 'max_qos 1' });
     expect(found.map((l) => [l.port, l.maxQos, l.maxConnections])).toEqual([
@@ -124,7 +124,7 @@ describe('listeners', () => {
     expect(listeners('listener 1884 127.0.0.1 # here')).toEqual(['tcp 127.0.0.1:1884']);
   });
 
-  test('two on one port with different addresses both live', () => {
+  test('two on one port with different addresses both work', () => {
     expect(listeners('listener 1884 127.0.0.1\nlistener 1884 ::1\nlistener 1884 127.0.0.2')).toEqual([
       'tcp 127.0.0.1:1884',
       'tcp ::1:1884',
@@ -132,7 +132,7 @@ describe('listeners', () => {
     ]);
   });
 
-  test('none at all is one on this machine that lets anybody in', () => {
+  test('default to one local listener that accepts anyone', () => {
     expect(listeners('max_queued_messages 7')).toEqual(['tcp localhost:1883 open']);
     expect(listeners('allow_anonymous false')).toEqual(['tcp localhost:1883']);
     expect(told('allow_anonymous false')).toContain('1:1: allow_anonymous: mosquitto 2.0 accepts any client');
@@ -182,27 +182,27 @@ describe('listeners', () => {
     expect(of(`listener 8883\n${TLS}protocol websockets`).listeners[0].kind).toBe('wss');
   });
 
-  test('a name from certificates that nobody is asked for lets nobody in, and starts', () => {
+  test('taking names from certificates without requesting any starts, but refuses everyone', () => {
     const text = `listener 8883\n${TLS}use_identity_as_username true\nuse_subject_as_username true`;
     expect(of(text).listeners[0]).toMatchObject({ identity: 'cn', tls: { verifyPeer: false } });
     expect(told(text)).toContain('no client is asked for a certificate, so no client can connect');
   });
 
-  test('certificates that nobody could have close the listener', () => {
+  test('an unsatisfiable certificate requirement closes the listener', () => {
     expect(listeners(`listener 1884\nlistener 8883\n${TLS}require_certificate true`)).toEqual(['tcp *:1884']);
   });
 
-  test('half a certificate is refused: mosquitto would speak clear text', () => {
+  test('an incomplete certificate setup is refused: mosquitto would use clear text', () => {
     expect(codes('listener 8883\ncertfile /c.pem')).toEqual([3, 0]);
   });
 
-  test('what would be weaker without it is refused unless asked for', () => {
+  test('a conversion that weakens security is refused unless requested', () => {
     for (const row of ['bind_interface eth0', 'tls_engine x', 'proxy_protocol_v2_require_tls true'])
       expect(codes(`listener 1884\nallow_anonymous true\n${row}`)).toEqual([3, 0]);
     expect(codes('listener 1884\ntls_keyform pem')).toEqual([0, 0]);
   });
 
-  test('a certificate that the PROXY header tells of is demanded, and is the identity', () => {
+  test('a certificate in the PROXY header is required and used as the identity', () => {
     const head = 'allow_anonymous true\nlistener 1884 127.0.0.1\nenable_proxy_protocol 2\n';
     expect(codes(`${head}require_certificate true`)).toEqual([0, 0]);
     expect(of(`${head}require_certificate true`).listeners).toMatchObject([{ proxyCertificate: true, identity: null }]);
@@ -232,7 +232,7 @@ describe('listeners', () => {
     expect(() => codes('psk_file /k\nlistener 8883\npsk_hint x\nprotocol websockets')).toThrow('psk_hint');
   });
 
-  test('client ids are ruled as there', () => {
+  test("client id rules match mosquitto's", () => {
     const text =
       'listener 1884\nallow_zero_length_clientid false\nauto_id_prefix x-\nuse_username_as_clientid true\nclientid_prefixes dev-';
     const { listeners: found, mqtt } = of(text);
@@ -246,7 +246,7 @@ describe('listeners', () => {
 });
 
 describe('security', () => {
-  test('a named listener lets nobody in unless told to', () => {
+  test('an explicit listener refuses everyone by default', () => {
     expect(listeners('listener 1884')).toEqual(['tcp *:1884']);
     expect(listeners('listener 1884\nallow_anonymous true')).toEqual(['tcp *:1884 open']);
     expect(listeners('listener 1884\nlistener_allow_anonymous true\nlistener 1885')).toEqual([
@@ -255,7 +255,7 @@ describe('security', () => {
     ]);
   });
 
-  test('with per_listener_settings what stands before the first listener is the default listener’s alone', () => {
+  test('with per_listener_settings, options before the first listener apply only to the default one', () => {
     const text = 'per_listener_settings true\nallow_anonymous true\nacl_file /a\nlistener 1884 127.0.0.1\nacl_file /b';
     const { auth, listeners: found } = of(text);
     expect(auth).toMatchObject({ allowAnonymous: false, aclFile: null });
@@ -267,7 +267,7 @@ describe('security', () => {
     expect(wrong('acl_file /a\nper_listener_settings true')).toContain('m.conf:2:1: per_listener_settings:');
   });
 
-  test('a plugin that is not asked here is refused, and asked for closes what it guarded', () => {
+  test('an unsupported plugin is refused; if forced, the listeners it guarded are closed', () => {
     const text = 'listener 1884\nallow_anonymous true\nplugin /x.so\nplugin_opt_a b';
     expect(codes(text)).toEqual([3, 0]);
     const forced = converted(text, 'm.conf', {}, { acceptWeaker: true });
@@ -290,7 +290,7 @@ describe('the broker', () => {
     });
   });
 
-  test('has the limits that are written', () => {
+  test('has the configured limits', () => {
     const text = `listener 1883
 max_packet_size 1000000
 message_size_limit 500
@@ -318,7 +318,7 @@ sys_interval 0`;
     );
   });
 
-  test('persists where mosquitto does, and says what it does not read', () => {
+  test("persists in mosquitto's location, and reports the data it does not read", () => {
     expect(of('listener 1883\npersistence true').persistence).toMatchObject({ enable: true, path: 'tidegate.db' });
     expect(of('listener 1883\npersistence true\npersistence_location /var/lib/mosquitto/').persistence.path).toBe(
       '/var/lib/mosquitto/tidegate.db',
@@ -329,7 +329,7 @@ sys_interval 0`;
     );
   });
 
-  test('logs where and what mosquitto logs', () => {
+  test("uses mosquitto's log targets and levels", () => {
     expect(of('listener 1883').log).toMatchObject({ level: 'info', to: ['console'] });
     expect(of('log_dest file /var/log/m osq.log\nlog_dest stdout\nlog_type error\nlog_type warning').log).toMatchObject(
       {
@@ -344,7 +344,7 @@ sys_interval 0`;
   });
 });
 
-test('every option that is not carried over as it is is told, or refused', () => {
+test('every option that is not carried over unchanged is reported or refused', () => {
   const silent = OPTIONS.filter(({ key, scope, verdict, min = 33, max = 33 }) => {
     if (scope === 'plugin' || verdict === 'carried' || verdict === 'cosmetic') return false;
     const before =
@@ -373,7 +373,7 @@ describe('bridges', () => {
   const BRIDGE = 'listener 1883\nconnection up\naddress b.example:8883\n';
   const bridge = (text: string) => of(`${BRIDGE}${text}`).bridges.mqtt[0];
 
-  test('with anything of TLS speak TLS', () => {
+  test('with any TLS option use TLS', () => {
     for (const row of [
       'bridge_cafile /ca',
       'bridge_capath /ca',
@@ -393,7 +393,7 @@ describe('bridges', () => {
     });
   });
 
-  test('with a pre-shared key keep TLS by it, and nothing else', () => {
+  test('with a pre-shared key use only that key for TLS', () => {
     expect(bridge('topic # out\nbridge_identity a\nbridge_psk 00ff')).toMatchObject({
       server: expect.stringMatching(/^tls\+mqtt-tcp:/),
       tls: { psk: '00ff', pskIdentity: 'a' },
@@ -415,7 +415,7 @@ describe('bridges', () => {
     });
   });
 
-  test('publish their state and send what is stored, as there', () => {
+  test('publish their state and send stored messages, as in mosquitto', () => {
     const plain = bridge('topic # out');
     expect(plain.notifications).toEqual({ topic: null, localOnly: false, remoteRetain: true });
     expect(plain.forwards[0].stored).toBe(true);
@@ -471,8 +471,8 @@ describe('bridges', () => {
   });
 });
 
-describe('what is written', () => {
-  test('begins with what is not the same, and reads back', () => {
+describe('the output', () => {
+  test('begins with the differences, and can be read back', () => {
     const { out, load } = converted('listener 1883 127.0.0.1\nallow_anonymous true\nmax_inflight_bytes 9');
     expect(out).toMatch(/^# Converted from a mosquitto\.conf/);
     expect(out).toContain('# - mosquitto.conf:3:1: max_inflight_bytes: not carried over');
@@ -502,7 +502,7 @@ describe('check and start', () => {
     return 'not refused';
   };
 
-  test('say that a file is a mosquitto.conf, and how it is taken over', () => {
+  test('recognise a mosquitto.conf and explain how to convert it', () => {
     for (const text of [
       'listener 1883\n',
       '# c\n\nunknown_option 7\nallow_anonymous true\n',
@@ -514,7 +514,7 @@ describe('check and start', () => {
       expect(refusal(text)).toContain('m.conf:1:1: syntax: this is a mosquitto.conf; `tidegate convert m.conf');
   });
 
-  test('take no HOCON for one', () => {
+  test('do not mistake HOCON for one', () => {
     for (const text of [
       'mqtt {\n  max_qos = 1\n}',
       'mqtt.max_qos = 1',

@@ -37,7 +37,7 @@ describe('files that NanoMQ ships', () => {
     expect(bridge.subscription[0]).toMatchObject({ retain: null, retainAsPublished: true, retainHandling: 2 });
   });
 
-  test('start: bridges of the documentation, empty texts being not given', () => {
+  test('start: bridges of the documentation, with empty strings treated as absent', () => {
     const [bridge] = config(file('bridge.conf')).bridges.mqtt;
     expect(bridge).toMatchObject({ clientId: null, username: null, password: null, tls: null });
     expect(bridge.forwards.map((rule) => rule.retain)).toEqual([true, null]);
@@ -128,10 +128,10 @@ describe('older forms', () => {
   });
 });
 
-describe('what is not written', () => {
+describe('the default for omitted settings', () => {
   const FILE = 'system { parallel = 0 }\nhttp_server { username = admin, password = public }';
 
-  test('is narrower than in NanoMQ, which one line says', () => {
+  test('is stricter than in NanoMQ, as one line reports', () => {
     const { config: narrow } = load(FILE);
     expect(narrow.listeners[0].host).toBe('127.0.0.1');
     expect(warnings(FILE).filter((line) => line.includes('NanoMQ would take'))).toEqual([
@@ -148,8 +148,8 @@ describe('what is not written', () => {
   });
 });
 
-describe('what is not known', () => {
-  test('warns where it is a block of something else, and stops where it could be ours or guards something', () => {
+describe('an unknown key', () => {
+  test('warns for a foreign block, and is an error if it may be ours or affects security', () => {
     expect(warnings('gateway_zmq { a = 1 }')).toEqual(['1:1 gateway_zmq: unknown key; it has no effect']);
     for (const text of ['listener { }', 'authentication { }', 'access_control { }', 'tls_options { }', 'nonsense = 1'])
       expect(problems(text)[0]).toContain('unknown key');
@@ -161,7 +161,7 @@ describe('what is not known', () => {
     expect(warnings(text)[0]).toContain('auth.http: is read as auth.http_auth');
   });
 
-  test('an include elsewhere names the folder and the way out', () => {
+  test('an include outside the folder is reported with the folder and a fix', () => {
     expect(problems('auth.password = {include "/etc/hostname"}')[0]).toMatch(
       /only files below \/\S+, the folder of the main file, can be included: move the file there/,
     );

@@ -77,7 +77,7 @@ const files = {
 };
 
 describe("a file of NanoMQ's", () => {
-  test('starts unchanged, with what it means', () => {
+  test('starts unchanged and keeps its meaning', () => {
     const c = config(FILE, { files });
     expect(c.mqtt).toMatchObject({
       maxPacketSize: 1048576,
@@ -129,7 +129,7 @@ describe("a file of NanoMQ's", () => {
     expect(config('sqlite.enable = false').persistence.enable).toBe(false);
   });
 
-  test('is told what is not here, each with its line', () => {
+  test('has its unsupported keys reported, each with its line', () => {
     const lines = FILE.split('\n');
     const told = warnings(FILE, { files });
     const [needless] = told.filter((line) => line.includes('needless here'));
@@ -162,7 +162,7 @@ describe("a file of NanoMQ's", () => {
     for (const [line, key] of [...quiet, ...loud]) expect(lines[Number(line) - 1]).toContain(key.split('.').at(-1));
   });
 
-  test('does not start when the files with its users and rights are missing', () => {
+  test('does not start when the files with its users and permissions are missing', () => {
     expect(problems(FILE)[0]).toContain('there is no file pwd.conf');
   });
 

@@ -13,7 +13,7 @@ const pair = (rules = `${FORWARDS}, ${SUBSCRIPTION}`, more = '') =>
   `bridges.nng.pair.d { enable = true, pair_url = "ipc:///tmp/d.ipc", ${more} ${rules} }`;
 
 describe('bridges.nng.push, pull and pair', () => {
-  test('have the words of pub and sub, and block by default', () => {
+  test('have the keys of pub and sub, and block by default', () => {
     const { nng } = config(`${push('spool = 64MB,')}\n${pull()}\n${pair(undefined, 'protocol = pair1,')}`).bridges;
     expect(nng.push[0]).toMatchObject({ type: 'push', overflow: 'block', spool: 64 << 20, forwards: [{ qos: 1 }] });
     expect(nng.pull[0]).toMatchObject({
@@ -46,7 +46,7 @@ describe('bridges.nng.push, pull and pair', () => {
       'bridges.nng.pub.p { enable = true, pub_url = "tcp://127.0.0.1:1", spool = 1MB, forwards = [ { local_topic = "a" } ] }';
     expect(warnings(idle)).toEqual([expect.stringContaining('nothing is kept')]);
   });
-  test('are changes of their own at a reload', () => {
+  test('count as separate changes on reload', () => {
     const changes = diffConfig(load(`${push()}\n${pull()}`), load(`${push('send_buffer = 1MB,')}\n${pair()}`));
     expect(changes.map(({ part, name, kind }) => `${part}.${name} ${kind}`)).toEqual([
       'bridges.nng.push.p changed',

@@ -35,7 +35,7 @@ describe('proxy', () => {
     });
   });
 
-  test('whose PROXY header is believed is a list of networks, or one', () => {
+  test('trusted PROXY senders are one network or a list', () => {
     const [edge] = config(proxy('default = a, proxy_protocol = true, proxy_protocol_from = "10.0.0.0/8"')).proxy;
     expect([edge.proxyProtocol, edge.proxyProtocolFrom]).toEqual([true, ['10.0.0.0/8']]);
     expect(problems(proxy('default = a, proxy_protocol = true, proxy_protocol_from = [ lb ]'))[0]).toContain(
@@ -43,7 +43,7 @@ describe('proxy', () => {
     );
   });
 
-  test('to believe anybody from other machines is warned about', () => {
+  test('trusting every remote sender causes a warning', () => {
     const doubts = (bind: string, more: string): string[] =>
       warnings(`${POOLS}proxy.p { bind = "${bind}", default = a, ${more} }`).filter((w) =>
         w.includes('proxy_protocol'),
@@ -99,7 +99,7 @@ describe('proxy', () => {
       expect(problems(format(written))[0]).toContain(problem);
   });
 
-  test('variables of certificates are known everywhere, and warned of where nobody is asked for one', () => {
+  test('certificate variables work everywhere, with a warning if no certificate is requested', () => {
     expect(routes('= "ssl_client_fingerprint_sha256 == ab"')[0].field).toBe('ssl_client_fingerprint_sha256');
     const set = proxy('default = a, set { clientid = "${ssl_client_serial}" }');
     expect(warnings(set).join()).toContain('no client can connect');
@@ -313,7 +313,7 @@ describe('upstreams', () => {
     expect(problems(proxy(keys)).join()).toContain(problem);
   });
 
-  test('servers that are spoken to over WebSocket have host and port', () => {
+  test('WebSocket servers have host and port', () => {
     const text = (keys: string) => `upstreams.a { ${keys} }`;
     expect(problems(text('servers = [ { addr = "unix:/run/s" } ], protocol = ws')).join()).toContain(
       'ws needs servers',

@@ -46,14 +46,14 @@ describe('the reference', () => {
     });
   }
 
-  test('every key has a sentence and no secret shows a default', () => {
+  test('every key has a description and no secret shows a default', () => {
     every(SECTIONS, '', (key, path) => {
       expect(key.doc.text, path).toMatch(key.doc.ignored ? /./ : /^\S.*[.)]$/);
       if (key.doc.secret) expect(key.doc.default ?? null, path).toBeNull();
     });
   });
 
-  test('a key of a part that is built at the start is marked as taking a restart, one that is looked at again is not', () => {
+  test('keys read only at startup are marked as requiring a restart; reloadable keys are not', () => {
     const again = /^(log\.level|http_server\.(username|password|users|jwt|last_values)\b.*|log\.uds_addr)/;
     for (const part of ['persistence', 'http_server', 'metrics', 'broker', 'log'] as const) {
       every({ [part]: SECTIONS[part] }, '', (key, path) => {
@@ -63,7 +63,7 @@ describe('the reference', () => {
     }
   });
 
-  test('every key stands in the Markdown tables', () => {
+  test('every key appears in the Markdown tables', () => {
     const text = referenceMarkdown(FOREIGN);
     every(SECTIONS, '', (_key, path) => expect(text).toContain(`${path.split('.').at(-1)}`));
   });

@@ -15,7 +15,7 @@ function changes(before: string, after: string): string[] {
 }
 
 describe('the difference of two configurations', () => {
-  test('is nothing where only places, spelling or order of keys differ', () => {
+  test('is empty if only locations, spelling or key order differ', () => {
     expect(changes(BASE, `\n\n# moved\n${BASE}`)).toEqual([]);
     expect(changes('mqtt.max_packet_size = 1MB', 'mqtt { max_packet_size = 1024KB }')).toEqual([]);
     const proxy =
@@ -24,7 +24,7 @@ describe('the difference of two configurations', () => {
     expect(changes(proxy, proxy.replace('~^x', '~^y'))).toEqual(['proxy p changed']);
   });
 
-  test('names listeners that come, go, move or let others in', () => {
+  test('lists listeners that are added, removed, moved or have new access rules', () => {
     expect(changes(BASE, BASE.replace('.b', '.c'))).toEqual(['listeners tcp.b removed', 'listeners tcp.c added']);
     expect(changes(BASE, BASE.replace(':2', ':3'))).toEqual(['listeners tcp.b changed rebind']);
     expect(changes(BASE, BASE.replace(':2"', ':2", allow_anonymous = false'))).toEqual(['listeners tcp.b changed']);
@@ -47,7 +47,7 @@ describe('the difference of two configurations', () => {
     ]);
   });
 
-  test('tells what takes a restart', () => {
+  test('reports changes that require a restart', () => {
     expect(changes('', 'mqtt.max_qos = 1')).toEqual(['mqtt changed']);
     expect(changes('', 'log.level = info')).toEqual(['log changed']);
     expect(changes('', 'log.to = file')).toEqual(['log changed restart']);
@@ -65,7 +65,7 @@ describe('the difference of two configurations', () => {
     ['http_server.tls.alpn = []', 'http_server.tls.alpn = [ "http/1.1" ]'],
     ['http_server.auth_type = basic', 'http_server.auth_type = no_auth'],
     ['http_server.password = b', 'http_server { password = c, port = 1 }'],
-  ])('tells that a restart is needed from %s to %s', (before, after) => {
+  ])('reports that a restart is needed from %s to %s', (before, after) => {
     expect(changes(HTTP + before, HTTP + after)).toEqual([expect.stringMatching(/ changed restart$/)]);
   });
 
@@ -74,11 +74,11 @@ describe('the difference of two configurations', () => {
     ['http_server.users { }', 'http_server.users.u { password = p }'],
     ['http_server.jwt { }', 'http_server.jwt.issuer = i'],
     ['webhook { url = "http://h" }', 'webhook { url = "http://i" }'],
-  ])('tells that no restart is needed from %s to %s', (before, after) => {
+  ])('reports that no restart is needed from %s to %s', (before, after) => {
     expect(changes(HTTP + before, HTTP + after)).toEqual([expect.stringMatching(/ changed$/)]);
   });
 
-  test('tells what a section that comes takes', () => {
+  test('lists an added section', () => {
     expect(changes('', 'webhook { url = "http://h" }')).toEqual(['webhook added']);
   });
 

@@ -25,7 +25,7 @@ describe('sizes and durations', () => {
     expect(parseSize('2GB')).toBe(2147483648);
   });
 
-  test('what is no size is refused', () => {
+  test('an invalid size is refused', () => {
     for (const text of ['', 'MB', '1TB', '-1', '1e3', '1.3B', '1 M B', '999999999999999GB'])
       expect(parseSize(text)).toBeNull();
   });
@@ -45,19 +45,19 @@ describe('sizes and durations', () => {
     expect(parseDuration('7', 'ms')).toBe(7);
   });
 
-  test('what is no duration is refused', () => {
+  test('an invalid duration is refused', () => {
     for (const text of ['', 's', '5 parsecs', '-1s', '1h30m', '1S', '0.0001s'])
       expect(parseDuration(text, 's')).toBeNull();
   });
 
-  test('values are written as people write them', () => {
+  test('values are formatted in human-readable form', () => {
     expect([0, 1000, 1024, 8388608, 1610612736].map(formatSize)).toEqual(['0', '1000', '1KB', '8MB', '1536MB']);
     expect([0, 250, 60000, 604800000, 90000].map(formatDuration)).toEqual(['0s', '250ms', '1m', '7d', '90s']);
   });
 });
 
 describe('addresses', () => {
-  test('host, port and path are told apart', () => {
+  test('host, port and path are separated', () => {
     expect(parseAddress('127.0.0.1:1883')).toEqual({ host: '127.0.0.1', port: 1883, path: '' });
     expect(parseAddress('[::1]:8083/mqtt')).toEqual({ host: '::1', port: 8083, path: '/mqtt' });
     expect(parseAddress('*:0')).toEqual({ host: '0.0.0.0', port: 0, path: '' });
@@ -65,13 +65,13 @@ describe('addresses', () => {
     expect(parseAddress('a.example.org:1')).toMatchObject({ host: 'a.example.org' });
   });
 
-  test('what is no address is refused', () => {
+  test('an invalid address is refused', () => {
     for (const text of ['', '1883', 'a b:1', '::1:1883', 'user@h:1', 'http://h:1', 'h:-1', 'h:x'])
       expect(parseAddress(text)).toContain('host:port expected');
     for (const text of ['h:70000', 'h:65536']) expect(parseAddress(text)).toBe('the port must be 0 to 65535');
   });
 
-  test('loopback is what only this machine reaches', () => {
+  test('only addresses local to this machine count as loopback', () => {
     for (const host of ['127.0.0.1', '127.9.9.9', '::1', 'localhost']) expect(isLoopback(host)).toBe(true);
     for (const host of ['0.0.0.0', '::', '10.0.0.1', 'localhost.example.org', '127.0.0.1.example.org', ''])
       expect(isLoopback(host)).toBe(false);
@@ -98,7 +98,7 @@ describe('URLs of SP sockets', () => {
     'ws://h:1/p',
     'wss://h:1',
   ];
-  for (const url of good) test(`${url} is taken`, () => expect(checkNngUrl(url)).toBeNull());
+  for (const url of good) test(`${url} is accepted`, () => expect(checkNngUrl(url)).toBeNull());
 
   const bad: [string, RegExp][] = [
     ['udp://127.0.0.1:1', /unknown scheme udp/],
@@ -123,7 +123,7 @@ describe('topic filters', () => {
       expect(checkTopicFilter(filter)).not.toBeNull();
   });
 
-  test('two filters meet when one topic matches both', () => {
+  test('two filters overlap when one topic matches both', () => {
     const meet: [string, string, boolean][] = [
       ['a/b', 'a/b', true],
       ['a/b', 'a/c', false],
@@ -186,7 +186,7 @@ describe('patterns', () => {
     for (const [source, text] of no) expect(of(source, true).test(text)).toBe(false);
   });
 
-  test('ordinary counts are taken and mean what they mean elsewhere', () => {
+  test('ordinary repeat counts are accepted with their usual meaning', () => {
     const uuid = '[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}';
     for (const [source, text] of [
       ['^[0-9a-f]{32}$', 'a'.repeat(32)],
@@ -232,7 +232,7 @@ describe('patterns', () => {
     ).toEqual(['ann', '42']);
   });
 
-  test('what cannot run in linear time, or is no pattern, is refused', () => {
+  test('invalid patterns and those that cannot run in linear time are refused', () => {
     for (const source of [
       '(a)\\1',
       '(?=a)b',

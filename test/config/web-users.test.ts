@@ -19,7 +19,7 @@ function problem(http: string): string {
 const SALT = Buffer.alloc(12, 1).toString('base64');
 const DIGEST = Buffer.alloc(64, 2).toString('base64');
 
-test('users come in the order of the file, the first one before them, disabled ones not at all', () => {
+test('users follow the primary user in file order; disabled ones are omitted', () => {
   const http = load(
     'username = a, password = p, users { c { password = pc, role = operator }, b { password = pb }, d { password = pd, enable = false } }',
   ).config.httpServer;
@@ -30,7 +30,7 @@ test('users come in the order of the file, the first one before them, disabled o
   ]);
 });
 
-test('users alone are credentials: another address than loopback is taken', () => {
+test('users count as credentials, so a non-loopback address is accepted', () => {
   expect(load('ip_addr = "0.0.0.0", users.a.password = p').config.httpServer?.ipAddr).toBe('0.0.0.0');
   expect(load('ip_addr = "0.0.0.0", users.a { password = p, enable = false }').config.httpServer?.ipAddr).toBe(
     '127.0.0.1',
@@ -41,7 +41,7 @@ test.each([
   `$6$${SALT}$${DIGEST}`,
   `$7$101$${SALT}$${DIGEST}`,
   '$argon2id$v=19$m=47104,t=1,p=1$c29tZXNhbHQxMjM$aGFzaGhhc2hoYXNoaGFzaA',
-])('the hash %s is taken', (hash) => {
+])('the hash %s is accepted', (hash) => {
   expect(problem(`users.a.password = "${hash}"`)).toBe('');
 });
 

@@ -15,7 +15,7 @@ beforeAll(async () => {
 });
 afterAll(() => stage.stop());
 
-test('a target is read or refused, and what is read holds no dot segment', () => {
+test('a target is parsed or refused, and never contains a dot segment', () => {
   const piece = fc.constantFrom('/', '.', '..', '%2e', '%2F', '%', '%zz', '\\', '\0', 'a', '?', '%ff', 'é', ';', '#');
   fc.assert(
     fc.property(fc.array(piece, { maxLength: 12 }), (pieces) => {
@@ -48,7 +48,7 @@ test('every JSON document of moderate depth is parsed as JSON.parse does', () =>
   );
 });
 
-test('nothing printable changes a terminal', () => {
+test('printable output contains no terminal controls', () => {
   fc.assert(
     fc.property(fc.string({ unit: 'binary' }), (text) => {
       // biome-ignore lint/suspicious/noControlCharactersInRegex: the pattern searches for them
@@ -57,7 +57,7 @@ test('nothing printable changes a terminal', () => {
   );
 });
 
-test('no Authorization or Cookie made up by chance is let in, and none breaks the server', async () => {
+test('no random Authorization or Cookie header is accepted or breaks the server', async () => {
   const text = fc.string({ unit: fc.constantFrom(...'Basic Bearer=;:,"%/+AZaz09.-_\t'), maxLength: 60 });
   await fc.assert(
     fc.asyncProperty(text, text, async (authorization, cookie) => {

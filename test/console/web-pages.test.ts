@@ -39,14 +39,14 @@ test.each([
   ['gzip;q=0', false],
   ['identity', false],
   [null, false],
-])('a page for Accept-Encoding %s is packed: %s', async (accepts, packed) => {
+])('a page for Accept-Encoding %s is compressed: %s', async (accepts, packed) => {
   stage = await new ConsoleStage({ pages: { page: (path) => (path === '/' ? PAGE : undefined) } }).start();
   const { encoding, vary, bytes } = await fetchBytes(accepts);
   expect([encoding, vary]).toEqual([packed ? 'gzip' : undefined, 'accept-encoding']);
   expect(packed ? gunzipSync(bytes) : bytes).toEqual(body);
 });
 
-test('without built pages / says so, and everything else is as unknown as ever', async () => {
+test('without built pages, / says so and other paths remain unknown', async () => {
   stage = await new ConsoleStage({ pages: null }).start();
   const reply = await ask(stage.server.port, 'GET', '/', { user: null });
   expect([reply.status, reply.headers['content-type']]).toEqual([404, 'text/plain; charset=utf-8']);

@@ -17,7 +17,7 @@ test('values of JSON are found by their paths, bounded in number and depth', () 
   expect(leavesOf(`${'['.repeat(200)}1${']'.repeat(200)}`)).toEqual([]);
 });
 
-test('CBOR and MessagePack are shown as JSON; bytes and big numbers as text; what is neither is told', () => {
+test('CBOR and MessagePack are shown as JSON, bytes and big numbers as text; other input is reported', () => {
   const cbor = Uint8Array.from(Buffer.from('a2616101616281f5', 'hex'));
   expect(JSON.parse(unpacked(cbor, 'cbor') ?? '')).toEqual({ a: 1, b: [true] });
   const packed = Uint8Array.from(Buffer.from('82a16101a162c40201ff', 'hex'));
@@ -27,7 +27,7 @@ test('CBOR and MessagePack are shown as JSON; bytes and big numbers as text; wha
   expect(unpacked(Uint8Array.from([0x01, 0x01]), 'cbor')).toBeNull();
 });
 
-test('User Properties are one on a line; a line without a colon and a name that comes twice are refused', () => {
+test('User Properties are one per line; a missing colon and a repeated name are refused', () => {
   expect(readUserProperties('unit: C\n\nwhere:hall 1:2 ')).toEqual({ unit: 'C', where: 'hall 1:2' });
   expect(readUserProperties('unit')).toBeNull();
   expect(readUserProperties('a: 1\na: 2')).toBeNull();

@@ -91,7 +91,7 @@ describe('figures', () => {
 });
 
 describe('a distribution', () => {
-  test('has a bar for each bucket between the first and the last that hold something', () => {
+  test('has a bar for each bucket from the first to the last non-empty one', () => {
     expect(barsOf([0.00001, 0.0001, 0.001, 0.01], [0, 3, 0, 1, 0])).toEqual([
       { bound: 0.0001, over: false, count: 3, share: 0.75 },
       { bound: 0.001, over: false, count: 0, share: 0 },
@@ -124,7 +124,7 @@ describe('payloads', () => {
     expect(hexDump(new Uint8Array(40), 16).split('\n')).toEqual([expect.stringMatching(/^000000/), '… 24']);
   });
 
-  test('bytes that are no text or no JSON are told apart', () => {
+  test('bytes that are not text or not JSON are recognised', () => {
     expect(asText(new Uint8Array([0xff, 0xfe]))).toBeNull();
     expect(prettyJson('{"a":[1]}')).toBe('{\n  "a": [\n    1\n  ]\n}');
     expect(prettyJson('{')).toBeNull();
@@ -132,7 +132,7 @@ describe('payloads', () => {
 });
 
 describe('frames', () => {
-  test('a trace header stands by itself, with and without a topic', () => {
+  test('a trace header is a separate part, with and without a topic', () => {
     const header = new Uint8Array(26);
     header.set([0x0a, 0xce]);
     const whole = (...parts: Uint8Array[]): Uint8Array => Uint8Array.from(parts.flatMap((part) => [...part]));
@@ -147,7 +147,7 @@ describe('frames', () => {
     expect(parts(cutPayload(whole(header, text('{}'))))).toEqual(['trace 26', 'payload 28']);
     expect(parts(cutPayload(text('a/b:c')))).toEqual(['payload 5']);
   });
-  test('a frame is cut before and behind its delimiter', () => {
+  test('a frame is split before and after its delimiter', () => {
     expect(cut(text('sensors:21.5'), text('21.5'), text(':'))).toEqual([
       { part: 'topic', start: 0, end: 7 },
       { part: 'delimiter', start: 7, end: 8 },
@@ -160,7 +160,7 @@ describe('frames', () => {
     expect(topic).toEqual({ part: 'topic', start: 0, end: 1 });
   });
 
-  test('a payload that was packed on its way ends at the first delimiter', () => {
+  test('a frame with an encoded payload is split at the first delimiter', () => {
     expect(cut(text('a:MQ=='), text('1'), text(':')).map(({ part }) => part)).toEqual([
       'topic',
       'delimiter',
@@ -169,7 +169,7 @@ describe('frames', () => {
     expect(cut(text('abc'), text('1'), text(':'))).toEqual([{ part: 'frame', start: 0, end: 3 }]);
   });
 
-  test('parts stand one behind the other and fill the frame, whatever the rule makes', () => {
+  test('parts are contiguous and fill the frame, for any rule', () => {
     const words = fc.string({ minLength: 1, maxLength: 8, unit: 'grapheme-ascii' });
     fc.assert(
       fc.property(words, words, fc.uint8Array({ maxLength: 20 }), (topic, nngDelimiter, payload) => {
@@ -195,7 +195,7 @@ describe('frames', () => {
     );
   });
 
-  test('a part that is not there is not found', () => {
+  test('a missing part is not found', () => {
     expect([indexOf(text('abc'), text('bc')), indexOf(text('abc'), text('x')), indexOf(text('abc'), text(''))]).toEqual(
       [1, -1, -1],
     );
@@ -219,7 +219,7 @@ describe('rates', () => {
     expect(series.rate('n')).toBeNull();
   });
 
-  test('a counter that falls begins anew, a sample from the past is left out', () => {
+  test('a counter that decreases starts over, and an out-of-order sample is ignored', () => {
     const series = new SampleSeries(10);
     for (const sample of [at(0, 100), at(2000, 5), at(1000, 50)]) series.add(sample, ['n']);
     expect(series.length).toBe(1);
@@ -234,7 +234,7 @@ describe('rates', () => {
 });
 
 describe('the tree of topics', () => {
-  test('levels count what is at and below them', () => {
+  test('level counts include their descendants', () => {
     const root = emptyTree();
     for (const topic of ['a/b', 'a/c', 'a/b', '/x']) addRetained(root, topic);
     for (const filter of ['a/#', 'a/b']) addSubscriber(root, filter);
@@ -250,7 +250,7 @@ describe('the tree of topics', () => {
     expect(sorted(root.children).map(({ name }) => name)).toEqual(['#', '+', 'a', 'b2', 'b10']);
   });
 
-  test('branches have the rates of all below them, and can stand by them', () => {
+  test('branches sum the rates below them, and can be sorted by rate', () => {
     const root = emptyTree();
     const traffic = (rate: number): Traffic => ({ messages: 9, bytes: 90, messages_rate: rate, bytes_rate: rate * 10 });
     addSubscriber(root, 'c/#');
@@ -264,7 +264,7 @@ describe('the tree of topics', () => {
     expect(sorted(root.children, true).map(({ name }) => name)).toEqual(['b', 'a', 'c']);
   });
 
-  test('topic filters are those that the gateway takes', () => {
+  test('topic filters are validated as in the gateway', () => {
     const text = fc
       .array(fc.constantFrom('a', '+', '#', '', 'a+', '#a', '\0', ' '), { maxLength: 4 })
       .map((levels) => levels.join('/'));
@@ -276,7 +276,7 @@ describe('the tree of topics', () => {
   });
 });
 
-describe('the configuration beside its defaults', () => {
+describe('the configuration compared with its defaults', () => {
   const key = (name: string, value: KeyInfo['default']): KeyInfo => ({
     ...{ key: name, type: 'text', text: '', unit: null, restart: false, secret: false },
     ...(value === undefined ? {} : { default: value }),
@@ -294,7 +294,7 @@ describe('the configuration beside its defaults', () => {
     expect(book.find(['listeners', 'nothing', 'bind'])).toBeNull();
   });
 
-  test('what is as by default does not differ; what has no default does', () => {
+  test('default values do not count as changed; values without a default do', () => {
     const tree = {
       mqtt: { max_qos: 2 },
       listeners: { tcp: { bind: '0.0.0.0:1883' } },
@@ -351,7 +351,7 @@ describe('bridge documents', () => {
     expect(bridgeDocument(emptyBridge('pull'))).not.toHaveProperty('document.forwards');
   });
 
-  test('a rule keeps what the form has no field for, and words that are no numbers', () => {
+  test('a rule keeps keys that the form has no field for, and non-numeric values', () => {
     const rule = ruleForm({ local_topic: 'a', qos: 1, payload: 'base64', retain: true });
     expect(ruleDocument('pub', { ...rule, qos: 'x' })).toMatchObject({ payload: 'base64', qos: 'x', retain: true });
   });
@@ -379,7 +379,7 @@ describe('tracks', () => {
   const counters = (index: number) => ({ index, matched: 0, forwarded: 0, bytes: 0, dropped: {} });
   const state = { name: 'x', enable: true, state: 'listening', last_error: null };
 
-  test('rules of every kind of bridge are found with the way they carry', () => {
+  test('rules of every kind of bridge are found with their direction', () => {
     const found = (bridge: BridgeActivity): string[] => tracksOf(bridge).map(({ key }) => key);
     expect(found({ ...state, kind: 'nng', type: 'pull', rules: [counters(0)] })).toEqual(['nng/pull/x/in/0']);
     expect(found({ ...state, kind: 'nng', type: 'pair', rules: [counters(0)], taking: [counters(0)] })).toEqual([
@@ -390,7 +390,7 @@ describe('tracks', () => {
     expect(found({ ...state, kind: 'mqtt', type: null, rules: [], remote })).toEqual(['mqtt//x/in/1']);
   });
 
-  test('the direction is told in arrows', () => {
+  test('the direction is shown with arrows', () => {
     const told = (kind: 'nng' | 'mqtt', type: BridgeActivity['type']): string => directionOf({ kind, type });
     expect([told('nng', 'pub'), told('nng', 'pull'), told('nng', 'pair'), told('mqtt', null)]).toEqual([
       'MQTT → NNG',
@@ -410,12 +410,12 @@ describe('words', () => {
     sources.flatMap((source) => [...source.matchAll(/\bt\(\s*'([^']+)'/g)].map((found) => found[1])),
   );
 
-  test('every text of the pages has its Chinese', () => {
+  test('every text of the pages has a Chinese translation', () => {
     expect([...used].filter((word) => !Object.hasOwn(CHINESE, word))).toEqual([]);
     expect(used.size).toBeGreaterThan(200);
   });
 
-  test('translations have the same gaps as the texts', () => {
+  test('translations have the same placeholders as the texts', () => {
     const gaps = (word: string): string[] => (word.match(/\{\w+\}/g) ?? []).sort();
     for (const [english, chinese] of Object.entries(CHINESE)) {
       expect(chinese, english).not.toBe('');
@@ -429,7 +429,7 @@ describe('words', () => {
 });
 
 describe('answers of the gateway', () => {
-  test('are put into Chinese with their names and figures', () => {
+  test('are translated into Chinese with their names and numbers', () => {
     expect(inChinese('granted with QoS 1')).toBe('已授权，QoS 1');
     expect(inChinese('connection refused (ECONNREFUSED)')).toBe('连接被拒绝（ECONNREFUSED）');
     expect(inChinese('invalid value: mqtt.max_qos: 0 to 2 expected')).toBe('值不正确：mqtt.max_qos：应在 0 到 2 之间');
@@ -437,7 +437,7 @@ describe('answers of the gateway', () => {
     expect(inChinese(`${'x'.repeat(700)}: invalid value`)).toContain('invalid value');
   });
 
-  test('have the same gaps in both languages', () => {
+  test('have the same placeholders in both languages', () => {
     const gaps = (word: string): string[] => [...new Set(word.match(/\{\w+\}/g) ?? [])].sort();
     for (const [english, chinese] of Object.entries(ANSWERS)) expect(gaps(chinese), english).toEqual(gaps(english));
   });
@@ -449,7 +449,7 @@ describe('answers of the gateway', () => {
 });
 
 describe('descriptions of configuration keys', () => {
-  test('are there in Chinese, and none for a key that is gone', () => {
+  test('exist in Chinese, and none is left for a removed key', () => {
     const texts = new Set(configKeys().map(({ text: words }) => words));
     expect([...texts].filter((words) => !Object.hasOwn(KEY_TEXTS, words))).toEqual([]);
     expect(Object.keys(KEY_TEXTS).filter((words) => !texts.has(words))).toEqual([]);

@@ -40,7 +40,7 @@ const PASSWORDS = [
 ];
 
 export function authenticatorContract(name: string, subject: AuthenticatorUnderTest): void {
-  describe(`${name} as a source of users`, () => {
+  describe(`${name} as an authenticator`, () => {
     let control: AccessControl;
     let password: Uint8Array;
     beforeAll(async () => {
@@ -66,7 +66,7 @@ export function authenticatorContract(name: string, subject: AuthenticatorUnderT
       expect(result.why, what).toMatch(/^[a-z-]+$/);
     }
 
-    it('lets the known user in as itself', async () => {
+    it('accepts the known user under its own name', async () => {
       const more = { clientId: 'dev-1', remoteAddress: '10.1.2.3' };
       expect(await ask(subject.known, password, more)).toMatchObject({
         accepted: true,
@@ -85,13 +85,13 @@ export function authenticatorContract(name: string, subject: AuthenticatorUnderT
       expectRefusal(await ask(subject.known, Buffer.concat([password, Buffer.from('x')])), 'one byte more');
     });
 
-    it('refuses the known user without password, and nobody at all', async () => {
+    it('refuses the known user without a password, and a client without a user', async () => {
       for (const secret of [null, '']) expectRefusal(await ask(subject.known, secret), 'no password');
       for (const user of [null, '']) expectRefusal(await ask(user, null), 'no user');
       expectRefusal(await ask(null, 'x'), 'only a password');
     });
 
-    it('answers many at once, each for itself', async () => {
+    it('answers concurrent requests independently', async () => {
       const answers = await Promise.all(
         Array.from({ length: 60 }, (_, i) => ask(subject.known, i % 2 === 0 ? password : 'wrong')),
       );

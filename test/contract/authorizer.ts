@@ -18,7 +18,7 @@ export interface AuthorizerUnderTest {
 const SERVER_TOPICS = ['$SYS', '$SYS/broker/uptime', '$SYSx', '$CONTROL/x', '$CONTROL', '$share/g/yes/1', '$sharex'];
 
 export function authorizerContract(name: string, subject: AuthorizerUnderTest): void {
-  describe(`${name} as a source of rights`, () => {
+  describe(`${name} as an authorizer`, () => {
     let control: AccessControl;
     let authorizer: Authorizer;
     let who: Identity;
@@ -32,31 +32,31 @@ export function authorizerContract(name: string, subject: AuthorizerUnderTest): 
       await subject.done?.();
     });
 
-    it('allows what it grants', async () => {
+    it('allows granted topics', async () => {
       for (const topic of ['yes', 'yes/1', 'yes/a/b', 'yes/'])
         expect(await authorizer.publish(who, topic, 1, false), topic).toBe(true);
       expect(await authorizer.subscribe(who, 'yes/#', 1)).toBe(true);
       expect(authorizer.deliver(who, 'yes/1')).toBe(true);
     });
 
-    it('refuses to publish what it does not grant', async () => {
+    it('refuses publishes to topics it does not grant', async () => {
       for (const topic of ['no', 'no/1', 'yesx', 'Yes/1', '/yes/1', '$yes/1', '$x/yes']) {
         expect(await authorizer.publish(who, topic, 0, true), topic).toBe(false);
       }
     });
 
-    it('keeps what may not be read from the client, at SUBSCRIBE or at delivery', async () => {
+    it('withholds unreadable topics from the client, at SUBSCRIBE or at delivery', async () => {
       expect(await authorizer.subscribe(who, 'no/#', 0)).toBe(!subject.refusesSubscribe);
       expect(authorizer.deliver(who, 'no/1')).toBe(!subject.filtersDelivery);
       expect(subject.refusesSubscribe || subject.filtersDelivery).toBe(true);
     });
 
-    it('refuses topics of the server', async () => {
+    it('refuses server topics', async () => {
       for (const topic of SERVER_TOPICS) expect(await authorizer.publish(who, topic, 0, false), topic).toBe(false);
       expect(authorizer.deliver(who, '$share/g/yes/1')).toBe(false);
     });
 
-    it('explains what it says', async () => {
+    it('explains its verdicts', async () => {
       for (const topic of ['yes/1', 'no/1', '$SYS/x']) {
         const allowed = await authorizer.publish(who, topic, 0, false);
         expect(authorizer.explain(who, 'publish', topic), topic).toEqual({ allowed, rule: expect.stringMatching(/./) });
@@ -65,7 +65,7 @@ export function authorizerContract(name: string, subject: AuthorizerUnderTest): 
       }
     });
 
-    it('has a version that does not fall', () => {
+    it('has a version that never decreases', () => {
       const before = authorizer.version;
       expect(Number.isSafeInteger(before)).toBe(true);
       expect(authorizer.version).toBeGreaterThanOrEqual(before);

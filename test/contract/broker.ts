@@ -50,7 +50,7 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       return client.publish(topic, bytes, 2, bytes.length - 2, qos, retain);
     };
 
-    test('a local client gets what matches, in order, once for each of its subscriptions', async () => {
+    test('a local client gets matching messages, in order, once for each of its subscriptions', async () => {
       room = await open();
       const local = room.broker.attach(BRIDGE);
       const [first, second] = [new Listener(), new Listener()];
@@ -64,7 +64,7 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       expect(second.heard).toEqual(['a/b 1 0']);
     });
 
-    test('what a local client publishes reaches clients, and its outcome is told', async () => {
+    test("a local client's publish reaches clients, and its outcome is reported", async () => {
       room = await open({ authorizer: { publish: (_, topic) => topic !== 'no' } });
       const local = room.broker.attach(BRIDGE);
       const client = await room.client('c', V4);
@@ -158,7 +158,7 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       expect([...room.broker.subscriptions('nobody')]).toEqual([]);
     });
 
-    test('what happens to clients is told in order, and only to who still listens', async () => {
+    test('client events are emitted in order, and only to current listeners', async () => {
       room = await open();
       const told: string[] = [];
       const tell = (event: BrokerEvent): void => {
@@ -177,7 +177,7 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       expect(told).toEqual(['connected c', 'subscribed c', 'disconnected c']);
     });
 
-    test('a kicked client is closed; its session goes only when that is asked for', async () => {
+    test('a kicked client is closed; its session is removed only on request', async () => {
       room = await open();
       const first = await room.client('c', KEEP);
       await first.subscribe('t', 1);
@@ -191,7 +191,7 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       expect(room.broker.kick('nobody', true)).toBe(false);
     });
 
-    test('rights that change hold for what is delivered next', async () => {
+    test('changed permissions apply to the next delivery', async () => {
       let allowed = true;
       room = await open({ authorizer: { deliver: () => allowed } });
       const client = await room.client('c', V4);
@@ -205,7 +205,7 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       expect((await client.messages()).map((m) => m.payload)).toEqual(['1']);
     });
 
-    test('the limit of subscriptions holds within one SUBSCRIBE whose verdicts come later', async () => {
+    test('the subscription limit applies within one SUBSCRIBE with asynchronous verdicts', async () => {
       room = await open({ limits: { maxSubscriptions: 2 }, authorizer: { subscribe: async () => true } });
       const client = await room.client('c', V4);
       const options = { qos: 0, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
@@ -258,7 +258,7 @@ export function brokerContract(name: string, open: (options?: RoomOptions) => Pr
       expect(receiver.heard.sort()).toEqual(['a a 0', 'b b 0', 'c c 0']);
     });
 
-    test('stop closes all clients and takes no more; a second one changes nothing', async () => {
+    test('stop closes all clients and accepts no more; a second stop does nothing', async () => {
       room = await open();
       const client = await room.client('c', V4);
       await room.broker.stop(0);

@@ -99,7 +99,7 @@ export function spContract(contract: SpContract): void {
         const texts = ['one', 'two', '', 'a\x00\xff'];
         expect(await deliver(pub, sub, texts)).toEqual(texts);
       });
-      test(`sub0 that listens takes from a pub0 that dials over ${scheme}`, async () => {
+      test(`a listening sub0 receives from a dialling pub0 over ${scheme}`, async () => {
         const [sub, pub] = await pair('sub0', 'pub0', scheme);
         expect(await deliver(pub, sub, hundred)).toEqual(hundred);
       });
@@ -128,7 +128,7 @@ export function spContract(contract: SpContract): void {
       await sub.watch.until(() => arrived(sub).length > 0);
       expect(arrived(sub)).toEqual(['topic:payload']);
     });
-    test('send copies what it needs before it returns', async () => {
+    test('send copies its input before it returns', async () => {
       const [pub, sub] = await pair('pub0', 'sub0');
       const body = Buffer.from('first');
       pub.socket.send(new Uint8Array(0), body, 0, 5);
@@ -136,7 +136,7 @@ export function spContract(contract: SpContract): void {
       await sub.watch.until(() => arrived(sub).length > 0);
       expect(arrived(sub)).toEqual(['first']);
     });
-    test('sub0 lets through only what begins with a subscribed prefix', async () => {
+    test('sub0 passes only messages that begin with a subscribed prefix', async () => {
       const [pub, sub] = await pair('pub0', 'sub0');
       sub.socket.unsubscribe(new Uint8Array(0));
       for (const prefix of ['a/', '1', '2', '3']) sub.socket.subscribe(Buffer.from(prefix));
@@ -205,7 +205,7 @@ export function spContract(contract: SpContract): void {
       sub.socket.dial(urls[1]);
       await linked(pub, sub);
     });
-    test('a wrong URL is refused', () => {
+    test('an invalid URL is refused', () => {
       const { socket } = open('pub0');
       expect(() => socket.listen('foo://x')).toThrowError(/unknown scheme/);
       expect(() => socket.dial('ipc://relative')).toThrowError(/three slashes/);

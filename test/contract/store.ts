@@ -56,7 +56,7 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       expect(one(await afterCrash(), 'c').session).toEqual(wanted);
     });
 
-    test('a session survives with how its client came, and when what vouched for it ends', async () => {
+    test("a session survives with its client's origin and the expiry of its credentials", async () => {
       const { journal, afterCrash } = await started();
       const claims = new Map<string, unknown>([
         ['acl', { pub: ['a/#'] }],
@@ -75,7 +75,7 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       expect(one(await afterCrash(), 'c').session).toEqual(wanted);
     });
 
-    test('a retained message survives with how its publisher came, also where another one had published before', async () => {
+    test("a retained message survives with its publisher's origin, also after replacing another's", async () => {
       const { journal, afterCrash } = await started();
       const by = (listener: string, more = {}): Origin => ({
         ...ORIGIN,
@@ -133,7 +133,7 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       expect(restored.retained.map((m) => m.topic).sort()).toEqual(names.map((n) => `r/${n}`).sort());
     });
 
-    test('a deleted session takes everything of it along', async () => {
+    test('deleting a session deletes all its data', async () => {
       const { journal, afterCrash } = await started();
       for (const id of ['gone', 'kept']) {
         journal.sessionPut(session(id));
@@ -149,7 +149,7 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       expect(restored.sessions.map((s) => s.session.clientId)).toEqual(['kept']);
     });
 
-    test('a session that begins again has nothing of the one before', async () => {
+    test('a recreated session inherits nothing from the previous one', async () => {
       const { journal, afterCrash } = await started();
       journal.sessionPut(session('c'));
       journal.subscriptionPut('c', subscription('old'));
@@ -236,7 +236,7 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       ]);
     });
 
-    test('the queue keeps its order whatever was committed when', async () => {
+    test('the queue keeps its order regardless of commit timing', async () => {
       const { journal, afterCrash } = await started();
       journal.sessionPut(session('c'));
       for (let n = 1; n <= 60; n++) {
@@ -354,7 +354,7 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       },
     );
 
-    test('what expired meanwhile is not restored, what was sent already is', async () => {
+    test('messages that expired meanwhile are not restored unless they were already sent', async () => {
       const { journal, afterCrash } = await started();
       journal.sessionPut(session('c'));
       const past = Date.now() - 1000;
@@ -367,7 +367,7 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       expect(restored.retained).toEqual([]);
     });
 
-    test('close() writes what is open', async () => {
+    test('close() writes pending changes', async () => {
       const store = make();
       const journal = store.make();
       open.push(journal);
@@ -380,7 +380,7 @@ export function storeContract(name: string, make: () => StoreUnderTest): void {
       expect(one(await second.load(), 'c').queue).toHaveLength(5000);
     });
 
-    test('a restored session goes on under its old number', async () => {
+    test('a restored session keeps its number', async () => {
       const store = make();
       const first = store.make();
       open.push(first);

@@ -193,7 +193,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       await got.when(() => got.bytes === 1);
     });
 
-    it('holds bytes back while paused and goes on after resume', async () => {
+    it('holds bytes back while paused and continues after resume', async () => {
       const { near, far } = await connect();
       const got = new Catch(far);
       near.write(Buffer.from('1'), ignore);
@@ -235,7 +235,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       expect([first.all.toString(), second.all.toString()]).toEqual(['one', 'two']);
     });
 
-    it('sends what is queued before end closes', async () => {
+    it('sends queued data before end closes', async () => {
       const { near, far } = await connect();
       const [atNear, atFar] = [new Catch(near), new Catch(far)];
       const out = pattern(3_000_000);
@@ -246,7 +246,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       expect(atFar.all.equals(out)).toBe(true);
     });
 
-    it('throws away what comes in after end', async () => {
+    it('discards data that arrives after end', async () => {
       const { near, far } = await connect();
       const [atNear, atFar] = [new Catch(near), new Catch(far, true)];
       near.end();
@@ -310,7 +310,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       expect(counts.every((count) => count === 1)).toBe(true);
     });
 
-    it('says by whom it was closed', async () => {
+    it('reports which side closed it', async () => {
       const { near, far } = await connect();
       const [atNear, atFar] = [new Catch(near), new Catch(far)];
       far.end();
@@ -318,7 +318,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       expect(await atNear.closed()).toEqual({ by: 'peer' });
     });
 
-    it('says that it is closed once, also to a handler that comes late', async () => {
+    it('reports its close once, also to a late handler', async () => {
       const { near, far } = await connect();
       const [atNear, atFar] = [new Catch(near), new Catch(far)];
       near.destroy();
@@ -332,7 +332,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       expect(atFar.closes.length).toBe(1);
     });
 
-    it('says to a handler set after the close that it is closed', async () => {
+    it('reports its close to a handler set afterwards', async () => {
       const { near, far } = await connect();
       const atFar = new Catch(far);
       near.destroy();
@@ -356,7 +356,7 @@ export function describeTransport(name: string, traits: Traits, carrier: Carrier
       expect(chunks).toBe(1);
     });
 
-    it('destroys after the grace when the peer does not read', async () => {
+    it('destroys after the grace period when the peer does not read', async () => {
       const { near, far } = await connect();
       const got = new Catch(near);
       far.pause();

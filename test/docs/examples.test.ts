@@ -197,7 +197,7 @@ describe('drawings', () => {
 });
 
 describe('links', () => {
-  it.each(pages)('$name leads somewhere', ({ name, text }) => {
+  it.each(pages)('$name has no broken links', ({ name, text }) => {
     const links = [...text.replaceAll(/^```[\s\S]*?^```$/gm, '').matchAll(/\]\(([^)\s]+)\)/g)].map(([, link]) => link);
     const broken = links.filter((link) => {
       if (/^[a-z]+:/.test(link)) return false;

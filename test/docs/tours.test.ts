@@ -21,7 +21,7 @@ afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
 describe.skipIf(!isolated)(`guides${isolated ? '' : ' (no network of its own: unshare -rn is not allowed)'}`, () => {
   it.each(pages)(
-    '%s does what it shows',
+    '%s produces the output it shows',
     (name) => {
       const script = 'ip link set lo up && exec npx tsx test/docs/tour.ts "$0" "$1"';
       const place = mkdtempSync(path.join(folder, 'page-'));
@@ -34,7 +34,7 @@ describe.skipIf(!isolated)(`guides${isolated ? '' : ' (no network of its own: un
   );
 });
 
-describe('what a page shows', () => {
+describe('a session in a page', () => {
   it('is compared line by line, with ... for any text and, alone, for any lines', () => {
     expect(matches(['a', 'b ... d'], ['a', 'b c d'])).toBe(true);
     expect(matches(['...', 'b'], ['x', 'y', 'b'])).toBe(true);
@@ -44,7 +44,7 @@ describe('what a page shows', () => {
     expect(matches(['a...'], ['ba'])).toBe(false);
   });
 
-  it('is read as commands by terminal, with what they print and lines that go on', () => {
+  it('is parsed into commands by terminal, with their output and continuation lines', () => {
     const page = '```console\n(one)$ a \\\n  b\nout\n$ c\n```\n```hocon\n# file x.conf\nk = 1\n```\n';
     expect(blocksOf(page)).toEqual([
       {

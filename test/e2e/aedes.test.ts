@@ -43,7 +43,7 @@ async function connect(port: number, options: mqtt.IClientOptions = {}): Promise
 describe.skipIf(client === null)(
   `mosquitto's clients${client === null ? ' (mosquitto-clients is not installed)' : ''}`,
   () => {
-    test('publish and subscribe at every QoS; version 5 is told why not', async () => {
+    test('publish and subscribe at every QoS; version 5 is refused with a reason', async () => {
       const { port } = await gatewayWith('');
       const to = ['-h', '127.0.0.1', '-p', String(port)];
       for (const qos of ['0', '1', '2']) {
@@ -82,7 +82,7 @@ test('messages cross an NNG bridge both ways', async () => {
   expect(await came).toMatch(/^down/);
 });
 
-test('users and rights of files hold, and a reload closes who may not stay', async () => {
+test('users and permissions from files apply, and a reload disconnects revoked clients', async () => {
   const gateway = await gatewayWith('auth { allow_anonymous = false, password { "u" : "secret", "v" : "other" } }');
   await expect(connect(gateway.port)).rejects.toThrow(/Not authorized/i);
   await expect(connect(gateway.port, { username: 'u', password: 'wrong' })).rejects.toThrow(/Not authorized/i);

@@ -66,7 +66,7 @@ function configuration(text = CONF): string {
 }
 
 describe.skipIf(!existsSync(MAIN))('the command', () => {
-  it('tells that it is ready, with its addresses, as its last line of the start', async () => {
+  it('logs that it is ready, with its addresses, as the last startup line', async () => {
     const gateway = tidegate('start', '-c', configuration());
     await gateway.until(/GW-READY.*\n/);
     const last = JSON.parse(gateway.text().trimEnd().split('\n').at(-1) ?? '');
@@ -74,7 +74,7 @@ describe.skipIf(!existsSync(MAIN))('the command', () => {
     expect(JSON.stringify(last)).toMatch(/127\.0\.0\.1:[1-9]\d*/);
   });
 
-  it.each(['SIGTERM', 'SIGINT'] as const)('ends with 0 at %s while clients are connected', async (signal) => {
+  it.each(['SIGTERM', 'SIGINT'] as const)('exits with 0 at %s while clients are connected', async (signal) => {
     const gateway = tidegate('start', '-c', configuration());
     const [, port] = await gateway.until(/GW-READY.*127\.0\.0\.1:(\d+)/);
     const client = net.connect(Number(port), '127.0.0.1');
@@ -84,7 +84,7 @@ describe.skipIf(!existsSync(MAIN))('the command', () => {
     expect(await gateway.exit).toBe(0);
   });
 
-  it('ends with 1 and names the port when it is taken', async () => {
+  it('exits with 1 and names the port when it is taken', async () => {
     const other = net.createServer();
     await new Promise<void>((resolve) => other.listen(0, '127.0.0.1', resolve));
     const { port } = other.address() as net.AddressInfo;

@@ -70,7 +70,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     rmSync(folder, { recursive: true, force: true });
   });
 
-  test('a bridge to a broker is added, refused at its field, corrected, seen carrying, changed and removed', async () => {
+  test('an MQTT bridge is added, refused at a field, corrected, used, changed and removed', async () => {
     const page = await console('Bridges');
     await page.getByRole('button', { name: 'Add a bridge' }).click();
     const form = page.getByRole('dialog');
@@ -119,7 +119,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     expect(opened?.complaints).toEqual([]);
   }, 60_000);
 
-  test('a user is added, logs in with his role, and is let in no more when removed', async () => {
+  test('a user is added, logs in with the assigned role, and is refused after removal', async () => {
     const page = await console('Security');
     await page.getByRole('button', { name: 'Add a user' }).click();
     const form = page.getByRole('dialog');
@@ -151,7 +151,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     expect(opened?.complaints).toEqual([]);
   }, 60_000);
 
-  test('a rule is added, refused at its field, tried on a sample, seen counting, switched off and removed', async () => {
+  test('a rule is added, refused at a field, tested on a sample, counted, disabled and removed', async () => {
     const page = await console('Rules');
     await page.getByText('No rules yet.').waitFor();
     await page.getByRole('button', { name: 'Add a rule' }).click();
@@ -241,7 +241,7 @@ describe.skipIf(missing !== null)(`changes in the console${missing === null ? ''
     }
   }, 60_000);
 
-  test('a change or reload that is not fully applied names what is left', async () => {
+  test('a change or reload that is not fully applied lists the remaining parts', async () => {
     const page = await console('Configuration');
     await page.getByRole('button', { name: 'Change listeners.tcp.bind' }).click();
     await page.getByLabel('listeners.tcp.bind', { exact: true }).fill(`127.0.0.1:${remote.port}`);

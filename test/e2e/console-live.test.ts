@@ -97,7 +97,7 @@ describe.skipIf(missing !== null)(`the console in a browser (${missing ?? 'there
     [390, 844],
     [1440, 900],
   ])(
-    'ids that differ in their last letter only can be told apart at %i px, and their clients disconnected',
+    'ids that differ only in their last letter are distinguishable at %i px and can be disconnected',
     async (width, height) => {
       const page = await show('Clients', { viewport: { width, height } });
       const name = page.locator(`.identifier[title="${UUID}"]`);
@@ -118,7 +118,7 @@ describe.skipIf(missing !== null)(`the console in a browser (${missing ?? 'there
     },
   );
 
-  test('a gateway that stops answering turns the page grey within five seconds; it comes back by itself', async () => {
+  test('an unresponsive gateway turns the page grey within five seconds; the page then recovers', async () => {
     const page = await show('Overview');
     await page.getByRole('status').filter({ hasText: 'Live' }).first().waitFor();
     // The first counters have arrived.

@@ -43,7 +43,7 @@ async function show(page: Page, title: string): Promise<void> {
   await page.getByRole('heading', { level: 1, name: title, exact: true }).waitFor();
 }
 
-describe.skipIf(why !== null)(`what operators set up${why === null ? '' : `: ${why}`}`, () => {
+describe.skipIf(why !== null)(`operator tasks${why === null ? '' : `: ${why}`}`, () => {
   beforeAll(async () => {
     await buildPages();
     authority = new Authority('Plant Authority');
@@ -246,7 +246,7 @@ const NAMES =
   /Tidegate \d|Node\.js|User Property|MQTT|NNG|JSON|PEM|CEL|QoS|WebSocket|\bCN=|tidegate passwd|Basic Auth/g;
 
 describe.skipIf(why !== null)('the pages in Chinese', () => {
-  test('hold no English sentence, in dialogs and refusals neither', async () => {
+  test('contain no English sentence, even in dialogs and errors', async () => {
     const browserHere = await launch();
     const dynsec = path.join(mkdtempSync(path.join(os.tmpdir(), 'zh-')), 'ds.json');
     const at = await testGateway(`${BASE}auth.dynamic_security { enable = true, file = "${dynsec}" }

@@ -38,7 +38,7 @@ async function console(title: string, more: Parameters<typeof open>[2] = {}): Pr
   return page;
 }
 
-describe.skipIf(missing !== null)(`the past in the console${missing === null ? '' : `: ${missing}`}`, () => {
+describe.skipIf(missing !== null)(`history in the console${missing === null ? '' : `: ${missing}`}`, () => {
   beforeAll(async () => {
     await buildPages();
     await start();
@@ -65,7 +65,7 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     rmSync(folder, { recursive: true, force: true });
   });
 
-  test('charts of an hour have what was before the restart, and show time and values under the pointer', async () => {
+  test('one-hour charts include data from before the restart, and show time and values on hover', async () => {
     const page = await console('Overview');
     const history = page.waitForResponse(/history\?from=-60m/);
     await page.getByRole('group', { name: 'Chart range' }).getByRole('button', { name: '1h' }).click();
@@ -82,7 +82,7 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     await picture(page, 'overview-hour');
   }, 60_000);
 
-  test('charts of ten minutes have the past without a single live sample', async () => {
+  test('ten-minute charts show history without any live sample', async () => {
     const page = await console('Overview');
     await page.route('**/api/v4/events*', () => {});
     await page.reload();
@@ -124,7 +124,7 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     await picture(page, 'recording');
   }, 60_000);
 
-  test('a recorded topic shows its history: messages and a number of them over time, below its values', async () => {
+  test('a recorded topic shows its history below its values: messages and a numeric chart', async () => {
     const page = await console('Topics');
     await client.publishAsync('plant/9', JSON.stringify({ site: { t: 7 }, name: 'a' }), { qos: 1, retain: true });
     await page.getByRole('searchbox').fill('plant/9');
@@ -153,7 +153,7 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
     expect(await faults(page)).toEqual([]);
   }, 60_000);
 
-  test('a topic shows its last message from before it was opened, which value has changed, and a number over time', async () => {
+  test('a topic shows its last message from before it was opened, changed values and a chart', async () => {
     const page = await console('Topics');
     const publish = (t: number): Promise<unknown> =>
       client.publishAsync('hall/1', JSON.stringify({ t, name: 'north' }), { qos: 1 });
@@ -214,7 +214,7 @@ describe.skipIf(missing !== null)(`the past in the console${missing === null ? '
   }, 60_000);
 });
 
-describe.skipIf(missing !== null)(`logins over a restart${missing === null ? '' : `: ${missing}`}`, () => {
+describe.skipIf(missing !== null)(`logins across a restart${missing === null ? '' : `: ${missing}`}`, () => {
   const place = mkdtempSync(path.join(os.tmpdir(), 'console-logins-'));
   const conf = (port: number, password: string): string => `listeners.tcp { bind = "127.0.0.1:0" }
 persistence { path = "${place}/data/t.db" }
@@ -228,7 +228,7 @@ http_server { port = ${port}, username = "admin", password = "${password}" }
     await page.getByRole('button', { name: 'Log in' }).click();
   }
 
-  test('a restart leaves people logged in; a new password ends it, and what was being typed survives the login', async () => {
+  test('logins survive a restart; a new password ends them, and form input survives the next login', async () => {
     const port = await freePort();
     const chromium = await launch();
     let running = await testGateway(conf(port, 'first-Pw'));

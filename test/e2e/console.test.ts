@@ -82,7 +82,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     await gateway?.stop();
   });
 
-  test('a wrong password is told on the login page, the right one opens the overview', async () => {
+  test('a wrong password is reported on the login page, the right one opens the overview', async () => {
     opened = await open(browser, url);
     const { page } = opened;
     await logIn(page, 'wrong');
@@ -96,7 +96,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
   });
 
   test.each(['light', 'dark'] as const)(
-    'every page shows itself in %s without a complaint and without a serious fault',
+    'every page renders in %s without errors or serious accessibility faults',
     async (colorScheme) => {
       const client = await device('lamp-1');
       await client.subscribeAsync('cmd/#');
@@ -121,7 +121,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     120_000,
   );
 
-  test('pages fit a telephone without scrolling sideways', async () => {
+  test('pages fit a phone without scrolling sideways', async () => {
     const page = await console({ viewport: { width: 390, height: 844 } });
     for (const title of PAGES) {
       await show(page, title);
@@ -204,7 +204,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     expect(opened?.complaints).toEqual([]);
   }, 60_000);
 
-  test('a wrong rule is told at its field and changes nothing', async () => {
+  test('an invalid rule is reported at its field and changes nothing', async () => {
     const page = await console();
     await show(page, 'Bridges');
     await page.getByRole('button', { name: 'Change bridge out' }).click();
@@ -234,7 +234,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     expect(state()).not.toBe('disabled');
   });
 
-  test('a client is looked at and disconnected', async () => {
+  test('a client is inspected and disconnected', async () => {
     const client = await device('to-kick');
     await client.subscribeAsync('deep/+/topic', { qos: 1 });
     const gone = new Promise((resolve) => client.once('close', () => resolve(true)));
@@ -267,7 +267,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     expect(await arrived).toBe('hand/made 00ff');
   });
 
-  test('topics have the rates of what is published on them, branches those of all below', async () => {
+  test('topics show their publish rates, branches the sum of their descendants', async () => {
     // The page first: rates cover only the last seconds.
     const page = await console();
     await show(page, 'Topics');
@@ -305,7 +305,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     expect(await faults(page)).toEqual([]);
   });
 
-  test('a filter that is none is told at its field, one with a comma is one filter', async () => {
+  test('an invalid filter is reported at its field; a comma does not split a filter', async () => {
     const topics = ['with', 'with,comma/x', 'plain'];
     const client = await device('comma');
     for (const topic of topics) await client.publishAsync(topic, 'x', { qos: 1, retain: true });
@@ -363,7 +363,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     expect(await page.evaluate('document.activeElement.id')).toBe('main');
   });
 
-  test('a viewer sees neither buttons of changes nor pages of admins', async () => {
+  test('a viewer sees neither edit buttons nor admin pages', async () => {
     const stage = await new ConsoleStage({ pages: await loadPages() }).start();
     try {
       stage.bridges.put({ kind: 'nng', direction: 'pub', name: 'out' }, { forwards: [] });
@@ -386,7 +386,7 @@ describe.skipIf(missing !== null)(`the console${missing === null ? '' : `: ${mis
     }
   });
 
-  test('all that a browser loads is small, packed and from the gateway', async () => {
+  test('all that a browser loads is small, compressed and from the gateway', async () => {
     opened = await open(browser, 'about:blank');
     const { page } = opened;
     let packed = 0;

@@ -80,7 +80,7 @@ async function drain({ port }: TestGateway, clientId: string, count: number): Pr
 }
 
 describe.skipIf(!mounted)('a full disk (skipped where a small tmpfs cannot be mounted)', { timeout: 60_000 }, () => {
-  it('refuses QoS 1 to kept sessions, lets QoS 0 and reading go on, recovers alone, and loses nothing acknowledged', async () => {
+  it('refuses QoS 1 to persistent sessions, serves QoS 0 and reads, recovers, keeps acknowledged data', async () => {
     const gateway = await start(join(folder, 'data', 't.db'));
     const kept = await connect(gateway, 'kept', KEEP);
     await kept.subscribeAsync('d/#', { qos: 1 });

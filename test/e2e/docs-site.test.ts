@@ -50,11 +50,11 @@ describe('pages of the documentation', () => {
     '/docs//guide-tls.html',
     '/docs/zh',
     '/docs/nothing.html',
-  ])('%s is none of them', async (target) => {
+  ])('%s is not one of them', async (target) => {
     expect((await get(target)).status).not.toBe(200);
   });
 
-  test('hold no script and no style of their own, and nothing of another host', () => {
+  test('have no inline scripts or styles, and load nothing from other hosts', () => {
     for (const { file } of listed.filter(({ file }) => file.endsWith('.html'))) {
       const text = readFileSync(path.join(DOCS, file), 'utf8');
       expect(text.match(/<script(?! src="(?:\.\.\/)?search\.js" defer><)[^>]*>|<style|\son\w+=|\sstyle=/), file).toBe(
@@ -64,7 +64,7 @@ describe('pages of the documentation', () => {
     }
   });
 
-  test('link to pages and headings that are there', () => {
+  test('link to existing pages and headings', () => {
     const files = new Map(listed.map(({ file }) => [file, readFileSync(path.join(DOCS, file), 'utf8')]));
     const broken: string[] = [];
     for (const [file, text] of files) {

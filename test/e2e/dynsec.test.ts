@@ -116,7 +116,7 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec', () => {
     await mosquitto.stop();
   });
 
-  it('prints for each command what it prints for mosquitto', { timeout: 60_000 }, async () => {
+  it('prints the same for each command as it does for mosquitto', { timeout: 60_000 }, async () => {
     for (const words of WORDS) {
       expect(`${words}: ${await control(gateway.port, words)}`).toBe(
         `${words}: ${await control(mosquitto.port, words)}`,
@@ -130,7 +130,7 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec', () => {
     expect(said).toEqual(['\n', '\n', expect.stringContaining('Role not found'), 'admin\nreader\n\n', 'machines\n\n']);
   });
 
-  it('changes the default access, which mosquitto 2.0.11 answers and does not do', async () => {
+  it('changes the default access, which mosquitto 2.0.11 confirms but ignores', async () => {
     await control(gateway.port, 'setDefaultACLAccess publishClientSend allow');
     expect(await control(gateway.port, 'getDefaultACLAccess')).toMatch(/publishClientSend\s*: allow/);
     await control(gateway.port, 'setDefaultACLAccess publishClientSend deny');
@@ -231,7 +231,7 @@ describe.skipIf(missing)('mosquitto_ctrl dynsec', () => {
   });
 });
 
-describe.skipIf(missing)('rights beside those in mosquitto', () => {
+describe.skipIf(missing)('permissions beside those in mosquitto', () => {
   const role = (rolename: string, allow: boolean) => ({
     rolename,
     acls: [{ acltype: 'publishClientSend', topic: 'x', allow }],
@@ -345,7 +345,7 @@ describe('a change of users over MQTT', () => {
     ['deleted', { command: 'deleteClient' }],
     ['given another password', { command: 'setClientPassword', password: 'other' }],
     ['bound to another client id', { command: 'setClientId', clientid: 'another' }],
-  ])('ends the connection of a user that is %s, and it cannot come again', async (word, command) => {
+  ])('ends the connection of a user that is %s, and it cannot reconnect', async (word, command) => {
     const name = word.replaceAll(' ', '-');
     const client = await user(name);
     const end = closed(client);
@@ -354,7 +354,7 @@ describe('a change of users over MQTT', () => {
     expect(await login(gateway.port, { username: name, password: 'p', clientId: `c-${name}` })).toBe(135);
   });
 
-  it('takes a right from a connected client, its subscriptions and its offline session', async () => {
+  it('revokes a permission from a connected client, its subscriptions and its offline session', async () => {
     const options = { clean: false, properties: { sessionExpiryInterval: 600 } };
     const client = await user('loses');
     const away = await dial(gateway.port, { username: 'loses', password: 'p', clientId: 'away', ...options });
@@ -371,7 +371,7 @@ describe('a change of users over MQTT', () => {
     await client.endAsync(true);
   });
 
-  it('gives a right at once', async () => {
+  it('grants a permission immediately', async () => {
     const client = await user('gains', 'none');
     await expect(client.publishAsync('t/1', 'x', { qos: 1 })).rejects.toMatchObject({ code: 135 });
     await admin.done({ command: 'addClientRole', username: 'gains', rolename: 'all' });
@@ -379,7 +379,7 @@ describe('a change of users over MQTT', () => {
     await client.endAsync(true);
   });
 
-  it('refuses to end a subscription that an entry keeps', async () => {
+  it('refuses an UNSUBSCRIBE that an entry forbids', async () => {
     await admin.done({
       command: 'createRole',
       rolename: 'kept',
@@ -409,7 +409,7 @@ describe('a change of users over MQTT', () => {
     await guest.endAsync(true);
   });
 
-  it('is shown to nobody else, whatever they have subscribed to, and never kept', async () => {
+  it('is never delivered to other subscribers or retained', async () => {
     const seen: string[] = [];
     const spy = await user('spy', 'admin');
     spy.on('message', (topic) => seen.push(topic));
@@ -423,21 +423,21 @@ describe('a change of users over MQTT', () => {
     await spy.endAsync(true);
   });
 
-  it('comes only from those that an entry names', async () => {
+  it('is accepted only from clients that an entry names', async () => {
     const client = await user('nobody');
     await expect(client.publishAsync(CONTROL, '{}', { qos: 1 })).rejects.toMatchObject({ code: 135 });
     await expect(client.subscribeAsync(`${CONTROL}/response`)).rejects.toThrow();
     await client.endAsync(true);
   });
 
-  it('is logged with who made it, without the password', async () => {
+  it('is logged with its author, without the password', async () => {
     await admin.done({ command: 'createClient', username: 'logged', password: 'not to be seen' });
     const line = gateway.messages.findLast(({ id }) => id === 'AUTH-CHANGE');
     expect(line?.fields).toMatchObject({ user: 'admin', via: 'mqtt', command: 'createClient', name: 'logged' });
     expect(JSON.stringify(gateway.messages)).not.toContain('not to be seen');
   });
 
-  it('is refused, and the user is not there, while it cannot be written', async () => {
+  it('is refused and has no effect while it cannot be written', async () => {
     const file = path.join(gateway.folder, 'tidegate.d', 'dynamic-security.json');
     const before = readFileSync(file);
     writeFileSync(file, '{}');

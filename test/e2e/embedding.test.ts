@@ -49,7 +49,7 @@ describe('documentation of the library', () => {
     expect(await run(examples[1])).toEqual(['connected m1', 'm1 meter-1/power 230']);
   });
 
-  it('has an example for programs of aedes, and one of a transport for NNG, that run to their ends', async () => {
+  it('has examples for aedes programs and for an NNG transport that run to completion', async () => {
     expect(await run(exampleOf('tidegate/aedes'))).toEqual([]);
     expect(await run(exampleOf('program://line'))).toEqual([]);
   });
@@ -82,7 +82,7 @@ describe('embedded gateway', () => {
   let gateway: EmbeddedGateway | null = null;
   afterEach(() => gateway?.stop());
 
-  it('throws every problem of a wrong configuration before anything is opened', () => {
+  it('throws every problem of an invalid configuration before anything is opened', () => {
     expect(() => createGateway({ hocon: 'mqtt { max_qos = 9 }\npersistence { syncc = ack }' })).toThrow(GatewayError);
     expect(() => createGateway({ tree: { mqtt: { max_qos: 9 } } })).toThrow(/max_qos/);
   });
@@ -95,7 +95,7 @@ describe('embedded gateway', () => {
     await gateway.publish('a', 'x', { properties: { contentType: 'a', responseTopic: undefined } });
   });
 
-  it('refuses what is no topic name and what is no topic filter', async () => {
+  it('refuses invalid topic names and topic filters', async () => {
     gateway = createGateway({ tree: { listeners: { tcp: { bind: '127.0.0.1:0' } } } });
     await gateway.start();
     await expect(gateway.publish('a/#', 'x')).rejects.toThrow(GatewayError);

@@ -73,7 +73,7 @@ it('a console loads its router with the first request', async () => {
   expect(modules).toMatch(fetchLoaded);
 });
 
-it('what every start needs is in few files', () => {
+it('the code that every start needs is in few files', () => {
   const files = new Set<string>();
   const follow = (name: string): void => {
     if (files.has(name)) return;

@@ -79,7 +79,7 @@ describe('a handler that publishes', () => {
 });
 
 describe('hooks', () => {
-  it('let in and keep out at CONNECT, and say to a client whether it was refused or could not be judged', async () => {
+  it('accept or refuse at CONNECT, with different codes for a refusal and a failure', async () => {
     await start({
       authenticate: async (_, username, password) => {
         if (username === 'broken') throw new Error('the database is down');
@@ -96,7 +96,7 @@ describe('hooks', () => {
     ['at once', (verdict: boolean) => verdict],
     ['later', async (verdict: boolean) => verdict],
     ['one way and the other', (verdict: boolean) => (verdict ? Promise.resolve(verdict) : verdict)],
-  ])('judge every PUBLISH of one topic for itself when they answer %s', async (_, answer) => {
+  ])('check each PUBLISH on the same topic separately when they answer %s', async (_, answer) => {
     const asked: string[] = [];
     let count = 0;
     await start({
@@ -155,7 +155,7 @@ describe('hooks', () => {
     await expect.poll(() => judged).toContain('a will/no');
   });
 
-  it('are told of what happens, in order', async () => {
+  it('receive events in order', async () => {
     const told: string[] = [];
     await start({
       connected: ({ clientId }) => told.push(`connected ${clientId}`),
@@ -182,7 +182,7 @@ describe('hooks', () => {
     ]);
   });
 
-  it('that are told may publish, and stop nothing when they fail', async () => {
+  it('that receive events may publish, and their failures stop nothing', async () => {
     const made = await start({
       connected: async ({ clientId }) => {
         await made.publish(`hello/${clientId}`, 'welcome', { qos: 1, retain: true });

@@ -72,7 +72,7 @@ const GOOD = { rounds: ROUNDS, lost: 0, duplicatesQos2: 0, outOfOrder: 0, wrongR
 const disk = losingDisk();
 
 describe(`kill -9, ${ROUNDS} times`, { timeout: 60_000 + ROUNDS * 15_000 }, () => {
-  it(`loses nothing acknowledged, repeats no QoS 2 message, keeps order and retained values (seed ${SEED})`, async () => {
+  it(`loses nothing acknowledged, repeats no QoS 2, keeps order and retained values (seed ${SEED})`, async () => {
     const { tally, faults } = await killed({});
     expect(faults).toEqual([]);
     expect(tally).toMatchObject(GOOD);
@@ -80,7 +80,7 @@ describe(`kill -9, ${ROUNDS} times`, { timeout: 60_000 + ROUNDS * 15_000 }, () =
   });
 
   it.skipIf(typeof disk === 'string')(
-    `and a disk that loses unsynchronised writes ${typeof disk === 'string' ? `(${disk})` : ''}: nothing acknowledged is lost`,
+    `and lost unsynced writes ${typeof disk === 'string' ? `(${disk})` : ''}: nothing acknowledged is lost`,
     async () => {
       if (typeof disk === 'string') return;
       const { tally, faults } = await killed(disk);

@@ -105,7 +105,7 @@ withLibrary(`peers on libnng${peers.missing === null ? '' : ` (${peers.missing})
     120_000,
   );
 
-  test('the trace header of Neuron is taken off and becomes a property, ours is put on', async () => {
+  test("Neuron's trace header is stripped and becomes a property, and ours is added", async () => {
     await start(`bridges.nng.pair.p { enable = true, preset = ekuiper, pair_url = "ipc://{dir}/p.ipc",
       forwards = [ { local_topic = "out", trace = add } ], subscription = [ { local_topic = "in" } ] }`);
     const peer = peers.start('pair0', 'dial', url(), '--json', '--trace');
@@ -141,7 +141,7 @@ withLibrary(`peers on libnng${peers.missing === null ? '' : ` (${peers.missing})
     expect(client.received.map((body) => body.toString())).toEqual(['a/b:c', 'x']);
   });
 
-  test('a second eKuiper is refused and comes in after the first has gone', async () => {
+  test('a second eKuiper is refused until the first has gone', async () => {
     await start(
       `bridges.nng.pair.p { enable = true, preset = ekuiper, pair_url = "ipc://{dir}/p.ipc", forwards = [ { local_topic = "out" } ] }`,
     );

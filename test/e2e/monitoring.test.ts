@@ -61,7 +61,7 @@ test('dashboard and rules name metrics that the gateway has', async () => {
   expect([...used].filter((name) => !known.has(name))).toEqual([]);
 });
 
-test('panels of the dashboard have ids of their own and do not lie on each other', () => {
+test('dashboard panels have unique ids and do not overlap', () => {
   const { panels } = JSON.parse(readFileSync(path.join(etc, 'grafana/tidegate.json'), 'utf8'));
   const places = new Set<string>();
   for (const { gridPos } of panels as { gridPos: { x: number; y: number; w: number; h: number } }[]) {
@@ -75,7 +75,7 @@ test('panels of the dashboard have ids of their own and do not lie on each other
   expect(new Set(panels.map(({ id }: { id: number }) => id)).size).toBe(panels.length);
 });
 
-test.skipIf(!promtool)('promtool (Debian package prometheus) takes rules and configuration', () => {
+test.skipIf(!promtool)('promtool (Debian package prometheus) accepts rules and configuration', () => {
   expect(execFileSync('promtool', ['check', 'rules', rules], { encoding: 'utf8' })).toContain('SUCCESS');
   const config = path.join(etc, 'prometheus/prometheus.yml');
   expect(execFileSync('promtool', ['check', 'config', config], { encoding: 'utf8' })).toContain('SUCCESS');

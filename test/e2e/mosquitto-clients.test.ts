@@ -29,7 +29,7 @@ async function theirs(command: 'pub' | 'sub', ...argv: string[]): Promise<string
   return stdout;
 }
 
-describe.skipIf(missing)('sub prints what mosquitto_sub prints', () => {
+describe.skipIf(missing)('sub prints the same as mosquitto_sub', () => {
   beforeAll(async () => {
     const properties = [
       'user-property',
@@ -84,7 +84,7 @@ describe.skipIf(missing)('sub prints what mosquitto_sub prints', () => {
     },
   );
 
-  it('as JSON, but for the time', async () => {
+  it('as JSON, except for the time', async () => {
     const argv = ['-t', 'f/#', '-C', '1', '-V', '5', '-q', '1', '-F', '%j'];
     const [mine, other] = [JSON.parse(await ours('sub', ...argv)), JSON.parse(await theirs('sub', ...argv))];
     const { tst: _mine, mid: _m, ...rest } = mine;
@@ -95,7 +95,7 @@ describe.skipIf(missing)('sub prints what mosquitto_sub prints', () => {
   });
 });
 
-describe.skipIf(missing)('pub sends what mosquitto_sub understands', () => {
+describe.skipIf(missing)('pub sends messages that mosquitto_sub understands', () => {
   it('with properties, QoS and retain', async () => {
     await ours('pub', '-t', 'p/1', '-m', 'x y', '-r', '-q', '1', '-V', '5', '-D', 'publish', 'user-property', 'a', 'b');
     const shown = await theirs('sub', '-t', 'p/1', '-C', '1', '-q', '1', '-V', '5', '-F', '%t %p %q %r %P');

@@ -166,7 +166,7 @@ describe.skipIf(programPath('mosquitto') === null || !hasOpenssl())(
     });
 
     test.skipIf(PLUGIN === undefined)(
-      'users and rights of dynamic security are the same (needs its plugin)',
+      'users and permissions of dynamic security are the same (needs its plugin)',
       { timeout: 30_000 },
       async () => {
         const port = await freePort();

@@ -70,7 +70,7 @@ const title = missing ? 'mosquitto (skipped: not installed, Debian package mosqu
 describe.skipIf(missing)(title, () => {
   for (const most of [20, 5]) {
     // 20 is mosquitto's limit; it acknowledges and drops any excess, which a 3.1.1 client cannot detect.
-    test(`a 3.1.1 remote that bears ${most} open messages of QoS 1 and 2 gets every one, QoS 2 once`, async () => {
+    test(`a 3.1.1 remote that allows ${most} open messages of QoS 1 and 2 gets every one, QoS 2 once`, async () => {
       const remote = await Mosquitto.start(['allow_anonymous true', `max_inflight_messages ${most}`]);
       undo.push(() => remote.stop());
       const gateway = await gatewayWith(`${QUIET}bridges.mqtt.b {
@@ -181,7 +181,7 @@ describe.skipIf(missing)(title, () => {
   });
 
   for (const version of [4, 5]) {
-    test(`a link that breaks again and again brings QoS 2 messages exactly once, version ${version}`, async () => {
+    test(`a flapping link delivers QoS 2 messages exactly once, version ${version}`, async () => {
       const port = await freePort();
       const remote = await Mosquitto.start([
         'allow_anonymous true',
@@ -205,7 +205,7 @@ describe.skipIf(missing)(title, () => {
     }
   });
 
-  test.skipIf(!hasOpenssl())('a remote is never trusted without its authority, at no attempt', async () => {
+  test.skipIf(!hasOpenssl())('a remote is never trusted without its CA, on any attempt', async () => {
     const authority = new Authority();
     undo.push(() => authority.remove());
     const pair = authority.issue({ name: 'localhost', alt: ['DNS:localhost'] });
@@ -282,7 +282,7 @@ describe('bridges that face each other', () => {
     `bridges.mqtt.${name} { server = "mqtt-tcp://127.0.0.1:${port}", clientid = ${name}, proto_ver = 5, clean_start = true, backoff_max = 100ms,
       forwards = [ { local_topic = "t/#" } ], subscription = [ { remote_topic = "t/#", qos = 1 } ] }\n`;
 
-  test('with 5.0 nothing goes round: on each side all is there, and it comes to rest', async () => {
+  test('with 5.0 nothing loops: both sides get everything, and traffic stops', async () => {
     const [onePort, twoPort] = [await freePort(), await freePort()];
     const listen = (port: number): string => `listeners.tcp { bind = "127.0.0.1:${port}" }\n`;
     const one = await gatewayWith(listen(onePort) + facing('to_two', twoPort));
@@ -299,7 +299,7 @@ describe('bridges that face each other', () => {
     expect(await comesToRest([one, two], [here, there])).toBe(true);
   });
 
-  test('with 3.1.1 the loop is found out, the rule waits and says why', async () => {
+  test('with 3.1.1 the loop is detected, and the rule is paused with a reason', async () => {
     const [onePort, twoPort] = [await freePort(), await freePort()];
     const listen = (port: number): string => `listeners.tcp { bind = "127.0.0.1:${port}" }\n`;
     const bridge = (name: string, port: number): string =>
@@ -319,7 +319,7 @@ describe('bridges that face each other', () => {
   }, 60_000);
 
   test.skipIf(programPath('mosquitto') === null)(
-    'with 5.0 a ring through a mosquitto comes to rest as well',
+    'with 5.0 traffic in a ring through mosquitto stops as well',
     async () => {
       const [onePort, twoPort, midPort] = [await freePort(), await freePort(), await freePort()];
       await remoteOn(midPort);
@@ -388,7 +388,7 @@ async function relayTo(target: number, port: number): Promise<{ cut(): void; clo
 
 describe('two gateways', () => {
   for (const version of [4, 5]) {
-    test(`a bridge that copies everything both ways makes exactly one copy on each side, MQTT version ${version}`, async () => {
+    test(`bridging everything both ways gives exactly one copy on each side, MQTT version ${version}`, async () => {
       const there = await gatewayWith(QUIET);
       const here = await gatewayWith(`${QUIET}bridges.mqtt.both {
         server = "mqtt-tcp://127.0.0.1:${there.port}", proto_ver = ${version}, clientid = gw, forwards = [ { local_topic = "#" } ]
@@ -404,13 +404,13 @@ describe('two gateways', () => {
     [5, 2],
   ] as const) {
     const what = qos === 1 ? 'at least once' : 'exactly once';
-    test(`a link that breaks again and again brings every message ${what}, in order, version ${version}`, async () => {
+    test(`a flapping link delivers every message ${what}, in order, version ${version}`, async () => {
       const remote = await gatewayWith(QUIET);
       await overBrokenLink(remote.port, version, qos);
     });
   }
 
-  test('what waits for a remote survives a restart of the gateway', async () => {
+  test('messages queued for a remote survive a gateway restart', async () => {
     const port = await freePort();
     const conf = (folder: string): string => `${HEAD}persistence { path = "${folder}/db", sync = ack }
       bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${port}", clientid = gw, backoff_max = 200ms, forwards = [ { local_topic = "up/#", qos = 1 } ] }`;
@@ -444,7 +444,7 @@ describe('two gateways', () => {
     expect([a?.state, a?.remote?.connects]).toEqual(['connected', 1]);
   });
 
-  test('transparent = true subscribes at the remote to what local clients want', async () => {
+  test('transparent = true subscribes at the remote to the filters of local clients', async () => {
     const remote = await gatewayWith(QUIET);
     const here = await gatewayWith(`${QUIET}bridges.mqtt.t {
       server = "mqtt-tcp://127.0.0.1:${remote.port}", proto_ver = 5, clientid = t, transparent = true }`);

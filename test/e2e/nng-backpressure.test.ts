@@ -42,7 +42,7 @@ for (const [type, protocol] of [
   ['push', 'pull0'],
 ] as const) {
   for (const qos of [1, 2] as const) {
-    test(`${type}: a client that waits for no acknowledgement is not read while its QoS ${qos} publishes wait for a slow peer`, async () => {
+    test(`${type}: a flooding client is paused while its QoS ${qos} publishes wait for a slow peer`, async () => {
       const running =
         await start(`bridges.nng.${type}.p { enable = true, ${type}_url = "tcp://127.0.0.1:0", overflow = block,
         send_buffer = 64KB, forwards = [ { local_topic = "b/#", remote_topic = "b", nng_delimiter = ":", qos = ${qos} } ] }`);
@@ -73,7 +73,7 @@ for (const [type, protocol] of [
   }
 }
 
-test('small publishes of a client before 5.0 stop at max_awaiting_rel, and the others go on', async () => {
+test('small publishes of a client before 5.0 stop at max_awaiting_rel, and the others continue', async () => {
   const running = await start(`mqtt { max_awaiting_rel = 100 }
     bridges.nng.push.p { enable = true, push_url = "tcp://127.0.0.1:0", forwards = [ { local_topic = "b", remote_topic = "b", nng_delimiter = ":", qos = 1 } ] }`);
   const client = await firehose();

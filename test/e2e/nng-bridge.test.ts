@@ -59,7 +59,7 @@ test('rules send in the order of the configuration, whatever the filters', async
   await sub.watch.until(() => sub.watch.bodies.includes('5/x'));
   expect(sub.watch.bodies.filter((body) => body.endsWith('/x'))).toEqual(['1/x', '2/x', '3/x', '4/x', '5/x']);
 });
-test('a QoS 1 publish is acknowledged when the frame is in the queue of a blocked peer that reads on', async () => {
+test('a QoS 1 publish is acknowledged when the frame is in the queue of a blocked peer that resumes', async () => {
   gateway = await testGateway(
     `${HEAD}bridges.nng.pub.p { enable = true, pub_url = "tcp://127.0.0.1:0", send_buffer = 64KB, overflow = block,
       forwards = [ { local_topic = "b/#", remote_topic = "b", nng_delimiter = ":", qos = 1 } ] }`,

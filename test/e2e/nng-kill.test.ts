@@ -101,7 +101,7 @@ test('a kill while clients publish loses nothing that was acknowledged', async (
   expect(numbers(watch.bodies.slice(0, acknowledged))).toEqual(counted(acknowledged));
 }, 60_000);
 
-test('what a peer that does not read was not sent yet survives a kill, though it was acknowledged', async () => {
+test('acknowledged frames not yet sent to a stalled peer survive a kill', async () => {
   await start(SPOOL);
   const client = await firehose();
   const { socket, watch } = peer('pull0', `ipc://${gateway.folder}/p.ipc`);
@@ -122,7 +122,7 @@ test('what a peer that does not read was not sent yet survives a kill, though it
   expect(firsts(numbers(watch.bodies)).slice(0, acknowledged)).toEqual(counted(acknowledged));
 }, 60_000);
 
-test('peers find a gateway that was killed in a burst and go on in order', async () => {
+test('peers find a gateway that was killed in a burst and continue in order', async () => {
   await start(`persistence { enable = false }
     bridges.nng.pub.p { enable = true, pub_url = "ipc://{dir}/p.ipc", forwards = [ { local_topic = "b", remote_topic = "b", nng_delimiter = ":" } ] }
     bridges.nng.sub.s { enable = true, sub_url = "ipc://{dir}/s.ipc", subscription = [ { remote_topic = "in", nng_delimiter = ":", local_topic = "l" } ] }`);

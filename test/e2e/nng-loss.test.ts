@@ -98,7 +98,7 @@ for (const { count, bytes } of BURSTS) {
   }
 }
 
-test('NNG to MQTT: what a slow MQTT reader does not get is what the counter says', async () => {
+test('NNG to MQTT: the drop counter matches the messages that a slow MQTT reader misses', async () => {
   const running = await start(`mqtt { max_client_write_buffer = 64KB }
     bridges.nng.sub.s { enable = true, sub_url = "tcp://127.0.0.1:0",
     subscription = [ { remote_topic = "in", nng_delimiter = ":", local_topic = "l" } ] }`);
@@ -163,7 +163,7 @@ describe('peers that come and go', () => {
   const here = process.platform === 'linux';
 
   test.skipIf(!here)(
-    `${CYCLES} connections, whole, broken off and wrong, leave nothing behind`,
+    `${CYCLES} connections, complete, aborted and invalid, leave nothing behind`,
     async () => {
       const running = await start(`bridges.nng.pub.p { enable = true, pub_url = "tcp://127.0.0.1:0",
       forwards = [ { local_topic = "b", remote_topic = "b", nng_delimiter = ":" } ] }`);

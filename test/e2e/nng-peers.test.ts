@@ -102,7 +102,7 @@ for (const { program, debian } of PROGRAMS) {
           const text = await untilSeen(pub.socket, 'topic:hello', cat.until(/topic:hello/));
           expect(text).toContain('"topic:hello"');
         });
-        test(`sub0 that ${mode}s takes from a publisher over ${scheme}`, async () => {
+        test(`sub0 that ${mode}s receives from a publisher over ${scheme}`, async () => {
           const url = await address(scheme);
           const sub = await open('sub0', mode, url);
           run('--pub', other(mode), url, '--data', 'topic/1/x', '--interval', '1', '--delay', '1');
@@ -117,7 +117,7 @@ for (const { program, debian } of PROGRAMS) {
       const cat = run('--pull', '--connect', url, '--quoted');
       await untilSeen(push.socket, 'work', cat.until(/"work"/));
     });
-    test('pull0 takes from a pusher', async () => {
+    test('pull0 receives from a pusher', async () => {
       const url = await address('tcp');
       const pull = await open('pull0', 'listen', url);
       run('--push', '--connect', url, '--data', 'work');
@@ -141,14 +141,14 @@ for (const { program, debian } of PROGRAMS) {
         const cat = run('--sub', '--connect', url, '--subscribe', 'topic', '--quoted');
         await untilSeen(pub.socket, 'topic:hello', cat.until(/"topic:hello"/));
       });
-      test('sub0 takes from a publisher over WebSocket', async () => {
+      test('sub0 receives from a publisher over WebSocket', async () => {
         const url = `ws://127.0.0.1:${await freePort()}/sp`;
         const sub = await open('sub0', 'listen', url);
         run('--pub', '--connect', url, '--data', 'topic:x', '--interval', '1', '--delay', '1');
         await sub.watch.until(() => sub.watch.bodies.length > 0);
         expect(sub.watch.bodies[0]).toBe('topic:x');
       });
-      test('sub0 that dials takes from a publisher over WebSocket', async () => {
+      test('sub0 that dials receives from a publisher over WebSocket', async () => {
         const url = `ws://127.0.0.1:${await freePort()}/sp`;
         const sub = await open('sub0', 'dial', url);
         run('--pub', '--bind', url, '--data', 'topic:x', '--interval', '1', '--delay', '1');

@@ -128,7 +128,7 @@ describe('type req', () => {
     await expect.poll(() => gateway.gateway.bridges.get('req', 'r')?.rules[1].forwarded).toBe(2);
     expect((await ask('framed/x', '', properties)).text).toBe('done');
   });
-  test('a request that nobody can be told the answer of is dropped and counted', async () => {
+  test('a request with nowhere to send the reply is dropped and counted', async () => {
     gateway = await testGateway(CONF);
     const { client } = await requester();
     await client.publishAsync('framed/x', 'y', { qos: 1 });
@@ -170,7 +170,7 @@ describe('type rep', () => {
     onTestFinished(() => now.mockRestore());
     expect(await request(socket, 'state/a')).toBe('21.5');
   });
-  test('a request publishes where that is allowed and hears what became of it', async () => {
+  test('a request publishes if allowed, and gets the outcome', async () => {
     gateway = await testGateway(CONF);
     const { client } = await requester();
     await client.subscribeAsync('state/#', { qos: 1 });
@@ -194,7 +194,7 @@ describe('type rep', () => {
     ['{broken', 'topic, a text, is required'],
     ['{"topic":"a/#/b"}', 'topic is not a topic filter'],
     ['{"topic":"state/a","payload":"","qos":3}', 'qos must be 0, 1 or 2, retain true or false'],
-  ])('%j is answered with what is wrong', async (body, error) => {
+  ])('%j is answered with an error description', async (body, error) => {
     gateway = await testGateway(CONF);
     expect(await request(await peer('rep', 'r'), body)).toEqual({ error });
   });

@@ -41,12 +41,12 @@ test.each([
 test('Response Information needs the right to receive', async () => {
   expect(await outcome(BRIDGE + RIGHTS.replace('response/#', 'x'), 'response/me/1')).toBe('denied');
 });
-test('response_filter replaces the rights of the requester', async () => {
+test('response_filter replaces the permissions of the requester', async () => {
   expect(await outcome(BRIDGE.replace('timeout', 'response_filter = valve, timeout') + RIGHTS, 'valve')).toBe(
     'timeout',
   );
 });
-test('a rule does not lend its rights to a Response Topic', async () => {
+test('a rule does not lend its permissions to a Response Topic', async () => {
   expect(await outcome(`${BRIDGE}${RIGHTS}rules.r { from = in, to = "rpc/k" }`, 'valve', 'in')).toBe('denied');
 });
 test('a Response Topic cannot leave the mount point', async () => {

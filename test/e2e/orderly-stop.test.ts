@@ -113,7 +113,7 @@ async function more(): Promise<void> {
   );
 }
 
-describe('what was acknowledged has gone to every bridge', { timeout: 60_000 }, () => {
+describe('acknowledged messages have reached every bridge', { timeout: 60_000 }, () => {
   test('when the gateway stops in the middle of traffic', async () => {
     const ends = await begin();
     expect(await gateway.stop()).toBe(0);
@@ -132,7 +132,7 @@ describe('what was acknowledged has gone to every bridge', { timeout: 60_000 }, 
     expect(publishers.flatMap((client) => client.complaints)).toEqual([]);
   });
 
-  test('when a reload takes every bridge away', async () => {
+  test('when a reload removes every bridge', async () => {
     const ends = await begin();
     const promised = acknowledged();
     await gateway.reload(BASE);

@@ -43,7 +43,7 @@ it('a feature whose package is missing is named in one line', () => {
   expect(err).toMatch(/aedes/);
 });
 
-it('the package asks for no other one, and brings the licences of all that is bundled', () => {
+it('the package has no dependencies and includes the licences of all bundled code', () => {
   const manifest = JSON.parse(readFileSync(path.join(folder, 'package.json'), 'utf8'));
   expect(manifest.dependencies ?? {}).toEqual({});
   const bill = JSON.parse(readFileSync(path.join(folder, 'dist/sbom.cdx.json'), 'utf8'));

@@ -15,7 +15,7 @@ export function fail() {
 }`;
 
 test.skipIf(!existsSync(MAIN))(
-  'errors of what a plugin imports or starts end nothing (needs a build)',
+  'errors in code that a plugin imports or starts are not fatal (needs a build)',
   async () => {
     const folder = new Folder();
     folder.put('helper.mjs', HELPER);

@@ -70,7 +70,7 @@ describe('a plugin', () => {
     return { deliver: (message) => ({ payload: Buffer.from(message.payload).toString().toUpperCase() }) };
   };`;
 
-  test('decides and alters, with others; its errors are counted, its time is measured', async () => {
+  test('authorizes and alters messages alongside others; its errors are counted, its time is measured', async () => {
     const { file } = place({ 'deny.mjs': DENY, 'upper.mjs': UPPER }, ['./deny.mjs', 'upper.mjs']);
     const { gateway, lines } = await started('', undefined, file);
     const a = await client(gateway, 'a');
@@ -84,7 +84,7 @@ describe('a plugin', () => {
     expect(lines.find(({ id }) => id === 'HOOK-FAILED')?.fields).toMatchObject({ hook: 'published' });
   });
 
-  test('that others can change, or put another one in its place, is not loaded, and nothing starts', async () => {
+  test('that others can modify or replace is not loaded, and startup fails', async () => {
     const refused = async (prepare: (folder: string) => void, plugin = './p.mjs'): Promise<string> => {
       const { folder, file } = place({ 'p.mjs': 'export default { connected() {} };' }, [plugin]);
       prepare(folder);
@@ -125,7 +125,7 @@ describe('a plugin', () => {
     );
   });
 
-  test('of whose file an error is that nothing has caught is known by its stack', () => {
+  test('that caused an uncaught error is identified by the stack', () => {
     const error = new Error('x');
     error.stack = `Error: x\n    at f (node:timers:1:1)\n    at Timeout.g (file:///opt/p.mjs:3:9)`;
     expect([isOfFile(error, '/opt/p.mjs'), isOfFile(error, '/opt/other.mjs'), isOfFile('x', '/opt/p.mjs')]).toEqual([
@@ -138,8 +138,8 @@ describe('a plugin', () => {
   });
 });
 
-describe('the hook deliver', () => {
-  test('drops, replaces and leaves alone, for each client by itself, at each QoS and from the retained store', async () => {
+describe('the deliver hook', () => {
+  test('drops, replaces or passes messages per client, at each QoS and from the retained store', async () => {
     const { gateway, lines } = await started(LISTEN, {
       deliver: ({ topic, payload }, { clientId }) => {
         if (clientId !== 'seen') return true;

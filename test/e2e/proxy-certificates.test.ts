@@ -77,7 +77,7 @@ const logged = ({ folder }: Authority): string =>
 const hex = (text: string): string => text.replaceAll(':', '').toLowerCase();
 
 describe.skipIf(!hasOpenssl())('the certificate of a client', () => {
-  it('gives the client id its serial, and one without a certificate is refused', async () => {
+  it('supplies its serial as the client id; a client without one is refused', async () => {
     const devices = authority();
     const { made, join } = await proxy(
       devices,
@@ -90,7 +90,7 @@ describe.skipIf(!hasOpenssl())('the certificate of a client', () => {
     expect(made.gateway.broker.client('')).toBeUndefined();
   });
 
-  it('has in the log what openssl says of it', async () => {
+  it('is logged with the same values that openssl prints', async () => {
     const devices = authority();
     const alt = ['DNS:pump.test', 'URI:urn:dev:7', 'email:a@b.test', 'IP:10.0.0.7', 'DNS:other.test'];
     const pair = devices.issue({ name: 'pump-7', subject: '/C=FR/O=Some, Inc', alt });
@@ -119,7 +119,7 @@ describe.skipIf(!hasOpenssl())('the certificate of a client', () => {
     });
   });
 
-  it('has nothing in the log of a client that shows none', async () => {
+  it('is absent from the log if the client presents none', async () => {
     const devices = authority();
     const { join } = await proxy(devices, logged(devices));
     const client = await join(null);
@@ -128,7 +128,7 @@ describe.skipIf(!hasOpenssl())('the certificate of a client', () => {
     expect(line).toMatchObject({ ssl_client_verify: 'NONE', ssl_client_serial: null, ssl_client_san: null });
   });
 
-  it('decides over routes and who may come, by any of its names', async () => {
+  it('determines routing and access, by any of its names', async () => {
     const devices = authority();
     const [pump, fan] = ['pump', 'fan'].map((name) => devices.issue({ name, alt: [`URI:urn:site:${name}`] }));
     const { made, join } = await proxy(
@@ -141,7 +141,7 @@ describe.skipIf(!hasOpenssl())('the certificate of a client', () => {
     await expect(join(null, 'three')).rejects.toMatchObject({ code: 5 });
   });
 
-  it('is told to a server in the PROXY header, which takes its common name as user name and refuses who has none', async () => {
+  it('is sent in the PROXY header; the server requires it and uses its common name as user name', async () => {
     const authorityOfAll = authority();
     const behind = await testGateway(`listeners.tcp { bind = "127.0.0.1:0", proxy_protocol = true,
       proxy_protocol_from = "127.0.0.1", proxy_protocol_certificate = username }

@@ -12,7 +12,7 @@ const SEED = Number(process.env.TOPIC_SEED ?? 17);
 
 describe.skipIf(programPath('mosquitto') === null)('a crowd on a proxy with topics', () => {
   it.each(['close', 'wait', 'refuse'] as const)(
-    `loses nothing that was acknowledged, gets QoS 2 once and every topic in order while each server is stopped, lost = %s`,
+    `loses nothing acknowledged, gets QoS 2 once and keeps topic order while each server is stopped, lost = %s`,
     async (lost) => {
       const report = await topicCrowd({ seed: SEED, clients: CLIENTS, kills: KILLS, lost, messages: 6 });
       console.info(`lost = ${lost}, seed ${SEED}: ${JSON.stringify(report)}`);

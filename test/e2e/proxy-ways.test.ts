@@ -69,7 +69,7 @@ proxy.p { bind = "127.0.0.1:${port}", preread = false, default = a }`);
 });
 
 describe('a proxy with several addresses', () => {
-  it('takes clients at each, counts them together, and opens all of them or none', async () => {
+  it('accepts clients on each, counts them together, and opens all of them or none', async () => {
     const server = await echo('a');
     const ports = [await freePort(), await freePort()];
     const text = (binds: readonly number[]): string =>
@@ -104,7 +104,7 @@ proxy.three { bind = "127.0.0.1:${ports[2]}", preread = false, default = b }`);
 });
 
 describe('the PROXY protocol', () => {
-  it.each(['v1', 'v2'])('tells a server where its client is, %s', async (version) => {
+  it.each(['v1', 'v2'])('sends the client address to the server, %s', async (version) => {
     const server = await echo('a');
     const port = await freePort();
     await gateway(`upstreams.a { servers = [ { addr = "127.0.0.1:${server}" } ], send_proxy_protocol = ${version} }
@@ -114,7 +114,7 @@ proxy.p { bind = "127.0.0.1:${port}", preread = false, proxy_protocol = true, pr
     else expect(got.slice(2, 14)).toBe('\r\n\r\n\0\r\nQUIT\n');
   });
 
-  it('gives routes, rewrites and logs what version 2 tells of the TLS of a client, and no certificate that was not verified', async () => {
+  it('exposes version 2 TLS details to routes, rewrites and logs, but no unverified certificate', async () => {
     const [pumps, rest] = [await echo('pumps'), await echo('rest')];
     const port = await freePort();
     const log = path.join(mkdtempSync(path.join(tmpdir(), 'proxy-ways-')), 'access.log');
@@ -143,7 +143,7 @@ proxy.p { bind = "127.0.0.1:${port}", proxy_protocol = true, proxy_protocol_from
     ]);
   });
 
-  it('is believed at a proxy from named networks only, and a reload changes which', async () => {
+  it('is trusted at a proxy from named networks only, and a reload changes which', async () => {
     const server = await echo('a');
     const port = await freePort();
     const text = (from: string): string => `${BASE}upstreams.a { servers = [ { addr = "127.0.0.1:${server}" } ] }
@@ -157,7 +157,7 @@ proxy.p { bind = "127.0.0.1:${port}", preread = false, proxy_protocol = true, pr
     expect(await ask(port, `${V1}x`)).toBe('a x');
   });
 
-  it('is believed at a listener from named networks only', async () => {
+  it('is trusted at a listener from named networks only', async () => {
     const [strict, open] = [await freePort(), await freePort()];
     const made =
       await gateway(`listeners.tcp.strict { bind = "127.0.0.1:${strict}", proxy_protocol = true, proxy_protocol_from = [ "192.0.2.1" ] }
@@ -172,7 +172,7 @@ listeners.tcp.open { bind = "127.0.0.1:${open}", proxy_protocol = true, proxy_pr
 });
 
 describe.skipIf(!hasOpenssl())('TLS on both sides of a proxy', () => {
-  it('leaves CONNECT to be read between, and servers are verified', async () => {
+  it('still lets the proxy read CONNECT, and servers are verified', async () => {
     const [ours, theirs] = [new Authority(), new Authority('Others')];
     undo.push(async () => [ours, theirs].map((authority) => authority.remove()));
     const [good, bad] = [ours, theirs].map((by) => by.issue({ name: 'broker.test', alt: ['DNS:broker.test'] }));

@@ -84,7 +84,7 @@ proxy.p { bind = "127.0.0.1:${port}", protocol = ws, default = local, websocket 
     expect(await status('/mqtt')).toBe(404);
   });
 
-  it('ends a message that is too large', async () => {
+  it('closes on an oversized message', async () => {
     const port = await freePort();
     await gateway(`listeners.tcp { bind = "127.0.0.1:0" }
 proxy.p { bind = "127.0.0.1:${port}", protocol = ws, default = local, websocket.max_message_size = 1KB }`);
@@ -96,7 +96,7 @@ proxy.p { bind = "127.0.0.1:${port}", protocol = ws, default = local, websocket.
 });
 
 describe('WebSocket to the servers', () => {
-  it('is spoken with their path', async () => {
+  it('uses their path', async () => {
     const [inner, port] = [await freePort(), await freePort()];
     await gateway(`listeners.ws { bind = "127.0.0.1:${inner}/deep/mqtt" }
 upstreams.u { servers = [ { addr = "127.0.0.1:${inner}" } ], protocol = ws, path = "/deep/mqtt" }

@@ -55,7 +55,7 @@ function messages(of: MqttClient, count: number): Promise<string[]> {
 
 const servers = (...list: Mosquitto[]): string => list.map(({ port }) => `{ addr = "127.0.0.1:${port}" }`).join(', ');
 
-describe.skipIf(!hasMosquitto)('a proxy before mosquitto', () => {
+describe.skipIf(!hasMosquitto)('a proxy in front of mosquitto', () => {
   it.each([4, 5] as const)('carries messages of every QoS both ways, protocol version %i', async (protocolVersion) => {
     const broker = await mosquitto();
     const port = await freePort();
@@ -73,7 +73,7 @@ describe.skipIf(!hasMosquitto)('a proxy before mosquitto', () => {
     expect((await got).sort()).toEqual(['t/0 m0', 't/1 m1', 't/2 m2', `t/big ${big}`]);
   });
 
-  it('logs clients in with what it puts into CONNECT, and routes by client id', async () => {
+  it('logs clients in with the credentials it puts into CONNECT, and routes by client id', async () => {
     const open = await mosquitto();
     const closed = await mosquitto(['allow_anonymous false', 'password_file {dir}/pw'], { pw: `${pw('gw', 's3')}\n` });
     const port = await freePort();
@@ -126,7 +126,7 @@ proxy.p { bind = "127.0.0.1:${port}", default = a, inspect = true
     expect(running.metrics.value('tidegate_proxy_upstream_usable', { upstream: 'p' })).toBe(1);
   });
 
-  it('leaves connections alone over a reload that changes their route', async () => {
+  it('leaves connections alone across a reload that changes their route', async () => {
     const [a, b] = [await mosquitto(), await mosquitto()];
     const port = await freePort();
     const text = (upstream: string, more = ''): string => `${BASE}upstreams.a { servers = [ ${servers(a)} ] }
@@ -176,7 +176,7 @@ describe('a proxy', () => {
     expect(made.gateway.broker.client('p-c')?.listener).toBe('proxy.p');
   });
 
-  it.skipIf(!hasOpenssl())('shows the certificate of the name that a client asks for', async () => {
+  it.skipIf(!hasOpenssl())('presents the certificate for the requested name', async () => {
     const authority = new Authority();
     undo.push(async () => authority.remove());
     const [one, two] = ['one.test', 'two.test'].map((name) => authority.issue({ name, alt: [`DNS:${name}`] }));
@@ -197,7 +197,7 @@ describe('a proxy', () => {
     ]);
   });
 
-  it.skipIf(!hasOpenssl())('refuses one connection too many of an address before TLS', async () => {
+  it.skipIf(!hasOpenssl())('refuses connections above the per-address limit before TLS', async () => {
     const authority = new Authority();
     undo.push(async () => authority.remove());
     const { key, cert } = authority.issue({ name: 'one.test' });
@@ -214,7 +214,7 @@ describe('a proxy', () => {
     expect(made.gateway.metrics.value('tidegate_proxy_refused_total', { proxy: 'p', status: '503' })).toBe(1);
   });
 
-  it('passes datagrams on and answers back, a session for each client', async () => {
+  it('forwards datagrams and replies, with one session per client', async () => {
     const server = createSocket('udp4');
     server.on('message', (bytes, from) => server.send(`echo ${bytes}`, from.port, from.address));
     await new Promise<void>((resolve) => server.bind(0, '127.0.0.1', resolve));

@@ -87,7 +87,7 @@ describe('a file of keys', () => {
 });
 
 describe.skipIf(missing)('a listener with keys', () => {
-  it('takes mosquitto_pub with the right key, over TLS 1.2 and 1.3, and nobody else', async () => {
+  it('accepts mosquitto_pub with the right key, over TLS 1.2 and 1.3, and nobody else', async () => {
     keysOf(`dev:${KEY}\n`);
     const { port } = await gatewayWith();
     expect(await pub(port, '--psk', KEY, '--psk-identity', 'dev')).toBe(0);
@@ -154,7 +154,7 @@ describe.skipIf(missing)('a bridge with a key', () => {
     expect(wrong.gateway.bridges.list()[0].state).not.toBe('connected');
   });
 
-  it.skipIf(!hasOpenssl())('is not taken in by a server that shows a certificate instead', async () => {
+  it.skipIf(!hasOpenssl())('refuses a server that presents a certificate instead', async () => {
     const authority = new Authority();
     undo.push(() => authority.remove());
     const pair = authority.issue({ name: '127.0.0.1' });

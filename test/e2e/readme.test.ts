@@ -39,7 +39,7 @@ describe('README.md', () => {
     expect(real).toEqual(expect.arrayContaining(['start', 'test', 'build', 'check', 'bench', 'fuzz', 'docs', 'dist']));
   });
 
-  it('names commands that there are', async () => {
+  it('names commands that exist', async () => {
     const io = fakeIo();
     await runCli(['--help'], io);
     const names = [...README.matchAll(/`tidegate ([a-z]+)/g)].map((match) => match[1]);

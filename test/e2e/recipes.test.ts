@@ -62,7 +62,7 @@ async function start(
 const bridgeOf = (text: string): string => /bridges\.nng\.pair[\s\S]*?\n\}/.exec(text)?.[0] ?? '';
 
 describe.skipIf(peers.missing !== null)(`recipes${peers.missing === null ? '' : ` (${peers.missing})`}`, () => {
-  test('eKuiper gets JSON and gives JSON', async () => {
+  test('eKuiper receives and sends JSON', async () => {
     expect(bridgeOf(example('ekuiper'))).toBe(bridgeOf(block('hocon', 0)));
     const { client: mqttClient, next } = await start(example('ekuiper'), 'ekuiper/#');
     const ekuiper = peers.start('pair0', 'dial', url, '--json');
@@ -72,7 +72,7 @@ describe.skipIf(peers.missing !== null)(`recipes${peers.missing === null ? '' : 
     ekuiper.send('[{"avg":2}]');
     expect(await next(1)).toEqual(['ekuiper/result [{"avg":2}]']);
   });
-  test('Neuron brings data by node and group, and gets write commands', async () => {
+  test('Neuron sends data by node and group, and gets write commands', async () => {
     expect(bridgeOf(example('neuron'))).toBe(bridgeOf(block('hocon', 1)));
     const neuron = peers.start('pair0', 'listen', url, '--json', '--trace');
     await neuron.line('ready');

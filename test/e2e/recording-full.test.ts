@@ -69,7 +69,7 @@ describe.skipIf(!mounted)('recording (skipped where a small tmpfs cannot be moun
     await expect.poll(status, PATIENT).toMatchObject({ messages: sent - missed, missed, last_error: null });
   });
 
-  it('replaces its oldest messages before it takes the room of the store', async () => {
+  it("replaces its oldest messages before it uses the store's space", async () => {
     for (let i = 0; i < 4; i++) {
       await publish(80);
       await expect.poll(newest, PATIENT).toBe(`plant/${sent}`);
@@ -80,7 +80,7 @@ describe.skipIf(!mounted)('recording (skipped where a small tmpfs cannot be moun
     await expect.poll(retain, PATIENT).toBeDefined();
   });
 
-  it('goes on by itself after a kill and a start on a full disk', async () => {
+  it('continues by itself after a kill and a start on a full disk', async () => {
     await client.endAsync(true);
     await gateway.kill();
     fill();

@@ -55,7 +55,7 @@ function post(body: object): RequestInit {
   return { method: 'POST', body: JSON.stringify(body), headers: { 'content-type': 'application/json' } };
 }
 
-test('what was recorded is there after a kill, with properties, as a list, a series and a file', {
+test('recordings survive a kill, with properties, as a list, a series and a file', {
   timeout: 60_000,
 }, async () => {
   const client = await connect();
@@ -152,7 +152,7 @@ test('a replay can be stopped, and wrong ones are refused with the key', { timeo
   expect((await ask('recording/replays/999', { method: 'DELETE' })).status).toBe(404);
 });
 
-test('what happened survives a restart and is filtered by kind and text', { timeout: 60_000 }, async () => {
+test('events survive a restart and are filtered by kind and text', { timeout: 60_000 }, async () => {
   await until(
     'happenings?kinds=gateway',
     ({ data }) => data.filter((one: { text: string }) => one.text === 'ready').length >= 2,
@@ -165,7 +165,7 @@ test('what happened survives a restart and is filtered by kind and text', { time
   expect((await ask('happenings?kinds=nonsense')).status).toBe(400);
 });
 
-test('figures reach back over the restart', { timeout: 60_000 }, async () => {
+test('metric history extends to before the restart', { timeout: 60_000 }, async () => {
   const { data } = await until('history?step=1&from=-1h', ({ data: now }) => now.times.length >= 2);
   expect(data.values.clients).toHaveLength(data.times.length);
   expect(data.values.memory.at(-1)).toBeGreaterThan(1e6);

@@ -67,7 +67,7 @@ describe('rules', () => {
     expect(out.messages.map(({ qos }) => qos)).toEqual([1, 1]);
     expect(status('hot')).toMatchObject({ matched: 4, passed: 2, dropped: { filtered: 2 }, lastError: null });
   });
-  test('what cannot be applied is counted with the last error, the message itself goes its way', async () => {
+  test('a failed rule is counted with its last error, and the original message is still delivered', async () => {
     await start(`rules.r { from = "s/#", where = "payload.t > 1", to = "out" }`);
     const all = await listener('#');
     await all.client.publishAsync('s/1', '{"x":1}', { qos: 1 });
@@ -79,14 +79,14 @@ describe('rules', () => {
     });
     expect(gateway.messages.filter(({ id }) => id === 'RULE-ERROR')).toHaveLength(1);
   });
-  test('a message that two filters of a rule match comes in once', async () => {
+  test('a message that two filters of a rule match is processed once', async () => {
     await start(`rules.r { from = ["a/#", "a/+"], to = "out/{1}" }`);
     const out = await listener('out/#');
     await out.client.publishAsync('a/x', '1', { qos: 1 });
     await out.client.publishAsync('a/end', '2', { qos: 1 });
     expect(await out.until(2)).toEqual(['out/x 1', 'out/end 2']);
   });
-  test('a rule does not get what it made itself', async () => {
+  test('a rule does not receive its own output', async () => {
     await start(`rules.r { from = "#", to = "copy/{topic}" }`);
     const out = await listener('copy/#');
     await out.client.publishAsync('a', '1', { qos: 1 });
@@ -104,7 +104,7 @@ describe('rules', () => {
     expect(status('a')).toMatchObject({ dropped: { loop: 1 } });
     expect(gateway.messages.find(({ id }) => id === 'RULE-LOOP')?.fields).toMatchObject({ rules: ['a', 'b', 'a'] });
   });
-  test('a chain of nine rules ends behind the eighth', async () => {
+  test('a chain of nine rules ends after the eighth', async () => {
     const rules = Array.from({ length: 9 }, (_, i) => `rules.r${i} { from = "c/${i}", to = "c/${i + 1}" }`);
     await start(rules.join('\n'));
     const out = await listener('c/#');
@@ -113,7 +113,7 @@ describe('rules', () => {
     expect(status('r8')).toMatchObject({ passed: 0, dropped: { loop: 1 } });
     expect(gateway.messages.filter(({ id }) => id === 'RULE-LOOP')).toHaveLength(1);
   });
-  test('only what has changed by enough goes on, topic by topic', async () => {
+  test('only values that have changed enough pass, per topic', async () => {
     await start(`rules.r { from = "s/+", changed = "payload.t", by = 0.5, to = "out/{1}" }`);
     const out = await listener('out/#');
     for (const [topic, t] of [
@@ -135,7 +135,7 @@ describe('rules', () => {
     ]);
     expect(status('r')?.dropped).toEqual({ unchanged: 2 });
   });
-  test('a throttle lets the first message of a topic go at once and the last one when the time is over', async () => {
+  test("a throttle passes a topic's first message immediately and the last one after the interval", async () => {
     await start(`rules.r { from = "s/+", throttle = 150ms, to = "out/{1}" }`);
     const out = await listener('out/#');
     for (let i = 1; i <= 20; i++) out.client.publish('s/a', String(i), { qos: 0 });
@@ -143,7 +143,7 @@ describe('rules', () => {
     expect(await out.until(3)).toEqual(['out/a 1', 'out/b 1', 'out/a 20']);
     expect(status('r')).toMatchObject({ matched: 21, passed: 3, dropped: { throttled: 18 } });
   });
-  test('properties travel, and say that a new object is JSON', async () => {
+  test('properties are preserved, and mark a new object as JSON', async () => {
     await start(`rules.same { from = "p/a", to = "out/a" }
       rules.made { from = "p/b", set = { u = "properties.userProperties[\\"site\\"]" }, to = "out/b" }`);
     const out = await listener('out/#', 5);
@@ -175,7 +175,7 @@ describe('rules', () => {
       'y {"y":11,"z":"v"}',
     ]);
   });
-  test('what comes in through an NNG bridge is a source, a bridge that sends a target', async () => {
+  test('an inbound NNG bridge can be a source, an outbound one a target', async () => {
     await start(`bridges.nng.sub.in { enable = true, sub_url = "tcp://127.0.0.1:0", subscription = [ { frame = payload, local_topic = "raw/x" } ] }
       bridges.nng.pub.out { enable = true, pub_url = "tcp://127.0.0.1:0", forwards = [ { local_topic = "never", remote_topic = r, nng_delimiter = ":" } ] }
       bridges.nng.push.bare { enable = true, push_url = "tcp://127.0.0.1:0" }
@@ -217,7 +217,7 @@ describe('rules', () => {
     });
     expect(JSON.parse(bodies[0])).toMatchObject({ topic: 'alarm', payload: '{"v":1}' });
   });
-  test('a reload adds, changes and removes rules; a wrong expression changes nothing and says where', async () => {
+  test('a reload adds, changes and removes rules; an invalid expression changes nothing and says where', async () => {
     await start(`rules.a { from = "s", to = "a" }\nrules.b { from = "s", to = "b" }\n`);
     const out = await listener('#');
     const file = path.join(gateway.folder, 'test.conf');
@@ -238,7 +238,7 @@ describe('rules', () => {
     expect(status('a')).toMatchObject({ matched: 2 });
     expect(status('b')).toBeUndefined();
   });
-  test('a wrong expression does not start', async () => {
+  test('an invalid expression prevents startup', async () => {
     await expect(start('rules.a { from = "s", to = "a", where = "nobody == 1" }')).rejects.toThrow(
       /rules\.a\.where: Unknown variable: nobody/,
     );
@@ -288,7 +288,7 @@ describe('rules by REST and ctl', () => {
     expect(await call('DELETE', '/rules/a')).toMatchObject({ status: 200 });
     expect(await call('GET', '/rules/a')).toMatchObject({ status: 404 });
   });
-  test('a kept rule holds after the next reload', async () => {
+  test('a kept rule survives the next reload', async () => {
     await begin('');
     expect(await call('PUT', '/rules/k?keep=true', { from: ['s'], to: 'out', set: { a: '1' } })).toMatchObject({
       status: 201,

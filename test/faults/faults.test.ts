@@ -39,7 +39,7 @@ const PLANS: [string, number, Plan][] = [
   ['a log that cannot be written', 1, { calls: ['write'], on: '*/t.log', error: 'ENOSPC' }],
 ];
 
-describe.skipIf(!canShim())('faults by plan (needs gcc)', { timeout: 120_000 * ROUNDS }, () => {
+describe.skipIf(!canShim())('injected faults (needs gcc)', { timeout: 120_000 * ROUNDS }, () => {
   let shim: Shim;
   let program: Program;
   let surroundings: Surroundings;
@@ -101,7 +101,7 @@ describe.skipIf(!canShim())('faults by plan (needs gcc)', { timeout: 120_000 * R
     await traffic.check();
   });
 
-  it('goes on acknowledging while the disk of the recording is full, and records everything afterwards', async () => {
+  it('keeps acknowledging while the disk of the recording is full, and records everything afterwards', async () => {
     const { gateway, traffic } = await loaded();
     shim.begin({ calls: ['write'], on: '*/archive*', error: 'ENOSPC' });
     await traffic.until(() => gateway.log.includes('ARC-FAILED'));
@@ -144,7 +144,7 @@ describe.skipIf(!canShim())('faults by plan (needs gcc)', { timeout: 120_000 * R
     await traffic.check();
   });
 
-  it('does not take a read error at the start for a damaged store', async () => {
+  it('does not mistake a read error at the start for a damaged store', async () => {
     const { gateway, traffic } = await loaded();
     for (const every of ROUNDS > 1 ? Array.from({ length: 8 * ROUNDS }, (_, i) => i + 1) : [1, 5, 12]) {
       await gateway.stop();

@@ -1,5 +1,5 @@
 // Fuzz targets for JSON: payloads, rep requests, accounts, bodies of the REST API, lists of servers, exports of a
-// store. Each holds that nothing is thrown but the reader's own refusal, and what its comment says.
+// store. Each checks that only the reader's own error is thrown, plus the invariants in its comment.
 import assert from 'node:assert/strict';
 import { numberIn } from '../../src/addons/archive/number.ts';
 import { PayloadFieldReader } from '../../src/addons/rules/fields.ts';

@@ -11,7 +11,7 @@ const RANDOM_INPUTS = 2000;
 const CONVERSATIONS = ['conversation', 'routing', 'remote', 'spsocket'];
 
 describe.each(Object.keys(TARGETS))('fuzz target %s', (name) => {
-  it('holds on its corpus and seeds', { timeout: 120_000 }, async () => {
+  it('passes on its corpus and seeds', { timeout: 120_000 }, async () => {
     const target = await TARGETS[name]();
     const corpus = readCorpus(name);
     expect(corpus).not.toEqual([]);
@@ -21,7 +21,7 @@ describe.each(Object.keys(TARGETS))('fuzz target %s', (name) => {
   });
 });
 
-it('the fuzzer finds four bytes and a word that chance would not', { timeout: 120_000 }, async () => {
+it('the fuzzer finds four bytes and a word that random input would not', { timeout: 120_000 }, async () => {
   const { text, end, words } = instrument(
     `(b) => {
       if (b[0] === 7) switch (b[1]) {

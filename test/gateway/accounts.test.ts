@@ -75,7 +75,7 @@ describe('REST of MQTT users', () => {
     expect((await call('GET', path)).status).toBe(404);
   });
 
-  it('takes a shown document back as it is', async () => {
+  it('accepts a returned document unchanged', async () => {
     await call('PUT', '/mqtt/roles/r', {
       textname: 'R',
       acls: [{ acltype: 'subscribePattern', topic: 'a', allow: false }],
@@ -93,7 +93,7 @@ describe('REST of MQTT users', () => {
     }
   });
 
-  it('does a document whole or not at all, and says what is wrong with it', async () => {
+  it('applies a document atomically, and reports its errors', async () => {
     const wrong = await call('PUT', '/mqtt/users/ann', { password: 'p', roles: ['nowhere'] });
     expect(wrong).toMatchObject({ status: 400, body: { message: expect.stringContaining('Role not found') } });
     expect((await call('GET', '/mqtt/users/ann')).status).toBe(404);

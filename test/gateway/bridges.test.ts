@@ -76,7 +76,7 @@ test('a bridge added by REST carries messages, shows no password, and is gone wh
   expect((await call('GET', '/bridges')).json.data.bridge.nodes).toEqual([]);
 });
 
-test('a document that was read can be sent back: the password stays, another rule holds', async () => {
+test('a document that was read can be sent back: the password stays, a changed rule applies', async () => {
   await call('POST', '/mqtt/bridges', block());
   await until('connected');
   const { data } = (await call('GET', '/mqtt/bridges/cloud')).json;
@@ -127,7 +127,7 @@ test('a bridge is switched off and on', async () => {
   await until('disabled');
 });
 
-test('kept, a bridge is there after a reload, and removed it stays away', async () => {
+test('a kept bridge survives a reload, and stays removed after removal', async () => {
   const file = path.join(here.folder, 'tidegate.d', '50-console.conf');
   expect((await call('POST', '/mqtt/bridges?keep=true', block())).json.data.kept).toBe(file);
   expect(readFileSync(file, 'utf8')).toContain('up/#');
@@ -139,7 +139,7 @@ test('kept, a bridge is there after a reload, and removed it stays away', async 
   expect((await call('GET', '/mqtt/bridges')).json.data).toEqual([]);
 });
 
-test("NanoMQ's path takes and removes a bridge too, in the shape of its PUT", async () => {
+test("NanoMQ's path also adds and removes a bridge, in its PUT format", async () => {
   const { name: _, ...document } = block();
   expect((await call('POST', '/bridges', { cloud: document })).status).toBe(201);
   await until('connected');

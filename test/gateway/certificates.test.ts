@@ -40,7 +40,7 @@ describe.skipIf(!hasOpenssl())('certificates of a configuration', () => {
     expect(found).toMatchObject({ key: 'listeners.ssl.certfile', error: expect.stringContaining('no such file') });
   });
 
-  it('are logged once a day while they end within 30 days, and have a metric until a reload takes them away', () => {
+  it('are logged daily within 30 days of expiry, and have a metric until a reload removes them', () => {
     const clock = new FakeClock(Date.now());
     const metrics = new Metrics();
     const lines: { level: Level; id: string; fields?: Fields }[] = [];

@@ -14,7 +14,7 @@ afterEach(async () => {
 const KEEP = { cleanStart: false, expiry: 3600 } as const;
 const password = Buffer.from('p');
 
-it('explain tells whose a client id is, and judges a client that is away as it was', async () => {
+it('explain reports the owner of a client id, and checks an offline client by its last identity', async () => {
   folder = new Folder();
   const users = folder.put('users', `${line7('alice', 'p')}\n${line7('bob', 'p')}\n`);
   const acl = folder.put('acl', 'user alice\ntopic readwrite a/#\n');

@@ -67,7 +67,7 @@ test('sys_interval = 0 leaves $SYS empty, and a reload turns it on and off', asy
   expect(retainedBelow('$SYS/#')).toEqual([]);
 });
 
-test('max_connect_rate closes connections above it before they say anything', async () => {
+test('max_connect_rate closes connections above it before they send anything', async () => {
   gateway = await testGateway(`${TCP}mqtt.max_connect_rate = 2`);
   const sockets = Array.from({ length: 4 }, () => net.connect(gateway?.port ?? 0, '127.0.0.1'));
   let closed = 0;
@@ -81,7 +81,7 @@ test('max_connect_rate closes connections above it before they say anything', as
   for (const socket of sockets) socket.destroy();
 });
 
-test('max_pending_connections closes what comes while others are not let in yet', async () => {
+test('max_pending_connections closes new connections while others are pending', async () => {
   gateway = await testGateway(`${TCP}mqtt.max_pending_connections = 1`);
   const silent = net.connect(gateway.port, '127.0.0.1');
   await once(silent, 'connect');
@@ -117,7 +117,7 @@ test('on_corrupt = stop ends the start and leaves the damaged database where it 
   rmSync(folder, { recursive: true, force: true });
 });
 
-test('explain judges a connected client as it is and an absent one by what is asked', async () => {
+test('explain checks a connected client by its identity and an absent one by the query', async () => {
   gateway = await testGateway(
     `${TCP}auth { allow_anonymous = true, no_match = deny, acl { rules = [ { permit = allow, username = u, topics = ["a/#"] } ] } }
      http_server { port = 0 }`,
@@ -140,7 +140,7 @@ test('explain judges a connected client as it is and an absent one by what is as
   expect(await explain('clientid=away&username=u&topic=a/1&action=subscribe')).toBe(true);
 });
 
-test('a reload tells what changed, what needs a restart until there is one, and what failed', async () => {
+test('a reload reports changes, pending restarts and failures', async () => {
   gateway = await testGateway(TCP);
   const metric = (name: string): number | undefined => gateway?.gateway.metrics.value(name);
   const stored = TCP.replace('enable = false', 'enable = false, interval = 200ms');
@@ -163,7 +163,7 @@ test('a reload tells what changed, what needs a restart until there is one, and 
 });
 
 test.skipIf(!hasOpenssl())(
-  'a reload whose key does not fit its certificate fails by name at listeners and proxies, and old ones stay',
+  'a reload with a mismatched key fails, naming the listeners and proxies; old certificates stay',
   async () => {
     const authority = new Authority();
     try {
@@ -186,7 +186,7 @@ test.skipIf(!hasOpenssl())(
   },
 );
 
-test('a reload takes the rights of a removed user away even where something else of it fails', async () => {
+test("a reload revokes a removed user's permissions even if another part of it fails", async () => {
   gateway = await testGateway(`${TCP}auth.password { a = "1", b = "2" }`);
   const options = { reconnectPeriod: 0, username: 'a', password: '1', clientId: 'gone' };
   const client = await mqtt.connectAsync(`mqtt://127.0.0.1:${gateway.port}`, options);
@@ -220,7 +220,7 @@ test('a listener with proxy_protocol shows the address of the header, and one wi
   await once(refused, 'close');
 });
 
-test('a full listener closes what comes above max_connections and counts it', async () => {
+test('a full listener closes and counts connections above max_connections', async () => {
   gateway = await testGateway(TCP.replace('"127.0.0.1:0"', '"127.0.0.1:0", max_connections = 1'));
   await client();
   const second = net.connect(gateway.port, '127.0.0.1');
@@ -232,7 +232,7 @@ test('a full listener closes what comes above max_connections and counts it', as
 });
 
 describe.skipIf(!hasOpenssl())('TLS listeners (needs openssl)', () => {
-  test('show the certificate of the name that is asked for, over TLS and over WebSocket', async () => {
+  test('present the certificate for the requested name, over TLS and WebSocket', async () => {
     const authority = new Authority('names');
     const [first, second] = ['a.example', 'b.example'].map((name) => authority.issue({ name, alt: [`DNS:${name}`] }));
     gateway = await testGateway(
@@ -252,7 +252,7 @@ describe.skipIf(!hasOpenssl())('TLS listeners (needs openssl)', () => {
   });
 });
 
-test('a webhook that a reload has brought hears of the clients that a stop disconnects', async () => {
+test('a webhook added by a reload gets events for the clients that a stop disconnects', async () => {
   const bodies: string[] = [];
   const server = http.createServer((request, response) => {
     request.on('data', (chunk: Buffer) => bodies.push(chunk.toString()));
@@ -271,7 +271,7 @@ test('a webhook that a reload has brought hears of the clients that a stop disco
   expect(bodies.map((body) => JSON.parse(body).action)).toEqual(['client_disconnected']);
 });
 
-test('a listener whose port was busy is tried again by every reload', async () => {
+test('a listener whose port was busy is retried by every reload', async () => {
   const busy = net.createServer().listen(0, '127.0.0.1');
   await once(busy, 'listening');
   const { port } = busy.address() as net.AddressInfo;
@@ -283,7 +283,7 @@ test('a listener whose port was busy is tried again by every reload', async () =
   expect(await upgradeStatus(port, null)).toBe(101);
 });
 
-test('a webhook that could not start is tried again by every reload', async () => {
+test('a webhook that could not start is retried by every reload', async () => {
   gateway = await testGateway(TCP);
   const file = path.join(gateway.folder, 'missing.pem');
   const conf = `${TCP}webhook { enable = true, url = "https://127.0.0.1:1/", events = [ { event = on_client_connack } ]
@@ -291,7 +291,7 @@ test('a webhook that could not start is tried again by every reload', async () =
   for (let i = 0; i < 2; i++) expect(await reload(conf)).toMatchObject({ report: { failed: ['webhook'] } });
 });
 
-test('wills and delayed messages that came due during a restart reach the bridges, in the order they were due', async () => {
+test('wills and delayed messages that became due during a restart reach the bridges in order', async () => {
   const remote = new KillRemote();
   const folder = mkdtempSync(path.join(tmpdir(), 'due-'));
   onTestFinished(() => {

@@ -107,7 +107,7 @@ async function sameAgain(): Promise<void> {
   expect(readFileSync(path.join(dir, 'tidegate.conf'), 'utf8')).toBe(MAIN);
 }
 
-test('a bridge added with keep is there after reload and restart, in a file only its owner may read', async () => {
+test('a bridge added with keep survives reload and restart, in a file only its owner may read', async () => {
   await given();
   const { status, body } = await ask('POST', '/nng/bridges?keep=true', NEW);
   expect([status, body.data.kept]).toEqual([201, keptPath()]);
@@ -117,7 +117,7 @@ test('a bridge added with keep is there after reload and restart, in a file only
   expect((await ask('GET', '/nng/bridges/can')).body.data.enable).toBe(true);
 });
 
-test('without keep nothing is written and a restart forgets', async () => {
+test('without keep nothing is written and a restart discards the change', async () => {
   await given();
   expect((await ask('POST', '/nng/bridges', NEW)).status).toBe(201);
   expect(existsSync(keptPath())).toBe(false);
@@ -125,7 +125,7 @@ test('without keep nothing is written and a restart forgets', async () => {
   expect((await ask('GET', '/nng/bridges/can')).status).toBe(404);
 });
 
-test('a kept change writes only what differs, and what is left out goes back to its default', async () => {
+test('a kept change writes only the differences, and omitted keys revert to their defaults', async () => {
   await given();
   const wanted = { pub_url: 'inproc://plant', forwards: [{ local_topic: 'b/#' }] };
   expect((await ask('PUT', '/nng/bridges/plant?keep=true', wanted)).body).toMatchObject({ code: 0 });
@@ -198,7 +198,7 @@ test('keys are kept by POST /config and POST /reload, and hold without being set
   expect(keptText()).toContain('max_mqueue_len = "77"');
 });
 
-test('what is not valid is not kept and changes nothing', async () => {
+test('an invalid change is not kept and has no effect', async () => {
   await given();
   const refused = await ask('POST', '/config?keep=true', { values: { 'mqtt.max_qos': 9 } });
   expect(refused.status).toBe(400);
@@ -207,7 +207,7 @@ test('what is not valid is not kept and changes nothing', async () => {
   expect(existsSync(keptPath())).toBe(false);
 });
 
-test('what a later file says otherwise is refused, because it would not hold', async () => {
+test('a change that a later file would override is refused', async () => {
   await given(MAIN, { 'tidegate.d/90-mine.conf': 'mqtt.max_mqueue_len = 5\nbridges.nng.pub.plant.enable = true' });
   const { status, body } = await ask('POST', '/config?keep=true', { values: { 'mqtt.max_mqueue_len': 77 } });
   expect([status, body.message]).toEqual([400, expect.stringContaining('would not survive')]);
@@ -226,7 +226,7 @@ test('a file that cannot be written leaves everything as it is and says why', as
   expect(existsSync(keptPath())).toBe(false);
 });
 
-test('a change that cannot come into force takes the file back', async () => {
+test('a change that cannot be applied restores the file', async () => {
   await given();
   await ask('POST', '/config?keep=true', { values: { 'mqtt.max_mqueue_len': 77 } });
   const before = keptText();
@@ -235,7 +235,7 @@ test('a change that cannot come into force takes the file back', async () => {
   expect(keptText()).toBe(before);
 });
 
-test('a reference that somebody wrote into the file is not lost: the change is refused', async () => {
+test('a hand-written reference in the file is not lost: the change is refused', async () => {
   await given(MAIN, { 'tidegate.d/50-console.conf': 'bridges.mqtt.cloud.username = ${?PW}' });
   const text = keptText();
   expect((await ask('POST', '/nng/bridges?keep=true', NEW)).status).toBe(400);

@@ -13,7 +13,7 @@ async function started(conf: string): Promise<TestGateway> {
   return made;
 }
 
-test('GW-READY names the bridges that are on by type', async () => {
+test('GW-READY lists the enabled bridges by type', async () => {
   const nng = `bridges.nng {
   pub.a { enable = true, pub_url = "inproc://a", forwards = [ { local_topic = "a" } ] }
   pub.b { enable = true, pub_url = "inproc://b", forwards = [ { local_topic = "b" } ] }
@@ -45,7 +45,7 @@ proxy.p { bind = "127.0.0.1:0", default = u }`);
     expect([name, labels, gateway.metrics.value(name, labels)]).toEqual([name, labels, 0]);
 });
 
-test('the recovery of a bridge is a warning like its loss, a first connection is none', async () => {
+test("a bridge's recovery is logged as a warning like its loss; its first connection is not", async () => {
   const remote = await testGateway(TCP);
   const { port } = remote;
   const bridge = `bridges.mqtt.c { server = "mqtt-tcp://127.0.0.1:${port}", enable = true, backoff_max = 100ms, forwards = [ { local_topic = "c" } ] }`;

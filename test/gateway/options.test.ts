@@ -10,7 +10,7 @@ it('a CONNECT with the longest client id that MQTT can carry is not too large [M
   expect(sessionLimits(config).maxConnectSize).toBeGreaterThan(bytes);
 });
 
-it('topic aliases towards clients are off, whatever clients themselves may use, until their own key says otherwise', () => {
+it('outbound topic aliases are off until their own key enables them, regardless of inbound aliases', () => {
   const outgoing = (...set: string[]): number =>
     sessionLimits(loadConfig({ set, env: {}, cwd: '/nonexistent' }).config).outbox.topicAliases;
   expect(outgoing('mqtt.max_topic_alias=100')).toBe(0);

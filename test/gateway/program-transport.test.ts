@@ -35,7 +35,7 @@ function started(hocon: string, transports: Parameters<typeof createGateway>[1])
   return gateway.start().then(() => gateway);
 }
 
-test('a bridge that listens and one that dials meet over streams of the program', async () => {
+test('a bridge that listens and one that dials connect over streams of the program', async () => {
   let offer: ((stream: Duplex) => void) | null = null;
   let ended = 0;
   const transports = {
@@ -93,7 +93,7 @@ test('a stream that ends is asked for again', async () => {
   server.close();
 });
 
-test('a transport that is not there, or not for this role, is the error of the bridge', async () => {
+test("a transport that is missing or lacks this role is reported as the bridge's error", async () => {
   const gateway = await started(
     `bridges.nng.pub.out { enable = true, pub_url = "program://none", mode = listen, forwards = [ { local_topic = "a" } ] }
      bridges.nng.sub.in { enable = true, sub_url = "program://half", mode = dial, subscription = [ { local_topic = "b" } ] }`,

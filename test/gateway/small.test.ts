@@ -16,13 +16,13 @@ test('a small machine has a smaller budget, and smaller buffers and queues', () 
   expect([small.outbox.writeBuffer, small.outbox.queueBytes]).toEqual([MB / 2, 2 * MB]);
 });
 
-test('smaller limits of the configuration hold, and so does a budget it names', () => {
+test('lower configured limits apply, and so does an explicit budget', () => {
   const small = limits('broker.profile=small', 'mqtt.max_mqueue_bytes=1MB', 'mqtt.memory_budget=200MB');
   expect(small.outbox.queueBytes).toBe(MB);
   expect(small.memoryBudget).toBe(200 * MB);
 });
 
-test('no limit is one on a small machine, and none elsewhere', () => {
+test('"unlimited" becomes a limit on a small machine only', () => {
   expect(limits('broker.profile=small', 'mqtt.max_mqueue_bytes=0').outbox.queueBytes).toBe(2 * MB);
   expect(limits('mqtt.max_mqueue_bytes=0').outbox.queueBytes).toBe(0);
 });

@@ -45,7 +45,7 @@ async function client(port: number, clientId: string): Promise<Socket> {
 }
 
 test.each(['native', 'aedes'])(
-  'engine %s: nobody is taken for silent whose bytes wait or who could not be heard, and the silent go one interval later [MQTT-3.1.2-22]',
+  'engine %s: a stall times out no active client, and silent ones time out one interval later [MQTT-3.1.2-22]',
   async (engine) => {
     gateway = await testGateway(`
       listeners.tcp { bind = "127.0.0.1:0" }

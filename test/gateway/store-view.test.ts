@@ -19,7 +19,7 @@ function config(path: string): PersistenceConfig {
   return { ...settings, enable: true, path, origin: 'persistence', source: SOURCE };
 }
 
-test('the store tells sizes, the time of a batch and of its wait for the disk, and what was spared', async () => {
+test('the store reports sizes, batch and disk wait times, and elided writes', async () => {
   const path = storePath();
   const { journal, metrics } = testJournal(path);
   open.push(journal);

@@ -70,7 +70,7 @@ test('a large heap is collected only when there is nothing to do', () => {
   expect(engine.collections).toBe(1);
 });
 
-test('collections that are of no use become rare', () => {
+test('ineffective collections become rare', () => {
   const engine = new Engine();
   for (let n = 0; n < 720; n++) {
     // Grows past the threshold in one step, with no garbage.
@@ -82,7 +82,7 @@ test('collections that are of no use become rare', () => {
   expect(engine.collections).toBeLessThan(20);
 });
 
-test('a crowd that has rested and then leaves is collected, though the heap has not grown since', () => {
+test('memory is collected after many idle clients leave, even though the heap has not grown', () => {
   const engine = new Engine();
   Object.assign(engine, { total: 160 * MB, least: 130 * MB, used: 120 * MB, counted: 100 * MB });
   engine.pass(600);
@@ -92,7 +92,7 @@ test('a crowd that has rested and then leaves is collected, though the heap has 
   expect([engine.collections, engine.total]).toEqual([2, 40 * MB]);
 });
 
-test('the collector of this process frees what nothing refers to', async () => {
+test('the collector of this process frees unreferenced objects', async () => {
   const garbage = new WeakRef({});
   await new Promise((next) => setImmediate(next));
   await processParts(new FakeClock()).collect?.();

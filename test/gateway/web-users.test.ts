@@ -42,7 +42,7 @@ function call(
 const role = async (port: number, user: string, password: string): Promise<unknown> =>
   (await call(port, user, password, 'GET', '/me')).json.data?.role;
 
-test('each user has the role of the configuration, viewer where it says none', async () => {
+test('each user has the configured role, viewer by default', async () => {
   const port = await given('users { ann { password = "pw-of-ann", role = admin }, vic { password = "pw-of-vic" } }');
   expect(await role(port, 'ann', 'pw-of-ann')).toBe('admin');
   expect(await role(port, 'vic', 'pw-of-vic')).toBe('viewer');
@@ -94,7 +94,7 @@ test('only an admin sees and changes users', async () => {
   expect(await role(port, 'eve', 'pw-of-eve')).toBe('operator');
 });
 
-test('a kept user stands in tidegate.d as a hash; removed, it is let in no more', async () => {
+test('a kept user is stored in tidegate.d as a hash, and is refused after removal', async () => {
   const port = await given('username = ann, password = pw-of-ann');
   const put = await call(port, 'ann', 'pw-of-ann', 'PUT', '/users/eve?keep=true', { password: 'pw-of-eve' });
   expect(put.status).toBe(201);
@@ -108,7 +108,7 @@ test('a kept user stands in tidegate.d as a hash; removed, it is let in no more'
   expect((await call(port, 'ann', 'pw-of-ann', 'DELETE', '/users/eve')).json.code).toBe(207);
 });
 
-test('what would leave no admin, and what is wrong, changes nothing and says where', async () => {
+test('a change that is invalid or would leave no admin is refused with its location', async () => {
   const port = await given('users.ann { password = pw-of-ann, role = admin }');
   const put = (name: string, body: unknown): Promise<Reply> =>
     call(port, 'ann', 'pw-of-ann', 'PUT', `/users/${name}`, body);
@@ -127,7 +127,7 @@ test('what would leave no admin, and what is wrong, changes nothing and says whe
   expect((await call(port, 'ann', 'pw-of-ann', 'GET', '/users')).json.data).toHaveLength(1);
 });
 
-test('a reload that removes a user ends his session and needs no restart', async () => {
+test('a reload that removes a user ends their session and needs no restart', async () => {
   const port = await given('username = ann, password = pw-of-ann, users.eve { password = pw-of-eve }');
   const login = await ask(port, 'POST', '/api/v4/login', {
     user: null,
@@ -145,7 +145,7 @@ test('a reload that removes a user ends his session and needs no restart', async
   expect((await me()).status).toBe(401);
 });
 
-test('a bridge that only runs outlives a new user and a key that is set, but no reload', async () => {
+test('a run-time bridge survives adding a user and setting a key, but not a reload', async () => {
   const port = await given('username = ann, password = pw-of-ann');
   const ann = (method: string, where: string, body?: unknown): Promise<Reply> =>
     call(port, 'ann', 'pw-of-ann', method, where, body);
@@ -174,7 +174,7 @@ test('a reload without credentials does not open a server that others can reach'
 });
 
 describe.skipIf(!hasOpenssl())('a console with TLS (openssl is needed)', () => {
-  test('a reload takes up renewed certificates, and keeps the old ones when the new are wrong', async () => {
+  test('a reload loads renewed certificates, and keeps the old ones if the new are invalid', async () => {
     const authority = new Authority();
     const [first, second] = [authority.issue({ name: 'first' }), authority.issue({ name: 'second' })];
     const [key, cert] = ['key', 'cert'].map((name) => path.join(authority.folder, name));

@@ -29,7 +29,7 @@ async function begin(options: RoomOptions = {}): Promise<Room> {
   return room;
 }
 
-test('a session that does not fit is refused with 0x97, those that are there go on', async () => {
+test('a session that does not fit is refused with 0x97; existing ones continue', async () => {
   const room = await begin({ limits: { keptBudget: MB } });
   const first = await room.client('first', { expiry: 600 });
   const codes: number[] = [];
@@ -59,7 +59,7 @@ test('filters take half of the memory at most, and leave room for sessions and r
   expect(await other.published('r', 'x', 1, { retain: true })).toBeLessThan(0x80);
 });
 
-test('where too many filters of a client match one topic the newest end and the client is told 0x97', async () => {
+test("if too many of a client's filters match one topic, the newest end and the client gets 0x97", async () => {
   const room = await begin({ limits: { maxMatching: 3 } });
   const client = await room.client('many', { expiry: 600 });
   for (const filter of ['a/b', 'a/+', '+/b', '+/+', 'a/#', 'other']) await client.subscribe(filter, 0);
@@ -71,14 +71,14 @@ test('where too many filters of a client match one topic the newest end and the 
   expect(left).toEqual(['a/b', 'a/+', '+/b', 'other']);
 });
 
-test.each([3, 4, 5] as const)('a publish that nobody can judge is not acknowledged (version %i)', async (version) => {
+test.each([3, 4, 5] as const)('a publish that cannot be checked is not acknowledged (version %i)', async (version) => {
   const room = await begin({ authorizer: { publish: NOBODY_KNOWS } });
   const client = await room.client('c', { version });
   client.publish('t', 'x', 1, { packetId: 7 });
   expect(await untilClosed(client)).not.toContain(PUBACK);
 });
 
-test('a SUBSCRIBE that nobody can judge is not answered', async () => {
+test('a SUBSCRIBE that cannot be checked is not answered', async () => {
   const room = await begin({ authorizer: { subscribe: NOBODY_KNOWS } });
   const client = await room.client('c', { version: 4 });
   subscribeAll(client, ['a', 'b']);
@@ -104,7 +104,7 @@ test('verdicts of one SUBSCRIBE are asked for a few at a time', async () => {
   expect(most).toBeLessThanOrEqual(4);
 });
 
-test('a will that nobody can judge is asked about again, and published once somebody can', async () => {
+test('a will that cannot be checked is retried, and published once the check succeeds', async () => {
   let knows = false;
   const publish = (_: unknown, topic: string): boolean | Promise<boolean> =>
     topic !== 'will' || knows ? true : NOBODY_KNOWS();
@@ -121,7 +121,7 @@ test('a will that nobody can judge is asked about again, and published once some
   expect((await reader.messages()).map(({ payload }) => payload)).toEqual(['gone']);
 });
 
-test('steps in slices give way when their time is over, and stop when the client has gone', async () => {
+test('sliced work yields when its time is up, and stops when the client has gone', async () => {
   let nowMs = 0;
   const pace = new Pace(() => nowMs);
   const order: string[] = [];

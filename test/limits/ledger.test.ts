@@ -99,7 +99,7 @@ const FILTERS: readonly (readonly [string, number, (i: number) => string])[] = [
   ['filters of wildcards', 500, (i) => `${i}/${'+/'.repeat(100)}b`],
 ];
 
-test.each(FILTERS)('subscriptions: %s are counted, and counted back', (_, count, filterOf) => {
+test.each(FILTERS)('subscriptions: %s are counted and released', (_, count, filterOf) => {
   const { routes, ledger } = router();
   const receiver = outbox('c');
   const stored = new Map<string, unknown>();
@@ -130,7 +130,7 @@ const RETAINED: readonly (readonly [string, number, (i: number) => string, numbe
   ['with a thousand user properties', 200, (i) => `d/${i}`, 10, PAIRS],
 ];
 
-test.each(RETAINED)('retained messages %s are counted, and counted back', (_, count, topicOf, bytes, propertiesOf) => {
+test.each(RETAINED)('retained messages %s are counted and released', (_, count, topicOf, bytes, propertiesOf) => {
   const { routes, ledger } = router();
   const found = ratio(ledger, () => {
     for (let i = 0; i < count; i++) {
@@ -152,7 +152,7 @@ test.each(RETAINED)('retained messages %s are counted, and counted back', (_, co
   expect(ledger.of('retained')).toBe(0);
 });
 
-test('queued messages are counted, and counted back', () => {
+test('queued messages are counted and released', () => {
   const receiver = outbox('q');
   const target = targetOf(receiver);
   const found = ratio(new Ledger(), () => {
@@ -196,7 +196,7 @@ test('routes with many targets are counted and bounded', () => {
   expect(ledger.of('caches')).toBeLessThan(24 << 20);
 });
 
-test('a level that a long filter has brought does not keep that filter in memory', () => {
+test('a level taken from a long filter does not keep that filter in memory', () => {
   const { routes, ledger } = router();
   const receiver = outbox('c');
   const row = {

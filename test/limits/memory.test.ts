@@ -194,7 +194,7 @@ test('HTTP bodies that never end', async () => {
   if (!FULL) expect(after.counted.http).toBeGreaterThan(16 * MB);
 }, 120_000);
 
-test('events with names of 60 KB, for replay and for readers that take nothing', async () => {
+test('events with names of 60 KB, for replay and for stalled readers', async () => {
   const { grown } = await filled(async () => {
     const wires = await Promise.all(Array.from({ length: 40 }, () => Wire.open(httpPort)));
     for (const { socket } of wires) socket.pause().write('GET /api/v4/events HTTP/1.1\r\nHost: localhost\r\n\r\n');
@@ -212,7 +212,7 @@ test('filters of 64 KB', async () => {
   await filled(() => subscribeUntilRefused('long', (n) => `${n}/${n}${'x'.repeat(60_000)}`, 10));
 }, 120_000);
 
-test('queues of sessions that are away', async () => {
+test('queues of offline sessions', async () => {
   await filled(async () => {
     for (let n = 0; n < 100; n++) {
       const wire = await Wire.client(gateway.port, `away${n}`, { ...PERSON, expiry: 60 });
@@ -254,7 +254,7 @@ test('sessions with names and wills of 60 KB', async () => {
   again.drop();
 }, 120_000);
 
-test('packets that come in part, from clients and from nobody', async () => {
+test('partial packets, from clients and from unauthenticated peers', async () => {
   const { after } = await filled(async () => {
     const sockets: Socket[] = [];
     for (let n = 0; n < 300; n++) {

@@ -35,7 +35,7 @@ async function slowPing(cpuMs: number): Promise<{ named: unknown[]; counted: num
   };
 }
 
-test('input that holds the loop is counted, and its client is named', async () => {
+test('input that blocks the loop is counted, and its client is named', async () => {
   expect(await slowPing(80)).toEqual({ named: ['heavy'], counted: [1] });
 });
 

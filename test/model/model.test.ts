@@ -11,7 +11,7 @@ import { a, b, subscribe } from './words.ts';
 const GROUP = 20;
 
 test.each([1, 21, 41, 61, 81])(
-  'the gateway does what the model expects in twenty random scripts from seed %i',
+  'the gateway matches the model in twenty random scripts from seed %i',
   async (first) => {
     for (let seed = first; seed < first + GROUP; seed++) {
       const { finding } = await tryGateway(scriptOf(seed));
@@ -32,7 +32,7 @@ test('a seed gives the same trace again, kills included', async () => {
   expect(await lines()).toEqual(first);
 }, 60_000);
 
-test('the model refuses a trace in which any one packet of the broker is missing or doubled', async () => {
+test('the model refuses a trace in which any one packet of the broker is missing or duplicated', async () => {
   const { trace, finding } = await tryGateway({
     steps: [a(subscribe()), { do: 'drop' }, b({ do: 'publish', qos: 2 }, { do: 'publish' }), { do: 'kill' }],
   });
@@ -46,7 +46,7 @@ test('the model refuses a trace in which any one packet of the broker is missing
   expect(received.filter((entry) => passes(entry, []) || passes(entry, [entry, entry])).map(describe)).toEqual([]);
 });
 
-test('shrinking leaves only what a failure needs', async () => {
+test('shrinking leaves only the steps that a failure needs', async () => {
   const small = await shrink(scriptOf(1), async (script) => /"publish"[^}]*"qos":2/.test(JSON.stringify(script)));
   expect(small).toEqual({ steps: [{ do: expect.any(String), actions: [{ do: 'publish', qos: 2 }] }] });
 });

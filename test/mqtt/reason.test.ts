@@ -20,7 +20,7 @@ describe('isReasonCode', () => {
     'knows success for packet type %i',
     (type) => expect(isReasonCode(5, type, 0)).toBe(true),
   );
-  it('knows 22 codes of CONNACK, 29 of DISCONNECT, 9 of PUBACK and PUBREC, 12 of SUBACK, 7 of UNSUBACK (table 2-6)', () => {
+  it('knows 22 CONNACK, 29 DISCONNECT, 9 PUBACK and PUBREC, 12 SUBACK and 7 UNSUBACK codes (table 2-6)', () => {
     const count = (type: number): number =>
       Array.from({ length: 256 }, (_, code) => isReasonCode(5, type, code)).filter(Boolean).length;
     expect([CONNACK, DISCONNECT, PUBACK, PUBREC, SUBACK, UNSUBACK, PUBREL, PUBCOMP, AUTH].map(count)).toEqual([

@@ -37,7 +37,7 @@ describe('isTopicName', () => {
     'refuses the wildcard in %j [MQTT-3.3.2-2] [MQTT-4.7.1-1]',
     (name) => expect(isTopicName(name)).toBe(false),
   );
-  it('refuses a name without a character [MQTT-4.7.3-1]', () => expect(isTopicName('')).toBe(false));
+  it('refuses an empty name [MQTT-4.7.3-1]', () => expect(isTopicName('')).toBe(false));
   it('refuses U+0000 [MQTT-4.7.3-2]', () => expect(isTopicName('a\0b')).toBe(false));
   it.each(['\ud800', 'a\udfff', '\ude00\ud83d', 'a\ud83d'])(
     'refuses the unpaired surrogate in %j [MQTT-1.5.4-1]',
@@ -72,7 +72,7 @@ describe('isTopicFilter', () => {
     'refuses the wildcard in %j [MQTT-4.7.1-2] [MQTT-4.7.1-3]',
     (filter) => expect(isTopicFilter(filter)).toBe(false),
   );
-  it('refuses a filter without a character [MQTT-4.7.3-1]', () => expect(isTopicFilter('')).toBe(false));
+  it('refuses an empty filter [MQTT-4.7.3-1]', () => expect(isTopicFilter('')).toBe(false));
   it('refuses U+0000 [MQTT-4.7.3-2]', () => expect(isTopicFilter('a/\0')).toBe(false));
   it('refuses an unpaired surrogate [MQTT-1.5.4-1]', () => expect(isTopicFilter('+/\ud800/#')).toBe(false));
   it('refuses more than 65,535 bytes [MQTT-4.7.3-3]', () =>
@@ -87,7 +87,7 @@ describe('parseShare', () => {
     ['$share/g//t', 'g', '/t'],
     ['$share/g//', 'g', '/'],
     ['$share/$g/$SYS/#', '$g', '$SYS/#'],
-  ])('takes %s apart [MQTT-4.8.2-1]', (filter, shareName, topicFilter) =>
+  ])('parses %s [MQTT-4.8.2-1]', (filter, shareName, topicFilter) =>
     expect(parseShare(filter)).toEqual({ shareName, topicFilter }),
   );
   it.each([
@@ -105,8 +105,8 @@ describe('parseShare', () => {
     'refuses the ill-formed filter in %j [MQTT-4.8.2-2]',
     (filter) => expect(parseShare(filter)).toBeNull(),
   );
-  it('takes $share alone for an ordinary filter', () => expect(isShared('$share')).toBe(false));
-  it('compares $share by case', () => expect(isShared('$SHARE/g/t')).toBe(false));
+  it('treats $share alone as an ordinary filter', () => expect(isShared('$share')).toBe(false));
+  it('compares $share case-sensitively', () => expect(isShared('$SHARE/g/t')).toBe(false));
 });
 
 describe('levels', () => {
@@ -162,7 +162,7 @@ describe('matches', () => {
     ['a/$x', 'a/$x'],
     ['a/+', 'a/$x'],
     ['\ufeffa', '\ufeffa'],
-  ])('%s takes %s [MQTT-4.7.1-2] [MQTT-4.7.1-3]', (filter, topic) => expect(matches(filter, topic)).toBe(true));
+  ])('%s matches %s [MQTT-4.7.1-2] [MQTT-4.7.1-3]', (filter, topic) => expect(matches(filter, topic)).toBe(true));
   it.each([
     ['sport/tennis/+', 'sport/tennis/player1/ranking'],
     ['sport/+', 'sport'],
@@ -176,9 +176,9 @@ describe('matches', () => {
     ['', 'a'],
     ['\ufeffa', 'a'],
     ['é', 'e\u0301'],
-  ])('%s does not take %s [MQTT-4.7.3-4]', (filter, topic) => expect(matches(filter, topic)).toBe(false));
+  ])('%s does not match %s [MQTT-4.7.3-4]', (filter, topic) => expect(matches(filter, topic)).toBe(false));
   it.each(['#', '+/#', '+', '+/+', '+/monitor/Clients'])(
-    '%s does not take topics that begin with $ [MQTT-4.7.2-1]',
+    '%s does not match topics that begin with $ [MQTT-4.7.2-1]',
     (filter) => {
       for (const topic of ['$SYS', '$SYS/monitor/Clients', '$SYS/x', '$other/x'])
         expect(matches(filter, topic)).toBe(false);
@@ -209,7 +209,7 @@ describe('captures', () => {
     ['a/+/#', 'a/b/', ['b', '']],
     ['a/#', 'a', [null]],
     ['#', 'a/b', ['a/b']],
-  ])('of %s in %s are what each wildcard stands for', (filter, topic, expected) => {
+  ])('of %s in %s are the levels that each wildcard matched', (filter, topic, expected) => {
     expect(captures(filter, topic)).toEqual(expected);
   });
 });

@@ -29,7 +29,7 @@ const entry = (fields: Partial<AccessEntry> = {}): AccessEntry => ({
 });
 
 describe('a JSON line', () => {
-  it('has all fields, null for what is missing', () => {
+  it('has all fields, null for missing values', () => {
     expect(JSON.parse(jsonLine(entry()))).toEqual({
       time: '2024-01-02T03:04:05.006Z',
       remote_addr: '10.0.0.7',
@@ -52,7 +52,7 @@ describe('a JSON line', () => {
     });
   });
 
-  it('holds no character that a terminal would obey', () => {
+  it('contains no terminal control characters', () => {
     const line = jsonLine(entry({ clientId: 'a\u009b31m\u202e\u2028\n"\\' }));
     expect(line.trimEnd()).toMatch(/^[ -~]*$/);
     expect(JSON.parse(line).clientid).toBe('a\u009b31m\u202e\u2028\n"\\');
@@ -74,8 +74,8 @@ describe('a text line', () => {
   });
 });
 
-describe('a format of its own', () => {
-  it('is a template, escaped, with - for what is missing', () => {
+describe('a custom format', () => {
+  it('is a template, escaped, with - for missing values', () => {
     const line = compileLine(
       '${remote_addr} [${time}] "${clientid}" ${username} ${sni} ${status} ${session_time} \\é ${will_topic}',
     );
@@ -87,7 +87,7 @@ describe('a format of its own', () => {
     );
   });
 
-  it('is a list of keys, in its order, null for what is missing', () => {
+  it('is a list of keys, in its order, null for missing values', () => {
     const line = compileLine(['status', 'clientid', 'username', 'sni', 'keep_alive', 'ssl_client_serial']);
     expect(line(entry({ clientId: '\u202e' }))).toBe(
       '{"status":200,"clientid":"\\u202e","username":null,"sni":"a.test","keep_alive":30,"ssl_client_serial":null}\n',
@@ -125,7 +125,7 @@ describe('an access log', () => {
       timeout: 5000,
     });
 
-  it('writes lines in order and what is waiting when it closes', async () => {
+  it('writes lines in order and flushes on close', async () => {
     const { log, file } = open();
     log.write('1\n');
     log.write('2\n');
@@ -135,7 +135,7 @@ describe('an access log', () => {
     await holds(file, '1\n2\n3\n');
   });
 
-  it('goes on in a new file after the old one was moved away', async () => {
+  it('continues in a new file after the old one was moved away', async () => {
     const { log, file } = open();
     log.write('old\n');
     await holds(file, 'old\n');
@@ -147,7 +147,7 @@ describe('an access log', () => {
     log.close();
   });
 
-  it('rotates a file that is full and keeps as many as told', async () => {
+  it('rotates a full file and keeps the configured number', async () => {
     const { log, file } = open({ size: 4, count: 2 });
     for (const line of ['aaaa\n', 'bbbb\n', 'cccc\n', 'dddd\n']) {
       log.write(line);

@@ -45,7 +45,7 @@ proxy.p { bind = "127.0.0.1:${port}", default = pool, ${rules} }`;
 }
 
 describe.skipIf(!able)('a crowd', () => {
-  it(`of ${CROWD} clients exchanges messages through one proxy, and a second one needs no more memory and leaves nothing`, async () => {
+  it(`of ${CROWD} clients talks through one proxy; a second needs no more memory and leaks nothing`, async () => {
     const rules = 'split = [ { percent = 60, upstream = pool }, { percent = "*", upstream = local } ]';
     const { gateway, crowd } = await place(LIMIT, 3, rules);
     const idle = gateway.descriptorCount;
@@ -67,7 +67,7 @@ describe.skipIf(!able)('a crowd', () => {
     expect(peaks[2]).toBeLessThan(peaks[1] * 1.3 + 8 * MB);
   }, 120_000);
 
-  it('larger than the descriptors is refused and counted beyond them; servers are not blamed, and all is well again when some leave', async () => {
+  it('beyond the descriptor limit is refused and counted, without blaming servers, until some leave', async () => {
     const { gateway, crowd } = await place(300, 1, 'reject = connack');
     const refused = await crowd.come(400);
     expect(refused).toBeGreaterThan(400 - 150);

@@ -61,7 +61,7 @@ async function datagrams(fields: Partial<ProxyOptions> = {}) {
 }
 
 describe('a session of datagrams', () => {
-  it('is that of an address and port, with one server for all of it', async () => {
+  it('belongs to one address and port, and uses one server throughout', async () => {
     const { door, servers, send } = await datagrams();
     await send('a', 1001);
     await send('b', 1002);
@@ -74,7 +74,7 @@ describe('a session of datagrams', () => {
     expect(door.sent).toEqual(['127.0.0.1:1002 back']);
   });
 
-  it('goes on until it is silent after a reload that removes its proxy; nobody else is taken', async () => {
+  it('continues until idle after a reload removes its proxy; no new sessions are accepted', async () => {
     const { clock, door, servers, send, pool } = await datagrams();
     await send('a', 1001);
     await running?.apply({ proxies: [], upstreams: [pool] });
@@ -99,7 +99,7 @@ describe('a session of datagrams', () => {
     expect(value('closed_total', { reason: 'idle' })).toBe(1);
   });
 
-  it('ends when its server is not there, and the next datagram goes to another one', async () => {
+  it('ends when its server is down, and the next datagram goes to another one', async () => {
     const { servers, send, value } = await datagrams();
     await send('a', 1001);
     servers[0].socket.fail(new Error('ECONNREFUSED'));
@@ -109,7 +109,7 @@ describe('a session of datagrams', () => {
     expect(value('active')).toBe(1);
   });
 
-  it('is not begun above the limit of its address', async () => {
+  it('is not created above the limit of its address', async () => {
     const { servers, send, value } = await datagrams({ limitConn: { perIp: 1, perClientId: 0, perUsername: 0 } });
     await send('a', 1001);
     await send('b', 1002);

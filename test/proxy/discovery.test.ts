@@ -110,7 +110,7 @@ describe.each(SOURCES)('servers from $name', ({ discover, set, fail }) => {
     made.pool.stop();
   });
 
-  it('may be a thousand; one that goes takes no new clients, and its connections are not cut', async () => {
+  it('may number a thousand; a removed one gets no new clients but keeps its connections', async () => {
     const made = make(discover);
     const hosts = Array.from({ length: 1000 }, (_, i) => `10.1.${i >> 8}.${i & 255}`);
     set(made, hosts);
@@ -129,7 +129,7 @@ describe.each(SOURCES)('servers from $name', ({ discover, set, fail }) => {
     made.pool.stop();
   });
 
-  it('that do not come in time do not hold up the start', async () => {
+  it('that arrive late do not delay startup', async () => {
     const made = make(discover);
     const never = new Promise<never>(() => {});
     Object.assign(made.parts.transports, { query: () => never, get: () => never });
@@ -142,7 +142,7 @@ describe.each(SOURCES)('servers from $name', ({ discover, set, fail }) => {
   });
 });
 
-it('configured servers stay beside found ones, and one that is both is there once', async () => {
+it('configured servers are merged with discovered ones, without duplicates', async () => {
   const made = make({ type: 'file', path: '/f.json' }, ['10.0.0.1:1883']);
   made.files.set('/f.json', '["10.0.0.1:1883", "10.0.0.2:1883"]');
   await made.pool.start();
@@ -204,7 +204,7 @@ describe('SRV records', () => {
   });
 });
 
-it('addresses are asked for again when the shortest Time To Live is over, at least a second later', async () => {
+it('addresses are resolved again when the shortest TTL expires, but at most once a second', async () => {
   const made = make({ type: 'dns', name: 'n' });
   made.records.set('A n', [a('10.0.0.1', 0)]);
   made.records.set('AAAA n', [{ type: 'AAAA', ttl: 300, address: '2001:db8::1' }]);
@@ -218,7 +218,7 @@ it('addresses are asked for again when the shortest Time To Live is over, at lea
   made.pool.stop();
 });
 
-it('http_sd labels give weight and backup, a token goes with the request, an unchanged document is not read again', async () => {
+it('http_sd labels set weight and backup, requests carry a token, unchanged documents are not reread', async () => {
   const made = make({ type: 'http', token: 'secret', weightLabel: '__meta_weight' });
   const seen: Record<string, string>[] = [];
   made.web.answer = async (_, { headers }) => {
@@ -327,7 +327,7 @@ it.each([
   made.pool.stop();
 });
 
-it('metadata with names of every object, or too much of it, reaches nothing', async () => {
+it('metadata with Object.prototype names, or too much of it, has no effect', async () => {
   const made = make({ type: 'file', path: '/f' });
   const many = Object.fromEntries(Array.from({ length: 100 }, (_, i) => [`k${i}`, 'v'.repeat(5000)]));
   made.files.set(

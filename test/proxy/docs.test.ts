@@ -12,12 +12,12 @@ const rows = read('docs/proxy-features.md')
 const NAMED = /^`(test\/[\w/-]+\.test\.ts)`: "(.+)"$/;
 
 describe('the features of the proxy', () => {
-  it('stand in rows of what, how and test', () => {
+  it('are listed in rows of feature, usage and test', () => {
     expect(rows.length).toBeGreaterThan(50);
     for (const row of rows) expect(row, row[0]).toHaveLength(3);
   });
 
-  it.each(rows)('%s: the test exists, or it is said that there is none', (what, _how, test) => {
+  it.each(rows)('%s: the test exists, or the row says there is none', (what, _how, test) => {
     if (test === 'not built' || test === 'measured') return;
     const [, file, name] = NAMED.exec(test) ?? [];
     expect(file, `${what} names no test`).toBeDefined();
@@ -29,7 +29,7 @@ describe('the features of the proxy', () => {
     ).toBe(true);
   });
 
-  it('are reached from the page of the proxy', () => {
+  it('are linked from the proxy page', () => {
     expect(read('docs/proxy.md')).toContain('(proxy-features.md)');
   });
 });

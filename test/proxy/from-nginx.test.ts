@@ -51,8 +51,8 @@ const DIRECTIVES = {
     'expire size store peers inspect-delay use_backend send-proxy-v2 send-proxy-v2-ssl-cn ssl_c_serial ssl_fc_sni',
 } as const;
 
-describe('examples for those who come from NGINX and HAProxy', () => {
-  it('stand under every heading that has a form here', () => {
+describe('examples for NGINX and HAProxy users', () => {
+  it('appear under every heading that has an equivalent here', () => {
     expect([...new Set(texts.map(([heading]) => heading))]).toEqual(
       examples.map(([heading]) => heading).filter((heading) => heading !== 'What is not supported'),
     );

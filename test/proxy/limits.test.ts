@@ -5,7 +5,7 @@ import { ConnectionCount, KeyedRate, Rate } from '../../src/proxy/limits.ts';
 import { StickyTable } from '../../src/proxy/upstream/sticky.ts';
 
 describe('a connection count', () => {
-  it('lets in as many as allowed, and others when some have left', () => {
+  it('accepts as many as allowed, and others when some have left', () => {
     const count = new ConnectionCount();
     expect([1, 2, 3].map(() => count.enter('a', 2))).toEqual([true, true, false]);
     expect(count.enter('b', 2)).toBe(true);
@@ -22,7 +22,7 @@ describe('a connection count', () => {
   });
 });
 
-describe('a rate of keys', () => {
+describe('a per-key rate', () => {
   it('lets each key have its burst, then as many as time allows, and bans one that is above', () => {
     const rate = new KeyedRate();
     const options = { perSecond: 1, burst: 3, banMs: 10_000 };
@@ -33,7 +33,7 @@ describe('a rate of keys', () => {
     expect([rate.banned('a', 11_500), take('a', 11_500)]).toEqual([false, true]);
   });
 
-  it('forgets the key that came longest ago beyond its bound', () => {
+  it('evicts the oldest key at its size limit', () => {
     const rate = new KeyedRate();
     const options = { perSecond: 0.001, burst: 1, banMs: 0 };
     expect([rate.take('a', options, 0), rate.take('a', options, 0)]).toEqual([true, false]);
@@ -43,7 +43,7 @@ describe('a rate of keys', () => {
 });
 
 describe('a rate', () => {
-  it('lets a second of its amount through at once, then as many as time allows', () => {
+  it('allows a burst of one second, then the configured rate', () => {
     const rate = new Rate();
     expect([1, 2, 3, 4].map(() => rate.take(3, 1000))).toEqual([true, true, true, false]);
     expect(rate.take(3, 1300)).toBe(false);
@@ -56,12 +56,12 @@ describe('a rate', () => {
     expect([0, 1000, 9000, 10_000].map((at) => rate.take(0.1, at))).toEqual([true, false, false, true]);
   });
 
-  it('of 0 is none', () => {
+  it('of 0 is unlimited', () => {
     const rate = new Rate();
     for (let i = 0; i < 1000; i++) expect(rate.take(0, 0)).toBe(true);
   });
 
-  it('tells how long a debt has to wait', () => {
+  it('reports the time needed to clear a debt', () => {
     const rate = new Rate();
     expect(rate.owe(10, 10, 0)).toBe(0);
     expect(rate.owe(5, 10, 0)).toBe(500);
@@ -70,7 +70,7 @@ describe('a rate', () => {
   });
 });
 
-describe('long keys are told apart without being kept', () => {
+describe('long keys are distinguished without being stored', () => {
   const [one, other] = ['1', '2'].map((end) => 'x'.repeat(60_000) + end);
 
   it('by a rate', () => {

@@ -66,7 +66,7 @@ describe('a session on sockets', () => {
     ['as fast as they can', Number.POSITIVE_INFINITY],
     ['with readers that dawdle', 2],
   ])(
-    'carries both ways at once what was sent, %s',
+    'carries data both ways at the same time, %s',
     async (_text, pieces) => {
       const up = randomBytes(8_000_000);
       const down = randomBytes(8_000_000);
@@ -99,7 +99,7 @@ describe('a session on sockets', () => {
     60_000,
   );
 
-  it('of many at once are not mixed up', async () => {
+  it('is not mixed up with many concurrent ones', async () => {
     const target = await server((socket) => {
       // Sends CONNACK, then echoes.
       let first = true;
@@ -159,7 +159,7 @@ describe('a session on sockets', () => {
     },
   );
 
-  it('with a server that takes the connection and hangs ends when its idle time is over', async () => {
+  it('with a server that accepts and then hangs ends at the idle timeout', async () => {
     const target = await server((socket) => socket.pause());
     const { port } = await proxyTo(target, 'idle_timeout = 1s');
     const client = dial(port);
@@ -169,8 +169,8 @@ describe('a session on sockets', () => {
   });
 });
 
-describe('a client that dawdles', () => {
-  it('over its CONNECT is cut off, without a server being asked', async () => {
+describe('a client that stalls', () => {
+  it('during CONNECT is disconnected before any server is contacted', async () => {
     let asked = 0;
     const target = await server(() => asked++);
     const { port } = await proxyTo(target, 'preread_timeout = 1s');
@@ -181,7 +181,7 @@ describe('a client that dawdles', () => {
     expect(asked).toBe(0);
   });
 
-  it.skipIf(!hasOpenssl())('over TLS, or over its CONNECT behind it, is cut off', async () => {
+  it.skipIf(!hasOpenssl())('during the TLS handshake, or the CONNECT after it, is disconnected', async () => {
     const authority = new Authority();
     undo.push(() => authority.remove());
     const { cert, key } = authority.issue({ name: 'localhost', alt: ['DNS:localhost'] });

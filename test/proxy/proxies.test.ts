@@ -106,7 +106,7 @@ describe('a client', () => {
     expect((await send(connectBytes({ version: 5 }))).all.toString('hex')).toBe('2003008800');
   });
 
-  it('gives its place back exactly once, however it ends', async () => {
+  it('releases its slot exactly once, however it ends', async () => {
     const limitConn = { perIp: 0, perClientId: 1, perUsername: 1 };
     const { send, network, proxies } = await proxy({ limitConn, reject: 'connack' });
     const a = await memoryServer(network, A.addr);
@@ -121,7 +121,7 @@ describe('a client', () => {
     expect(a).toHaveLength(2);
   });
 
-  it('that comes too often is refused by its address and by its id, for as long as the ban lasts', async () => {
+  it('that connects too often is refused by its address and by its id, for as long as the ban lasts', async () => {
     const rate = { connectsPerSecond: 0, perIpPerSecond: 0, perClientIdPerSecond: 0, burst: 2, banMs: 60_000 };
     const often = 'too many connects from this address';
     const byAddress = await proxy({ limitRate: { ...rate, perIpPerSecond: 1 } });
@@ -294,7 +294,7 @@ describe('a session', () => {
     await client.when(() => client.ended);
   });
 
-  it('heeds the Server Keep Alive, and ends never without keep alive [MQTT-3.2.2-21]', async () => {
+  it('respects the Server Keep Alive, and never times out without keep alive [MQTT-3.2.2-21]', async () => {
     const { send, network, clock } = await proxy();
     const a = await memoryServer(network, A.addr);
     const b = await memoryServer(network, B.addr);
@@ -332,7 +332,7 @@ describe('a session', () => {
     expect([value('active'), a.length]).toEqual([0, 1]);
   });
 
-  it('stays with its server and rules over a reload', async () => {
+  it('stays with its server and rules across a reload', async () => {
     const { send, network, proxies, options } = await proxy();
     const a = await memoryServer(network, A.addr);
     const c = await memoryServer(network, '10.0.0.3:1');
@@ -346,7 +346,7 @@ describe('a session', () => {
     expect([a.length, c.length]).toEqual([1, 1]);
   });
 
-  it('stays connected over a reload that removes its proxy, until it leaves; nobody else is taken', async () => {
+  it('stays connected after a reload removes its proxy; no new clients are accepted', async () => {
     const { send, dial, network, proxies, options, value } = await proxy();
     const a = await memoryServer(network, A.addr);
     const client = await send(connectBytes({ clientId: 'old' }));
@@ -400,7 +400,7 @@ describe('inspection', () => {
       properties: null,
     });
 
-  it.each(['pool', 'local'])('holds on the way to %s, for what came with CONNECT too', async (target) => {
+  it.each(['pool', 'local'])('applies on the way to %s, including packets that came with CONNECT', async (target) => {
     const { send, network, local } = await proxy({ filter, default: target });
     const a = await memoryServer(network, A.addr);
     const connect = connectBytes({ version: 5, username: 'ann' });
@@ -442,7 +442,7 @@ describe('inspection', () => {
     expect(dialled).toEqual([]);
   });
 
-  it('ends a session that breaks the protocol, and tells why', async () => {
+  it('ends a session that breaks the protocol, and reports why', async () => {
     const { send, network } = await proxy({ filter });
     const a = await memoryServer(network, A.addr);
     const client = await send(connectBytes({ version: 5, username: 'ann' }));
@@ -478,7 +478,7 @@ describe('inspection', () => {
   });
 });
 
-describe('bytes that are no MQTT', () => {
+describe('non-MQTT bytes', () => {
   it.each([
     ['HTTP', Buffer.from('GET / HTTP/1.1\r\n'), 'this looks like HTTP on an MQTT port'],
     ['TLS', Buffer.from('1603010101', 'hex'), 'this looks like TLS on a plain port'],

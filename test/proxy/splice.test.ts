@@ -30,7 +30,7 @@ describe('a splice', () => {
     expect([splice.up.bytes, splice.down.bytes]).toEqual([300_000, 6]);
   });
 
-  it('hands on what was sent before an end, then ends both sides', async () => {
+  it('forwards the data sent before an end, then ends both sides', async () => {
     const { user, atBackend, atUser, ends } = joined();
     const data = pattern(200_000);
     user.write(data, done);
@@ -41,7 +41,7 @@ describe('a splice', () => {
     expect(ends).toEqual(['client']);
   });
 
-  it('with half close goes on in the other direction', async () => {
+  it('with half close continues in the other direction', async () => {
     const { user, backend, atBackend, atUser, ends } = joined(true);
     user.shutdown();
     await atBackend.when(() => atBackend.ended);

@@ -50,7 +50,7 @@ function heard(client: MqttClient): string[] {
 
 describe.skipIf(programPath('mosquitto') === null)('a tenant', () => {
   it.each([4, 5] as const)(
-    'reads nothing of another, whatever it subscribes, and writes nothing there, version %i',
+    'cannot read or write the topics of another with any filter, version %i',
     async (protocolVersion) => {
       const broker = await Mosquitto.start(['allow_anonymous true', 'sys_interval 1']);
       undo.push(() => broker.stop());
@@ -96,7 +96,7 @@ proxy.p { bind = "127.0.0.1:${port}", default = a, inspect = true, filter { pref
     },
   );
 
-  it('that uses a topic alias is kept to its prefix', async () => {
+  it('that uses a topic alias is confined to its prefix', async () => {
     const broker = await Mosquitto.start(['allow_anonymous true']);
     undo.push(() => broker.stop());
     const port = await freePort();

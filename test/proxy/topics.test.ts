@@ -241,7 +241,7 @@ describe('a table of topics', () => {
     ['other', 'main'],
     ['$SYS/x/y', 'sys'],
     ['$SYS/y', 'main'],
-  ])('gives %s to %s', (topic, upstream) => {
+  ])('routes %s to %s', (topic, upstream) => {
     expect(table.upstreams[table.owner(Buffer.from(topic))]).toBe(upstream);
   });
 
@@ -256,13 +256,13 @@ describe('a table of topics', () => {
     ['$SYS/#', ['sys', 'main']],
     ['$share/g/plant/1/alarm/x', ['alarms']],
     ['$share/g/#', ['alarms', 'plant', 'main']],
-  ])('asks for %s at %j', (filter, upstreams) => {
+  ])('subscribes to %s at %j', (filter, upstreams) => {
     expect(names(table.reach(filter))).toEqual(upstreams);
   });
 });
 
 describe('owners of topics', () => {
-  it('are those of the rules for more topics than are remembered, whichever comes again, and for long ones', () => {
+  it('follow the rules for long topics, and for more topics than the cache holds, in any order', () => {
     const table = new UpstreamTable(RULES, 'main');
     const random = new Random(5);
     const expected = (topic: string): string => RULES.find(({ filter }) => matches(filter, topic))?.upstream ?? 'main';
@@ -277,7 +277,7 @@ describe('owners of topics', () => {
 });
 
 describe('a client of a proxy with topics', () => {
-  it('is closed without CONNACK where the server closes in the place of one, and told where none is reached', async () => {
+  it('is closed without CONNACK if the server closes instead, and refused if none is reachable', async () => {
     const { away, dial, at, servers } = await stage({}, { reject: 'connack' });
     const client = await dial({ clientId: 'dev' });
     at('main').connection.destroy();
@@ -322,7 +322,7 @@ describe('a client of a proxy with topics', () => {
     expect(client.news()).toEqual(['PUBACK 7 0']);
   });
 
-  it('that leaves at once has what it published delivered first', async () => {
+  it('that leaves at once has its publishes delivered first', async () => {
     const { enter, at } = await stage();
     const client = await enter();
     client.send(publish('plant/1/temp'), DISCONNECT);
@@ -423,7 +423,7 @@ describe('a client of a proxy with topics', () => {
     expect(client.news()).toEqual(['PUBCOMP 3 0']);
   });
 
-  it('completes it only when a server that is away has been asked too', async () => {
+  it('completes it only when an offline server has been asked too', async () => {
     const { dial, at, away, back, advance } = await stage({ lost: 'refuse' });
     await away('plant');
     const client = await dial({ cleanStart: false });
@@ -443,7 +443,7 @@ describe('a client of a proxy with topics', () => {
     expect(client.news()).toEqual(['PUBCOMP 3 0']);
   });
 
-  it('is closed when it has more under way than the Receive Maximum it was told', async () => {
+  it('is closed when it exceeds the announced Receive Maximum', async () => {
     const { dial, at } = await stage();
     const client = await dial({ version: 5 });
     at('main').send(connack(false, { receiveMaximum: 2 }));
@@ -508,7 +508,7 @@ describe('a client of a proxy with topics', () => {
     expect(at('plant').news()).toEqual(['CONNECT dev-p will']);
   });
 
-  it('is never given more at once than its Receive Maximum, whoever sends', async () => {
+  it('never gets more than its Receive Maximum at once, across all servers', async () => {
     const { dial, at } = await stage();
     const client = await dial({ version: 5, cleanStart: false, properties: { receiveMaximum: 2 } });
     for (const name of Object.keys(PLACES)) at(name).send(connack());
@@ -537,7 +537,7 @@ describe('a client of a proxy with topics', () => {
     expect(at('plant').news()).toEqual(['PUBLISH plant/b q1 2', 'PUBLISH plant/c q0 0']);
   });
 
-  it('keeps all its servers awake, and is closed when it is silent itself', async () => {
+  it('keeps all its server connections alive, and is closed when it is silent itself', async () => {
     const { enter, at, advance } = await stage();
     const client = await enter({ cleanStart: false, keepAlive: 10 });
     await advance(8000);
@@ -552,7 +552,7 @@ describe('a client of a proxy with topics', () => {
     expect(client.closed).toBe(true);
   });
 
-  it('has its filter before the topics are looked at', async () => {
+  it('is filtered before its topics are routed', async () => {
     const { enter, at } = await stage({}, { filter: { ...OPEN_FILTER, prefix: 'plant/' } });
     const client = await enter();
     client.send(publish('1/alarm/a'));
@@ -578,7 +578,7 @@ describe('a client of a proxy with topics', () => {
     expect(value('topic_refused_total')).toBe(1);
   });
 
-  it('is closed with a packet that is larger than the limit, before it is held', async () => {
+  it('is closed on an oversized packet, before that is buffered', async () => {
     const { enter } = await stage({ maxPacketBytes: 1000 });
     const client = await enter({ version: 5 });
     client.connection.write(Buffer.from([0x30, 0xff, 0xff, 0x03, 0]), () => {});
@@ -586,7 +586,7 @@ describe('a client of a proxy with topics', () => {
     expect([client.news(), client.closed]).toEqual([['DISCONNECT 149'], true]);
   });
 
-  it('ends an earlier connection of the same client once it is let in', async () => {
+  it('ends an earlier connection of the same client once it is accepted', async () => {
     const { enter, dial, at } = await stage();
     const first = await enter({ version: 5 });
     await dial({ version: 5 });
@@ -655,7 +655,7 @@ describe('messages that wait for the Receive Maximum of a client', () => {
     expect(client.news()).toEqual(['PUBLISH main q2 3', ...Array(count).fill('PUBLISH main q0 0')]);
   });
 
-  it('do not hold up the acknowledgement of what the client publishes', async () => {
+  it("do not delay the acknowledgement of the client's publishes", async () => {
     const { client, at } = await crowded(1);
     client.send(publish('main', 1, 9));
     await settled();
@@ -664,7 +664,7 @@ describe('messages that wait for the Receive Maximum of a client', () => {
     expect(client.news()).toEqual(['PUBACK 9 0']);
   });
 
-  it('close the client when more than its memory lies before a PUBREL', async () => {
+  it('close the client when the data ahead of a PUBREL exceeds its memory limit', async () => {
     const { client, at } = await crowded(2, { maxHeldBytes: 100_000 });
     at('main').send(...large('main', 3));
     await settled();
@@ -697,7 +697,7 @@ describe('messages that wait for the Receive Maximum of a client', () => {
 });
 
 describe('a client of 3.1', () => {
-  it('whose user name is no text is refused: it could not be written again', async () => {
+  it('whose user name is not valid text is refused, because it cannot be re-encoded', async () => {
     const { servers, dial } = await stage();
     const bytes = Buffer.from(encodeAny(3, connectPacket({ version: 3, username: 'u~', password: null })));
     bytes[bytes.indexOf('~')] = 0xff;
@@ -714,7 +714,7 @@ describe('a server that is lost', () => {
     expect([client.news(), client.closed]).toEqual([['DISCONNECT 139'], true]);
   });
 
-  it('has its topics refused with lost = refuse, until it is back; the others go on', async () => {
+  it('has its topics refused with lost = refuse, until it is back; the others continue', async () => {
     const { enter, away, back, at, advance, value } = await stage({ lost: 'refuse' });
     const client = await enter({ version: 5 });
     client.send(subscribe(1, 'plant/a'), publish('plant/a', 1, 2), publish('plant/a', 2, 3));
@@ -759,7 +759,7 @@ describe('a server that is lost', () => {
     expect(client.closed).toBe(true);
   });
 
-  it('has its topics wait with lost = wait, and gets what it has not acknowledged again', async () => {
+  it('has its topics wait with lost = wait, and gets unacknowledged messages again', async () => {
     const { enter, away, back, at, advance } = await stage({ lost: 'wait' });
     const client = await enter({ cleanStart: false });
     client.send(publish('plant/a', 1, 1), publish('plant/a', 2, 2), publish('plant/a', 2, 3));
@@ -811,7 +811,7 @@ describe('a server that is lost', () => {
     }
   });
 
-  it('is held against nobody at first: a client is let in, and closed if the server turns out to have no session', async () => {
+  it('does not keep a client out at first; the client is closed if the server has no session', async () => {
     const { dial, away, back, at, advance, servers } = await stage({ lost: 'wait' });
     await away('plant');
     const client = await dial({ cleanStart: false });
@@ -859,7 +859,7 @@ describe('a server that is lost', () => {
     await expect.poll(() => readFileSync(file, 'utf8').match(/10\.0\.0\.3/g)).toHaveLength(1);
   });
 
-  it('counts what waited for it when the client leaves', async () => {
+  it('has its waiting messages counted when the client leaves', async () => {
     const { enter, away, value } = await stage({ lost: 'wait' });
     const client = await enter({ cleanStart: false });
     await away('plant');
@@ -868,7 +868,7 @@ describe('a server that is lost', () => {
     expect([client.closed, value('topic_refused_total')]).toEqual([true, 2]);
   });
 
-  it('takes no more of waiting messages than the limit of bytes', async () => {
+  it('has its waiting messages limited in bytes', async () => {
     const { enter, away, at } = await stage({ lost: 'wait', maxPacketBytes: 300, maxHeldBytes: 300 });
     const client = await enter({ version: 5 });
     client.send(publish('plant/a'));

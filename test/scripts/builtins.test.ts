@@ -24,7 +24,7 @@ async function printed(source: string): Promise<string> {
   return execFileSync(process.execPath, [file], { encoding: 'utf8' }).trim();
 }
 
-it('an import loads nothing, a use what it needs', async () => {
+it('an import loads nothing; a module loads on first use', async () => {
   const source = `import http, { STATUS_CODES } from 'node:http'; import { createSecureContext } from 'node:tls';
     const before = has('http'); const text = STATUS_CODES[404];
     console.log(before, text, http.STATUS_CODES === STATUS_CODES, has('tls'), typeof createSecureContext, has('tls'),
@@ -41,7 +41,7 @@ it('classes, functions and values are those of the module', async () => {
   expect(await printed(source)).toBe('true true 3 e3b0c4 true');
 });
 
-it('of a module that is imported on demand split bundles know the default export alone, and the sources use no other', async () => {
+it('split bundles expose only the default export of a lazy import, and the sources use no other', async () => {
   const outdir = path.join(folder, 'split');
   const contents = "const { default: http } = await import('node:http'); console.log(http.STATUS_CODES[404]);";
   const common = { bundle: true, splitting: true, format: 'esm', platform: 'node', banner: { js: BANNER } } as const;

@@ -29,7 +29,7 @@ const good = {
 };
 
 describe('counts', () => {
-  it('tells what passed, failed and was skipped', () => {
+  it('reports passed, failed and skipped tests', () => {
     expect(counts(good)).toEqual({ line: '5 passed, 0 failed\n', code: 0 });
     expect(counts({ ...good, numPendingTests: 2, numTodoTests: 1 })).toEqual({
       line: '5 passed, 0 failed, 3 skipped\n',
@@ -38,7 +38,7 @@ describe('counts', () => {
     expect(counts({ ...good, numFailedTests: 1, success: false })).toEqual({ line: '5 passed, 1 failed\n', code: 1 });
   });
 
-  it('takes a file that could not be loaded for a failed test', () => {
+  it('counts a file that could not be loaded as a failed test', () => {
     const testResults = [{ status: 'failed', assertionResults: [] }];
     expect(counts({ ...good, success: false, testResults })).toEqual({ line: '5 passed, 1 failed\n', code: 1 });
   });

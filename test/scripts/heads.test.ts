@@ -30,7 +30,7 @@ it('a claim may run over lines, and ends where the next verb begins', () => {
   ]);
 });
 
-it('a file that a head names is there: beside it, in a folder above, below src, or among the tests', () => {
+it('a file named in a head must exist: next to it, in a parent folder, below src or in the tests', () => {
   expect(breaches({ 'a/b/x.ts': ['// See c.ts, a/c.ts, test/there.ts.'], 'a/c.ts': [''] })).toEqual([]);
   expect(breaches({ 'a/x.ts': ['// See gone.ts.'] })).toEqual(['a/x.ts names gone.ts, which is not there']);
   expect(breaches({ 'a/x.ts': ['// See gone.ts.'], 'b/gone.ts': [''] })).toEqual([
@@ -38,6 +38,6 @@ it('a file that a head names is there: beside it, in a folder above, below src, 
   ]);
 });
 
-it('what stands behind the head is not looked at', () => {
+it('text after the head is ignored', () => {
   expect(breaches({ 'a/x.ts': ["// X.\nimport './y.ts';\n// Called by gone.ts."] })).toEqual([]);
 });

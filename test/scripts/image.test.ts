@@ -23,7 +23,7 @@ function enter(variables: Readonly<Record<string, string>>, words: readonly stri
   return { code: result.status, lines: result.stdout.trim().split('\n'), error: result.stderr.trim() };
 }
 
-describe('the entry', () => {
+describe('the entry point', () => {
   it('opens nothing without TIDEGATE_LISTEN', () => {
     expect(enter({})).toEqual({ code: 0, lines: ['start -c x.conf'], error: '' });
   });
@@ -48,7 +48,7 @@ describe('the entry', () => {
   it.each([
     ['0.0.0.0', '0.0.0.0:1883'],
     ['::', '[::]:1883'],
-  ])('%s takes anonymous clients off and gives MQTT and the console one user', (listen, bind) => {
+  ])('%s disables anonymous access and gives MQTT and the console one user', (listen, bind) => {
     expect(enter({ TIDEGATE_LISTEN: listen, TIDEGATE_PASSWORD: 'a b$c"' })).toEqual({
       code: 0,
       error: '',
@@ -94,7 +94,7 @@ describe('the Dockerfile', () => {
     expect(all('USER')).toEqual(['10001:10001']);
   });
 
-  it('has a health check, a signal to stop and words in the form without a shell', () => {
+  it('has a health check, a stop signal and commands in exec form', () => {
     expect(all('HEALTHCHECK')[0]).toContain('/readyz');
     expect(all('STOPSIGNAL')).toEqual(['SIGTERM']);
     for (const words of [...all('ENTRYPOINT'), ...all('CMD')]) expect(Array.isArray(JSON.parse(words))).toBe(true);
@@ -108,7 +108,7 @@ describe('the Dockerfile', () => {
     }
   });
 
-  it('keeps what must not be in an image out of the build', () => {
+  it('excludes unwanted files from the build context', () => {
     const ignored = readFileSync(path.join(root, '.dockerignore'), 'utf8').split('\n');
     expect(ignored).toEqual(expect.arrayContaining(['.git', 'node_modules', 'dist', 'data']));
   });

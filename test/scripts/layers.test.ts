@@ -52,7 +52,7 @@ describe('layers', () => {
     );
   });
 
-  it('take inline type specifiers for types', () => {
+  it('treat inline type specifiers as types', () => {
     expect(breaches({ 'sp/a.ts': "import { type S } from '../store/store.ts';\nexport type T = S;\n" })).toEqual([]);
     expect(
       breaches({
@@ -106,7 +106,7 @@ describe('cycles', () => {
     expect(found).toContain('cycle: base/a.ts -> base/b.ts -> base/a.ts');
   });
 
-  it('of types are none', () => {
+  it('of types are allowed', () => {
     expect(
       breaches({
         'base/a.ts': "import type { B } from './b.ts';\nexport type A = B;\n",
@@ -117,13 +117,13 @@ describe('cycles', () => {
 });
 
 describe('a file', () => {
-  it('may not pass on other files or have a default export', () => {
+  it('may not re-export other files or have a default export', () => {
     expect(one({ 'base/a.ts': "export * from './b.ts';\n" })).toContain('re-exports');
     expect(one({ 'base/a.ts': "export type { B } from './b.ts';\n" })).toContain('re-exports');
     expect(one({ 'base/a.ts': 'export default function f() {}\n' })).toContain('default export');
   });
 
-  it('that is the seam may name things of its own folder', () => {
+  it('that is the seam may re-export from its own folder', () => {
     expect(breaches({ 'store/store.ts': "export type { B } from './b.ts';\n" })).toEqual([]);
     expect(one({ 'store/store.ts': "export * from './b.ts';\n" })).toContain('re-exports');
     expect(one({ 'store/store.ts': "export type { B } from '../base/b.ts';\n" })).toContain('re-exports');
@@ -160,7 +160,7 @@ describe('a file', () => {
     );
   });
 
-  it('that starts the program or a thread may act', () => {
+  it('that starts the program or a thread may have side effects', () => {
     expect(breaches({ 'main.ts': 'run();\n', 'store/worker.ts': 'listen();\n' })).toEqual([]);
   });
 });
@@ -192,7 +192,7 @@ describe('the name of an exported type', () => {
     );
   });
 
-  it('may be passed on by the seam and used privately elsewhere', () => {
+  it('may be re-exported by the seam and used privately elsewhere', () => {
     expect(
       breaches({
         'sp/a.ts': 'export class A {}\n',

@@ -20,7 +20,7 @@ it('a file without a head, or with one that cannot be cut, has no phrase', () =>
   expect(() => phraseOf(`// ${'word '.repeat(30)}.\n`, 40)).toThrow('no clause');
 });
 
-it('the map stands at the end of the head, files before folders, and is made again to the same text', () => {
+it('the map ends the head, lists files before folders, and regenerates to the same text', () => {
   const files = new Map([
     ['b/z.ts', '// Z.\n'],
     ['y.ts', '// Y.\n'],

@@ -46,7 +46,7 @@ it.each([
   expect(() => bundledPackages(['node_modules/d/i.js'], root)).toThrow(/^d: /);
 });
 
-it('the bill of materials is CycloneDX, names what it is made of by package URL, and has equal bytes each time', () => {
+it('the bill of materials is CycloneDX, lists components by package URL, and is reproducible', () => {
   const root = project({ '@s/a': { 'package.json': manifest('@s/a', 'MIT'), LICENSE: 'text' } });
   const packages = bundledPackages(['node_modules/@s/a/i.js'], root);
   const text = billOfMaterials('0.2.0', packages);

@@ -13,7 +13,7 @@ const reason = wanted
   : ' (takes a minute: CI=1, or `make reproduce`)';
 
 describe.skipIf(reason !== '')(`a release${reason}`, () => {
-  it('built twice is the same bytes', () => {
+  it('built twice is byte-identical', () => {
     const env = { ...process.env, ARCHS: 'all' };
     const { stdout, status } = spawnSync('scripts/reproduce.sh', {
       cwd: ROOT,

@@ -27,12 +27,12 @@ it('a skip without a reason fails a strict run, and no other', () => {
   expect(run(['a test'], false).code).toBe(0);
 });
 
-it('a reason in the name of a group counts for what is in it', () => {
+it('a reason in the title of a group applies to its tests', () => {
   expect(run(['a driver', 'sends (the library has no such names)'])).toMatchObject({ code: 0 });
   expect(run(['a driver (the library is not here)', 'sends']).code).toBe(0);
 });
 
-it('a program that is missing is a reason and its package is named; one that is there is none', () => {
+it('a missing program is a valid reason and its package is named; an installed one is not', () => {
   const without = mkdtempSync(path.join(folder, 'path-'));
   expect(run(['with fish (skipped without fish)'], true, without)).toMatchObject({
     code: 0,

@@ -28,7 +28,7 @@ function callsOf(set: string): string[] {
 }
 
 describe.skipIf(!hasSystemd)(`the unit${hasSystemd ? '' : ' (no systemd-analyze on this machine)'}`, () => {
-  it('is understood, and its score stays', () => {
+  it('loads, and its score does not regress', () => {
     const file = path.join(folder, 'tidegate.service');
     writeFileSync(file, unit.replace('ExecStart=tidegate', 'ExecStart=/bin/true'));
     const { status, stderr } = spawnSync('systemd-analyze', ['verify', file], { encoding: 'utf8' });
@@ -43,7 +43,7 @@ describe.skipIf(!hasSystemd)(`the unit${hasSystemd ? '' : ' (no systemd-analyze 
 
 const canTrace = hasSystemd && hasStrace && spawnSync('strace', ['-f', '-o', '/dev/null', 'true']).status === 0;
 describe.skipIf(!canTrace)(`the filter of system calls${canTrace ? '' : ' (needs strace and systemd-analyze)'}`, () => {
-  it('lets through what a gateway with store, console, TLS and bridges does', async () => {
+  it('allows the calls of a gateway with store, console, TLS and bridges', async () => {
     const allowed = new Set(/^SystemCallFilter=(.*)$/m.exec(unit)?.[1].split(' ').flatMap(callsOf));
     const words = [
       'req',

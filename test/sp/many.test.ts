@@ -70,7 +70,7 @@ const PAIRS: [Protocol, Protocol][] = [
 for (const [from, to] of PAIRS) {
   for (const scheme of ['tcp', 'ipc', 'inproc'] as const) {
     for (const overflow of ['drop_oldest', 'block'] as const) {
-      test(`${from} over ${scheme} with ${overflow} sends a run as it sends each`, async () => {
+      test(`${from} over ${scheme} with ${overflow} sends a run like single messages`, async () => {
         const { sender, watches } = await linked(from, to, scheme, 1, { overflow });
         const { source, spans, bodies } = run(500);
         const head = Buffer.from('head:');
@@ -86,7 +86,7 @@ for (const [from, to] of PAIRS) {
     }
   }
 }
-test('every subscriber gets the run, one that does not read drops alone', async () => {
+test('every subscriber gets the run; only a stalled one has drops', async () => {
   const { sender, watches, receivers } = await linked('pub0', 'sub0', 'ipc', 3, { sendBuffer: 100_000 });
   receivers[2].pause();
   const { source, spans, bodies } = run(1000);
@@ -103,7 +103,7 @@ test('every subscriber gets the run, one that does not read drops alone', async 
   await watches[2].until(() => watches[2].bodies.length + sender.stats.dropped === before);
   expect(watches[2].bodies.at(-1)).toBe(bodies[999]);
 });
-test('with block a run ends at the first message that has no room, and goes on there', async () => {
+test('with block a run ends at the first message that has no room, and resumes there', async () => {
   const { sender, watches, receivers } = await linked('push0', 'pull0', 'ipc', 1, {
     overflow: 'block',
     sendBuffer: 50_000,

@@ -42,7 +42,7 @@ if (missing !== null) {
     },
   });
   describe('nanomsg driver', () => {
-    test('says what it cannot do', async () => {
+    test('reports its unsupported features', async () => {
       const driver = await load();
       expect(driver.supports('tcp', 'pub0')).toBe(true);
       expect(driver.supports('tls+tcp', 'pub0')).toBe(false);

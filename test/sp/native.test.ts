@@ -114,7 +114,7 @@ describe('native socket on the wire', () => {
     await pair.watch.until(() => pair.watch.bodies.length > 0);
     expect(pair.watch.bodies).toEqual(['ok']);
   });
-  test('pair1 drops what has hopped too often and closes for a bad header', async () => {
+  test('pair1 drops messages with too many hops and closes on a bad header', async () => {
     const pair = await open('pair1');
     const peer = await greeted(pair, HELLO.pair1);
     peer.write('0000000000000006 00000009 6f6b 0000000000000006 00000001 6f6b');
@@ -138,7 +138,7 @@ describe('native socket on the wire', () => {
     ['that speaks HTTP', '474554202f20485454502f312e310d0a', 'bad-greeting'],
     ['with reserved bytes set', '0053500000210001', 'bad-greeting'],
   ] as const) {
-    test(`a peer ${what} is closed and counted, others go on`, async () => {
+    test(`a peer ${what} is closed and counted, others continue`, async () => {
       const pub = await open('pub0');
       const good = await greeted(pub, HELLO.sub);
       const bad = raw(pub.port);
@@ -179,7 +179,7 @@ describe('native socket on the wire', () => {
     await peer.closed();
     expect(pub.watch.refused()).toEqual(['unexpected-message']);
   });
-  test('greeting and frames in one segment are taken', async () => {
+  test('greeting and frames in one segment are accepted', async () => {
     const sub = await open('sub0');
     const peer = raw(sub.port);
     peer.write(HELLO.pub + frameHex('a') + frameHex('b'));
@@ -253,7 +253,7 @@ describe('native socket on the wire', () => {
     expect(got).toEqual(Array.from({ length: got.length }, (_, i) => i));
     expect(got.length + dropped).toBe(total);
   });
-  test('block refuses a message as a whole and tells when there is room', async () => {
+  test('block refuses a message as a whole and signals when there is room', async () => {
     const pub = await open('pub0', { sendBuffer: 256 << 10, overflow: 'block' });
     const slow = await greeted(pub, HELLO.sub);
     slow.socket.pause();
@@ -297,7 +297,7 @@ describe('native socket on the wire', () => {
     pub.socket.send(new Uint8Array(0), body, 0, body.length);
     await peer.until(() => peer.bytes.length === body.length + 8);
   });
-  test('stop lets queued messages leave', async () => {
+  test('stop flushes queued messages', async () => {
     const pub = await open('pub0', { sendBuffer: 32 << 20 });
     const peer = await greeted(pub, HELLO.sub);
     peer.socket.pause();

@@ -76,7 +76,7 @@ describe('req0 and rep0', () => {
     expect(await answered).toEqual({ replies: ['yes'], how: 'answered' });
     peer.socket.destroy();
   });
-  test('an answer goes back with all words of its way', async () => {
+  test('a reply carries the full backtrace', async () => {
     const rep = await listening('rep0');
     echoing(rep.socket);
     const peer = new RawSp(Number(rep.url.split(':').at(-1)));
@@ -87,7 +87,7 @@ describe('req0 and rep0', () => {
     expect(await peer.take(24)).toBe(frameHex(`${way}body`));
     peer.socket.destroy();
   });
-  test('a request that has come too far is dropped, one without a number closes its peer', async () => {
+  test('a request with too many hops is dropped, one without a number closes its peer', async () => {
     const rep = await listening('rep0');
     echoing(rep.socket);
     const peer = new RawSp(Number(rep.url.split(':').at(-1)));
@@ -122,13 +122,13 @@ describe('req0 and rep0', () => {
     }
     expect((await all).map(({ replies }) => replies)).toEqual(Array.from({ length: 1000 }, (_, i) => [`re:${i}`]));
   });
-  test('a request without an answer ends by its time limit', async () => {
+  test('an unanswered request times out', async () => {
     const rep = await listening('rep0');
     rep.socket.onRequest?.(() => {});
     const { socket } = await dialing('req0', rep.url);
     expect(await ask(socket, 'x', 30)).toEqual({ replies: [], how: 'timeout' });
   });
-  test('a request whose peer goes away is asked again of the next one', async () => {
+  test('a request whose peer goes away is resent to the next one', async () => {
     const silent = await listening('rep0');
     const seen = new Promise<void>((resolve) => silent.socket.onRequest?.(() => resolve()));
     const { socket } = await dialing('req0', silent.url);
@@ -168,7 +168,7 @@ describe('req0 and rep0', () => {
 });
 
 describe('surveyor0 and respondent0', () => {
-  test('a survey collects what every respondent says until its time is over', async () => {
+  test('a survey collects all responses until its deadline', async () => {
     const surveyor = await listening('surveyor0');
     for (const name of ['a:', 'b:']) echoing((await dialing('respondent0', surveyor.url)).socket, name);
     await surveyor.watch.until(() => surveyor.watch.count('pipe-up') === 2);
@@ -218,7 +218,7 @@ withLibrary(`against libnng${peers.missing === null ? '' : ` (${peers.missing})`
     asker.send('q');
     await asker.line('ok here:q');
   });
-  test('a bus takes its messages and gives it ours', async () => {
+  test('a bus exchanges messages with it', async () => {
     const bus = await listening('bus0');
     const peer = peers.start('bus0', 'dial', bus.url);
     await peer.line('up');

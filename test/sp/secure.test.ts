@@ -22,7 +22,7 @@ afterEach(async () => {
 
 describe('WebSocket', () => {
   const url = 'ws://127.0.0.1:0/sp';
-  test('pub0 sends messages as they are, the empty one too, and sub0 takes them', async () => {
+  test('pub0 sends messages as they are, the empty one too, and sub0 receives them', async () => {
     const pub = open('pub0');
     pub.socket.listen(url);
     const sub = open('sub0');

@@ -60,7 +60,7 @@ describe('greeting', () => {
 
 describe('frames', () => {
   for (const row of vectors.streams) {
-    test(`reader takes ${row.what}`, () => {
+    test(`reader accepts ${row.what}`, () => {
       const bytes = hex(row.bytes);
       const got = read(row.ipc, row.max, [bytes]);
       expect(got.bodies).toEqual(row.bodies);

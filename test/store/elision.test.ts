@@ -88,7 +88,7 @@ test('an offline session delays no publisher to an online one', async () => {
   expect(waiting.open).toBe(true);
 });
 
-test('a session that ends releases whoever waits for it', async () => {
+test('a session that ends releases its waiting publishers', async () => {
   const t = await started();
   const outcome = publish(t.journal, 1, 'sent');
   t.journal.sessionDelete('c');
@@ -104,7 +104,7 @@ test('a message that nobody acknowledges is written and its publisher released',
   expect(t.metrics.value('tidegate_store_elided_total')).toBe(0);
 });
 
-test('a barrier over everything waits for what earlier barriers cover, and takes nothing from the next one', async () => {
+test('a full barrier waits for the changes of earlier barriers, and takes none from the next one', async () => {
   const t = await started();
   const outcome = publish(t.journal, 1, 'sent');
   t.journal.messageQueued('c', queued(2, message('t'), 'sent'));
@@ -118,7 +118,7 @@ test('a barrier over everything waits for what earlier barriers cover, and takes
   expect(next.open).toBe(false);
 });
 
-test('close() while the store opens ends the opening', async () => {
+test('close() while the store opens aborts the open', async () => {
   const { journal } = testJournal(storePath());
   const loading = journal.load();
   await journal.close();

@@ -27,7 +27,7 @@ function versionOf(path: string): number {
   return readFileSync(path).readUInt32BE(60);
 }
 
-test('a file of format 1 gives everything that is in it, and is of the present format afterwards', async () => {
+test('a format 1 file is fully restored and migrated to the current format', async () => {
   const path = fileOfFormat(1);
   expect(versionOf(path)).toBe(1);
   const { journal } = testJournal(path);
@@ -54,7 +54,7 @@ test('a file of format 1 gives everything that is in it, and is of the present f
   expect(versionOf(path)).toBe(FORMAT_VERSION);
 });
 
-test('what is told to a file of format 1 is stored in the present format', async () => {
+test('changes to a format 1 file are stored in the current format', async () => {
   const path = fileOfFormat(1);
   const first = testJournal(path);
   open.push(first.journal);
@@ -71,7 +71,7 @@ test('what is told to a file of format 1 is stored in the present format', async
   ]);
 });
 
-test('a file of format 2 gives everything that is in it, whose sessions and messages came from nobody known', async () => {
+test('a format 2 file is fully restored, with unknown origins for its sessions and messages', async () => {
   const path = fileOfFormat(2);
   expect(versionOf(path)).toBe(2);
   const { journal } = testJournal(path);
@@ -98,7 +98,7 @@ test('a file of format 2 gives everything that is in it, whose sessions and mess
   expect(versionOf(path)).toBe(FORMAT_VERSION);
 });
 
-test.each([1, 2])('who a client is, told to a file of format %i, is stored', async (format) => {
+test.each([1, 2])("a client's identity is stored in a file that had format %i", async (format) => {
   const path = fileOfFormat(format);
   const first = testJournal(path);
   open.push(first.journal);

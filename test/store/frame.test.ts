@@ -7,7 +7,7 @@ import { message } from '../harness/journal.ts';
 
 const TEXT = fc.string({ unit: 'grapheme', maxLength: 200 });
 
-test('texts, numbers and bytes come back as they were, over any growth of the frame', () => {
+test('strings, numbers and bytes survive a round trip, however the frame grows', () => {
   const value = fc.oneof(TEXT, fc.double({ noNaN: true }), fc.uint8Array({ maxLength: 100_000 }));
   fc.assert(
     fc.property(fc.array(value, { maxLength: 12 }), (values) => {
@@ -29,7 +29,7 @@ test('texts, numbers and bytes come back as they were, over any growth of the fr
   );
 });
 
-test('null is told from empty', () => {
+test('null is distinct from empty', () => {
   const writer = new FrameWriter();
   for (const v of [null, '']) writer.text(v);
   for (const v of [null, new Uint8Array(0)]) writer.blob(v);
@@ -38,7 +38,7 @@ test('null is told from empty', () => {
   expect([reader.blob(), reader.blob()?.length]).toEqual([null, 0]);
 });
 
-test('an origin comes back as it was', () => {
+test('an origin survives a round trip', () => {
   const name = fc.option(TEXT);
   const origin: fc.Arbitrary<Origin> = fc.record({
     kind: fc.constantFrom('client' as const, 'bridge' as const, 'api' as const, 'server' as const),
@@ -60,7 +60,7 @@ test('an origin comes back as it was', () => {
   );
 });
 
-test('bytes that are no origin give nobody', () => {
+test('invalid bytes give no origin', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), (bytes) => {
       expect(typeof unpackOrigin(bytes).clientId).toBe('string');

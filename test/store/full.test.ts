@@ -55,7 +55,7 @@ describe('a store that cannot write', () => {
   });
 
   for (const [name, code] of Object.entries({ 'a full disk': SQLITE_FULL, 'an I/O error': SQLITE_IOERR })) {
-    test(`refuses with 0x97 during ${name}, loses nothing, and goes on by itself`, async () => {
+    test(`refuses with 0x97 during ${name}, loses nothing, and recovers automatically`, async () => {
       const path = storePath();
       const { journal, logged } = await start(path, { worker });
       journal.sessionPut(session('c'));
@@ -157,7 +157,7 @@ describe('a start on a full disk', () => {
     worker = await faultyWriter();
   });
 
-  test('gives what is stored, takes nothing, and recovers by itself without losing anything', async () => {
+  test('restores the stored data, accepts nothing, and recovers automatically without loss', async () => {
     const before = await start(storePath());
     const expired = message('t', 'old', { expiresAt: 1 });
     before.journal.sessionPut(session('c'));
@@ -181,7 +181,7 @@ describe('a start on a full disk', () => {
     expect(await sequences(crashCopy(path))).toEqual([2, 3]);
   });
 
-  test('recovers by itself when nothing asks for it', async () => {
+  test('recovers automatically even when idle', async () => {
     const before = await start(storePath());
     before.journal.sessionPut(session('c'));
     expect(await settled(before.journal)).toBe(0);
@@ -195,7 +195,7 @@ describe('a start on a full disk', () => {
     await until(journal, true);
   });
 
-  test('begins without a file where there never was one, and makes it when there is room', async () => {
+  test('runs without a file if none exists yet, and creates it when there is room', async () => {
     const path = storePath();
     mkdirSync(dirname(path), { recursive: true });
     writeFileSync(`${path}.fail`, `${SQLITE_FULL}`);
@@ -236,7 +236,7 @@ afterAll(() => {
 });
 
 describe.skipIf(!mounted)('a disk that really is full (skipped where a small tmpfs cannot be mounted)', () => {
-  test('refuses before it is full, fails with 0x97 when pressed on, loses nothing and recovers', async () => {
+  test('refuses before it is full, fails with 0x97 if writes continue, loses nothing and recovers', async () => {
     const path = join(folder, 't.db');
     const { journal } = await start(path);
     journal.sessionPut(session('c'));
@@ -260,7 +260,7 @@ describe.skipIf(!mounted)('a disk that really is full (skipped where a small tmp
   });
 });
 
-test('max_size = 0 is no limit', async () => {
+test('max_size = 0 means unlimited', async () => {
   const { journal } = await start(storePath(), { maxSize: 0 });
   journal.sessionPut(session('c'));
   for (let n = 1; n <= 20; n++) expect(await publish(journal, n, 20_000)).toBe(0);

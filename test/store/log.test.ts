@@ -93,7 +93,7 @@ describe('the open log', () => {
     ]);
   });
 
-  test('a message told in several parts, a barrier behind each, stays with its packet id', () => {
+  test('a message reported in several parts, each followed by a barrier, stays with its packet id', () => {
     const log = new OpenLog();
     const [a, b, bridge] = [new Slot(1, 'a', PATIENCE), new Slot(2, 'b', PATIENCE), new Slot(3, 'bridge', 0)];
     const publish = (packetId: number): void => {
@@ -117,7 +117,7 @@ describe('the open log', () => {
     expect(written).toEqual([1, 2, 3].map((n) => [`${QUEUED} ${n}`, `${QUEUED} ${n}`, `${INBOUND_PUT} ${n}`]));
   });
 
-  test('what is gathered and gets no packet id leaves the next message alone', () => {
+  test('a group that gets no packet id does not affect the next message', () => {
     const log = new OpenLog();
     const [a, p] = [new Slot(1, 'a', PATIENCE), new Slot(3, 'p', 0)];
     log.gather(true);
@@ -164,7 +164,7 @@ describe('the open log', () => {
     expect(close(log).written).toEqual([1, 7]);
   });
 
-  test('a deletion told after a carried message is carried with it', () => {
+  test('a deletion reported after a carried message is carried with it', () => {
     const log = new OpenLog();
     const done = new Slot(2, 'd', 0);
     told(log, DONE, done, 1);
@@ -174,7 +174,7 @@ describe('the open log', () => {
     expect(close(log, true).written).toEqual([2, 3]);
   });
 
-  test('a barrier waits for each message told since the one before', () => {
+  test('a barrier waits for each message reported since the one before', () => {
     const log = new OpenLog();
     const a = waiting(log, new Slot(1, 'a', 0), 1);
     const first = barrier(log);
@@ -201,7 +201,7 @@ describe('the open log', () => {
     expect(batch.holds).toEqual([hold]);
   });
 
-  test('a barrier with nothing told since the last one covers everything', () => {
+  test('a barrier with nothing reported since the last one covers everything', () => {
     const log = new OpenLog();
     sent(log, new Slot(1, 'a', 0), 1);
     barrier(log);
@@ -234,7 +234,7 @@ describe('the open log', () => {
     expect(close(log).bytes).toBeLessThan(15_000);
   });
 
-  test('a failed batch comes back in order, without what is done', () => {
+  test('a failed batch is requeued in order, without finished messages', () => {
     const log = new OpenLog();
     const slot = new Slot(1, 'c', 0);
     for (const n of [1, 2, 3]) waiting(log, slot, n);
@@ -273,7 +273,7 @@ describe('compaction', () => {
     return found;
   }
 
-  test('keeps the last word about each row', () => {
+  test('keeps the latest state of each row', () => {
     const slot = written(new Slot(1, 'c', 0));
     const left = events((log) => {
       for (let n = 0; n < 10; n++) {
@@ -319,7 +319,7 @@ describe('compaction', () => {
     expect(left).toEqual([]);
   });
 
-  test('a state told later is taken over by its message', () => {
+  test('a later state is merged into its message', () => {
     const slot = written(new Slot(1, 'c', 0));
     const left = events((log) => {
       waiting(log, slot, 1);
@@ -341,7 +341,7 @@ describe('compaction', () => {
 });
 
 describe('the deletion of a whole spool', () => {
-  test('is not overtaken by what is put afterwards', () => {
+  test('is not overtaken by later inserts', () => {
     const log = new OpenLog();
     const spool = new Slot(2, 'mqtt:up', PATIENCE);
     sent(log, new Slot(1, 'quick', 0), 1);

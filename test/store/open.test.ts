@@ -46,7 +46,7 @@ async function filled(): Promise<string> {
   return path;
 }
 
-test('database and log cannot be read by everybody, whatever the folder allows', async () => {
+test("database and log are not world-readable, regardless of the folder's mode", async () => {
   const path = storePath();
   mkdirSync(dirname(path), { mode: 0o755 });
   const { journal } = await start(path);
@@ -144,8 +144,8 @@ describe('a flipped byte of the header', () => {
   });
 });
 
-describe('a database that is not ours to open', () => {
-  test('is refused when it says a format that the next version may have', async () => {
+describe('a database that must not be opened', () => {
+  test('is refused when it declares a future format', async () => {
     const path = await filled();
     const bytes = readFileSync(path);
     bytes.writeUInt32BE(FORMAT_VERSION + 1, 60);
@@ -174,7 +174,7 @@ describe('a database that is not ours to open', () => {
     expect(readdirSync(dirname(path)).filter((name) => name.includes('bad'))).toEqual([]);
   });
 
-  test('is refused while another process has it', async () => {
+  test('is refused while another process has it open', async () => {
     const path = storePath();
     await start(path);
     const script = `
@@ -189,7 +189,7 @@ describe('a database that is not ours to open', () => {
 
   // root can write regardless of the file mode.
   test.skipIf(process.geteuid?.() === 0)(
-    'is refused when it is read-only, and not touched (not shown as root: root writes everywhere)',
+    'is refused when it is read-only, and not touched (skipped as root, who can write everywhere)',
     async () => {
       const path = await filled();
       const before = readFileSync(path);
@@ -222,7 +222,7 @@ test('a journal without persistence of its files opens again after close', async
   expect(existsSync(path)).toBe(true);
 });
 
-test('rubbish behind the write-ahead log costs nothing that was committed', async () => {
+test('garbage after the write-ahead log loses no committed data', async () => {
   const path = storePath();
   const first = await start(path);
   first.journal.sessionPut(session('c'));
@@ -234,7 +234,7 @@ test('rubbish behind the write-ahead log costs nothing that was committed', asyn
   expect((await second.journal.load()).sessions).toHaveLength(1);
 });
 
-test('rubbish inside the write-ahead log never stops the start', async () => {
+test('garbage inside the write-ahead log never prevents startup', async () => {
   const path = storePath();
   const first = await start(path);
   for (let n = 1; n <= 50; n++) {

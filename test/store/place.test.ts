@@ -47,7 +47,7 @@ const WAYS: Record<string, (path: string) => void> = {
 };
 
 for (const [what, remove] of Object.entries(WAYS)) {
-  test(`when ${what} is deleted, everything acknowledged before and after is there after a crash`, async () => {
+  test(`when ${what} is deleted, everything acknowledged before and after survives a crash`, async () => {
     const { journal, path, logged } = await filled();
     remove(path);
     const last = await publishUntilTaken(journal, 4);
@@ -61,7 +61,7 @@ for (const [what, remove] of Object.entries(WAYS)) {
   });
 }
 
-test('when the database was moved away and another file stands in its place, that one is kept under another name', async () => {
+test('when the database was moved and replaced, the replacement is kept under another name', async () => {
   const { journal, path } = await filled();
   renameSync(path, `${path}.moved`);
   writeFileSync(path, 'something else');
@@ -71,7 +71,7 @@ test('when the database was moved away and another file stands in its place, tha
   expect(readFileSync(`${dirname(path)}/${other}`, 'utf8')).toBe('something else');
 });
 
-test('when it is deleted while nothing happens, a stop puts it back', async () => {
+test('when it is deleted while idle, a stop restores it', async () => {
   const { journal, path } = await filled();
   rmSync(dirname(path), { recursive: true });
   await journal.close();

@@ -47,7 +47,7 @@ describe.each(['interval', 'off'] as const)('sync = %s', (sync) => {
     expect(await count(path)).toBe(500);
   });
 
-  test('writes by itself after its time, so that a crash loses no more than that', async () => {
+  test('writes after its interval, which bounds the loss in a crash', async () => {
     const path = storePath();
     const journal = await start(path, { sync, intervalMs: 20 });
     journal.sessionPut(session('c'));
@@ -55,7 +55,7 @@ describe.each(['interval', 'off'] as const)('sync = %s', (sync) => {
     while ((await count(crashCopy(path))) === 0) await new Promise((resolve) => setTimeout(resolve, 50));
   });
 
-  test('takes nothing new while the disk fails, and forgets nothing that it took', async () => {
+  test('accepts nothing new while the disk fails, and loses nothing it has accepted', async () => {
     const path = storePath();
     const journal = await start(path, { sync, intervalMs: 20, worker: await faultyWriter() });
     journal.sessionPut(session('c'));

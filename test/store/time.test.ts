@@ -21,16 +21,16 @@ test('over a reboot the wall clock counts', () => {
   expect(passed(WALL_MS + DAY_MS, 'b', 60_000)).toBe(DAY_MS);
 });
 
-test('a wall clock that went back or was never set is not believed: the uptime is what has passed at least', () => {
+test('a wall clock that went back or was never set is not trusted: the uptime is the lower bound', () => {
   for (const wallMs of [0, Date.UTC(1970, 0, 2), WALL_MS - DAY_MS]) expect(passed(wallMs, 'b', 60_000)).toBe(60_000);
 });
 
-test('a note made before the wall clock was set tells nothing about now', () => {
+test('a timestamp from before the wall clock was set is ignored', () => {
   const unset = { ...noted, wallMs: 3000 };
   expect(passed(WALL_MS, 'b', 60_000, unset)).toBe(60_000);
 });
 
-test('a rest of many years is cut', () => {
+test('a downtime of many years is capped', () => {
   expect(passed(WALL_MS + 9000 * DAY_MS, 'b', 60_000)).toBe(LONGEST_REST_MS);
 });
 
@@ -39,12 +39,12 @@ test('time never goes back', () => {
   expect(passed(WALL_MS + 5, 'a', HOUR_MS)).toBeGreaterThanOrEqual(0);
 });
 
-test('where a system names no boot the wall clock counts', () => {
+test('without a boot id, the wall clock counts', () => {
   const nameless = { ...noted, boot: { id: null, uptimeMs: 5 } };
   expect(passed(WALL_MS + DAY_MS, null, 60_000, nameless)).toBe(DAY_MS);
 });
 
-test('where a system names no boot a quick restart does not count as the whole uptime', () => {
+test('without a boot id, a quick restart does not count as the whole uptime', () => {
   for (const [before, now] of [
     [null, null],
     ['a', null],
@@ -55,6 +55,6 @@ test('where a system names no boot a quick restart does not count as the whole u
   }
 });
 
-test('a store without a note begins with the wall clock', () => {
+test('a store without a timestamp begins with the wall clock', () => {
   expect(resumedMs(null, { wallMs: WALL_MS, boot: { id: 'a', uptimeMs: 1 } })).toBe(WALL_MS);
 });

@@ -39,7 +39,7 @@ describe('parseHostPort', () => {
     expect(parseHostPort(text)).toBeNull();
   });
 
-  it('takes back what formatHostPort writes', () => {
+  it('parses the output of formatHostPort', () => {
     for (const host of ['::1', '127.0.0.1', 'name', '*'])
       expect(parseHostPort(formatHostPort(host, 7))).toEqual({ host, port: 7, path: null });
   });

@@ -13,14 +13,14 @@ describe('Backoff', () => {
     expect([1, 2, 3, 4, 5, 6].map(() => waits.next())).toEqual([100, 200, 400, 800, 1000, 1000]);
   });
 
-  it('draws at most half of a wait', () => {
+  it('randomises at most half of a delay', () => {
     const waits = backoff(0.999999, 1000);
     const first = waits.next();
     expect(first).toBeGreaterThanOrEqual(50);
     expect(first).toBeLessThan(51);
   });
 
-  it('begins anew after reset', () => {
+  it('starts over after reset', () => {
     const waits = backoff(0, 1000);
     waits.next();
     waits.next();
@@ -45,7 +45,7 @@ describe('Backoff', () => {
     expect(calls).toBe(1);
   });
 
-  it('forgets a wait that is cancelled or scheduled anew', () => {
+  it('discards a wait that is cancelled or rescheduled', () => {
     const clock = new FakeClock();
     const waits = backoff(0, 1000, clock);
     const calls: string[] = [];

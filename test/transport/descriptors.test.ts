@@ -17,11 +17,11 @@ test('the start fails where every connection would be refused, and says how many
     );
 });
 
-test('the start goes on with more, and where nothing listens', () => {
+test('startup succeeds with more, or without listeners', () => {
   checkDescriptors(1, withFree(ACCEPT_RESERVE + 10));
   checkDescriptors(0, withFree(5));
 });
 
-test('a system that tells no limit is not asked', () => {
+test('the check is skipped if the system reports no limit', () => {
   expect(new Descriptors(null).free).toBeNull();
 });

@@ -33,7 +33,7 @@ const every = (port: number): DialTarget[] => [
 ];
 
 describe('dial', () => {
-  it('fails with the place and the reason where nobody listens', async () => {
+  it('fails with the address and the reason if nothing is listening', async () => {
     const port = await server();
     servers.splice(0).forEach((one) => {
       one.close();
@@ -52,7 +52,7 @@ describe('dial', () => {
     });
   });
 
-  it('fails for a Unix socket that is not there', async () => {
+  it('fails for a missing Unix socket', async () => {
     await expect(dial({ kind: 'unix', path: '/nowhere/x.sock' })).rejects.toThrow('ENOENT');
     await expect(dial({ kind: 'unix', path: '\0tidegate-nobody' })).rejects.toThrow('@tidegate-nobody');
   });
@@ -68,7 +68,7 @@ describe('dial', () => {
     }
   });
 
-  it('gives up when it is told to', async () => {
+  it('gives up when aborted', async () => {
     for (const [i] of every(0).entries()) {
       const controller = new AbortController();
       const port = await server(() => controller.abort());
@@ -87,7 +87,7 @@ describe('dial', () => {
       }
   });
 
-  it('fails when the peer answers in another language', async () => {
+  it('fails when the peer answers in another protocol', async () => {
     for (const [i] of every(0).entries()) {
       const port = await server((socket) =>
         socket.once('data', () => socket.end('HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n')),
@@ -116,7 +116,7 @@ describe('dial', () => {
     await expect(dial({ kind: 'tcp', host: '127.0.0.1', port, interface: 'nosuch0' })).rejects.toThrow('nosuch0');
   });
 
-  it('refuses what is no WebSocket URL', async () => {
+  it('refuses an invalid WebSocket URL', async () => {
     for (const url of ['', 'x', 'http://127.0.0.1/', 'wss://127.0.0.1/', 'ws:'])
       await expect(dial({ kind: 'ws', url, subprotocol: 'mqtt' })).rejects.toMatchObject({ code: 'TRANSPORT-DIAL' });
   });

@@ -57,7 +57,7 @@ const ask = (server: string, type: 'A' | 'AAAA' | 'SRV', timeoutMs = 2000, signa
   queryDns('mqtt.example', type, { server, timeoutMs, signal });
 const record: Answer = { type: 'A', name: 'mqtt.example', ttl: 17, data: '192.0.2.1' };
 
-it('gives the records of the type asked for with their Times To Live; aliases on the way are none', async () => {
+it('returns records of the requested type with their TTLs, without intermediate aliases', async () => {
   const alias: Answer = { type: 'CNAME', name: 'mqtt.example', ttl: 5, data: 'b.example' };
   const server = await nameServer((question) => [answer(question, [alias, { ...record, name: 'b.example' }])]);
   expect(await ask(server, 'A')).toEqual([{ type: 'A', ttl: 17, address: '192.0.2.1' }]);
@@ -88,7 +88,7 @@ it('asks over TCP when the answer did not fit', async () => {
   expect(await ask(server, 'A')).toHaveLength(200);
 });
 
-it('ignores what is no answer to its question, and takes the one that is', async () => {
+it('ignores responses that do not match its query, and accepts the one that does', async () => {
   const server = await nameServer((question) => [
     Buffer.from('noise'),
     answer({ ...question, id: ((question.id ?? 0) + 1) & 0xffff }, [{ ...record, data: '203.0.113.1' }]),
@@ -98,14 +98,14 @@ it('ignores what is no answer to its question, and takes the one that is', async
   expect(await ask(server, 'A')).toEqual([{ type: 'A', ttl: 17, address: '192.0.2.1' }]);
 });
 
-it('names without records, and answers with an error, are refused with the word for it', async () => {
+it('names without records and error responses fail with the matching code', async () => {
   const none = await nameServer((question) => [answer(question, [])]);
   await expect(ask(none, 'AAAA')).rejects.toThrow('mqtt.example has no AAAA records');
   const unknown = await nameServer((question) => [answer(question, [], { flags: 3 })]);
   await expect(ask(unknown, 'A')).rejects.toThrow('NXDOMAIN');
 });
 
-it('a server that is silent ends the question in time; one that is given up ends at once', async () => {
+it('a query to a silent server times out; an aborted one ends immediately', async () => {
   const silent = await nameServer(() => []);
   await expect(ask(silent, 'A', 50)).rejects.toThrow('no answer in time');
   const abort = new AbortController();

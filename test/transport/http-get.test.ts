@@ -60,7 +60,7 @@ it('refuses an answer that is too long, before all of it has come', async () => 
   await expect(httpGet(url, options())).rejects.toThrow('more than 1000 bytes');
 });
 
-it('ends a server that is too slow, whether before its answer or within', async () => {
+it('times out on a slow server, before or during its response', async () => {
   const silent = await serve(() => {});
   await expect(httpGet(silent, options({ timeoutMs: 50 }))).rejects.toThrow('no answer within 50 ms');
   const slow = await serve((_, response) => {

@@ -15,7 +15,7 @@ describe('memoryPair', () => {
     expect(got.chunks.map(String)).toEqual(['a', 'b', 'c', 'd', 'e']);
   });
 
-  it('counts what is not read yet and calls done when it is', async () => {
+  it('counts unread bytes and calls done when they are read', async () => {
     const [near, far] = memoryPair();
     let done = false;
     near.write(pattern(10), () => {
@@ -35,7 +35,7 @@ describe('memoryPair', () => {
 });
 
 describe('MemoryNetwork', () => {
-  it('connects by name, each network for itself', async () => {
+  it('connects by name, separately in each network', async () => {
     const [network, other] = [new MemoryNetwork(), new MemoryNetwork()];
     const door = new Door();
     await listenMemory({ ...door.options(), network, name: 'x' }).start();

@@ -72,7 +72,7 @@ describe('parseProxyHeader', () => {
     expect(parseProxyHeader(bytes)).toEqual({ bytes: bytes.length, source, destination, tls: null });
   });
 
-  it.each(GOOD)('leaves what follows %s', (_, bytes) => {
+  it.each(GOOD)('leaves the bytes after %s', (_, bytes) => {
     const header = parseProxyHeader(Buffer.concat([bytes, Buffer.from('\r\nPROXY')]));
     expect(header).toMatchObject({ bytes: bytes.length });
   });
@@ -85,7 +85,7 @@ describe('parseProxyHeader', () => {
     expect(parseProxyHeader(bytes)).toBe('bad');
   });
 
-  it('has an answer for anything of the longest length', () => {
+  it('reaches a verdict on any input of the maximum length', () => {
     const any = fc.uint8Array({ minLength: PROXY_HEADER_LONGEST, maxLength: PROXY_HEADER_LONGEST });
     const starts = fc.constantFrom(Buffer.alloc(0), Buffer.from('PROXY '), Buffer.from('PROXY TCP4 '), SIGNATURE);
     fc.assert(
@@ -117,7 +117,7 @@ describe('encodeProxyHeader', () => {
     expect(bytes.toString('hex')).toBe(`${SIGNATURE.toString('hex')}2111000c7f0000077f00000712670001`);
   });
 
-  it('says in version 2 what TLS has shown, verified only with a certificate, and leaves out what is too long', () => {
+  it('writes TLS details in version 2, "verified" only with a certificate, and omits overlong values', () => {
     const tls: TlsInfo = { version: 'TLSv1.3', cipher: 'AES', serverName: 'a.b', peer: null };
     const peer = { commonName: 'dev', subject: 'CN=dev', fingerprint: '', pem: '' };
     const values = (info: TlsInfo): string => encodeProxyHeader(2, four, four, info).subarray(28).toString('hex');
@@ -144,7 +144,7 @@ describe('encodeProxyHeader', () => {
   it.each([
     ['that is no UTF-8', Buffer.from([0xff, 0xfe, 0x61])],
     ['with a NUL', Buffer.from('a\0b')],
-  ])('takes a common name %s for none: it would be read in more than one way', (_name, name) => {
+  ])('ignores a common name %s, because it would be ambiguous', (_name, name) => {
     const peer = { commonName: 'abc', subject: '', fingerprint: '', pem: '' };
     const header = encodeProxyHeader(2, four, four, { version: 'v', cipher: 'c', serverName: null, peer });
     name.copy(header, header.indexOf('abc'));
@@ -161,7 +161,7 @@ describe('encodeProxyHeader', () => {
     });
   });
 
-  it('says that it does not know names and missing addresses', () => {
+  it('writes UNKNOWN for host names and missing addresses', () => {
     for (const source of [null, { host: 'name', port: 1, path: null }]) {
       expect(encodeProxyHeader(1, source, four).toString()).toBe('PROXY UNKNOWN\r\n');
       expect(parseProxyHeader(encodeProxyHeader(2, source, four))).toEqual({

@@ -29,7 +29,7 @@ async function preread(): Promise<[near: Connection, far: Connection]> {
 }
 
 describe('withPushback', () => {
-  it('delivers the bytes first, then what comes', async () => {
+  it('delivers the bytes first, then the rest', async () => {
     const [, far] = await preread();
     const got = new Catch(far);
     expect(got.bytes).toBe(0);

@@ -56,7 +56,7 @@ describe.each(['dialled', 'accepted'] as const)('a connection that was %s', (whi
     ['never keeps', () => false],
     ['keeps every chunk', () => true],
     ['keeps every third chunk', (count: number) => count % 3 === 0],
-  ] as const)('brings all bytes in order to a reader that %s', async (_text, keep) => {
+  ] as const)('delivers all bytes in order to a reader that %s', async (_text, keep) => {
     const { ours, theirs } = await pair(which);
     const sink = collector(keep);
     const buffers = new LargeBuffers();
@@ -73,7 +73,7 @@ describe.each(['dialled', 'accepted'] as const)('a connection that was %s', (whi
     expect(sink.all().equals(data)).toBe(true);
   });
 
-  it('fills the places that its reader names, in order, also what the stream had read before', async () => {
+  it('fills the regions that its reader supplies, in order, including data already buffered', async () => {
     const { ours, theirs } = await pair(which);
     const first = collector(() => false);
     ours.onData(first.reader);
@@ -106,7 +106,7 @@ describe.each(['dialled', 'accepted'] as const)('a connection that was %s', (whi
     expect(sink.all().equals(data.subarray(10))).toBe(true);
   });
 
-  it('gives what the stream had read before, and goes on when it was paused', async () => {
+  it('delivers data already buffered, and resumes if it was paused', async () => {
     const { ours, theirs } = await pair(which);
     const first = collector(() => false);
     ours.onData(first.reader);
@@ -127,7 +127,7 @@ describe.each(['dialled', 'accepted'] as const)('a connection that was %s', (whi
     expect(second.all().toString()).toBe('twothree');
   });
 
-  it('gives chunks of their own to a reader that comes by onData later', async () => {
+  it('gives separate chunks to a reader attached later with onData', async () => {
     const { ours, theirs } = await pair(which);
     const lent = collector(() => false);
     ours.readInto(new LargeBuffers(), lent.reader);
@@ -142,7 +142,7 @@ describe.each(['dialled', 'accepted'] as const)('a connection that was %s', (whi
     expect([lent.all().toString(), own.all().toString()]).toEqual(['one', 'twoxyz']);
   });
 
-  it('tells the end of the other side', async () => {
+  it("reports the peer's end", async () => {
     const { ours, theirs } = await pair(which);
     const sink = collector(() => false);
     const ended = new Promise<void>((resolve) => ours.onEnd(resolve));
@@ -152,7 +152,7 @@ describe.each(['dialled', 'accepted'] as const)('a connection that was %s', (whi
     expect(sink.all().toString()).toBe('last');
   });
 
-  it('has no large buffer for small messages, and gives it back with little to read or when it closes', async () => {
+  it('uses no large buffer for small messages, and releases it when traffic drops or it closes', async () => {
     const { ours, theirs } = await pair(which);
     const buffers = new LargeBuffers();
     const sink = collector(() => false);
@@ -188,7 +188,7 @@ describe('large buffers', () => {
     expect(taken).not.toContain(buffers.take());
   });
 
-  it('being all lent, small ones do', async () => {
+  it('fall back to small ones when all are in use', async () => {
     const { ours, theirs } = await pair('accepted');
     const buffers = new LargeBuffers();
     while (buffers.take() !== null);

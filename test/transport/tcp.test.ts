@@ -39,7 +39,7 @@ describe('listenTcp', () => {
     expect(bound.address).toBe(`127.0.0.1:${bound.port}`);
   });
 
-  it('binds a name on every address it means, with one port', async () => {
+  it('binds a name on every address it resolves to, with one port', async () => {
     const door = new Door();
     const bound = await listener(door, { host: 'localhost' }).start();
     expect(new Set(bound.map(({ port }) => port)).size).toBe(1);
@@ -96,7 +96,7 @@ describe('listenTcp', () => {
       await expect(listener(new Door(), { host }).start()).rejects.toMatchObject({ code: 'TRANSPORT-BIND' });
   });
 
-  it('stops accepting while connections go on, and can bind the same port at once', async () => {
+  it('stops accepting while connections continue, and can bind the same port at once', async () => {
     const door = new Door();
     const first = listener(door);
     const [{ port }] = await first.start();
@@ -147,7 +147,7 @@ describe('listenTcp', () => {
 describe('listenTcp with the PROXY protocol', () => {
   const V1 = 'PROXY TCP4 203.0.113.7 198.51.100.2 51000 1883\r\n';
 
-  it('takes the client from the header and delivers what follows first', async () => {
+  it('takes the client from the header and delivers the trailing bytes first', async () => {
     const door = new Door();
     const [{ port }] = await listener(door, { proxyProtocol: true }).start();
     const socket = await client(port, `${V1}hello`);
@@ -233,7 +233,7 @@ describe('listenTcp with the PROXY protocol', () => {
     return Buffer.concat([head, Buffer.from([0, body.length]), body]);
   }
 
-  it('a verified certificate that the header tells of is the one of the connection', async () => {
+  it('a verified certificate in the header becomes that of the connection', async () => {
     const door = new Door();
     const [{ port }] = await listener(door, { proxyProtocol: true, proxyTls: 'required' }).start();
     await client(port, Buffer.concat([told(7, 0, 'pump-7'), Buffer.from('hello')]));
@@ -250,7 +250,7 @@ describe('listenTcp with the PROXY protocol', () => {
     ['a certificate that was not verified', told(7, 1, 'pump-7')],
     ['no TLS', told(6, 0, 'pump-7')],
     ['values that are cut', told(7, 0, 'pump-7', 3)],
-  ])('closes a peer that has to tell of a certificate and sends %s', async (_, header) => {
+  ])('closes a peer that must report a certificate and sends %s', async (_, header) => {
     const door = new Door();
     const [{ port }] = await listener(door, { proxyProtocol: true, proxyTls: 'required' }).start();
     const socket = await client(port, header);
@@ -297,7 +297,7 @@ describe('listenTcp with the PROXY protocol', () => {
     expect(door.rejected).toEqual([]);
   });
 
-  it('believes only those it is told to, and reads nothing of others', async () => {
+  it('trusts only the configured peers, and reads nothing from others', async () => {
     const door = new Door();
     const strict = { proxyProtocol: true, proxyProtocolFrom: ['192.0.2.0/24', '2001:db8::1'] };
     const [{ port }] = await listener(door, strict).start();
@@ -309,7 +309,7 @@ describe('listenTcp with the PROXY protocol', () => {
   });
 
   it.each([['127.0.0.1'], ['127.0.0.0/8'], ['::ffff:127.0.0.0/104']])(
-    'believes a peer that is in %s',
+    'trusts a peer that is in %s',
     async (network) => {
       const door = new Door();
       const [{ port }] = await listener(door, {
@@ -323,7 +323,7 @@ describe('listenTcp with the PROXY protocol', () => {
     },
   );
 
-  it('judges the address of the socket, not the one that a header tells', async () => {
+  it("checks the socket's address, not the one in the header", async () => {
     const door = new Door();
     const [{ port }] = await listener(door, { proxyProtocol: true, proxyProtocolFrom: ['203.0.113.7'] }).start();
     const socket = await client(port, V1);
@@ -332,7 +332,7 @@ describe('listenTcp with the PROXY protocol', () => {
     expect(await door.nextReason()).toBe('proxy-untrusted');
   });
 
-  it('gives nobody a place who is not believed', async () => {
+  it('gives no slot to an untrusted peer', async () => {
     const door = new Door();
     const strict = { proxyProtocol: true, proxyProtocolFrom: ['192.0.2.1'], maxConnections: 1 };
     const [{ port }] = await listener(door, strict).start();
@@ -340,7 +340,7 @@ describe('listenTcp with the PROXY protocol', () => {
     expect([await door.nextReason(), await door.nextReason()]).toEqual(['proxy-untrusted', 'proxy-untrusted']);
   });
 
-  it('is not opened with what is no network', () => {
+  it('is not opened with an invalid network', () => {
     const wrong = { ...new Door().options(), proxyProtocol: true, proxyProtocolFrom: ['10.0.0.0/33'] };
     expect(() => listenTcp({ ...wrong, host: '127.0.0.1', port: 0 })).toThrow(GatewayError);
   });

@@ -63,7 +63,7 @@ async function reaches(door: Door): Promise<boolean> {
 }
 
 describe('listenUnix', () => {
-  it('shows its path and gives peers names that differ', async () => {
+  it('shows its path and gives peers distinct names', async () => {
     const door = new Door();
     expect(await listener(door).start()).toEqual([{ kind: 'unix', address: path, port: 0 }]);
     const near = [await dial({ kind: 'unix', path }), await dial({ kind: 'unix', path })];
@@ -142,7 +142,7 @@ describe('listenUnix', () => {
     expect(await reaches(door)).toBe(true);
   });
 
-  it('never touches a living socket', async () => {
+  it('never touches a live socket', async () => {
     const door = new Door();
     await listener(door).start();
     const { ino } = lstatSync(path);
@@ -152,7 +152,7 @@ describe('listenUnix', () => {
     expect(await reaches(door)).toBe(true);
   });
 
-  it('never touches the living socket of a server that accepts nobody', async () => {
+  it('never touches the live socket of a server that accepts nobody', async () => {
     const script = `const s = require('net').createServer(); s.listen({ path: ${JSON.stringify(path)}, backlog: 1 }, () => {
       process.stdout.write('up', () => { for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0); }); })`;
     const child = spawn(process.execPath, ['-e', script], { stdio: ['ignore', 'pipe', 'ignore'] });
@@ -166,7 +166,7 @@ describe('listenUnix', () => {
     await once(child, 'exit');
   });
 
-  it('leaves a file that is no socket alone', async () => {
+  it('leaves a file that is not a socket alone', async () => {
     writeFileSync(path, 'mine');
     await expect(listener(new Door()).start()).rejects.toThrow('exists and is not a socket');
     expect(readFileSync(path, 'utf8')).toBe('mine');
@@ -182,7 +182,7 @@ describe('listenUnix', () => {
     expect(await reaches(doors[winners.indexOf(true)])).toBe(true);
   });
 
-  it('does not remove at stop what another has put in its place', async () => {
+  it('does not remove a file that has replaced its socket when it stops', async () => {
     const first = listener(new Door());
     await first.start();
     rmSync(path);
@@ -197,20 +197,20 @@ describe('listenUnix', () => {
     await expect(listener(new Door(), { path: missing }).start()).rejects.toThrow(missing);
   });
 
-  it('fails for a path that the system would cut', async () => {
+  it('fails for a path that the system would truncate', async () => {
     const long = join(folder, 'x'.repeat(110));
     await expect(listener(new Door(), { path: long }).start()).rejects.toThrow('longer than the system allows');
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  it('binds the longest path there is', async () => {
+  it('binds the longest possible path', async () => {
     const longest = join(folder, 'x'.repeat(107 - folder.length - 1));
     await listener(new Door(), { path: longest }).start();
     (await dial({ kind: 'unix', path: longest })).destroy();
   });
 
   it.runIf(process.getuid?.() !== 0)(
-    'fails where it may not write (not shown as root: root writes everywhere)',
+    'fails where it may not write (skipped as root, who can write everywhere)',
     async () => {
       chmodSync(folder, 0o500);
       await expect(listener(new Door()).start()).rejects.toMatchObject({ code: 'TRANSPORT-BIND' });

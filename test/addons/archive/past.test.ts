@@ -77,7 +77,7 @@ describe('figures', () => {
     ['a day', DAY_MS, MINUTE_MS],
     ['a week', 7 * DAY_MS, 10 * MINUTE_MS],
     ['thirty days', 30 * DAY_MS, 10 * MINUTE_MS],
-  ])('%s are answered in the finest step that is kept for all of it', async (_name, backMs, stepMs) => {
+  ])('%s are returned at the finest resolution kept for the whole range', async (_name, backMs, stepMs) => {
     const clock = new FakeClock();
     const sampler = new FigureSampler(clock, source);
     sampler.start(archive);
@@ -91,7 +91,7 @@ describe('figures', () => {
     await sampler.stop();
   });
 
-  test('after a restart there is what was before it, and the time away is a gap and not a fall', async () => {
+  test('history survives a restart, and the downtime is a gap rather than a drop', async () => {
     const clock = new FakeClock();
     const first = new FigureSampler(clock, source);
     first.start(archive);
@@ -110,7 +110,7 @@ describe('figures', () => {
     await second.stop();
   });
 
-  test('where the file does not answer, the last hour comes from memory and more is an error', async () => {
+  test('if the file is unresponsive, the last hour comes from memory and longer ranges fail', async () => {
     const clock = new FakeClock();
     const sampler = new FigureSampler(clock, source);
     broken = true;
@@ -153,7 +153,7 @@ describe('figures', () => {
 });
 
 describe('events', () => {
-  test('changes with who, bridges and sums of clients are found by kind and text after a restart', async () => {
+  test('changes with their author, bridge events and client totals are searchable after a restart', async () => {
     const clock = new FakeClock();
     const first = new Happenings(clock);
     first.start(archive);
@@ -184,7 +184,7 @@ describe('events', () => {
     await second.stop();
   });
 
-  test('what cannot be written waits, and is there once the file takes it', async () => {
+  test('events that cannot be written wait until the file accepts them', async () => {
     const clock = new FakeClock();
     const happenings = new Happenings(clock);
     broken = true;
@@ -199,7 +199,7 @@ describe('events', () => {
     await happenings.stop();
   });
 
-  test('one kind of line that repeats leaves room for the others, and says how often it came', async () => {
+  test('a repeating kind of line leaves room for others and reports its count', async () => {
     const clock = new FakeClock();
     const happenings = new Happenings(clock);
     happenings.start(null);
@@ -213,7 +213,7 @@ describe('events', () => {
     await happenings.stop();
   });
 
-  test('pages go on where the last one ended, each event once', () => {
+  test('pages continue where the last one ended, each event once', () => {
     past.writeEvents(
       Array.from({ length: 25 }, (_, i) => ({ time: i, kind: 'alarm', level: 'warn', text: `n${i}`, fields: '{}' })),
     );

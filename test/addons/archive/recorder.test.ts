@@ -62,7 +62,7 @@ async function place(): Promise<Place> {
   return { room, archive, recorder, ledger, messages, publish };
 }
 
-test('a message that several filters take is recorded once, others are not', async () => {
+test('a message that matches several filters is recorded once, others are not', async () => {
   const { room, archive, recorder, publish } = await place();
   recorder.record(['a/#', 'a/+/x', 'b']);
   await publish('a/1/x', 'one');
@@ -80,7 +80,7 @@ test('a message that several filters take is recorded once, others are not', asy
   await room.stop();
 });
 
-test('what the archive does not take waits in order and is written later; its memory is counted and given back', async () => {
+test('messages the archive refuses are written later, in order; their memory is counted and released', async () => {
   const { room, archive, recorder, ledger, publish } = await place();
   recorder.record(['#']);
   archive.broken = true;

@@ -102,7 +102,7 @@ const filter = fc
   .array(fc.constantFrom('a', 'b', '+', '#'), { minLength: 1, maxLength: 3 })
   .map((levels) => levels.filter((one, i) => one !== '#' || i === levels.length - 1).join('/') || '#');
 
-test('messages are those that filter and time take, in order, however long the pages are', () => {
+test('returns the messages that match filter and time, in order, for any page size', () => {
   const row = fc.record({ time: fc.integer({ min: 0, max: 50 }), topic, payload: fc.string({ maxLength: 4 }) });
   fc.assert(
     fc.property(
@@ -133,7 +133,7 @@ test('messages are those that filter and time take, in order, however long the p
   );
 });
 
-test('a filter that takes more topics than are asked for by id finds the same', () => {
+test('a filter with too many topics to query by id gives the same result', () => {
   const rows = Array.from({ length: 1300 }, (_, i) => ({
     time: i,
     topic: `t/${i % 1200}/${i % 2}`,
@@ -144,7 +144,7 @@ test('a filter that takes more topics than are asked for by id finds the same', 
   expect(found('t/+/1', 0, 2000, false, 170)).toEqual(expected);
 });
 
-test('a page reads only the payloads that it gives', () => {
+test('a page reads only the payloads that it returns', () => {
   const large = 'x'.repeat(3 << 20);
   recordings.write(batchOf(Array.from({ length: 6 }, (_, i) => ({ time: i, topic: 't', payload: large }))));
   const read: number[] = [];
@@ -163,7 +163,7 @@ test('a page reads only the payloads that it gives', () => {
   expect(read.reduce((sum, bytes) => sum + bytes, 0)).toBe(3 * large.length);
 });
 
-test('a series has count, least, most, mean and last of each step, from JSON fields and from plain numbers', () => {
+test('a series has count, min, max, mean and last per step, from JSON fields and plain numbers', () => {
   const rows = [
     ...[1, 2, 9].map((t, i) => ({ time: i, topic: 'j', payload: JSON.stringify({ a: [{ t }] }) })),
     { time: 3, topic: 'j', payload: 'no number' },
@@ -187,7 +187,7 @@ test('a series has count, least, most, mean and last of each step, from JSON fie
   expect(recordings.series({ filter: 'j', field: '__proto__.x', from: 0, to: 9, points: 1 })[0].points).toEqual([]);
 });
 
-test('beyond its size the oldest messages go, and names of topics without messages with them', () => {
+test('above the size limit, the oldest messages and unused topic names are deleted', () => {
   const bounds = new Bounds(db, { keepMs: 0, maxBytes: 1 << 20 });
   const rows = Array.from({ length: 8000 }, (_, i) => ({
     time: i,
@@ -207,7 +207,7 @@ test('beyond its size the oldest messages go, and names of topics without messag
   expect(recordings.topics('#', '', 10).rows.map(({ topic: name }) => name)).toEqual(['t/new']);
 });
 
-test('of large messages only as many go as the size requires', () => {
+test('deletes only as many large messages as the size limit requires', () => {
   const payload = 'x'.repeat(100_000);
   recordings.write(batchOf(Array.from({ length: 12 }, (_, time) => ({ time, topic: 't', payload }))));
   const bounds = new Bounds(db, { keepMs: 0, maxBytes: 1_000_000 });
@@ -228,14 +228,14 @@ test('a file of format 1 keeps its messages', () => {
     expect(recordings.topics('#', search, 9).rows).toEqual([{ topic: 'Ä/b', newest: 2 }]);
 });
 
-test('messages older than they are to be kept go', () => {
+test('messages past the retention period are deleted', () => {
   const bounds = new Bounds(db, { keepMs: 1000, maxBytes: 0 });
   recordings.write(batchOf([100, 900, 1100, 2000].map((time) => ({ time, topic: 't', payload: '' }))));
   while (bounds.prune(2000));
   expect(found('#', 0, 5000, false, 10).map(({ time }) => time)).toEqual([1100, 2000]);
 });
 
-test('figures are kept for as many steps as their level has; events for as many rows as there may be', () => {
+test('figures are limited to the steps of their level, events to the maximum number of rows', () => {
   const past = new Past(db);
   past.writeFigures(Array.from({ length: 400 }, (_, i) => ({ level: 10, time: i * 10_000, values: { cpu: i } })));
   const { times, values } = past.figures(['cpu', 'none'], 0, 1e9, 10_000);

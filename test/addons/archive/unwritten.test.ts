@@ -7,7 +7,7 @@ it.each([
     [4, 5, 6],
     [4, 5, 6],
   ],
-])('a write that fails while %j come leaves the newest rows within the bound', async (meanwhile, left) => {
+])('a write that fails while %j arrive leaves the newest rows within the bound', async (meanwhile, left) => {
   const unwritten = new Unwritten<number>(3);
   for (const row of [1, 2, 3]) unwritten.push(row);
   await unwritten.flush(async () => {

@@ -77,19 +77,19 @@ describe('fields of a JSON object', () => {
     ['a long text', `{"x":"${'y'.repeat(5000)}"}`],
   ])('%s is left to JSON.parse', (_, text) => expect(read(text)).toBeNull());
 
-  test('names that objects cannot have like others are left to JSON.parse', () => {
+  test('special property names are left to JSON.parse', () => {
     expect(PayloadFieldReader.of(new Set(['__proto__']))).toBeNull();
     expect(PayloadFieldReader.of(new Set(['é']))).toBeNull();
     expect(PayloadFieldReader.of(new Set([]))).toBeNull();
   });
 
-  test('a text that is remembered does not stand for another one', () => {
+  test('a cached string is not mistaken for another', () => {
     const by = reader();
     for (const unit of ['C', 'F', 'C', 'CC', '', 'F'])
       expect(read(`{"unit":"${unit}","temp":1}`, by)).toStrictEqual({ unit, temp: 1 });
   });
 
-  test('whatever the bytes, the answer is that of JSON.parse or none', () => {
+  test('for any bytes, the result matches JSON.parse or is absent', () => {
     const draw = random(20260102);
     const by = reader();
     let answers = 0;

@@ -62,7 +62,7 @@ test('a change that a missing or full bridge did not take passes when it is sent
   expect(calls).toBe(3);
 });
 
-test('changed tells long topics and values apart without keeping them', () => {
+test('changed distinguishes long topics and values without storing them', () => {
   const changes = new Changes(0);
   const long = 'x'.repeat(60_000);
   const differs = ([topic, text]: string) => changes.differs(long + topic, { text: long + text, number: Number.NaN });

@@ -70,11 +70,11 @@ describe('rule vectors', () => {
     expect(transform.topic).toBe(topic);
     expect(base64 === undefined ? made.toString() : made.toString('base64')).toBe(base64 ?? payload);
   });
-  test('there are sixty of them at least', () => expect(vectors.length).toBeGreaterThanOrEqual(60));
-  test('no vector leaves a mark on objects', () => expect(Object.keys(Object.prototype)).toEqual([]));
+  test('there are at least sixty', () => expect(vectors.length).toBeGreaterThanOrEqual(60));
+  test('no vector pollutes Object.prototype', () => expect(Object.keys(Object.prototype)).toEqual([]));
 });
 
-describe('what no rule may say', () => {
+describe('invalid rules', () => {
   test.each([
     [{ where: 'payload.' }, 'where: Expected IDENTIFIER, got EOF'],
     [{ where: 'unknown > 1' }, 'where: Unknown variable: unknown'],
@@ -149,7 +149,7 @@ describe('errors within loops', () => {
   };
 
   test.each(['payload.exists(x, x > 3)', '!payload.all(x, x < 3)', 'payload.filter(x, x > 3 || true).size() > 0'])(
-    'are passed over by %s up to a bound, which max_values raises',
+    'are ignored by %s up to a bound, which max_values raises',
     (where) => {
       expect([run(where, 1000), run(where, 1001), run(where, 1001, 40_000)]).toEqual(['passed', 'error', 'passed']);
     },

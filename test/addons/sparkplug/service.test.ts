@@ -77,7 +77,7 @@ describe.each(['native', 'aedes'])('with the engine %s', (engine) => {
     await expect.poll(json, PATIENT).toEqual([{ o: -3 }]);
   });
 
-  it('the will of the current connection ends node and devices, that of an earlier one does not', async () => {
+  it('the will of the current connection ends node and devices, an earlier will does not', async () => {
     const { connect, states, problems, oven } = await plant(`broker.engine = ${engine}`);
     const die = async (n: number) =>
       (
@@ -91,7 +91,7 @@ describe.each(['native', 'aedes'])('with the engine %s', (engine) => {
     expect((await oven())[0]).toMatchObject({ value: 180.5, stale: true });
   });
 
-  it('the gateway announces itself as a host, corrects a false death, and says when it stops', async () => {
+  it('the gateway announces itself as a host, corrects a false death, and announces its stop', async () => {
     const { watch, client, stop } = await plant(`broker.engine = ${engine}\nsparkplug.host_id = gw`);
     const { json } = await watch('spBv1.0/STATE/gw');
     await expect.poll(json, PATIENT).toMatchObject([{ online: true }]);
@@ -154,7 +154,7 @@ describe('a rebirth', () => {
     expect(problems('sequence')).toBe(2);
   });
 
-  it('that nobody hears is an error, and ids cannot name another topic', async () => {
+  it('request without a subscriber is an error, and ids cannot name another topic', async () => {
     const { api, watch } = await plant();
     expect((await api('/nodes/plant/line1/rebirth', {})).code).toBe(215);
     await watch('spBv1.0/#');

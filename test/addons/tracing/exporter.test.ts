@@ -81,7 +81,7 @@ function span(topic = 't'): Span {
 
 const value = (name: string, labels = {}): number | undefined => metrics.value(`tidegate_tracing_${name}`, labels);
 
-test('spans go in batches to the path of traces below the URL', async () => {
+test('spans are sent in batches to the traces path below the URL', async () => {
   const one = start();
   for (let i = 0; i < 25; i++) one.take(span(`t${i}`));
   await collector.until(() => collector.spans.length === 25);
@@ -93,7 +93,7 @@ test('spans go in batches to the path of traces below the URL', async () => {
   expect(collector.requests[0].headers['x-key']).toBe('k');
 });
 
-test('a collector that is busy or away gets the same spans again, after growing pauses or the one it asks for', async () => {
+test('spans are resent to a busy or unreachable collector, with backoff or the delay it asks for', async () => {
   const one = start();
   collector.answers.push({ status: 503 }, null, { status: 429, headers: { 'retry-after': '30' } });
   one.take(span('kept'));
@@ -102,7 +102,7 @@ test('a collector that is busy or away gets the same spans again, after growing 
   expect(value('failures_total', { signal: 'traces' })).toBe(3);
 });
 
-test('what the collector refuses is dropped and counted, and the next batch goes on', async () => {
+test('spans that the collector refuses are dropped and counted, and the next batch is sent', async () => {
   const one = start({ batch: 2 });
   collector.answers.push(
     { status: 400, body: 'bad' },
@@ -115,14 +115,14 @@ test('what the collector refuses is dropped and counted, and the next batch goes
   expect(value('exported_total')).toBe(3);
 });
 
-test('a count of rejected spans that is no number is ignored', async () => {
+test('a non-numeric count of rejected spans is ignored', async () => {
   const one = start({ batch: 1 });
   collector.answers.push({ status: 200, body: '{"partialSuccess":{"rejectedSpans":{"toString":1}}}' });
   one.take(span());
   await expect.poll(() => value('exported_total')).toBe(1);
 });
 
-test('spans past the queue are dropped and counted, those that wait at the stop too', async () => {
+test('spans that overflow the queue or remain at shutdown are dropped and counted', async () => {
   const one = start({ queue: 5, batch: 100, intervalMs: 100_000 });
   for (let i = 0; i < 8; i++) one.take(span());
   expect(value('dropped_total', { reason: 'queue-full' })).toBe(3);
@@ -131,7 +131,7 @@ test('spans past the queue are dropped and counted, those that wait at the stop 
   expect((value('dropped_total', { reason: 'stopped' }) ?? 0) + (value('exported_total') ?? 0)).toBe(5);
 });
 
-test('a stop sends what waits', async () => {
+test('a stop flushes pending spans', async () => {
   const one = start({ intervalMs: 100_000 });
   one.take(span('last'));
   await one.stop(10_000);
@@ -139,7 +139,7 @@ test('a stop sends what waits', async () => {
   expect(value('exported_total')).toBe(1);
 });
 
-test('counters, gauges and histograms are exported; numbers that JSON has not are left out', async () => {
+test('counters, gauges and histograms are exported; numbers that JSON cannot represent are left out', async () => {
   metrics.cell({ name: 'a_total', text: 'A', type: 'counter', unit: 'messages' }, { kind: 'x' }).value = 7;
   metrics.read({ name: 'b', text: 'B', type: 'gauge', unit: 'bytes' }, () => 1.5);
   metrics.read({ name: 'c', text: 'C', type: 'gauge', unit: 'none' }, () => Number.NaN);
@@ -159,7 +159,7 @@ test('counters, gauges and histograms are exported; numbers that JSON has not ar
   });
 });
 
-test('long texts that a client chose are cut', async () => {
+test('long client-supplied strings are truncated', async () => {
   const one = start();
   one.take(span('x'.repeat(60_000)));
   await collector.until(() => collector.spans.length === 1);

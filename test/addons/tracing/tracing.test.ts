@@ -51,7 +51,7 @@ function received(subscriber: MqttClient, count: number): Promise<{ topic: strin
   });
 }
 
-test('a sampled message has spans for receive, rule, bridge and deliver, all of the trace it came with', async () => {
+test('a sampled message has spans for receive, rule, bridge and deliver, all in its original trace', async () => {
   await start(
     'parents = true',
     `rules.warm { from = "in/#", to = "out/warm", set { t = "payload.t" } }
@@ -111,7 +111,7 @@ test('a chosen message without a traceparent gets one, which names its receive s
   expect(receive?.parentSpanId).toBeUndefined();
 });
 
-test('a run of QoS 0 messages arrives whole and in order while some of it are traced', async () => {
+test('a run of QoS 0 messages arrives whole and in order while some are traced', async () => {
   await start('ratio = 0.2, max_rate = 100000');
   const subscribers = [await client('old', 4), await client('new', 5)];
   const all: Promise<string[]>[] = subscribers.map(
@@ -139,7 +139,7 @@ test('a run of QoS 0 messages arrives whole and in order while some of it are tr
   expect(counted.map(({ messages }) => messages)).toEqual([200, 200, 200]);
 });
 
-test('more messages than max_rate are not traced, and counted', async () => {
+test('messages above max_rate are counted and not traced', async () => {
   await start('ratio = 1, max_rate = 1');
   const publisher = await client('pub');
   for (let i = 0; i < 50; i++) await publisher.publishAsync('a', 'x', { qos: 1 });

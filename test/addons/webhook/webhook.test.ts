@@ -174,7 +174,7 @@ test('base62 has letters and digits only', () => {
   expect(base62(Uint8Array.of(0xff))).toBe('9CD');
 });
 
-test('no more requests are under way than pool_size', async () => {
+test('at most pool_size requests are in flight', async () => {
   const b = await bench({ poolSize: 2 });
   b.service.held = [];
   for (let i = 0; i < 5; i++) b.broker.publish('a/1', String(i), 0);
@@ -187,7 +187,7 @@ test('no more requests are under way than pool_size', async () => {
   expect(b.service.posts.length).toBe(5);
 });
 
-test('an event is sent again when the service is away or busy, in order', async () => {
+test('events are resent in order when the service is down or busy', async () => {
   const b = await bench({ poolSize: 1 });
   b.service.answers.push(null, 503);
   b.broker.publish('a/1', 'first', 0);
@@ -206,14 +206,14 @@ test('an event that the service refuses is dropped and counted', async () => {
   expect(b.metrics.value('tidegate_webhook_dropped_total', { reason: 'refused' })).toBe(1);
 });
 
-test('a full queue drops what is new and counts it, and the broker does not wait', async () => {
+test('a full queue drops and counts new events, and the broker does not wait', async () => {
   const b = await bench({ poolSize: 1 });
   b.service.held = [];
   for (let i = 0; i < 10_010; i++) b.broker.publish('a/1', 'x', 0);
   expect(b.metrics.value('tidegate_webhook_dropped_total', { reason: 'queue-full' })).toBe(9);
 });
 
-test('a stop gives the service time to take what waits', async () => {
+test('a stop gives the service time to receive pending events', async () => {
   const b = await bench({ poolSize: 1 });
   for (let i = 0; i < 20; i++) b.broker.publish('a/1', String(i), 0);
   await b.hook.stop(5000);
@@ -240,14 +240,14 @@ test('a batch is an array of events in order, full ones at once and the rest aft
   expect(b.metrics.value('tidegate_webhook_sent_total')).toBe(10);
 });
 
-test('with batches one event alone is an array too', async () => {
+test('with batching, a single event is also sent as an array', async () => {
   const b = await bench({ batch: { size: 100, intervalMs: 20 } });
   b.broker.publish('a/1', 'x', 0);
   await b.service.until(() => b.service.posts.length === 1);
   expect(b.service.posts[0].batch).toEqual(['x']);
 });
 
-test('a batch is sent again whole when the service is away or busy', async () => {
+test('a whole batch is resent when the service is down or busy', async () => {
   const b = await bench({ poolSize: 1, batch: { size: 3, intervalMs: 20 } });
   b.service.answers.push(null, 503);
   for (const text of ['a', 'b', 'c', 'd']) b.broker.publish('a/1', text, 0);
@@ -260,7 +260,7 @@ test.each([
   [422, 'refused'],
   [500, 'failed'],
 ])(
-  'an event that the service answers with %i costs no other event of its batch its place',
+  'an event that the service answers with %i does not affect the rest of its batch',
   async (status, reason) => {
     const b = await bench({ poolSize: 1, batch: { size: 8, intervalMs: 20 } });
     b.service.verdict = (body) => (body.includes('"bad"') ? status : 200);
@@ -278,14 +278,14 @@ test.each([
   30_000,
 );
 
-test('a large event goes alone', async () => {
+test('a large event is sent alone', async () => {
   const b = await bench({ poolSize: 1, batch: { size: 10, intervalMs: 20 } });
   for (const text of ['a', 'x'.repeat(1_100_000), 'b']) b.broker.publish('a/1', text, 0);
   await b.service.until(() => b.service.posts.length === 3);
   expect(b.service.posts.map((post) => post.batch?.length)).toEqual([1, 1, 1]);
 });
 
-test('a stop sends what waits for its batch', async () => {
+test('a stop flushes an incomplete batch', async () => {
   const b = await bench({ batch: { size: 100, intervalMs: 60_000 } });
   for (let i = 0; i < 20; i++) b.broker.publish('a/1', String(i), 0);
   await b.hook.stop(5000);
@@ -310,7 +310,7 @@ describe.skipIf(!hasOpenssl())('a service with TLS (openssl is needed)', () => {
     return { url: `https://localhost:${port}/`, bodies, server };
   }
 
-  test.each(['file', 'folder'])('it is trusted by the CA %s, and shown our certificate', async (kind) => {
+  test.each(['file', 'folder'])('is verified with the CA %s and receives our certificate', async (kind) => {
     const authority = new Authority();
     const { url, bodies, server } = await served(authority);
     const own = authority.issue({ name: 'gateway' });
@@ -326,7 +326,7 @@ describe.skipIf(!hasOpenssl())('a service with TLS (openssl is needed)', () => {
     authority.remove();
   });
 
-  test('it is not trusted without its authority: the event waits', async () => {
+  test('is not trusted without its CA: the event waits', async () => {
     const authority = new Authority();
     const { url, bodies, server } = await served(authority);
     const b = await bench({ url });
@@ -337,7 +337,7 @@ describe.skipIf(!hasOpenssl())('a service with TLS (openssl is needed)', () => {
     authority.remove();
   });
 
-  test('a certificate that cannot be read is an error of the start', async () => {
+  test('an unreadable certificate is a startup error', async () => {
     const tls = { ca: '/nonexistent', cert: null, key: null, keyPassword: null, verify: true, serverName: null };
     await expect(bench({ url: 'https://localhost/', tls })).rejects.toMatchObject({ code: 'TRANSPORT-TLS' });
   });

@@ -217,18 +217,18 @@ describe('ACL file', () => {
     'topic write #x',
     `topic ${'a/'.repeat(201)}`,
     '\ttopic read a',
-  ])('refuses the line "%s" and tells where it is', (line) => {
+  ])('refuses the line "%s" and reports its location', (line) => {
     expect(() => acl(`user x;topic read ok;${line};topic write z`)).toThrow(/\/x\/acl:3: /);
   });
 
-  it('warns of patterns that do not what they seem to', () => {
+  it('warns about misleading patterns', () => {
     const file = acl('pattern read a/#;pattern write pre-%c/x;pattern write ok/%c');
     expect(file.warnings).toHaveLength(2);
     expect(file.warnings[0]).toMatch(/^\/x\/acl:1: /);
     expect(file.warnings[1]).toMatch(/^\/x\/acl:2: /);
   });
 
-  it('tells the line that decides', () => {
+  it('reports the deciding line', () => {
     const file = acl('topic read q;user u;topic readwrite a/#;topic deny a/x;pattern write p/%c');
     const u = { clientId: 'c', username: 'u' };
     expect(file.explain(u, 'a/x', WRITE).rule).toBe('/x/acl:4: topic deny a/x');

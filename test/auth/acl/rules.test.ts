@@ -32,7 +32,7 @@ describe('acl.rules', () => {
     expect(ask(rules('allow'), 'publish', 'b')).toBe(true);
   });
 
-  it.each(['clientid', 'username'])('grants no topics of the server to a %s that begins with $', (field) => {
+  it.each(['clientid', 'username'])('grants no server topics to a %s that begins with $', (field) => {
     const name = `\${${field}}`;
     const reads = (set: AclRules, topic: string) => ask(set, 'deliver', topic, '$SYS', { clientId: '$SYS' });
     expect(reads(rules('deny', { topics: [`${name}/#`, `@${name}/x`] }), '$SYS/x')).toBe(false);
@@ -45,7 +45,7 @@ describe('acl.rules', () => {
     expect(ask(set, 'publish', 'd/x', 'u', { clientId: `\${username}` })).toBe(false);
   });
 
-  it('tells publish from subscribe', () => {
+  it('distinguishes publish from subscribe', () => {
     const set = rules('deny', { action: 'subscribe', topics: ['s/#'] }, { action: 'publish', topics: ['p/#'] });
     expect(ask(set, 'subscribe', 's/#')).toBe(true);
     expect(ask(set, 'publish', 's/1')).toBe(false);
@@ -53,7 +53,7 @@ describe('acl.rules', () => {
     expect(ask(set, 'subscribe', 'p/1')).toBe(false);
   });
 
-  it('grants a SUBSCRIBE only when the rule holds the whole filter', () => {
+  it('grants a SUBSCRIBE only when the rule covers the whole filter', () => {
     const set = rules('deny', { action: 'subscribe', topics: ['ok/#'] });
     for (const filter of ['ok/#', 'ok/+', 'ok', 'ok/a/+/b', '$share/g/ok/1'])
       expect(ask(set, 'subscribe', filter), filter).toBe(true);
@@ -69,7 +69,7 @@ describe('acl.rules', () => {
     expect(ask(set, 'deliver', 'open/x')).toBe(true);
   });
 
-  it('takes @ as the text itself and delivers what such an allowed filter matches', () => {
+  it('treats a filter with @ as literal and, if it is allowed, delivers its matches', () => {
     const set = rules('deny', { action: 'subscribe', topics: ['@a/#'] });
     expect(ask(set, 'subscribe', 'a/#')).toBe(true);
     expect(ask(set, 'subscribe', 'a/b')).toBe(false);
@@ -131,13 +131,13 @@ describe('acl.rules', () => {
     expect(() => rules('deny', rule)).toThrow(/auth\.acl\.rules\[0\]/);
   });
 
-  it('tells which rule decided', () => {
+  it('reports which rule decided', () => {
     const set = rules('deny', { topics: ['a'], source: { file: '/x.conf', line: 7 } });
     expect(set.explain(identity('u'), 'publish', 'a')).toEqual({ allowed: true, rule: '/x.conf:7: auth.acl.rules[0]' });
     expect(set.explain(identity('u'), 'publish', 'b')).toEqual({ allowed: false, rule: 'auth.no_match' });
   });
 
-  it('a wildcard that denies means topics that begin with $ as well, one that allows does not', () => {
+  it('a deny wildcard also matches topics that begin with $; an allow wildcard does not', () => {
     for (const filter of ['#', '+/#', '+/x']) {
       const deny = rules('allow', { permit: 'deny', topics: [filter] });
       for (const action of ['publish', 'subscribe', 'deliver'] as const) {

@@ -137,7 +137,7 @@ const ACL = [
 ] as const;
 
 describe('http_auth.auth_req', () => {
-  it('lets in on 200 and sends every field as a form value of its own', async () => {
+  it('accepts on 200 and sends every field as a separate form value', async () => {
     const of = await control(http({ authReq: request('/auth') }));
     expect(await login(of, 'a&password=x', 'p w%+é', { clientId: 'é=1' })).toBe('ok');
     expect(web.seen).toHaveLength(1);
@@ -154,7 +154,7 @@ describe('http_auth.auth_req', () => {
     });
   });
 
-  it('sends bytes that are no UTF-8 as they are in a form, and refuses them in JSON', async () => {
+  it('sends invalid UTF-8 unchanged in a form, and refuses it in JSON', async () => {
     const bytes = Buffer.from([0x61, 0xff, 0xfe]);
     const form = await control(http({ authReq: request('/auth') }));
     expect(await login(form, 'u', bytes)).toBe('ok');
@@ -198,14 +198,14 @@ describe('http_auth.auth_req', () => {
     expect(result).toMatchObject({ accepted: false, reasonCode: 0x87, why: 'http-refused' });
   });
 
-  it.each([204, 302, 429, 500, 503])('takes %i for a server that is down and refuses', async (status) => {
+  it.each([204, 302, 429, 500, 503])('treats %i as a server outage and refuses', async (status) => {
     web.status = status;
     const of = await control(http({ authReq: request('/auth') }));
     const result = await of.access('tcp').authenticator.authenticate(credentials('u', 'p'));
     expect(result).toMatchObject({ accepted: false, reasonCode: 0x88, why: 'source-down' });
   });
 
-  it('refuses when nobody listens, and says so once when it is over', async () => {
+  it('refuses while the server is down, and logs once when the outage ends', async () => {
     const lines: MsgId[] = [];
     const options = http({ authReq: request('/auth') });
     await web.stop();
@@ -217,7 +217,7 @@ describe('http_auth.auth_req', () => {
     await web.start();
   });
 
-  it('refuses when no answer comes in time', async () => {
+  it('refuses on a timeout', async () => {
     let free = (): void => {};
     web.hold = new Promise((resolve) => (free = resolve));
     const of = await control(http({ authReq: request('/auth'), timeoutMs: 50 }));
@@ -225,7 +225,7 @@ describe('http_auth.auth_req', () => {
     free();
   });
 
-  it('refuses when what answers is no web server', async () => {
+  it('refuses when the response is not HTTP', async () => {
     const garbage = createTcpServer((socket) => socket.end('SSH-2.0-x\r\n'));
     await new Promise<void>((resolve) => garbage.listen(0, '127.0.0.1', resolve));
     const address = garbage.address();
@@ -235,7 +235,7 @@ describe('http_auth.auth_req', () => {
     garbage.close();
   });
 
-  it('asks at most so many at once and lets the others wait', async () => {
+  it('limits concurrent requests and queues the rest', async () => {
     const of = await control(http({ authReq: request('/auth'), poolSize: 2 }));
     let free = (): void => {};
     web.hold = new Promise((resolve) => (free = resolve));
@@ -258,7 +258,7 @@ describe('http_auth.auth_req', () => {
     await Promise.all(answers);
   });
 
-  it('remembers answers for cache_ttl and only for the same fields', async () => {
+  it('caches responses for cache_ttl and only for the same fields', async () => {
     const of = await control(http({ authReq: request('/auth'), cacheTtlMs: 60_000 }));
     for (const [name, password] of [
       ['u', 'p'],
@@ -270,7 +270,7 @@ describe('http_auth.auth_req', () => {
     expect(web.seen).toHaveLength(3);
   });
 
-  it('is asked only for users that nobody here knows', async () => {
+  it('is queried only for users that are unknown locally', async () => {
     const of = await control(http({ authReq: request('/auth') }), {
       passwordFile: folder.put('pw', `${line7('ann', 'p')}\n`),
     });
@@ -320,27 +320,27 @@ describe('http_auth.acl_req', () => {
     });
   });
 
-  it('answers at once what it has just heard, so that who waited can go on', async () => {
+  it('returns a fresh result synchronously, so that a waiting client can continue', async () => {
     const { authorizer } = (await control(rights(), { allowAnonymous: true })).access('tcp');
     await authorizer.publish(identity('u'), 't', 0, false);
     expect(authorizer.publish(identity('u'), 't', 0, false)).toBe(true);
     expect(web.seen).toHaveLength(1);
   });
 
-  it('asks once for what several wait for', async () => {
+  it('merges identical concurrent requests', async () => {
     const { authorizer } = (await control(rights(), { allowAnonymous: true })).access('tcp');
     await Promise.all([1, 2, 3].map(() => authorizer.publish(identity('u'), 't', 0, false)));
     expect(web.seen).toHaveLength(1);
   });
 
-  it('is not asked about what another source denies', async () => {
+  it('is not queried when another source denies', async () => {
     const acl = folder.put('acl', 'topic write ok\n');
     const { authorizer } = (await control(rights(), { allowAnonymous: true, aclFile: acl })).access('tcp');
     expect(authorizer.publish(identity(null), 'no', 0, false)).toBe(false);
     expect(web.seen).toHaveLength(0);
   });
 
-  it('cannot say while the server is down, which is not a denial', async () => {
+  it('is undecided while the server is down, which is not a denial', async () => {
     web.status = 500;
     const strict = (await control(rights({ timeoutMs: 300 }), { allowAnonymous: true })).access('tcp').authorizer;
     await expect(strict.publish(identity('u'), 't', 0, false)).rejects.toMatchObject({ reasonCode: 0x89 });
@@ -366,7 +366,7 @@ describe('http_auth.acl_req', () => {
     expect(await authorizer.publish(plain.identity, 't', 0, false)).toBe(false);
   });
 
-  it('goes on with its answers over a reload that changes nothing about it', async () => {
+  it('keeps its cache across a reload that does not affect it', async () => {
     const options = rights();
     const of = await control(options, { allowAnonymous: true });
     const { authorizer } = of.access('tcp');
@@ -377,7 +377,7 @@ describe('http_auth.acl_req', () => {
     expect(web.seen).toHaveLength(1);
   });
 
-  it('raises the version with time, so that verdicts kept elsewhere grow old', async () => {
+  it('increments the version over time, so that verdicts cached elsewhere expire', async () => {
     const { FakeClock } = await import('../../harness/clock.ts');
     const clock = new FakeClock();
     const { authorizer } = (
@@ -391,7 +391,7 @@ describe('http_auth.acl_req', () => {
   });
 });
 
-describe('a kept connection that the server has closed', () => {
+describe('a keep-alive connection that the server has closed', () => {
   /**
    * Answers the first request on each connection and resets it at the second, like a server whose idle timeout has
    * expired.
@@ -480,7 +480,7 @@ async function unhandledDuring(work: () => unknown): Promise<unknown[]> {
   return seen;
 }
 
-it('an answer about rights holds only for the listener that it was given for', async () => {
+it('an authorization result applies only to the listener it was requested for', async () => {
   const of = await control(http({ cacheTtlMs: 60_000, aclReq: request('/acl', { params: [['port', '%p']] }) }));
   const may = (listener: string) => of.access(listener).authorizer.publish(identity('u', { listener }), 't', 0, false);
   expect(await may('ssl')).toBe(true);

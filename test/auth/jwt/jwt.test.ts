@@ -54,7 +54,7 @@ async function identityWith(of: AccessControl, claims: Record<string, unknown>) 
 }
 
 describe('token', () => {
-  it('without expiry is refused unless the configuration takes such', async () => {
+  it('without expiry is refused unless the configuration allows it', async () => {
     const strict = await control({ secret: SECRET, requireExpiry: true });
     const token = await sign({ sub: 'u' });
     expect(await login(strict, 'u', token)).toBe('token-no-expiry');
@@ -69,7 +69,7 @@ describe('token', () => {
     expect((await identityWith(of, {})).username).toBeNull();
   });
 
-  it('has to name the user that the client names', async () => {
+  it("must match the client's user name", async () => {
     const of = await control({ secret: SECRET });
     expect(await login(of, 'ann', await sign({ username: 'ann' }))).toBe('ok');
     expect(await login(of, 'bob', await sign({ username: 'ann' }))).toBe('token-username');
@@ -77,20 +77,20 @@ describe('token', () => {
     expect(await login(of, null, await sign({ username: 7 }))).toBe('token-username');
   });
 
-  it('has to name the client id if it names one', async () => {
+  it('must match the client id if it has one', async () => {
     const of = await control({ secret: SECRET });
     expect(await login(of, null, await sign({ clientid: 'c' }))).toBe('ok');
     expect(await login(of, null, await sign({ clientid: 'd' }))).toBe('token-clientid');
   });
 
-  it('has to be in time', async () => {
+  it('must be within its validity period', async () => {
     const of = await control({ secret: SECRET });
     expect(await login(of, null, await sign({ exp: seconds() + 60 }))).toBe('ok');
     expect(await login(of, null, await sign({ exp: seconds() - 60 }))).toBe('token-expired');
     expect(await login(of, null, await sign({ nbf: seconds() + 60 }))).toBe('token-invalid');
   });
 
-  it('has to come from the issuer and be for the audience', async () => {
+  it('must match the issuer and the audience', async () => {
     const of = await control({ secret: SECRET, issuer: 'me', audience: 'gw' });
     expect(await login(of, null, await sign({ iss: 'me', aud: ['gw', 'x'] }))).toBe('ok');
     expect(await login(of, null, await sign({ iss: 'you', aud: 'gw' }))).toBe('token-invalid');
@@ -114,7 +114,7 @@ describe('token', () => {
     expect(await login(of, null, 'no token')).toBe('ok');
   });
 
-  it('does not stand in the way of users of the password file', async () => {
+  it('does not interfere with users of the password file', async () => {
     const of = await control({ secret: SECRET }, { passwordFile: folder.put('pw', `${line7('ann', 'p')}\n`) });
     expect(await login(of, 'ann', 'p')).toBe('ok');
     expect(await login(of, 'bob', 'p')).toBe('unknown-user');
@@ -174,7 +174,7 @@ describe('token reload', () => {
     [SECRET, false],
     [`${SECRET} changed`, true],
     [null, true],
-  ])('revokes by the key also where the token names a local user or nobody: %s', async (secret, gone) => {
+  ])('revokes by key, even if the token names a local user or no user: %s', async (secret, gone) => {
     const more = { allowAnonymous: true, passwordFile: folder.put('pw', line7('ann', 'p')) };
     const of = await control({ secret: SECRET }, more);
     const result = await of.reload({ ...OFF, ...more, jwt: secret === null ? null : jwt({ secret }) });
@@ -187,7 +187,7 @@ describe('token reload', () => {
     ['the same key', SECRET, false],
     ['another key', `${SECRET} changed`, true],
     ['no key', null, true],
-  ])('with %s sends clients away: %s', async (_name, secret, gone) => {
+  ])('with %s disconnects clients: %s', async (_name, secret, gone) => {
     const of = await control({ secret: SECRET });
     const after = secret === null ? null : jwt({ secret });
     const result = await of.reload({ ...OFF, jwt: after });
@@ -196,8 +196,8 @@ describe('token reload', () => {
   });
 });
 
-describe('token rights', () => {
-  it('are what the acl claim grants and nothing else', async () => {
+describe('token permissions', () => {
+  it('are exactly those of the acl claim', async () => {
     const of = await control({ secret: SECRET });
     const acl = { pub: ['p/$' + '{clientid}/#'], sub: ['s/#'], all: ['b'] };
     const who = await identityWith(of, { sub: 'u', acl });
@@ -213,7 +213,7 @@ describe('token rights', () => {
     expect(authorizer.explain(who, 'publish', 'x')).toEqual({ allowed: false, rule: 'token acl: no rule matches' });
   });
 
-  it('are nothing for a token with an empty acl claim', async () => {
+  it('are empty for a token with an empty acl claim', async () => {
     const of = await control({ secret: SECRET });
     const who = await identityWith(of, { acl: {} });
     expect(of.access('tcp').authorizer.publish(who, 'x', 0, false)).toBe(false);

@@ -95,7 +95,7 @@ describe('fetched keys', () => {
     expect(fetches).toBe(1);
   });
 
-  it('follow the issuer to another key at once and drop the old one', async () => {
+  it('follow a key rotation immediately and drop the old key', async () => {
     const of = await start();
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
     await rotate();
@@ -103,7 +103,7 @@ describe('fetched keys', () => {
     expect(await login(of, await sign(old, 'old'))).toBe('token-invalid');
   });
 
-  it('are not fetched for every key id that a stranger makes up', async () => {
+  it('are not refetched for every made-up key id', async () => {
     const of = await start();
     for (let n = 0; n < 50; n++) expect(await login(of, await sign(next, `x${n}`))).toBe('token-invalid');
     expect(fetches).toBe(4);
@@ -113,7 +113,7 @@ describe('fetched keys', () => {
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
   });
 
-  it('are fetched again when they are old, and until then the old ones serve', async () => {
+  it('are refreshed when old, and remain in use until then', async () => {
     const of = await start();
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
     clock.advance(10 * MINUTE_MS + 1);
@@ -122,7 +122,7 @@ describe('fetched keys', () => {
     await expect.poll(async () => login(of, await sign(old, 'old'))).toBe('token-invalid');
   });
 
-  it('bridge a server that is down for jwks_stale, then every token is refused until it is back', async () => {
+  it('outlast a server outage for jwks_stale; then every token is refused until it is back', async () => {
     const of = await start();
     const token = await sign(old, 'old');
     expect(await login(of, token)).toBe('ok');
@@ -137,7 +137,7 @@ describe('fetched keys', () => {
     expect(await login(of, token)).toBe('ok');
   });
 
-  it('do not take a key id that is not known while the server is down for wrong, nor for right', async () => {
+  it('leave an unknown key id undecided while the server is down', async () => {
     const of = await start();
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
     answer = broken;
@@ -145,7 +145,7 @@ describe('fetched keys', () => {
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
   });
 
-  it('stay over a reload, and over one that fails', async () => {
+  it('survive a reload, including a failed one', async () => {
     const of = await start();
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
     answer = broken;
@@ -157,7 +157,7 @@ describe('fetched keys', () => {
     expect(await login(of, await sign(old, 'old'))).toBe('ok');
   });
 
-  it('make no key of a public one: tokens signed with its bytes or with nothing are refused', async () => {
+  it('are never used as a shared secret: tokens signed with one, or unsigned, are refused', async () => {
     const of = await start();
     const pem = Buffer.from(old.publicKey.export({ type: 'spki', format: 'pem' }));
     const mac = await new SignJWT({ sub: 'ann' }).setProtectedHeader({ alg: 'HS256', kid: 'old' }).sign(pem);
@@ -194,7 +194,7 @@ describe('without keys every token is refused with 0x88', () => {
 });
 
 describe.skipIf(!hasOpenssl())('keys over TLS (needs openssl)', () => {
-  it('come from a server of the named authorities only', async () => {
+  it('are only accepted from a server signed by the configured CAs', async () => {
     const authority = new Authority();
     const stranger = new Authority('Stranger');
     const pair = authority.issue({ name: 'localhost', alt: ['IP:127.0.0.1'] });
@@ -221,7 +221,7 @@ describe.skipIf(!hasOpenssl())('keys over TLS (needs openssl)', () => {
 describe('discovery', () => {
   const found = (): JwtOptions => options({ jwksUrl: null, issuer: origin }, { issuer: origin });
 
-  it('finds the keys of the issuer, whose tokens alone are good', async () => {
+  it("finds the issuer's keys and accepts only its tokens", async () => {
     const of = await start(found());
     expect(await login(of, await sign(old, 'old', { iss: origin }))).toBe('ok');
     expect(await login(of, await sign(old, 'old', { iss: 'https://other.example' }))).toBe('token-invalid');
@@ -233,7 +233,7 @@ describe('discovery', () => {
     ['no issuer', () => ({ jwks_uri: `${origin}/keys` })],
     ['no jwks_uri', () => ({ issuer: origin })],
     ['a file as jwks_uri', () => ({ issuer: origin, jwks_uri: 'file:///etc/passwd' })],
-  ])('takes no keys by a document with %s', async (_, document) => {
+  ])('accepts no keys from a document with %s', async (_, document) => {
     discovery = document();
     const of = await start(found());
     expect(await login(of, await sign(old, 'old', { iss: origin }))).toBe('token-keys-unavailable');

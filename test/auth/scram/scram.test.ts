@@ -82,7 +82,7 @@ describe('SCRAM keys', () => {
 });
 
 describe('SCRAM-SHA-256', () => {
-  it('lets in who knows the password and proves that the gateway knows it too', async () => {
+  it('accepts a client that knows the password and proves that the gateway knows it too', async () => {
     const control = await build({ passwords: PASSWORDS });
     const { last, signature } = await converse(exchange(control), 'ann', 'pencil');
     expect(last).toMatchObject({ kind: 'accept', username: 'ann' });
@@ -111,7 +111,7 @@ describe('SCRAM-SHA-256', () => {
     }
   });
 
-  it('takes names with comma and equals sign, and the y header', async () => {
+  it('accepts names with comma and equals sign, and the y header', async () => {
     const control = await build({ passwords: PASSWORDS });
     expect((await converse(exchange(control), 'a=2Cb=3Dc', 'x')).last).toMatchObject({
       kind: 'accept',
@@ -121,7 +121,7 @@ describe('SCRAM-SHA-256', () => {
     expect((await converse(exchange(control), 'ann', 'pencil', 'n,a=ann,')).last).toMatchObject({ kind: 'accept' });
   });
 
-  it('goes on after an empty first message', async () => {
+  it('continues after an empty first message', async () => {
     const control = await build({ passwords: PASSWORDS });
     const to = exchange(control);
     expect(await say(to, null)).toEqual({ kind: 'continue', data: null });
@@ -156,13 +156,13 @@ describe('SCRAM-SHA-256', () => {
     }
   });
 
-  it('refuses a user name of the CONNECT that is another one', async () => {
+  it('refuses a different user name in CONNECT', async () => {
     const control = await build({ passwords: PASSWORDS });
     expect(await say(exchange(control, 'bob'), 'n,,n=ann,r=abc')).toMatchObject({ kind: 'refuse' });
     expect((await converse(exchange(control, 'ann'), 'ann', 'pencil')).last).toMatchObject({ kind: 'accept' });
   });
 
-  it('takes stored keys of a file, and a password against them', async () => {
+  it('reads stored keys from a file and verifies a password against them', async () => {
     const keys = await makeScram(Buffer.from('secret'), 4096);
     const control = await build({ scramFile: folder.put('scram', `# keys\ndev:${keys.text}\n`) });
     expect((await converse(exchange(control), 'dev', 'secret')).last).toMatchObject({ kind: 'accept' });
@@ -178,7 +178,7 @@ describe('SCRAM-SHA-256', () => {
     expect((await converse(exchange(control), 'ann', 'pencil')).last).toMatchObject({ kind: 'refuse' });
   });
 
-  it('refuses whose password changes before the last step, and nobody else', async () => {
+  it('refuses only the user whose password changes before the last step', async () => {
     const control = await build({ passwords: PASSWORDS });
     for (const [passwords, kind] of [
       [new Map(PASSWORDS), 'accept'],
@@ -211,7 +211,7 @@ describe('SCRAM-SHA-256', () => {
   });
 });
 
-describe('a name that nobody has', () => {
+describe('an unknown name', () => {
   async function first(control: AccessControl, name: string): Promise<string> {
     return dataOf(await say(exchange(control), `n,,n=${name},r=abc`)).replace(/^r=[^,]+,/, '');
   }
@@ -238,7 +238,7 @@ describe('a name that nobody has', () => {
     expect(statSync(secretPath).mode & 0o777).toBe(0o600);
   });
 
-  it('gets the same where nothing can be kept, by the id of the machine', () => {
+  it('gets the same values without storage, derived from the machine id', () => {
     const id = folder.put('machine-id', `${'0123456789abcdef'.repeat(2)}\n`);
     expect(stableSecret(null, [folder.at('none'), id])).toEqual(stableSecret('/proc/no/such', [id]));
     expect(stableSecret(null, [])).not.toEqual(stableSecret(null, []));

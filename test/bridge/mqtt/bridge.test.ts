@@ -101,7 +101,7 @@ describe('connecting', () => {
     expect(connect.clientId).toMatch(/^tidegate-[0-9a-f]{8}$/);
   });
 
-  test('attempts go on for ever, after backoff_max at most', async () => {
+  test('retries forever, at most backoff_max apart', async () => {
     const b = bench({ backoffMaxMs: 400 });
     for (let i = 0; i < 20; i++) b.refusals.push(new Error('nobody there'));
     await b.state('retrying');
@@ -125,7 +125,7 @@ describe('connecting', () => {
     ]);
   });
 
-  test('a remote that is not trusted is an error that says so, and is tried again', async () => {
+  test('an untrusted remote is reported as such and retried', async () => {
     const b = bench();
     b.refusals.push(new GatewayError('TRANSPORT-TLS', 'ca.pem: contains no certificate'));
     await b.state('error');
@@ -134,7 +134,7 @@ describe('connecting', () => {
     await b.connected();
   });
 
-  test('a refusal by CONNACK is an error that is tried again', async () => {
+  test('a refusal by CONNACK is an error that is retried', async () => {
     const b = bench();
     (await b.call()).accept(null, false, 5);
     await b.state('error');
@@ -143,7 +143,7 @@ describe('connecting', () => {
     await b.connected();
   });
 
-  test('a remote that never answers CONNECT is given up in time', async () => {
+  test('a remote that never answers CONNECT times out', async () => {
     const b = bench({ cancelTimeoutMs: 1000 });
     await b.call();
     await b.clock.advanceAsync(1500);
@@ -165,7 +165,7 @@ describe('connecting', () => {
     await b.state('retrying');
   });
 
-  test('a missing acknowledgement has the connection probed', async () => {
+  test('a missing acknowledgement triggers a probe of the connection', async () => {
     const b = bench({ ...FORWARD, resendIntervalMs: 1000 });
     const call = await b.connected();
     b.publish('up/x', '1', 1);
@@ -191,7 +191,7 @@ describe('connecting', () => {
     expect(b.bridge.status().state).toBe('retrying');
   });
 
-  test('Server Keep Alive of the remote counts [MQTT-3.2.2-21]', async () => {
+  test('Server Keep Alive of the remote applies [MQTT-3.2.2-21]', async () => {
     const b = bench({ protoVer: 5, keepaliveMs: 600_000 });
     const call = await b.connected({ serverKeepAlive: 4 });
     await b.clock.advanceAsync(4000);
@@ -216,7 +216,7 @@ describe('local to remote', () => {
     expect(await call.publish()).toMatchObject({ qos: 2, retain: true });
   });
 
-  test('what came from this bridge does not go back', async () => {
+  test('messages from this bridge are not sent back', async () => {
     const b = bench(FORWARD);
     const call = await b.connected();
     b.broker.publish('up/a', 'loop', 1, false, { kind: 'bridge', clientId: 'gw', username: null, bridge: 'mqtt:up' });
@@ -250,7 +250,7 @@ describe('local to remote', () => {
     expect(b.dropped('queue-full')).toBe(2);
   });
 
-  test('no more are in flight than the remote wants [MQTT-3.3.4-7]', async () => {
+  test("messages in flight stay within the remote's limit [MQTT-3.3.4-7]", async () => {
     const b = bench({ ...FORWARD, protoVer: 5 });
     const call = await b.connected({ receiveMaximum: 2 });
     for (let i = 0; i < 4; i++) b.publish('up/a', String(i), 1);
@@ -262,7 +262,7 @@ describe('local to remote', () => {
     expect((await call.publish()).payload).toBe('2');
   });
 
-  test('before 5.0 fewer than 20 messages of QoS 1 and 2 are open, and half of them after the remote has closed the connection', async () => {
+  test('before 5.0, fewer than 20 QoS 1 and 2 messages are in flight, halved after the remote closes', async () => {
     const b = bench({ ...FORWARD, cleanStart: false });
     const call = await b.connected();
     for (let i = 0; i < 30; i++) b.publish('up/a', String(i), i % 2 === 0 ? 2 : 1);
@@ -283,7 +283,7 @@ describe('local to remote', () => {
     expect((await again.publish()).payload).toBe('9');
   });
 
-  test('max_inflight bounds what is open, whatever the remote bears', async () => {
+  test('max_inflight limits messages in flight, even if the remote allows more', async () => {
     const b = bench({ ...FORWARD, protoVer: 5, maxInflight: 3 });
     const call = await b.connected({ receiveMaximum: 100 });
     for (let i = 0; i < 10; i++) b.publish('up/a', String(i), 1);
@@ -292,7 +292,7 @@ describe('local to remote', () => {
     expect(call.unread).toBe(0);
   });
 
-  test('what a pre-5.0 remote acknowledged just before it cut open exchanges is sent again at QoS 1, and only there', async () => {
+  test('messages a pre-5.0 remote acknowledged just before cutting exchanges are resent, QoS 1 only', async () => {
     const b = bench({ ...FORWARD, cleanStart: false });
     const call = await b.connected();
     b.publish('up/a', 'early', 1);
@@ -323,7 +323,7 @@ describe('local to remote', () => {
     expect([b.outbox.length, again.unread]).toEqual([0, 0]);
   });
 
-  test('a pre-5.0 remote may count an exchange that is over: what it acknowledged just after one is in doubt as well', async () => {
+  test('a pre-5.0 remote may count a finished exchange: acknowledgements just after one are in doubt', async () => {
     const b = bench({ ...FORWARD, cleanStart: false });
     const call = await b.connected();
     b.publish('up/a', 'two', 2);
@@ -342,7 +342,7 @@ describe('local to remote', () => {
     expect(await again.publish()).toMatchObject({ payload: 'one', qos: 1, dup: true });
   });
 
-  test('a message acknowledged in the middle of exchanges is forgotten when the connection has held for a second', async () => {
+  test('a message acknowledged amid open exchanges is forgotten once the connection lasts a second', async () => {
     const b = bench({ ...FORWARD, cleanStart: false }, [], true);
     const call = await b.connected();
     b.publish('up/a', 'two', 2);
@@ -358,7 +358,7 @@ describe('local to remote', () => {
     expect([b.spool.entries.length, b.outbox.bytes]).toEqual([0, 0]);
   });
 
-  test('limits told in CONNACK hold: QoS, RETAIN, size', async () => {
+  test('limits announced in CONNACK are respected: QoS, RETAIN, size', async () => {
     const b = bench({ ...FORWARD, protoVer: 5 });
     const call = await b.connected({ maximumQos: 1, retainAvailable: false, maximumPacketSize: 100 });
     b.publish('up/a', 'x'.repeat(200), 1);
@@ -367,7 +367,7 @@ describe('local to remote', () => {
     expect(b.dropped('too-large')).toBe(1);
   });
 
-  test('a broken connection repeats what was not acknowledged, nothing else', async () => {
+  test('after a broken connection, only unacknowledged messages are resent', async () => {
     const b = bench(FORWARD);
     const call = await b.connected();
     for (let i = 0; i < 4; i++) b.publish('up/a', String(i), 1);
@@ -384,7 +384,7 @@ describe('local to remote', () => {
     expect(await again.texts(3)).toEqual(['2', '3', '4']);
   });
 
-  test('a session that the remote has kept goes on under the same packet ids [MQTT-4.4.0-1]', async () => {
+  test('a session that the remote has kept resumes with the same packet ids [MQTT-4.4.0-1]', async () => {
     const b = bench({ ...FORWARD, cleanStart: false });
     const call = await b.connected();
     b.publish('up/a', 'one', 1);
@@ -414,7 +414,7 @@ describe('local to remote', () => {
     expect(b.outbox.length).toBe(1);
   });
 
-  test('a remote that resumes with lower limits gets what was in flight within them, and nothing stays behind', async () => {
+  test('a remote that resumes with lower limits gets all in-flight messages, within those limits', async () => {
     const b = bench({ ...FORWARD, protoVer: 5, cleanStart: false });
     let call = await b.connected();
     const resume = async (limits: Parameters<typeof b.connected>[0]): Promise<void> => {
@@ -476,7 +476,7 @@ describe('store and forward', () => {
     expect(b.spool.entries.length).toBe(0);
   });
 
-  test('what the spool holds is sent after a restart, before anything new', async () => {
+  test('spooled messages are sent after a restart, before anything new', async () => {
     const before = bench(FORWARD, [], true);
     for (let i = 0; i < 3; i++) before.publish('up/a', String(i), 1);
     const after = bench(FORWARD, before.spool.entries, true);
@@ -485,7 +485,7 @@ describe('store and forward', () => {
     expect(await call.texts(4)).toEqual(['0', '1', '2', '3']);
   });
 
-  test('after a restart a kept session gets QoS 2 messages under the packet ids they had', async () => {
+  test('after a restart a persistent session gets QoS 2 messages under the packet ids they had', async () => {
     const before = bench({ ...FORWARD, cleanStart: false }, [], true);
     const call = await before.connected();
     before.publish('up/a', 'x', 2);
@@ -519,7 +519,7 @@ describe('store and forward', () => {
     expect(anew.dropped('expired')).toBe(2);
   });
 
-  test('a QoS 2 message leaves when it is stored with its packet id, and what comes behind it with it', async () => {
+  test('a QoS 2 message and those after it are sent once it is stored with its packet id', async () => {
     const b = bench({ ...FORWARD, cleanStart: false }, [], true);
     b.spool.slow = true;
     const call = await b.connected();
@@ -531,7 +531,7 @@ describe('store and forward', () => {
     expect(await call.texts(2)).toEqual(['two', 'one']);
   });
 
-  test('a QoS 1 message leaves before it is stored', async () => {
+  test('a QoS 1 message is sent before it is stored', async () => {
     const b = bench({ ...FORWARD, cleanStart: false }, [], true);
     b.spool.slow = true;
     const call = await b.connected();
@@ -539,7 +539,7 @@ describe('store and forward', () => {
     expect(await call.texts(1)).toEqual(['one']);
   });
 
-  test('a step that could not be stored is tried again', async () => {
+  test('a step that could not be stored is retried', async () => {
     const b = bench({ ...FORWARD, cleanStart: false }, [], true);
     b.spool.slow = true;
     const call = await b.connected();
@@ -552,7 +552,7 @@ describe('store and forward', () => {
     expect(await call.texts(1)).toEqual(['two']);
   });
 
-  test('PUBREL leaves when it is stored that the remote has the message, on a later connection too', async () => {
+  test("PUBREL is sent once the remote's receipt is stored, also on a later connection", async () => {
     const b = bench({ ...FORWARD, cleanStart: false }, [], true);
     const call = await b.connected();
     b.publish('up/a', 'x', 2);
@@ -591,7 +591,7 @@ describe('store and forward', () => {
     expect(after.outbox.length).toBe(2);
   });
 
-  test('a remote that has lost the session gets everything again, and no mark is left of what it had received', async () => {
+  test('a remote that has lost the session gets everything again, and its receipt marks are cleared', async () => {
     const before = bench({ ...FORWARD, cleanStart: false }, [], true);
     const call = await before.connected();
     before.publish('up/a', 'a', 2);
@@ -606,7 +606,7 @@ describe('store and forward', () => {
     expect(await again.publish()).toMatchObject({ payload: 'a', dup: false });
   });
 
-  test('a full queue delays the acknowledgements of publishers while the remote takes messages, and drops while it is away', async () => {
+  test('a full queue delays acknowledgements while the remote is receiving, and drops while it is down', async () => {
     const b = bench({ ...FORWARD, maxSendQueueLen: 2, maxInflight: 1 });
     const call = await b.connected();
     const done: number[] = [];
@@ -625,7 +625,7 @@ describe('store and forward', () => {
     expect([b.outbox.length, b.dropped('queue-full')]).toEqual([3, 1]);
   });
 
-  test('a remote that keeps refusing CONNECT counts as away: publishers do not wait for it', async () => {
+  test('a remote that keeps refusing CONNECT counts as down: publishers do not wait for it', async () => {
     const b = bench({ ...FORWARD, maxSendQueueLen: 1, backoffMaxMs: 1000 });
     b.publish('up/a', '0', 1);
     const hold = b.publish('up/a', '1', 1);
@@ -646,7 +646,7 @@ describe('store and forward', () => {
     expect([b.spool.entries.length, b.dropped('store-full')]).toEqual([1, 0]);
   });
 
-  test('a store that takes nothing refuses the publisher', async () => {
+  test('the publisher is refused when the store accepts nothing', async () => {
     const b = bench(FORWARD, [], true);
     b.spool.accepting = false;
     const hold = b.publish('up/a', 'x', 1);
@@ -663,7 +663,7 @@ describe('remote to local', () => {
     subscription: [mqttSubscription('down/#', 'here/#'), mqttSubscription('down/a', 'also/a', { qos: 0 })],
   };
 
-  test('PUBREC leaves when message and identifier are stored, PUBCOMP when the identifier is forgotten', async () => {
+  test('PUBREC is sent once message and identifier are stored, PUBCOMP once the identifier is deleted', async () => {
     const b = bench({ ...FETCH, cleanStart: false }, [], true);
     const call = await b.connected();
     await call.grant();
@@ -694,7 +694,7 @@ describe('remote to local', () => {
     expect(together).toEqual(['begin', 'message', 'identifier 7', 'end', 'message']);
   });
 
-  test('a QoS 2 message that could not be stored yet is not acknowledged, and not published again when the remote repeats it', async () => {
+  test('a QoS 2 message that is not stored yet is neither acknowledged nor republished when resent', async () => {
     const b = bench({ ...FETCH, cleanStart: false }, [], true);
     const call = await b.connected();
     b.spool.slow = true;
@@ -711,7 +711,7 @@ describe('remote to local', () => {
     expect(b.broker.published.map(({ payload }) => payload)).toEqual(['once']);
   });
 
-  test('after a restart the remote repeats a QoS 2 message, and it is acknowledged and not published again', async () => {
+  test('a QoS 2 message that the remote resends after a restart is acknowledged but not republished', async () => {
     const session: StoredSession = {
       ...SESSION.defaults,
       clientId: '\u0001mqtt:up',
@@ -750,7 +750,7 @@ describe('remote to local', () => {
     ]);
   });
 
-  test('identifiers say which rules publish', async () => {
+  test('subscription identifiers select the rules that publish', async () => {
     const b = bench({ ...FETCH, protoVer: 5 });
     const call = await b.connected();
     call.message('down/a', 'both', 0, 0, { subscriptionIdentifiers: [1, 2] });
@@ -852,7 +852,7 @@ describe('remote to local', () => {
     expect(b.dropped('denied', 'subscription.0')).toBe(1);
   });
 
-  test('topic aliases of the remote are known within the maximum told', async () => {
+  test("the remote's topic aliases are resolved up to the announced maximum", async () => {
     const connProperties = { ...mqttOptions().connProperties, topicAliasMaximum: 2 };
     const b = bench({ ...FETCH, protoVer: 5, connProperties });
     const call = await b.connected();
@@ -864,7 +864,7 @@ describe('remote to local', () => {
     expect((await call.packet(DISCONNECT)).reasonCode).toBe(0x94);
   });
 
-  test('packets in single bytes are the same packets', async () => {
+  test('packets that arrive byte by byte are decoded the same', async () => {
     const b = bench(FETCH);
     const call = await b.connected();
     const packet = Buffer.from('3008000664 6f776e2f61'.replaceAll(' ', ''), 'hex');
@@ -890,7 +890,7 @@ describe('remote to local', () => {
 });
 
 describe('loops', () => {
-  test('a message that goes round and round is noticed', async () => {
+  test('a looping message is detected', async () => {
     const b = bench(FORWARD);
     await b.connected();
     for (let i = 0; i < 200; i++) b.publish('up/a', 'round', 0);
@@ -944,7 +944,7 @@ describe('loops', () => {
     for (const before = forwarded(b); forwarded(b) === before; ) await b.clock.advanceAsync(50);
   }
 
-  test('before 5.0 a rule whose messages come back waits, and is tried again a minute later', async () => {
+  test('before 5.0 a rule whose messages come back is paused, and is retried a minute later', async () => {
     const b = bench({ ...FORWARD, keepaliveMs: 600_000 });
     const call = await b.connected();
     await suspicious(b, 0);
@@ -979,7 +979,7 @@ describe('loops', () => {
     expect(b.dropped('loop')).toBe(0);
   });
 
-  test('a message that was held to find out is acknowledged when it is stored', async () => {
+  test('a message held for a loop test is acknowledged when it is stored', async () => {
     const b = bench(FORWARD, [], true);
     await b.connected();
     await suspicious(b, 0);
@@ -991,7 +991,7 @@ describe('loops', () => {
     expect(hold?.open).toBe(false);
   });
 
-  test('a device that goes on repeating itself loses nothing either', async () => {
+  test('a device that keeps repeating itself loses nothing either', async () => {
     const b = bench(FORWARD);
     await b.connected();
     await suspicious(b, 0);
@@ -1005,7 +1005,7 @@ describe('loops', () => {
     expect(b.bridge.status().state).toBe('connected');
   });
 
-  test('different messages are no loop', async () => {
+  test('different messages are not a loop', async () => {
     const b = bench(FORWARD);
     await b.connected();
     for (let i = 0; i < 2000; i++) b.publish('up/a', String(i), 0);
@@ -1054,7 +1054,7 @@ describe('a hostile remote', () => {
 });
 
 describe('changes', () => {
-  test('other rules take effect on the same connection', async () => {
+  test('changed rules take effect on the same connection', async () => {
     const b = bench({ ...FORWARD, subscription: [mqttSubscription('a/#')] });
     const call = await b.connected();
     await call.grant();
@@ -1067,11 +1067,11 @@ describe('changes', () => {
     expect((await call.publish()).payload).toBe('new');
   });
 
-  test('another server needs another worker', () => {
+  test('a different server needs a new worker', () => {
     expect(bench().bridge.change(mqttOptions({ server: 'mqtt-tcp://elsewhere' }))).toBe(false);
   });
 
-  test('a stop says DISCONNECT when everything is acknowledged', async () => {
+  test('a stop sends DISCONNECT when everything is acknowledged', async () => {
     const b = bench(FORWARD);
     const call = await b.connected();
     b.publish('up/a', 'x', 1);
@@ -1086,7 +1086,7 @@ describe('changes', () => {
   });
 });
 
-describe('as mosquitto has it', () => {
+describe('mosquitto compatibility', () => {
   test('max_qos is a ceiling: lower levels stay, higher ones come down', async () => {
     const b = bench({ forwards: [mqttForward('up/#', '', { maxQos: 1 })] });
     const call = await b.connected();
@@ -1099,7 +1099,7 @@ describe('as mosquitto has it', () => {
     ]);
   });
 
-  test('stored sends what is retained each time the bridge connects', async () => {
+  test('stored sends the retained messages each time the bridge connects', async () => {
     const b = bench({ forwards: [mqttForward('up/#', 'there/#', { stored: true }), mqttForward('other')] });
     for (const topic of ['up/a', 'other']) b.broker.retained.set(topic, message(topic, 'kept', { qos: 1 }));
     const call = await b.connected();
@@ -1110,7 +1110,7 @@ describe('as mosquitto has it', () => {
     expect(await (await b.connected()).publish()).toMatchObject({ topic: 'there/a', payload: 'kept' });
   });
 
-  test('notifications say 1 while connected and 0 after, here and by the will there', async () => {
+  test('notifications are 1 while connected and 0 afterwards, locally and through the remote will', async () => {
     const b = bench({ notifications: { topic: null, localOnly: false, remoteRetain: true } });
     const call = await b.connected();
     const topic = '$SYS/broker/connection/gw/state';
@@ -1125,7 +1125,7 @@ describe('as mosquitto has it', () => {
     ]);
   });
 
-  test('notifications here only leave the remote broker alone', async () => {
+  test('local-only notifications are not sent to the remote broker', async () => {
     const b = bench({ ...FORWARD, notifications: { topic: 'gw/up', localOnly: true, remoteRetain: true } });
     const call = await b.connected();
     expect(call.connect.will).toBeNull();
@@ -1134,7 +1134,7 @@ describe('as mosquitto has it', () => {
     expect(b.broker.published).toMatchObject([{ topic: 'gw/up', payload: '1' }]);
   });
 
-  test('max_packet_size drops and counts what is larger', async () => {
+  test('max_packet_size drops and counts larger packets', async () => {
     const b = bench({ ...FORWARD, maxPacketSize: 30 });
     const call = await b.connected();
     b.publish('up/a', 'x'.repeat(40));

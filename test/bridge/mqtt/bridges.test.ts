@@ -70,7 +70,7 @@ function spooled(payload: string, sequence: number): SpoolEntry {
   return { sequence, bytes: encodeSpooled({ ...message, expiresAt: 0, rule: 0 }) };
 }
 
-test('what waits outlives a bridge that is disabled or gets other options', async () => {
+test('queued messages survive disabling or reconfiguring a bridge', async () => {
   const place = new Place();
   await place.supervisor.start();
   place.broker.publish('up/a', 'x', 1);
@@ -83,7 +83,7 @@ test('what waits outlives a bridge that is disabled or gets other options', asyn
   await place.supervisor.stop(0);
 });
 
-test('what waits goes with a bridge that is removed', async () => {
+test('queued messages are removed with their bridge', async () => {
   const place = new Place();
   await place.supervisor.start();
   place.broker.publish('up/a', 'x', 1);
@@ -93,7 +93,7 @@ test('what waits goes with a bridge that is removed', async () => {
   await place.supervisor.stop(0);
 });
 
-test('the spool of a configured bridge is taken over, that of another one dropped with a line in the log', async () => {
+test('a configured bridge takes over its spool; any other spool is dropped and logged', async () => {
   const place = new Place(
     new Map([
       ['mqtt:up', [spooled('1', 5), spooled('2', 6)]],

@@ -51,7 +51,7 @@ describe('local to remote', () => {
     expect(b.dropped('missing-field', 'forwards.1')).toBe(1);
   });
 
-  test('strip takes the header off and hands its ids on as a property', async () => {
+  test('strip removes the header and passes its ids on as a property', async () => {
     const { b, call } = await connected({ protoVer: 5, forwards: [mqttForward('up/#', '', { trace: 'strip' })] });
     b.broker.publish('up/a', `${HEADER.toString('latin1')}{"t":1}`, 0, false, CLIENT, { userProperties: [['a', 'b']] });
     const { payload, properties } = await call.publish();
@@ -62,7 +62,7 @@ describe('local to remote', () => {
     ]);
   });
 
-  test('add puts on a header with the ids of the message, once', async () => {
+  test('add prepends a header with the ids of the message, once', async () => {
     const { b, call } = await connected({ forwards: [mqttForward('up/#', '', { trace: 'add' })] });
     b.broker.publish('up/a', '{"t":1}', 0, false, CLIENT, TRACED);
     b.broker.publish('up/a', `${HEADER.toString('latin1')}{"t":1}`);
@@ -70,13 +70,13 @@ describe('local to remote', () => {
     expect(await call.texts(2)).toEqual([wanted, wanted]);
   });
 
-  test('the fields of a message with a header are those behind it', async () => {
+  test('the fields of a message with a header are read after the header', async () => {
     const { b, call } = await connected({ forwards: [mqttForward('up/#', 'p/{json:s}')] });
     b.broker.publish('up/a', `${HEADER.toString('latin1')}{"s":"k"}`);
     expect((await call.publish()).topic).toBe('p/k');
   });
 
-  test('the publisher waits for what its message became', async () => {
+  test('the publisher waits for the transformed message', async () => {
     const b = new MqttBench({ loopGuard: false, forwards: [mqttForward('up/#', '', { trace: 'strip' })] }, [], true);
     benches.push(b);
     b.bridge.take();
@@ -110,7 +110,7 @@ describe('remote to local', () => {
     expect(b.dropped('missing-field', 'subscription.0')).toBe(1);
   });
 
-  test('headers are taken off and put on', async () => {
+  test('headers are stripped and added', async () => {
     const subscription = [
       mqttSubscription('a/#', '', { trace: 'strip' }),
       mqttSubscription('b/#', '', { trace: 'add' }),
@@ -131,7 +131,7 @@ describe('remote to local', () => {
   });
 });
 
-test('a header takes the place of the ids that a message has', () => {
+test('a header replaces the ids of a message', () => {
   const traced = new Traced();
   const bytes = Buffer.concat([HEADER, Buffer.from('x')]);
   traced.take('strip', bytes, 0, bytes.length, { userProperties: [['traceparent', 'old']], contentType: 'a/b' });

@@ -3,7 +3,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { decodeSpooled, encodeSpooled } from '../../../src/bridge/mqtt/spool.ts';
 
-test('a spooled message comes back as it was', () => {
+test('a spooled message survives a round trip', () => {
   const message = {
     topic: 'a/b',
     payload: Buffer.from('payload'),
@@ -16,7 +16,7 @@ test('a spooled message comes back as it was', () => {
   expect(decodeSpooled(encodeSpooled(message))).toEqual(message);
 });
 
-test('bytes that are no spooled message give null and never throw', () => {
+test('invalid bytes give null and never throw', () => {
   const whole = encodeSpooled({
     topic: 'a',
     payload: Buffer.from('x'),

@@ -26,12 +26,12 @@ for (const [filter, target, topic, mapped] of CASES) {
   });
 }
 
-test('prefix and suffix stand around the new topic', () => {
+test('prefix and suffix surround the new topic', () => {
   expect(mapTopic({ filter: 'a/#', target: '', prefix: 'site7/', suffix: '/raw' }, 'a/b')).toBe('site7/a/b/raw');
   expect(mapTopic({ filter: 'a/#', target: 'x/#', prefix: 'p/', suffix: '/s' }, 'a/b')).toBe('p/x/b/s');
 });
 
-test('a wildcard never comes out, whatever the rule says', () => {
+test('the result never contains a wildcard, for any rule', () => {
   const level = fc.constantFrom('a', 'b', '', '+', 'x');
   const tail = fc.boolean();
   const filter = fc
@@ -69,7 +69,7 @@ test.each([
   expect(mapper.mapFrom('sensor/k1', value)).toBe(wanted);
 });
 
-test('the topic of a message brings no field names', () => {
+test("field names in a message's topic are not expanded", () => {
   const mapper = new TopicMapper({ filter: 'sensor/+', target: '{json:site}/+', prefix: '', suffix: '' });
   expect(mapper.mapFrom('sensor/{json:secret}', { site: 'n', secret: 's' })).toBe('n/{json:secret}');
 });

@@ -56,7 +56,7 @@ describe('MQTT to NNG', () => {
     },
   );
   test.each(['nonsense', '00-00000000000000000000000000000000-1112131415161718-01', ''])(
-    'a traceparent that is none (%j) gives a header with new ids',
+    'an invalid traceparent (%j) gives a header with new ids',
     (text) => {
       const properties: FrameSample['properties'] = { userProperties: [['traceparent', text]] };
       const rule = forward('a/#', '', ':', { frame: 'payload', trace: 'add' });
@@ -152,7 +152,7 @@ describe('in a bridge', () => {
   let bench: BridgeBench;
   afterEach(() => bench.stop());
 
-  test('a pair bridge speaks payloads both ways, runs of them in order', async () => {
+  test('a pair bridge carries payloads both ways, runs of them in order', async () => {
     const rules = [forward('out/#', '', ':', { frame: 'payload' })];
     bench = new BridgeBench(pairBridge('p', rules, [taking('', 'in', '/', { frame: 'payload' })]));
     await bench.supervisor.start();
@@ -165,7 +165,7 @@ describe('in a bridge', () => {
     await peer.watch.until(() => peer.watch.bodies.length === 1);
     expect(peer.watch.bodies).toEqual(['{"n":1}']);
   });
-  test('a rule with a longer remote_topic goes before the payload alone', async () => {
+  test('a rule with a longer remote_topic takes precedence over a payload-only rule', async () => {
     const rules = [taking('', 'all', '/', { frame: 'payload' }), taking('can', 'l/can')];
     bench = new BridgeBench(subBridge('s', rules));
     await bench.supervisor.start();
@@ -174,7 +174,7 @@ describe('in a bridge', () => {
     await bench.broker.until(() => bench.broker.published.length === 4);
     expect(bench.broker.seen()).toEqual(['all x', 'l/can 1', 'all can', 'all y']);
   });
-  test('what a frame lacks for its topic is counted', async () => {
+  test('frames that lack a field for their topic are counted', async () => {
     bench = new BridgeBench(subBridge('s', [taking('', 'n/{json:a}', '/', { frame: 'payload' })]));
     await bench.supervisor.start();
     const peer = await bench.peer('pub0', 'inproc://s-sub');

@@ -32,11 +32,11 @@ test('sub bridge is a client with its clientid and the user of bridges', async (
     { clientId: 'mine', username: 'nngproxy_bridge', kind: 'bridge', bridge: 'nng:s', trusted: false },
   ]);
 });
-test('sub bridge without clientid makes one up', async () => {
+test('sub bridge without clientid generates one', async () => {
   await start([]);
   expect(bench.broker.attached[0].clientId).toMatch(/^nng-s-[0-9a-f]{8}$/);
 });
-test('sub bridge publishes nothing for frames that no rule takes, and counts them', async () => {
+test('sub bridge publishes nothing for frames that match no rule, and counts them', async () => {
   const peer = await start([taking('can', 'l/can')]);
   expect(await through(peer, 'zzz:1', 'can', '', 'can:yes')).toEqual(['l/can yes']);
   expect(bench.supervisor.get('sub', 's')?.unmatched).toBe(3);
@@ -45,19 +45,19 @@ test('sub bridge publishes nothing for frames that no rule takes, and counts the
   expect(lines).toHaveLength(1);
   expect(lines[0].fields).toMatchObject({ bridge: 's', bytes: 5, begins: 'zzz:1' });
 });
-test('sub bridge counts what is denied or no Topic Name', async () => {
+test('sub bridge counts denied publishes and invalid Topic Names', async () => {
   const peer = await start([taking('k', 'k/1'), taking('', '')]);
   bench.broker.denied.add('k/1');
   expect(await through(peer, 'k:1', 'a/+:2', 'good:3')).toEqual(['good 3']);
   expect(rule(0)?.dropped).toEqual({ denied: 1 });
   expect(rule(1)?.dropped).toEqual({ 'invalid-topic': 1 });
 });
-test('sub bridge with compat 0.25.5 sends what begins like a rule to the topic nng', async () => {
+test('sub bridge with compat 0.25.5 sends frames that begin like a rule to the topic nng', async () => {
   const peer = await start([taking('mb', 'l/mb', ':::', { qos: 1 })], { compat: '0.25.5' });
   expect(await through(peer, 'mb::x', 'mb:::y', 'zz', 'mb:::')).toEqual(['nng mb::x', 'l/mb y']);
   expect(rule(0)?.dropped).toEqual({ 'empty-payload': 1 });
 });
-test('sub bridge decodes base64 and JSON payloads and drops what is neither', async () => {
+test('sub bridge decodes base64 and JSON payloads and drops invalid ones', async () => {
   const peer = await start([
     taking('b', 'l/b', ':', { payload: 'base64' }),
     taking('j', 'l/j', ':', { payload: 'json' }),
@@ -76,7 +76,7 @@ test('sub bridge limits the rate of a rule', async () => {
   expect(await through(peer, 'a:1', 'a:2', 'a:3')).toEqual(['l/a 1']);
   expect(rule(0)?.dropped).toEqual({ rate: 2 });
 });
-test('sub bridge stops reading while too many publishes wait and goes on when they are done', async () => {
+test('sub bridge stops reading while too many publishes wait and continues when they are done', async () => {
   const peer = await start([taking('a', 'l/a', ':', { qos: 1 })]);
   const holds = (bench.broker.holds = []) as { done(): void }[];
   const total = 40_000;
@@ -98,7 +98,7 @@ test('bytes in log lines are escaped', () => {
   expect(escapeBytes(bytes, 0, bytes.length)).toBe('a\\\\b\\x0a\\x1b[31m\\xff"');
 });
 
-test.each(['tcp', 'ipc'])('frames that come in a row mean what each of them means, over %s', async (scheme) => {
+test.each(['tcp', 'ipc'])('consecutive frames are handled like single ones, over %s', async (scheme) => {
   const url = scheme === 'tcp' ? 'tcp://127.0.0.1:0' : `ipc:///tmp/nngin-${process.pid}.ipc`;
   const rules = [taking('a', 'l/a'), taking('bb', ''), taking('c', 'l/c/{suffix}')];
   const bench = new BridgeBench(subBridge('s', rules, { urls: [url] }));

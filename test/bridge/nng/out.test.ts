@@ -36,13 +36,13 @@ test('pub bridge sends a frame for every matching rule, in order', async () => {
   bench.broker.publish('dup/b', 'y');
   expect(await got(peer, 3)).toEqual(['d1:x', 'd2:x', 'd1:y']);
 });
-test('pub bridge fills in what the wildcards matched', async () => {
+test('pub bridge substitutes wildcard matches', async () => {
   const peer = await start([forward('sensor/+/temp', 't/{1}')]);
   bench.broker.publish('sensor/k1/temp', '21');
   bench.broker.publish('sensor/k2/temp', '22');
   expect(await got(peer, 2)).toEqual(['t/k1:21', 't/k2:22']);
 });
-test('pub bridge does not send back what came in through the bridge of its name', async () => {
+test('pub bridge does not send back messages from the bridge of the same name', async () => {
   const peer = await start([forward('a/#', 'all'), forward('a/#', 'mqtt', ':', { from: 'mqtt' })]);
   bench.broker.publish('a/1', 'own', 0, false, fromBridge('nng:p'));
   bench.broker.publish('a/2', 'other', 0, false, fromBridge('nng:q'));
@@ -68,7 +68,7 @@ test('pub bridge with retain = retained sends stored messages to its first peer,
   expect(await got(peer, 3)).toEqual(['r:old', 'r:new', 'any:new']);
   expect(second.watch.bodies).toEqual(['r:new', 'any:new']);
 });
-test('pub bridge counts messages that no peer is there for', async () => {
+test('pub bridge counts messages sent while no peer is connected', async () => {
   bench = new BridgeBench(pubBridge('p', [forward('a', 'r')]));
   await bench.supervisor.start();
   bench.broker.publish('a', 'x');
@@ -82,7 +82,7 @@ test('pub bridge counts by rule', async () => {
   expect(bench.metrics.value('tidegate_bridge_forwarded_total', { bridge: 'p', type: 'pub', rule: '0' })).toBe(1);
   expect(bench.metrics.value('tidegate_bridge_peers', { bridge: 'p', type: 'pub' })).toBe(1);
 });
-test('pub bridge limits the rate of a rule and counts what it leaves out', async () => {
+test('pub bridge limits the rate of a rule and counts the skipped messages', async () => {
   const peer = await start([forward('a', 'r', ':', { rateLimit: 2 }), forward('end', 'end')]);
   for (let i = 0; i < 5; i++) bench.broker.publish('a', String(i));
   bench.broker.publish('end', '');
@@ -109,7 +109,7 @@ test('pub bridge sends base64 and JSON where a rule says so', async () => {
   expect(JSON.parse(frames[3].slice(2))).toEqual({ topic: 'a', qos: 0, retain: false, payload: 'text' });
 });
 
-test('overflow = block holds QoS 1 publishers until the frame is in the queue and drops QoS 0 past the bound', async () => {
+test('overflow = block holds QoS 1 publishers until the frame is queued and drops excess QoS 0', async () => {
   const big = 'x'.repeat(60_000);
   const peer = await start([forward('a', 'r', ':', { qos: 1 })], { overflow: 'block', sendBuffer: 100_000 });
   peer.socket.pause();
@@ -123,7 +123,7 @@ test('overflow = block holds QoS 1 publishers until the frame is in the queue an
   peer.socket.resume();
   expect(await settled).toBe(0);
 });
-test('overflow = block tells QoS 1 publishers past the last bound that there is no room', async () => {
+test('overflow = block refuses QoS 1 publishers beyond the hard limit', async () => {
   const big = 'x'.repeat(4_000_000);
   const peer = await start([forward('a', 'r', ':', { qos: 1 })], { overflow: 'block', sendBuffer: 100_000 });
   peer.socket.pause();
@@ -135,7 +135,7 @@ test('overflow = block tells QoS 1 publishers past the last bound that there is 
   }
   expect(reason).toBe(0x97);
 });
-test('a stopped bridge tells the publishers that wait for it that it has not taken their messages', async () => {
+test('a stopped bridge refuses the messages of waiting publishers', async () => {
   const big = 'x'.repeat(60_000);
   const peer = await start([forward('a', 'r', ':', { qos: 1 })], { overflow: 'block', sendBuffer: 100_000 });
   peer.socket.pause();

@@ -40,7 +40,7 @@ test('push bridge gives a peer that does not read no more than it can take, othe
   const numbers = quick.watch.bodies.map((body) => Number(body.slice(2, 6)));
   expect(numbers).toEqual([...numbers].sort((a, b) => a - b));
 });
-test('push bridge keeps frames while no peer is there and lets QoS 1 publishers wait', async () => {
+test('push bridge keeps frames while no peer is connected and lets QoS 1 publishers wait', async () => {
   bench = new BridgeBench(push());
   await bench.supervisor.start();
   const held = bench.broker.publish('a', '1', 1);
@@ -52,13 +52,13 @@ test('push bridge keeps frames while no peer is there and lets QoS 1 publishers 
   expect(peer.watch.bodies).toEqual(['r:1', 'r:2']);
   expect(held?.open).toBe(false);
 });
-test('push bridge that drops counts frames that find nobody', async () => {
+test('push bridge that drops counts frames that have no peer', async () => {
   bench = new BridgeBench(push(undefined, { overflow: 'drop_newest' }));
   await bench.supervisor.start();
   expect(bench.broker.publish('a', '1', 1)).toBeNull();
   expect(bench.supervisor.get('push', 'p')?.rules[0].dropped).toEqual({ 'no-peer': 1 });
 });
-test('pull bridge publishes what its peers push', async () => {
+test('pull bridge publishes the frames that its peers push', async () => {
   bench = new BridgeBench(subBridge('s', [taking('can', 'l/{topic}', ':', { qos: 1 })], { type: 'pull' }));
   await bench.supervisor.start();
   const peer = await bench.peer('push0', 'inproc://s-sub');
@@ -82,7 +82,7 @@ for (const protocol of ['pair0', 'pair1'] as const) {
     expect(bench.broker.seen()).toEqual(['state/a on']);
   });
 }
-test('pair bridge never sends back what came from its peer', async () => {
+test('pair bridge never sends back frames from its peer', async () => {
   bench = new BridgeBench(pairBridge('d', [forward('#', '')], [taking('x', '')]));
   await bench.supervisor.start();
   const peer = await bench.peer('pair0', 'inproc://d-pair');
@@ -92,7 +92,7 @@ test('pair bridge never sends back what came from its peer', async () => {
   await peer.watch.until(() => peer.watch.bodies.length === 1);
   expect(peer.watch.bodies).toEqual(['end:~']);
 });
-test('pair bridge counts both directions apart', async () => {
+test('pair bridge counts both directions separately', async () => {
   bench = new BridgeBench(pairBridge('d', [forward('set', 's')], [taking('state', '')]));
   await bench.supervisor.start();
   const peer = await bench.peer('pair0', 'inproc://d-pair');
@@ -159,7 +159,7 @@ test('frames that waited for a driver that does not report peers are sent', asyn
   expect(supervisor.get('push', 'p')?.rules[0].forwarded).toBe(1);
   await supervisor.stop(0);
 });
-test('what a gateway rule sends while the worker is replaced reaches the next peer', async () => {
+test("a gateway rule's output during a worker replacement reaches the next peer", async () => {
   bench = new BridgeBench(push(undefined, { spool: 1 << 20 }));
   await bench.supervisor.start();
   const changed = bench.supervisor.change(push(undefined, { spool: 1 << 20, sendBuffer: 1 << 20 }));

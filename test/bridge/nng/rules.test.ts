@@ -50,7 +50,7 @@ describe('frames from messages', () => {
     const [localTopic, remoteTopic, nngDelimiter] = entry.rule as [string, string, string];
     const compat = (('compat' in entry ? entry.compat : undefined) ?? 'documented') as Compat;
     for (const [topic, payload, frame] of entry.rows as [string, string, string | null][]) {
-      test(`rule ${localTopic} -> "${remoteTopic}" "${nngDelimiter}" (${compat}) makes ${frame ?? 'nothing'} of ${topic}`, () => {
+      test(`${localTopic} -> "${remoteTopic}" "${nngDelimiter}" ${compat}: ${frame ?? 'nothing'} for ${topic}`, () => {
         expect(matches(localTopic, topic)).toBe(frame !== null);
         if (frame === null) return;
         const sample = { topic, payload: bytesOf(payload), qos: 0, retain: false } as const;
@@ -59,14 +59,14 @@ describe('frames from messages', () => {
       });
     }
   }
-  test('head is made once for a topic, also when topics take turns', () => {
+  test('head is built once per topic, also when topics alternate', () => {
     const head = new ForwardHead({ localTopic: '#', remoteTopic: '', nngDelimiter: ':' }, 'documented');
     const a = head.of('a/1');
     const b = head.of('b/1');
     expect(head.of('a/1')).toBe(a);
     expect(head.of('b/1')).toBe(b);
   });
-  test('head keeps working past the number of topics it remembers', () => {
+  test('head keeps working past the number of topics it caches', () => {
     const head = new ForwardHead({ localTopic: '#', remoteTopic: '', nngDelimiter: ':' }, 'documented');
     for (let i = 0; i < 5000; i++) expect(Buffer.from(head.of(`t/${i}`)).toString()).toBe(`t/${i}:`);
   });

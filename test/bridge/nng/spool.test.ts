@@ -77,7 +77,7 @@ test('a full spool drops the oldest, the newest, or lets publishers wait', async
   expect(await bodies()).toEqual(['r:11111111', 'r:22222222', 'r:33333333', 'r:44444444', 'r:end-----']);
   expect(held?.open).toBe(false);
 });
-test('a spool larger than what a peer may hold reaches a peer that reads, whole', async () => {
+test("a spool larger than a peer's buffer reaches a reading peer in full", async () => {
   const { broker } = await start({ spool: 16 << 20, sendBuffer: 100_000 });
   const big = 'x'.repeat(10_000);
   for (let i = 0; i < 1000; i++) broker.publish('a', `${String(i).padStart(4, '0')}${big}`);
@@ -85,7 +85,7 @@ test('a spool larger than what a peer may hold reaches a peer that reads, whole'
   await peer?.watch.until(() => peer.watch.bodies.length === 1000);
   expect(peer?.watch.bodies.map((body) => Number(body.slice(2, 6)))).toEqual(Array.from({ length: 1000 }, (_, i) => i));
 });
-test('frames that went down with their only peer are sent to the next one', async () => {
+test('frames lost with their only peer are sent to the next one', async () => {
   const { broker } = await start({ type: 'push', overflow: 'block', spool: 16 << 20 });
   const big = 'x'.repeat(50_000);
   for (let i = 0; i < 100; i++) broker.publish('a', `${String(i).padStart(4, '0')}${big}`);
@@ -98,7 +98,7 @@ test('frames that went down with their only peer are sent to the next one', asyn
   // Frames already written to the first peer stay with it; all later ones arrive in order.
   expect(numbers).toEqual(Array.from({ length: 100 }, (_, i) => i).slice(100 - numbers.length));
 });
-test('a bridge that is restarted goes on with what waits', async () => {
+test('a restarted bridge continues with its queued frames', async () => {
   const { broker, supervisor } = await start();
   broker.publish('a', '1', 1);
   const options = supervisor.get('pub', 'p')?.options as PubBridgeOptions;
@@ -121,7 +121,7 @@ describe('the journal', () => {
   const frame = (spool: Spool, text: string) =>
     spool.put(3, Buffer.from('h:'), Buffer.from(`__${text}__`), 2, 2 + text.length);
 
-  test('forgets what is done as far as everything before it is done', () => {
+  test('deletes finished frames once all earlier ones are finished', () => {
     told.length = 0;
     const spool = new Spool('nng:pub:p', journal, systemClock, [{ sequence: 10, bytes: Buffer.from('damaged') }]);
     base = 11;
@@ -140,7 +140,7 @@ describe('the journal', () => {
     ]);
     expect(spool.bytes).toBe(0);
   });
-  test('gives back frames with their rule, in order', () => {
+  test('restores frames with their rule, in order', () => {
     const kept: SpoolEntry[] = [];
     const keeping = {
       ...journal,
@@ -156,12 +156,12 @@ describe('the journal', () => {
     ]);
     expect(frame(again, 'two').sequence).toBe(kept[1].sequence + 1);
   });
-  test('gives back a frame that belongs to no rule of the bridge', () => {
+  test('restores a frame that belongs to no rule of the bridge', () => {
     const store = new SpoolStub();
     new Spool('mqtt:x', store, systemClock, []).put(-1, Buffer.alloc(0), Buffer.from('x'), 0, 1);
     expect([...new Spool('x', null, systemClock, store.entries).pending()]).toMatchObject([{ rule: -1 }]);
   });
-  test('drops what is left of bridges that are not configured any more', () => {
+  test('drops the data of bridges that are no longer configured', () => {
     told.length = 0;
     base = 0;
     const left = new Map([

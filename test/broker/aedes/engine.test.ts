@@ -24,7 +24,7 @@ describe('the aedes engine', () => {
     expect(room.metric('connections_refused_total')).toBe(1);
   });
 
-  test('speaks 3.1, and no level that nobody knows [MQTT-3.1.2-2]', async () => {
+  test('supports 3.1 and refuses unknown protocol levels [MQTT-3.1.2-2]', async () => {
     room = await openAedesRoom();
     expect((await room.client('old', { version: 3 })).connack?.reasonCode).toBe(0);
     const unknown = room.open(5);
@@ -33,14 +33,14 @@ describe('the aedes engine', () => {
     expect(await unknown.untilClosed()).toEqual([]);
   });
 
-  test('closes for a packet that is too large by its header, before it has come', async () => {
+  test('closes on the header of an oversized packet, before its body arrives', async () => {
     room = await openAedesRoom({ limits: { maxPacketSize: 1000 } });
     const client = await room.client('c', V4);
     client.raw('30 e9 07 00 01 61');
     expect(await client.untilClosed()).toEqual([]);
   });
 
-  test('closes for a CONNECT that is too large, for another first packet and for a second CONNECT', async () => {
+  test('closes on an oversized CONNECT, on any other first packet and on a second CONNECT', async () => {
     room = await openAedesRoom({ limits: { maxConnectSize: 100 } });
     const large = room.open(4);
     large.raw('10 65');
@@ -53,7 +53,7 @@ describe('the aedes engine', () => {
     expect(await twice.untilClosed()).toEqual([]);
   });
 
-  test('takes a CONNECT that comes byte by byte, with packets behind it', async () => {
+  test('accepts a CONNECT that arrives byte by byte, followed by other packets', async () => {
     room = await openAedesRoom();
     const client = room.open(4);
     const bytes = Buffer.from('100d00044d5154540402000000016382020001' + '000161' + '00', 'hex');
@@ -64,14 +64,14 @@ describe('the aedes engine', () => {
     expect(await client.next()).toMatchObject({ reasonCodes: [0] });
   });
 
-  test('closes a connection without CONNECT in time', async () => {
+  test('closes a connection that sends no CONNECT in time', async () => {
     room = await openAedesRoom();
     const client = room.open(4);
     await room.advance(10_000);
     expect(await client.untilClosed()).toEqual([]);
   });
 
-  test('lets nobody in whom the authenticator refuses, and says so', async () => {
+  test('refuses clients that the authenticator rejects, and reports it', async () => {
     room = await openAedesRoom({
       authenticator: { authenticate: async () => ({ accepted: false, reasonCode: 0x87, why: 'bad-password' }) },
     });
@@ -85,7 +85,7 @@ describe('the aedes engine', () => {
     expect([...room.broker.clients()]).toEqual([]);
   });
 
-  test('refuses more sessions than there may be with code 3', async () => {
+  test('refuses sessions above the limit with code 3', async () => {
     room = await openAedesRoom({ limits: { maxSessions: 1 } });
     await room.client('a', V4);
     const more = room.open(4);
@@ -93,7 +93,7 @@ describe('the aedes engine', () => {
     expect(await more.packet(CONNACK)).toMatchObject({ reasonCode: 3 });
   });
 
-  test('acknowledges and drops what may not be published, and counts it', async () => {
+  test('acknowledges, drops and counts denied publishes', async () => {
     room = await openAedesRoom({ authorizer: { publish: (_, topic) => topic !== 'no' } });
     const subscriber = await room.client('s', V4);
     await subscriber.subscribe('#', 2);
@@ -106,14 +106,14 @@ describe('the aedes engine', () => {
     expect(room.metric('denied_total', { action: 'publish' })).toBe(3);
   });
 
-  test('closes for it where deny_action says so', async () => {
+  test('closes on a denied publish if deny_action says so', async () => {
     room = await openAedesRoom({ authorizer: { publish: () => false }, denyAction: 'disconnect' });
     const client = await room.client('c', V4);
     client.publish('no', '1', 1);
     expect(await client.untilClosed()).toEqual([]);
   });
 
-  test('keeps the order of publishes whose rights are told later', async () => {
+  test('keeps the order of publishes with asynchronous verdicts', async () => {
     room = await openAedesRoom({
       authorizer: { publish: (_, topic) => (topic === 'slow' ? settled().then(() => true) : true) },
     });
@@ -126,7 +126,7 @@ describe('the aedes engine', () => {
     expect((await subscriber.message()).payload).toBe('2');
   });
 
-  test('no client writes below $SYS or reads what brokers tell each other', async () => {
+  test('no client writes below $SYS or reads messages between brokers', async () => {
     room = await openAedesRoom();
     const spy = await room.client('spy', V4);
     await spy.subscribe('$SYS/#', 1);
@@ -136,7 +136,7 @@ describe('the aedes engine', () => {
     expect(await spy.messages()).toEqual([]);
   });
 
-  test('a subscription that is refused gets 0x80 and nothing, also not beside one that is granted or after coming back', async () => {
+  test('a refused subscription gets 0x80 and no messages, even with a granted one or after a reconnect', async () => {
     room = await openAedesRoom({ authorizer: { subscribe: (_, filter) => filter !== 'secret' } });
     const client = await room.client('s', KEEP);
     expect(await client.subscribe('secret', 1)).toBe(0x80);
@@ -152,7 +152,7 @@ describe('the aedes engine', () => {
     expect(await back.subscribe('$share/g/t', 1)).toBe(0x80);
   });
 
-  test('delivery asks rights again: what was queued meanwhile does not leave', async () => {
+  test('delivery rechecks permissions: queued messages that are now denied are not sent', async () => {
     let allowed = true;
     room = await openAedesRoom({ authorizer: { deliver: () => allowed } });
     const client = await room.client('s', KEEP);
@@ -166,7 +166,7 @@ describe('the aedes engine', () => {
     expect(await back.messages()).toEqual([]);
   });
 
-  describe('with a source of rights that fails', () => {
+  describe('with a source of permissions that fails', () => {
     const down = (): Promise<boolean> => Promise.reject(new Error('down'));
 
     test('drops a will, and counts it', async () => {
@@ -244,7 +244,7 @@ describe('the aedes engine', () => {
     expect(await back.messages()).toEqual([]);
   });
 
-  test('QoS 0 behind QoS 1 loses nothing', async () => {
+  test('QoS 0 after QoS 1 loses nothing', async () => {
     room = await openAedesRoom();
     const client = await room.client('s', KEEP);
     await client.subscribe('#', 1);
@@ -256,7 +256,7 @@ describe('the aedes engine', () => {
     expect((await client.messages()).map((m) => m.payload).sort()).toEqual(['1', '2']);
   });
 
-  test('what was sent and not acknowledged comes again as a duplicate [MQTT-3.3.1-1]', async () => {
+  test('an unacknowledged message is resent as a duplicate [MQTT-3.3.1-1]', async () => {
     room = await openAedesRoom();
     const client = await room.client('s', KEEP);
     await client.subscribe('t', 1);
@@ -268,7 +268,7 @@ describe('the aedes engine', () => {
     expect(await back.message()).toMatchObject({ payload: '1', dup: true, packetId: first.packetId });
   });
 
-  test('a queue that is full drops, counts and tells', async () => {
+  test('a full queue drops, counts and reports messages', async () => {
     room = await openAedesRoom({ limits: { outbox: { queueLength: 2, inflight: 1 } } });
     const told: string[] = [];
     room.broker.onEvent((event) => told.push(event.kind === 'dropped' ? event.reason : event.kind));
@@ -285,7 +285,7 @@ describe('the aedes engine', () => {
     expect(await back.messages()).toEqual([]);
   });
 
-  test('a reader that does not keep up loses QoS 0 past its buffer, counted, and nobody else does', async () => {
+  test('only a slow reader loses QoS 0 messages beyond its buffer, and they are counted', async () => {
     room = await openAedesRoom({ limits: { outbox: { writeBuffer: 10_000 } } });
     const [slow, quick] = [await room.client('slow', V4), await room.client('quick', V4)];
     await slow.subscribe('t', 0);
@@ -329,7 +329,7 @@ describe('the aedes engine', () => {
     expect(room.metric('clients_connected')).toBe(2);
   });
 
-  test('a bridge by its CONNECT does not get its own messages back', async () => {
+  test('a client that connects as a bridge does not get its own messages back', async () => {
     room = await openAedesRoom();
     const bridge = await room.client('b', { ...V4, bridge: true });
     await bridge.subscribe('t', 1);
@@ -337,7 +337,7 @@ describe('the aedes engine', () => {
     expect(await bridge.messages()).toEqual([]);
   });
 
-  test('limits of subscriptions, levels and retained messages hold', async () => {
+  test('limits on subscriptions, levels and retained messages apply', async () => {
     room = await openAedesRoom({ limits: { maxSubscriptions: 1, retained: { messages: 1, bytes: 0 } } });
     const client = await room.client('c', V4);
     expect(await client.subscribe('a', 0)).toBe(0);
@@ -350,7 +350,7 @@ describe('the aedes engine', () => {
     expect(await client.untilClosed()).toEqual([]);
   });
 
-  test('retained messages come with their flag and at the lower QoS, and not to who may not read them', async () => {
+  test('retained messages have their flag and the lower QoS, and reach only permitted clients', async () => {
     room = await openAedesRoom({ authorizer: { deliver: (_, topic) => topic !== 'r/2' } });
     const client = await room.client('c', V4);
     await client.published('r/1', 'x', 2, { retain: true });
@@ -361,7 +361,7 @@ describe('the aedes engine', () => {
     expect(await client.messages()).toEqual([]);
   });
 
-  test('a session that was away too long ends', async () => {
+  test('a session that was offline too long expires', async () => {
     room = await openAedesRoom({ limits: { maxSessionExpiryMs: 60_000 } });
     const client = await room.client('s', KEEP);
     await client.subscribe('t', 1);
@@ -371,7 +371,7 @@ describe('the aedes engine', () => {
     expect((await room.client('s', KEEP)).present).toBe(false);
   });
 
-  test('a missing package is told in one line with exit code 1', async () => {
+  test('a missing package is reported in one line with exit code 1', async () => {
     room = await openAedesRoom();
     const error = await loadAedes('no-such-package').catch((e: unknown) => e);
     expect(error).toMatchObject({ code: 'BROKER-ENGINE', exit: 1 });

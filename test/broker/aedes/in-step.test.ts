@@ -27,7 +27,7 @@ class Place {
   }
 }
 
-test('it is in step when what Redis has was told to all, and has come back', async () => {
+test('it is in step once the state in Redis has been broadcast and echoed back', async () => {
   const place = new Place();
   const { inStep, told } = place;
   place.up = false;
@@ -43,7 +43,7 @@ test('it is in step when what Redis has was told to all, and has come back', asy
   expect([inStep.now, place.returned]).toEqual([true, 1]);
 });
 
-test('an echo that does not come is asked for again, and one of before counts for nothing', async () => {
+test('a missing echo is requested again, and a stale one is ignored', async () => {
   const place = new Place();
   const { inStep, told, clock } = place;
   inStep.lost();

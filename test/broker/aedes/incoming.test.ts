@@ -39,7 +39,7 @@ function packet(cmd: 'publish' | 'pubrel', messageId = 1): EnginePacket {
   return { cmd, messageId } as unknown as EnginePacket;
 }
 
-test('an identifier is not remembered when its message could not be queued: the message comes again [MQTT-4.3.3-10]', async () => {
+test('an identifier is not stored if its message could not be queued, so it is resent [MQTT-4.3.3-10]', async () => {
   const { incoming, persistence, client, stored } = new Place();
   await persistence.incomingStorePacket(client, packet('publish'));
   await expect(incoming.published(client, packet('publish'), Promise.reject(new Error('away')))).rejects.toThrow();
@@ -47,7 +47,7 @@ test('an identifier is not remembered when its message could not be queued: the 
   await expect(persistence.incomingGetPacket(client, packet('publish'))).rejects.toThrow('no such packet');
 });
 
-test('the same message again waits for the end of the first one, and is known when that was taken', async () => {
+test('a retransmission waits for the first attempt, and is a duplicate if that succeeded', async () => {
   const { incoming, persistence, client, stored } = new Place();
   let take = (): void => {};
   const first = incoming.published(client, packet('publish'), new Promise((resolve) => (take = resolve)));
@@ -58,7 +58,7 @@ test('the same message again waits for the end of the first one, and is known wh
   expect([...stored]).toEqual([1]);
 });
 
-test('a store that gives no answer is none: the client is closed and its message is not taken for a new one', async () => {
+test('if the store does not answer, the client is closed and its message is not treated as new', async () => {
   const place = new Place();
   const { persistence, client } = place;
   place.away = true;
@@ -67,7 +67,7 @@ test('a store that gives no answer is none: the client is closed and its message
   await expect(persistence.incomingStorePacket(client, packet('publish'))).rejects.toThrow();
 });
 
-test('PUBREL gets no PUBCOMP while the identifier cannot be forgotten: another message would be taken for it', async () => {
+test('PUBREL gets no PUBCOMP until the identifier is deleted, or a new message would seem a duplicate', async () => {
   const place = new Place();
   const { persistence, client, stored } = place;
   stored.add(1);

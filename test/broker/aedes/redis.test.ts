@@ -29,7 +29,7 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     await redis.stop();
   });
 
-  test('a client gets what a client of another one publishes, once and in order, at every QoS', async () => {
+  test('a client receives messages from another gateway once and in order, at every QoS', async () => {
     const subscriber = await b.client('s', V4);
     await subscriber.subscribe('t/#', 2);
     const publisher = await a.client('p', V4);
@@ -45,7 +45,7 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     expect(await subscriber.messages()).toEqual([]);
   });
 
-  test('clients inside a gateway publish to all and hear all', async () => {
+  test('in-process clients publish to and receive from all gateways', async () => {
     const heard: string[] = [];
     let wake = (): void => {};
     const options = { clientId: 'bridge', username: null, kind: 'bridge', bridge: 'nng:x', trusted: true } as const;
@@ -62,7 +62,7 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     expect(heard).toEqual(['x nng:x']);
   });
 
-  test('a session goes on at another gateway with what came meanwhile', async () => {
+  test('a session resumes on another gateway with its queued messages', async () => {
     const first = await b.client('s', KEEP);
     await first.subscribe('t', 1);
     await first.drop();
@@ -91,7 +91,7 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     }
   }
 
-  test('a denied will below $SYS is not taken for a notice between gateways', async () => {
+  test('a denied will below $SYS is not mistaken for a notice between gateways', async () => {
     const victim = await a.client('victim', V4);
     await victim.subscribe('t');
     await orphanWill('$SYS/x/new/clients', 'victim');
@@ -112,7 +112,7 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     await expect.poll(() => [...b.broker.clients()]).toEqual([]);
   });
 
-  test('a client that connects elsewhere is closed where it was', async () => {
+  test('a client that connects elsewhere is closed on its previous gateway', async () => {
     const first = await a.client('s', KEEP);
     // If the notices of two connections cross, aedes closes both (docs/broker-engines.md).
     await until(() => [...b.broker.clients()].some(({ connected }) => connected));
@@ -202,7 +202,7 @@ describe.skipIf(missing !== null)(`gateways that share a broker${missing === nul
     await noKeys('tidegate:[mfq]*');
   });
 
-  test('a kept session gets more retained messages than its queue holds', async () => {
+  test('a persistent session gets more retained messages than its queue holds', async () => {
     const small = await openAedesRoom({ limits: { outbox: { queueLength: 2, inflight: 5 } } }, redis.url);
     const client = await small.client('s', KEEP);
     for (let n = 0; n < 150; n++) client.publish(`r/${n}`, 'x', 1, { retain: true });
@@ -269,7 +269,7 @@ describe('a Redis that does not answer', () => {
   });
 });
 
-test('clients of another gateway stay listed while its heartbeat goes on', () => {
+test('clients of another gateway stay listed while its heartbeat continues', () => {
   const elsewhere = new Elsewhere();
   elsewhere.heard('$SYS/alive/new/clients', 'a');
   elsewhere.heard('$SYS/dead/new/clients', 'd');

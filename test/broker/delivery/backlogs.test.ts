@@ -40,7 +40,7 @@ test('a filter that is subscribed again and again, and never read, keeps one sea
   expect(weight()).toBe(2 * one);
 });
 
-test('a filter that is subscribed again is owed all of its messages again, behind those of other filters', () => {
+test('a resubscribed filter gets all its messages again, after those of other filters', () => {
   const { backlogs, weight, sent, send } = place();
   backlogs.add(backlogOf('a/#', ['a/1', 'a/2']));
   backlogs.add(backlogOf('b/#', ['b/1']));
@@ -51,7 +51,7 @@ test('a filter that is subscribed again is owed all of its messages again, behin
   expect([backlogs.empty, weight()]).toEqual([true, 0]);
 });
 
-test('a filter that is unsubscribed is owed nothing, those behind it go on', () => {
+test('an unsubscribed filter gets nothing more; later filters continue', () => {
   const { backlogs, weight, sent, send } = place();
   backlogs.add({ filter: 'a', target: {} as Target, next: () => new Promise(() => {}) });
   backlogs.add(backlogOf('b', ['b']));

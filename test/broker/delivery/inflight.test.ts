@@ -10,7 +10,7 @@ function seeded(seed: number): () => number {
 }
 
 describe('packet identifiers in flight', () => {
-  it('are never 0, never given twice and free again after their acknowledgement [MQTT-2.2.1-3]', () => {
+  it('are never 0, never assigned twice and free again after their acknowledgement [MQTT-2.2.1-3]', () => {
     const random = seeded(1);
     const inflight = new Inflight();
     const open: [number, SlotState][] = [];
@@ -35,7 +35,7 @@ describe('packet identifiers in flight', () => {
     expect(wrong).toEqual([]);
   });
 
-  it('pass over one that is never acknowledged, without growing for it', () => {
+  it('skip one that is never acknowledged, without growing', () => {
     const inflight = new Inflight();
     const stuck = inflight.take(SENT_QOS1, null);
     for (let i = 0; i < 300_000; i++) {
@@ -47,7 +47,7 @@ describe('packet identifiers in flight', () => {
     expect(inflight.count).toBe(1);
   });
 
-  it('can all be taken at once', () => {
+  it('can all be in use at once', () => {
     const inflight = new Inflight();
     const all = new Set<number>();
     for (let i = 0; i < 65_534; i++) all.add(inflight.take(SENT_QOS1, null));

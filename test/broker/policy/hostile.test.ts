@@ -31,7 +31,7 @@ describe('a mount point', () => {
     },
   );
 
-  test('that a reload brings leaves no topic to a connected client whose name does not fit', async () => {
+  test('added by a reload denies all topics to a connected client whose name is invalid in it', async () => {
     const policies = await buildPolicies(configOf('listeners.tcp.mount_point = "t/%u/"'), new Metrics());
     const policy = policies?.of(identity('a/b'));
     expect([policy?.plan('t/victim/x')?.refusal, policy?.filter('#')]).toEqual([0x87, 0x87]);
@@ -65,7 +65,7 @@ test('an empty retained message passes a check only where it clears something', 
 describe('a quota', () => {
   const quotasOf = (keys: string) => new QuotaSet(configOf(`quotas.q { ${keys} }`).quotas, new Metrics());
 
-  test('tells long names apart without keeping them', () => {
+  test('distinguishes long names without storing them', () => {
     const quotas = quotasOf('per = client, connects = 1');
     for (const last of 'aba') quotas.of(identity(null, { clientId: 'c'.repeat(60_000) + last }), 0);
     expect(quotas.view()[0].scopes).toBe(2);
@@ -90,7 +90,7 @@ describe('a quota', () => {
     expect(idle).toHaveBeenCalledTimes(1);
   });
 
-  test('knows an IPv6 network however its zeros are written', () => {
+  test('recognises an IPv6 network however its zeros are written', () => {
     const quotas = quotasOf('per = address, sessions = 1');
     const scope = (remoteAddress: string) => quotas.of(identity(null, { remoteAddress }), 0)[0];
     expect(scope('fd00::1') === scope('fd00:0:0:0:1::')).toBe(true);
@@ -106,7 +106,7 @@ describe('a quota', () => {
     return { room, dropped };
   }
 
-  test('of bytes holds within one read, and is counted under its name', async () => {
+  test('of bytes applies within one read, and is counted under its name', async () => {
     const { room, dropped } = await flooded('bytes = 1000', 100);
     expect([room.broker.client('a')?.messagesIn, dropped('bytes')]).toEqual([10, 90]);
   });

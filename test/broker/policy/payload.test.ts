@@ -29,7 +29,7 @@ const judge = (options: Partial<PayloadRuleOptions>, payload: string | Buffer): 
   rules([options]).of('t/x')?.judge(Buffer.from(payload)).kind;
 
 describe('a payload check', () => {
-  test('knows size, UTF-8 and JSON, and leaves other topics alone', () => {
+  test('checks size, UTF-8 and JSON, and ignores other topics', () => {
     expect(judge({ content: 'any' }, Buffer.alloc(100))).toBe('pass');
     expect(judge({ content: 'any' }, Buffer.alloc(101))).toBe('refuse');
     expect(judge({ content: 'utf8' }, 'grüß')).toBe('pass');
@@ -40,7 +40,7 @@ describe('a payload check', () => {
     expect(rules([{}]).of('other')).toBeNull();
   });
 
-  test('is bounded before it looks: nesting that no stack follows is refused, not thrown', () => {
+  test('refuses nesting that would overflow the stack, without throwing', () => {
     const schema = compileSchema('{"type":"object","properties":{"c":{"$ref":"#"}}}');
     if (typeof schema === 'string') throw new Error(schema);
     const deep = `${'{"c":'.repeat(100_000)}{}${'}'.repeat(100_000)}`;
@@ -80,7 +80,7 @@ describe('a JSON Schema', () => {
     return typeof compiled === 'string' ? compiled : compiled(value);
   };
 
-  test('is obeyed, with patterns and uniqueItems in bounded time', () => {
+  test('is enforced, with patterns and uniqueItems in bounded time', () => {
     expect(check({ required: ['t'], properties: { t: { type: 'number' } } }, { t: 1 })).toBe(true);
     expect(check({ required: ['t'], properties: { t: { type: 'number' } } }, { t: '1' })).toBe(false);
     expect(check({ required: ['toString'] }, {})).toBe(false);
@@ -122,7 +122,7 @@ describe('through the broker', () => {
     room.broker.setPolicies(new TopicPolicies({ ...NONE, delayed: limits }, rules([options], room.metrics)));
   }
 
-  test('what fails has no effect and is told to 5.0: at each QoS, retained, in a chunk with others', async () => {
+  test('an invalid payload has no effect and 5.0 gets a reason: each QoS, retained, in a shared chunk', async () => {
     await place({});
     const [a, b] = [await room.client('a'), await room.client('b')];
     await b.subscribe('#', 2);
@@ -146,7 +146,7 @@ describe('through the broker', () => {
     expect(room.metric('payload_checks_total', { check: 'r', outcome: 'refused' })).toBe(6);
   });
 
-  test('no way leads around: alias, will, delay, clients inside the process', async () => {
+  test('cannot be bypassed by alias, will, delay or in-process clients', async () => {
     await place({}, true);
     const [a, b] = [await room.client('a'), await room.client('b')];
     await b.subscribe('#');
@@ -166,7 +166,7 @@ describe('through the broker', () => {
     expect(room.metric('payload_checks_total', { check: 'r', outcome: 'refused' })).toBe(6);
   });
 
-  test('an empty retained message clears what is kept, checked or not', async () => {
+  test('an empty retained message clears the stored value, checked or not', async () => {
     await place({});
     const a = await room.client('a');
     await a.published('t/x', '1', 1, { retain: true });
@@ -175,7 +175,7 @@ describe('through the broker', () => {
     expect(await a.published('t/x', '', 1)).toBe(0x99);
   });
 
-  test('tagged, it goes on with a User Property; dropped, it is acknowledged and goes nowhere', async () => {
+  test('a tagged message is delivered with a User Property; a dropped one is only acknowledged', async () => {
     await place({ action: 'tag' });
     const [a, b] = [await room.client('a'), await room.client('b')];
     await b.subscribe('#', 1);
@@ -196,7 +196,7 @@ describe('through the broker', () => {
     expect(await b.message()).toMatchObject({ payload: '1' });
   });
 
-  test('rights come first: who may not publish is told nothing of checks', async () => {
+  test('permissions come first: a denied publisher learns nothing about checks', async () => {
     await place({});
     room.authorizer.publish = () => false;
     room.authorizer.version = 2;

@@ -12,7 +12,7 @@ function find(table: TopicTable, name: string, before: ReturnType<typeof add> | 
   return table.find(bytes, 0, bytes.length, before);
 }
 
-it('a topic is found by its bytes, wherever they lie, with its levels and a serial of its own', () => {
+it('a topic is found by its bytes at any offset, with its levels and a unique serial', () => {
   const table = new TopicTable();
   const made = ['a', 'a/b', 'ab', 'ü/+x'.replace('+', ''), '/'].map((name) => add(table, name));
   for (const topic of made) expect(find(table, topic.name)).toBe(topic);
@@ -21,7 +21,7 @@ it('a topic is found by its bytes, wherever they lie, with its levels and a seri
   expect(find(table, 'a/c')).toBeNull();
 });
 
-it('a topic that follows another is found behind it, also when the order changes', () => {
+it('a topic that follows another is found as its successor, also when the order changes', () => {
   const table = new TopicTable();
   const [a, b, c] = ['a', 'b', 'c'].map((name) => add(table, name));
   for (const order of ['abcabc', 'acbacb', 'aabbcc']) {
@@ -35,7 +35,7 @@ it('a topic that follows another is found behind it, also when the order changes
   expect([a, b, c].map(({ name }) => name)).toEqual(['a', 'b', 'c']);
 });
 
-it('the number of topics is bounded, and one that was forgotten is not found behind another', () => {
+it('the number of topics is bounded, and an evicted one is not found as a successor', () => {
   const table = new TopicTable();
   const first = add(table, 'first');
   const last = add(table, 'last');
@@ -48,7 +48,7 @@ it('the number of topics is bounded, and one that was forgotten is not found beh
   expect(find(table, 'first', last)).toBeNull();
 });
 
-it('a long topic is known to its finder only', () => {
+it('a long topic is returned but not cached', () => {
   const table = new TopicTable();
   const name = 'x'.repeat(1000);
   expect(add(table, name).name).toBe(name);
@@ -62,7 +62,7 @@ it('the text of checked bytes is found whether the table has them or not', () =>
   expect([table.nameAt(bytes, 0, 5), table.nameAt(bytes, 0, bytes.length)]).toEqual(['known', 'known/grün']);
 });
 
-it('a topic that differs in any one byte from the expected one is not taken for it, whatever its length', () => {
+it('a topic of any length is not mistaken for the expected one if any single byte differs', () => {
   const buffer = Buffer.alloc(128, 'a');
   for (let length = 1; length <= 110; length++) {
     const table = new TopicTable();

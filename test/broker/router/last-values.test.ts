@@ -26,7 +26,7 @@ function place(limitBytes = 16 << 20) {
   return { topics, publish, last };
 }
 
-test('a value is the beginning of the last payload, within the limit, and all memory comes back', () => {
+test('a value is the beginning of the last payload, within the limit, and all memory is released', () => {
   const steps = fc.array(fc.tuple(fc.nat(20), fc.oneof(fc.nat(300), fc.nat(20_000))), { size: 'medium' });
   fc.assert(
     fc.property(fc.integer({ min: 1, max: 100_000 }), steps, (limit, all) => {

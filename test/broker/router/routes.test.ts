@@ -56,7 +56,7 @@ function place() {
 }
 
 describe('a route', () => {
-  it('is found once while nothing changes, and anew after every change', () => {
+  it('is computed once, and again after every change', () => {
     const { routes, subscribe } = place();
     const ear = new Ear('a');
     subscribe(ear, 'a/+');
@@ -68,7 +68,7 @@ describe('a route', () => {
     expect(routes.route('a/b').targets).toEqual([]);
   });
 
-  it('of a long topic is not kept: it works all the same', () => {
+  it('of a long topic works but is not cached', () => {
     const { routes, subscribe, publish } = place();
     const ear = new Ear('a');
     subscribe(ear, '#');
@@ -79,7 +79,7 @@ describe('a route', () => {
   });
 
   it.each(['t', 'long/'.repeat(100)])(
-    'leads to nobody any more, for whoever kept it, once it is out of date (%#)',
+    'has no receivers once it is stale, even if a caller has kept it (%#)',
     (topic) => {
       const { routes, subscribe } = place();
       const ear = new Ear('gone');
@@ -95,7 +95,7 @@ describe('a route', () => {
     },
   );
 
-  it('that another has taken the place of leads to nobody', () => {
+  it('that has been replaced has no receivers', () => {
     const { routes, subscribe } = place();
     subscribe(new Ear('a'), 't');
     const kept = routes.route('t');
@@ -104,7 +104,7 @@ describe('a route', () => {
     expect(kept.targets).toEqual([]);
   });
 
-  it('leaves out who may not read the topic, as rights are now', () => {
+  it('omits receivers that may not read the topic under current permissions', () => {
     const { routes, subscribe, publish } = place();
     let secret = true;
     const ear = new Ear('a', (topic) => secret || topic !== 't');

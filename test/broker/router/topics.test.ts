@@ -51,7 +51,7 @@ function place() {
 }
 
 describe('a count', () => {
-  it('goes on when routes are found anew', () => {
+  it('continues when routes are recomputed', () => {
     const { publish, subscribe, of } = place();
     publish('t', 3);
     subscribe('t');
@@ -59,7 +59,7 @@ describe('a count', () => {
     expect(of('t')).toMatchObject({ messages: 2, bytes: 7 });
   });
 
-  it('goes on for whoever has kept a route while all routes were forgotten', () => {
+  it('continues for a caller that kept a route while all routes were evicted', () => {
     const { routes, publish, publication, of } = place();
     publish('kept', 1);
     const route = routes.route('kept');
@@ -75,7 +75,7 @@ describe('a count', () => {
 });
 
 describe('rates', () => {
-  it('are over the last one to two windows', () => {
+  it('cover the last one to two windows', () => {
     const { clock, publish, turn, routes, of } = place();
     turn();
     turn();
@@ -89,14 +89,14 @@ describe('rates', () => {
     expect(of('t')).toMatchObject({ messages: 100, messageRate: 0, byteRate: 0 });
   });
 
-  it('are none before any time has passed', () => {
+  it('are absent before any time has passed', () => {
     const { publish, of } = place();
     publish('t');
     expect(of('t')).toMatchObject({ messages: 1, messageRate: 0 });
   });
 });
 
-describe('more topics than are counted one by one', () => {
+describe('topics beyond the limit of individual counts', () => {
   it('are counted together, and so are very long ones', () => {
     const { publish, routes } = place();
     const long = 'x'.repeat(300);
@@ -107,7 +107,7 @@ describe('more topics than are counted one by one', () => {
     expect([...routes.topics.list()].some(({ topic }) => topic === long)).toBe(false);
   });
 
-  it('take the place of silent ones, whose counts go to the others without a jump in their rate', () => {
+  it('replace idle ones, whose counts move to "others" without a jump in its rate', () => {
     const { publish, turn, routes, of } = place();
     for (let n = 0; n < COUNTED_TOPICS; n++) publish(`old/${n}`);
     turn();
@@ -122,14 +122,14 @@ describe('more topics than are counted one by one', () => {
     expect(of('old/8')).toBeUndefined();
   });
 
-  it('leave silent ones where they are while there is room', () => {
+  it('do not evict idle ones while there is room', () => {
     const { publish, turn, of } = place();
     publish('t');
     for (let n = 0; n < 100; n++) turn();
     expect(of('t')).toMatchObject({ messages: 1 });
   });
 
-  it('push out those that have long been silent before those that just were', () => {
+  it('evict long-idle ones before recently idle ones', () => {
     const { publish, turn, of } = place();
     for (let n = 0; n < COUNTED_TOPICS / 2; n++) publish(`old/${n}`);
     for (let n = 0; n < 12; n++) turn();
@@ -143,7 +143,7 @@ describe('more topics than are counted one by one', () => {
   });
 });
 
-it('topics and others together have every message, whatever comes and goes', () => {
+it('topics and "others" together count every message, despite evictions', () => {
   const act = fc.oneof(
     fc.record({ topics: fc.integer({ min: 1, max: COUNTED_TOPICS }), from: fc.nat(60_000) }),
     fc.constant('turn' as const),
@@ -167,7 +167,7 @@ it('topics and others together have every message, whatever comes and goes', () 
   );
 }, 30_000);
 
-it('a count that had to make room is not raised any more by routes that are looked up', () => {
+it('an evicted count is no longer incremented by routes that are looked up', () => {
   const counts = new TopicCounts(new FakeClock());
   const first = counts.of('first');
   for (let n = 1; n <= COUNTED_TOPICS; n++) counts.of(`t/${n}`).messages++;

@@ -59,7 +59,7 @@ function seeded(seed: number): () => number {
 }
 
 describe('subscription trie', () => {
-  it('finds what a plain matcher finds, for 100,000 pairs of random filters and topics [MQTT-4.7.1-1] [MQTT-4.7.2-1]', () => {
+  it('agrees with a naive matcher on 100,000 random filter and topic pairs [MQTT-4.7.1-1] [MQTT-4.7.2-1]', () => {
     const random = seeded(4711);
     const trie = new SubscriptionTrie();
     const filters = new Set<string>();
@@ -73,7 +73,7 @@ describe('subscription trie', () => {
     }
   });
 
-  it('finds nothing of what was removed and keeps the rest', () => {
+  it('does not find removed entries and keeps the rest', () => {
     const random = seeded(99);
     const trie = new SubscriptionTrie();
     const who = receiver('one');
@@ -124,7 +124,7 @@ describe('retained store', () => {
     expect(count).toBe(0);
   });
 
-  it('forgets expired messages and counts what is left', () => {
+  it('removes expired messages and counts the rest', () => {
     const clock = new FakeClock();
     const store = new RetainedStore(clock);
     store.set(new Message('a/1', Buffer.from('x'), 0, true, null, clock.steady() + 100, ORIGIN));

@@ -122,7 +122,7 @@ describe.each(Object.keys(LIMITED))('with %s', (limit) => {
     expect(second.metric('denied_total', { action: 'will' })).toBe(1);
   });
 
-  it('a restored session gets what its client may read, and nothing else', async () => {
+  it('a restored session gets only messages that its client may read', async () => {
     const { options, how } = await LIMITED[limit]();
     const of = await control(options);
     const path = storePath();
@@ -136,7 +136,7 @@ describe.each(Object.keys(LIMITED))('with %s', (limit) => {
     expect(second.broker.client('reader')?.queued).toBe(1);
   });
 
-  it('what such a client has retained reaches a new subscriber of another listener, before and after a restart', async () => {
+  it('its retained message reaches a new subscriber on another listener, before and after a restart', async () => {
     const { options, how } = await LIMITED[limit]();
     const of = await control(options);
     const path = storePath();
@@ -154,7 +154,7 @@ describe.each(Object.keys(LIMITED))('with %s', (limit) => {
   });
 });
 
-it('a retained message is judged by the rights of its publisher, not by those of the subscriber or its listener', async () => {
+it("a retained message is checked with its publisher's permissions, not the subscriber's or listener's", async () => {
   const inner = folder.put('inner', 'topic readwrite a/#\n');
   const listeners = new Map([
     ['inner', { aclFile: inner }],
@@ -175,7 +175,7 @@ it('a retained message is judged by the rights of its publisher, not by those of
   expect(await later.messages()).toEqual([]);
 });
 
-it('a retained message of a publisher whose rights a web server knows is delivered once the server has answered', async () => {
+it('a retained message whose publisher is authorized over HTTP is delivered once the server answers', async () => {
   const asked: string[] = [];
   server = createServer((request, response) => {
     asked.push(request.url ?? '');
@@ -235,7 +235,7 @@ it.each([
   expect(got.map((m) => `${m.topic} ${m.payload}`)).toEqual(wanted);
 });
 
-describe('a will whose time comes while its client is offline', () => {
+describe('a will that becomes due while its client is offline', () => {
   async function delayed(
     of: AccessControl,
     how: object,
@@ -248,7 +248,7 @@ describe('a will whose time comes while its client is offline', () => {
     return { room, watcher };
   }
 
-  it('is not sent when its user has been removed, also where there are no rules of rights', async () => {
+  it('is not sent when its user has been removed, even without permission rules', async () => {
     const file = folder.put('users', `${line7('u', 'p')}\n${line7('v', 'p')}\n`);
     const listeners = new Map([
       ['tcp', { passwordFile: file }],
@@ -291,7 +291,7 @@ describe('a will whose time comes while its client is offline', () => {
     expect(await watcher.messages()).toEqual([]);
   });
 
-  it('is not sent when its token has ended', async () => {
+  it('is not sent when its token has expired', async () => {
     const of = await control({
       jwt: { ...JWT_DEFAULTS, requireExpiry: false, secret: SECRET, keyfile: null },
       listeners: new Map([
@@ -306,7 +306,7 @@ describe('a will whose time comes while its client is offline', () => {
   });
 });
 
-it('a session that waits gets messages past the end of its token: a new one is asked for before they leave', async () => {
+it('an offline session queues messages after its token expires; delivery requires a new token', async () => {
   const of = await control({
     jwt: { ...JWT_DEFAULTS, requireExpiry: false, secret: SECRET, keyfile: null },
     listeners: new Map([
@@ -326,7 +326,7 @@ it('a session that waits gets messages past the end of its token: a new one is a
   expect((await back.messages()).map((m) => m.payload)).toEqual(['late']);
 });
 
-it('a session whose listener is not configured any more gets only what every listener would let it read', async () => {
+it('a session whose listener was removed gets only messages that every listener would allow', async () => {
   const stored = (listener: string) => ({
     session: session('c', { arrival: { listener, remoteAddress: '', realm: '', via: 'anonymous', claims: null } }),
     subscriptions: [subscription('#')],
@@ -345,7 +345,7 @@ it('a session whose listener is not configured any more gets only what every lis
   expect(room.broker.client('c')?.queued).toBe(1);
 });
 
-it('a will and a retained message that an earlier version kept are judged as of somebody whose address and claims are not known', async () => {
+it('wills and retained messages from an earlier version are checked without address and claims', async () => {
   const rules = { rules: [allow(['open/#']), allow(['#'], { ipaddrs: ['10.0.0.0/8'] })], noMatch: 'deny' } as const;
   const of = await control({ rules, listeners: new Map([['tcp', {}]]) });
   const kept = (topic: string) => ({

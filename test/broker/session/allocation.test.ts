@@ -178,7 +178,7 @@ it.each([
   [4, 1, 1],
   [5, 1, 1],
   [4, 2, 1],
-] as const)('version %i, QoS %i, %i receivers: no object for a message', async (version, qos, receivers) => {
+] as const)('version %i, QoS %i, %i receivers: no allocation per message', async (version, qos, receivers) => {
   room = await openRoom({ limits: { maxAwaitingRel: 2 * CHUNK, outbox: { inflight: 2 * CHUNK } } });
   const publisher = connected('p', version);
   const readers: { wire: Wire; answers: Answers }[] = [{ wire: publisher, answers: new Answers() }];

@@ -22,7 +22,7 @@ describe('max_sessions', () => {
   it.each([
     [4, 3],
     [5, 0x97],
-  ] as const)('refuses one more in version %i with code %i; who has a session comes back', async (version, code) => {
+  ] as const)('refuses one more in version %i with code %i; existing sessions can resume', async (version, code) => {
     const r = await room({ maxSessions: 2 });
     await (await r.client('kept', KEEP)).drop();
     await r.client('here');
@@ -77,7 +77,7 @@ describe('max_subscriptions', () => {
 });
 
 describe('bounds of retained messages', () => {
-  it('refuse one more by number, take a new value of a known topic, and have room when one has gone', async () => {
+  it('refuse a topic above the count, accept a new value for a known one, and free room on removal', async () => {
     const r = await room({ retained: { messages: 2, bytes: 0 } });
     const p = await r.client('p');
     for (const topic of ['a', 'b']) expect(await p.published(topic, 'x', 1, { retain: true })).toBeLessThan(0x80);
@@ -91,7 +91,7 @@ describe('bounds of retained messages', () => {
     expect(await p.published('c', 'x', 1, { retain: true })).toBeLessThan(0x80);
   });
 
-  it('refuse what would take more memory than max_retained_bytes', async () => {
+  it('refuse messages that would exceed max_retained_bytes', async () => {
     const r = await room({ retained: { messages: 0, bytes: 3000 } });
     const p = await r.client('p');
     expect(await p.published('a', Buffer.alloc(1000), 1, { retain: true })).toBeLessThan(0x80);
@@ -101,7 +101,7 @@ describe('bounds of retained messages', () => {
     expect(r.metric('retained_bytes')).toBeLessThan(3000);
   });
 
-  it('let subscribers have a message that is not kept; at QoS 0 no value stays rather than an old one', async () => {
+  it('still deliver a message that is not stored; at QoS 0 the old value is removed', async () => {
     const r = await room({ retained: { messages: 0, bytes: 2000 } });
     const reader = await r.client('reader');
     await reader.subscribe('#');
@@ -113,7 +113,7 @@ describe('bounds of retained messages', () => {
     expect(r.metric('retained_messages')).toBe(0);
   });
 
-  it('close a 3.1.1 publisher instead of a PUBACK that would be a lie', async () => {
+  it('close a 3.1.1 publisher rather than send a false PUBACK', async () => {
     const r = await room({ retained: { messages: 1, bytes: 0 } });
     const p = await r.client('p', { version: 4, cleanStart: true });
     await p.published('a', 'x', 1, { retain: true });
@@ -121,7 +121,7 @@ describe('bounds of retained messages', () => {
     expect((await p.untilClosed()).filter((packet) => packet.type === PUBACK)).toEqual([]);
   });
 
-  it('hold for values that bridges and the API bring, not for those of the gateway itself', async () => {
+  it("apply to values from bridges and the API, but not to the gateway's own", async () => {
     const r = await room({ retained: { messages: 1, bytes: 0 } });
     const options = { kind: 'api', clientId: 'api', username: null, bridge: null, trusted: true } as const;
     const local = r.broker.attach(options);

@@ -57,7 +57,7 @@ describe('Receive Maximum of the broker', () => {
     for (let n = 1; n <= 4; n++) expect(await c.packet(PUBREC)).toMatchObject({ packetId: n });
   });
 
-  it('begins anew with each connection, whatever the session still has open', async () => {
+  it("resets with each connection, regardless of the session's open exchanges", async () => {
     await begin({ limits: { maxAwaitingRel: 2 } });
     const c = await room.client('c', KEEP);
     c.publish('t', '1', 2);
@@ -72,7 +72,7 @@ describe('Receive Maximum of the broker', () => {
     expect(await again.packet(PUBREC)).toMatchObject({ packetId: 4 });
   });
 
-  it('closes nobody before 5.0: such a client is read no further until its publishes are acknowledged', async () => {
+  it('pauses a pre-5.0 client until its publishes are acknowledged, instead of closing it', async () => {
     const diary = new Diary();
     await begin({ journal: diary, limits: { maxAwaitingRel: 4 } });
     const keeper = await room.client('keeper', KEEP);
@@ -93,7 +93,7 @@ describe('Receive Maximum of the broker', () => {
 });
 
 describe('Receive Maximum of a client', () => {
-  it('holds over a reconnect with a smaller one: what is above it keeps its place, its id and DUP [MQTT-4.4.0-1]', async () => {
+  it('applies when lowered on reconnect: excess messages keep their order, id and DUP [MQTT-4.4.0-1]', async () => {
     await begin();
     const c = await room.client('c', KEEP);
     await c.subscribe('t', 2);
@@ -125,7 +125,7 @@ describe('Receive Maximum of a client', () => {
     expect(got).toEqual([1, 2, 3, 4, 5].map((n) => [`${n}`, first[n], true]));
   });
 
-  it('is never exceeded by a client that acknowledges nothing; the rest is queued to its bound and counted [MQTT-3.3.4-9]', async () => {
+  it('is never exceeded without acknowledgements; the rest is queued, bounded, counted [MQTT-3.3.4-9]', async () => {
     await begin({ limits: { outbox: { queueLength: 50 } } });
     const c = await room.client('c', { properties: { receiveMaximum: 10 } });
     await c.subscribe('t', 1);
@@ -137,7 +137,7 @@ describe('Receive Maximum of a client', () => {
     expect(room.metric('publish_dropped_total', { reason: 'queue_full' })).toBe(940);
   });
 
-  it('of 65,535 with no bound of ours never runs out of packet ids', async () => {
+  it('of 65,535 with no broker limit never runs out of packet ids', async () => {
     await begin({ limits: { outbox: { inflight: 0, queueLength: 0, writeBuffer: 0 } } });
     const c = await room.client('c');
     await c.subscribe('t', 1);
@@ -155,7 +155,7 @@ describe('Receive Maximum of a client', () => {
 });
 
 describe('Maximum Packet Size of a client', () => {
-  it('holds for SUBACK and UNSUBACK: a client that takes none of them is told and closed [MQTT-3.1.2-24]', async () => {
+  it('applies to SUBACK and UNSUBACK: if they exceed it, the client is disconnected [MQTT-3.1.2-24]', async () => {
     await begin();
     const subscriptions = Array.from({ length: 100 }, (_, n) => ({
       topicFilter: `t/${n}`,
@@ -173,7 +173,7 @@ describe('Maximum Packet Size of a client', () => {
     expect(b.lastBytes).toBeLessThanOrEqual(60);
   });
 
-  it('holds for CONNACK: a client that cannot take it is closed without one, and keeps no session', async () => {
+  it('applies to CONNACK: a client that cannot take it is closed without one, and keeps no session', async () => {
     await begin();
     const c = room.open();
     c.connect('c', { properties: { maximumPacketSize: 6 } });
@@ -214,7 +214,7 @@ describe('Maximum Packet Size of a client', () => {
 });
 
 describe('topic aliases towards a client', () => {
-  it('are sent with their topic once, and begin anew with each connection [MQTT-3.3.2-8]', async () => {
+  it('are sent with their topic once, and reset with each connection [MQTT-3.3.2-8]', async () => {
     await begin({ limits: { outbox: { topicAliases: 10 } } });
     const options = { ...KEEP, properties: { topicAliasMaximum: 2 } };
     const c = await room.client('c', options);
@@ -272,7 +272,7 @@ describe('subscription identifiers', () => {
     expect(await back.messages()).toEqual([]);
   });
 
-  it('of a shared and a plain subscription come in a copy each', async () => {
+  it('of a shared and a plain subscription arrive in separate copies', async () => {
     await begin();
     const c = await room.client('c');
     await c.subscribe('$share/g/t', 1, { subscriptionIdentifier: 1 });
@@ -284,7 +284,7 @@ describe('subscription identifiers', () => {
 });
 
 describe('No Local', () => {
-  it('counts for each subscription: the others still bring own messages [MQTT-3.8.3-3]', async () => {
+  it("applies per subscription: others still deliver the client's own messages [MQTT-3.8.3-3]", async () => {
     await begin();
     const c = await room.client('c');
     await c.subscribe('t', 2, { noLocal: true, subscriptionIdentifier: 1 });
@@ -297,7 +297,7 @@ describe('No Local', () => {
     expect([...(other.properties?.subscriptionIdentifiers ?? [])].sort()).toEqual([1, 2]);
   });
 
-  it('holds for what was queued while the client was away', async () => {
+  it('applies to messages queued while the client was offline', async () => {
     await begin();
     const c = await room.client('c', KEEP);
     await c.subscribe('t', 1, { noLocal: true });
@@ -308,7 +308,7 @@ describe('No Local', () => {
   });
 });
 
-describe('while a commit is waited for', () => {
+describe('while a commit is pending', () => {
   it('nothing is acknowledged, and then everything in order [MQTT-4.6.0-2]', async () => {
     const diary = new Diary();
     await begin({ journal: diary });
@@ -340,7 +340,7 @@ describe('while a commit is waited for', () => {
     expect([...room.broker.clients()].map((c) => c.connected)).toEqual([true]);
   });
 
-  it('the will of a client that is lost before its CONNACK left is sent: an older one does not wait any more', async () => {
+  it('the will of a client lost before its CONNACK is published; an older will is no longer pending', async () => {
     const diary = new Diary();
     await begin({ journal: diary });
     const watcher = await room.client('watcher');
@@ -366,7 +366,7 @@ describe('while a commit is waited for', () => {
     expect(room.log.filter(({ id }) => id === 'SES-WILL' || id === 'SES-EXPIRED')).toEqual([]);
   });
 
-  it('a PUBCOMP that cannot be kept ends the connection and carries no failure; so does its repetition', async () => {
+  it('a PUBCOMP that cannot be stored closes the connection without a failure code, also on retry', async () => {
     const diary = new Diary();
     await begin({ journal: diary });
     for (const version of [4, 5] as const) {
@@ -389,7 +389,7 @@ describe('while a commit is waited for', () => {
     }
   });
 
-  it('a stored will is forgotten after what it brought was told, not before', async () => {
+  it('a stored will is deleted only after its effects are journalled', async () => {
     const diary = new Diary();
     await begin({ journal: diary });
     const keeper = await room.client('keeper', KEEP);
@@ -405,8 +405,8 @@ describe('while a commit is waited for', () => {
   });
 });
 
-describe('while rights are waited for', () => {
-  it('the will of a client that is back already does not take its new one out of the store', async () => {
+describe('while authorization is pending', () => {
+  it('the old will of a reconnected client does not remove its new one from the store', async () => {
     const diary = new Diary();
     let answer: (allowed: boolean) => void = () => {};
     await begin({ journal: diary, authorizer: { publish: () => new Promise((resolve) => (answer = resolve)) } });
@@ -419,7 +419,7 @@ describe('while rights are waited for', () => {
     expect(diary.told).toEqual([]);
   });
 
-  it('nothing behind a PUBLISH is handled, and DISCONNECT in the same write still keeps the will away [MQTT-3.1.4-5]', async () => {
+  it('packets after a PUBLISH wait; DISCONNECT in the same write still cancels the will [MQTT-3.1.4-5]', async () => {
     let answer: (allowed: boolean) => void = () => {};
     const pending = new Promise<boolean>((resolve) => {
       answer = resolve;
@@ -483,7 +483,7 @@ describe('while a client is being authenticated', () => {
     return client;
   }
 
-  it('of two with one client id the one that is let in last stays', async () => {
+  it('of two clients with the same id, the one accepted last stays', async () => {
     const door = new Door();
     await begin({ authenticator: door });
     const a = await knocking('c');
@@ -511,7 +511,7 @@ describe('while a client is being authenticated', () => {
     expect([...room.broker.clients()].map((c) => c.connected)).toEqual([true]);
   });
 
-  it('and leaves, its answer makes no client of it', async () => {
+  it('and disconnects, the late result creates no client', async () => {
     const door = new Door();
     await begin({ authenticator: door });
     const a = await knocking('c');

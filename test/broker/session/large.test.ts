@@ -44,7 +44,7 @@ it.each([
   [5, 0],
   [5, 1],
 ] as const)(
-  'messages of a %s client at QoS %i reach all kinds of receivers byte by byte',
+  'messages of a %s client at QoS %i reach all kinds of receivers unchanged',
   async (version, qos: Qos) => {
     room = await openRoom({ limits: { outbox: { writeBuffer: 64 << 20, queueLength: 10_000 } } });
     const client = await tcpClients();

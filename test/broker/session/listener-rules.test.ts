@@ -59,7 +59,7 @@ describe('rules of a listener', () => {
     );
   const subscribe = packet(0x82, Buffer.from([0, 1, 0]), field('s'), Buffer.from([2]));
 
-  test('max_qos is told, holds for publishes and lowers subscriptions, on its listener only', async () => {
+  test('max_qos is announced, applies to publishes and lowers subscriptions, on its listener only', async () => {
     const [plain, strict] = ports;
     expect((await talk(strict, [hello('a')])).includes(Buffer.from([0x24, 1]))).toBe(true);
     expect((await talk(strict, [hello('a'), subscribe])).includes(Buffer.from([0x90, 4, 0, 1, 0, 1]))).toBe(true);
@@ -73,7 +73,7 @@ describe('rules of a listener', () => {
     expect((await talk(plain, [hello('')]))[3]).toBe(0);
   });
 
-  test('use_username_as_clientid gives the client its username, and lets nobody in without one', async () => {
+  test('use_username_as_clientid uses the username as the id and refuses clients without one', async () => {
     const named = ports[2];
     expect((await talk(named, [hello('asked')]))[3]).toBe(0x87);
     const open = connect({ host: '127.0.0.1', port: named }, () => open.write(hello('asked', 'joe')));
@@ -82,7 +82,7 @@ describe('rules of a listener', () => {
     open.destroy();
   });
 
-  test('a payload above max_payload_size is acknowledged with 0x83 and has no effect, at QoS 0 without a word', async () => {
+  test('a payload above max_payload_size gets 0x83 and has no effect; at QoS 0 it is dropped silently', async () => {
     const [plain] = ports;
     const all = packet(0x82, Buffer.from([0, 1, 0]), field('t'), Buffer.from([0]));
     const said = await talk(plain, [
@@ -101,7 +101,7 @@ describe('rules of a listener', () => {
   });
 });
 
-test('clientid_prefix refuses what begins with something else', async () => {
+test('clientid_prefix refuses ids without the prefix', async () => {
   const gateway = await testGateway('listeners.tcp.bind = "127.0.0.1:0"\nmqtt.clientid_prefix = "dev-"');
   expect((await talk(gateway.port, [hello('dev-1')]))[3]).toBe(0);
   expect((await talk(gateway.port, [hello('other')]))[3]).toBe(0x87);

@@ -52,9 +52,9 @@ const OTHERS = [
   ['somebody without a name', { listener: 'tcp' }],
 ] as const;
 
-describe('a session that waits for its user', () => {
+describe('an offline session', () => {
   for (const [who, how] of OTHERS) {
-    it(`is neither continued nor ended by ${who}`, async () => {
+    it(`is neither resumed nor ended by ${who}`, async () => {
       const r = await room();
       await withQueue(r);
       for (const cleanStart of [true, false]) {
@@ -66,7 +66,7 @@ describe('a session that waits for its user', () => {
     });
   }
 
-  it('is continued by its user through another listener with the same password file', async () => {
+  it('is resumed by its user through another listener with the same password file', async () => {
     const r = await room();
     await withQueue(r);
     const back = await r.client('x', { ...KEEP, ...alice, listener: 'tcp.a2' });
@@ -81,7 +81,7 @@ describe('a session that waits for its user', () => {
     expect((await r.client('x', { ...KEEP, ...bob, listener: 'tcp.a' })).present).toBe(false);
   });
 
-  it('is for whoever comes with its client id where the configuration says so, as in mosquitto', async () => {
+  it('goes to any user with its client id if so configured, as in mosquitto', async () => {
     const r = await room({ limits: { sessionOwner: 'client_id' } });
     await withQueue(r);
     const other = await r.client('x', { ...KEEP, ...bob, listener: 'tcp.a' });
@@ -90,7 +90,7 @@ describe('a session that waits for its user', () => {
   });
 });
 
-it('a connected client with a kept session is not disturbed by another user, and who tries is told in the log now and then', async () => {
+it('another user cannot disturb a connected persistent session; attempts are logged, rate-limited', async () => {
   const r = await room();
   const client = await r.client('x', { ...KEEP, ...alice, listener: 'tcp.a' });
   for (const [, how] of OTHERS) await expect(r.client('x', how)).rejects.toThrow('CONNACK 133');
@@ -100,7 +100,7 @@ it('a connected client with a kept session is not disturbed by another user, and
   expect(told.map(({ fields }) => fields?.owner)).toEqual(['alice']);
 });
 
-it('a session that ends with its connection keeps nothing: another user takes the client id over and gets a session of its own', async () => {
+it('a non-persistent session reserves nothing: another user takes over the id with a new session', async () => {
   const r = await room();
   const client = await r.client('x', { ...alice, listener: 'tcp.a' });
   await client.subscribe('t', 1);
@@ -124,7 +124,7 @@ it('a stored session belongs to its user and realm after a restart', async () =>
   expect((await back.messages()).map((m) => m.payload)).toEqual(['queued']);
 });
 
-it('a session of a store that kept only names goes to the one user who can be meant, and to nobody where that is not certain', async () => {
+it('a session stored with only a user name goes to that user if unambiguous, otherwise to nobody', async () => {
   const stored = (clientId: string, username: string) => ({
     session: session(clientId, { username, expiryInterval: 3600 }),
     subscriptions: [],

@@ -63,7 +63,7 @@ class Place {
 const KEEP = { cleanStart: false, expiry: 3600 } as const;
 const keep = (version: Version) => (version === 5 ? { ...KEEP, version } : { cleanStart: false, version });
 
-describe('a session that is kept', () => {
+describe('a persistent session', () => {
   it.each([3, 4, 5] as const)(
     'survives a normal DISCONNECT in version %s; only its will is gone [MQTT-3.1.2-4]',
     async (version) => {
@@ -90,7 +90,7 @@ describe('a session that is kept', () => {
     },
   );
 
-  it('gets 100 messages of a shared subscription in order as fast as its window allows, without a timer between', async () => {
+  it('gets 100 shared subscription messages in order, as fast as its window allows, without timers', async () => {
     const { client } = bind(await room());
     const member = await client('m', KEEP);
     await member.subscribe('$share/g/t', 1);
@@ -148,7 +148,7 @@ describe('a session that is kept', () => {
     expect(broker.client('c')).toMatchObject({ inflight: 0, queued: 0 });
   });
 
-  it('continued by another user where a client id is the owner gives only what that user may read', async () => {
+  it('resumed by another user, if owned by client id, delivers only messages that user may read', async () => {
     const { room: r, client } = bind(await room({ limits: { sessionOwner: 'client_id' } }));
     const a = await client('x', { ...KEEP, username: 'a' });
     await a.subscribe('t/#', 1);
@@ -162,7 +162,7 @@ describe('a session that is kept', () => {
     expect((await b.messages()).map((m) => m.payload)).toEqual(['o']);
   });
 
-  it('gets nothing that its rights forbid now, neither queued nor in flight', async () => {
+  it('gets nothing that its permissions forbid now, neither queued nor in flight', async () => {
     const { room: r, client } = bind(await room());
     const c = await client('c', KEEP);
     await c.subscribe('t/#', 1);
@@ -229,7 +229,7 @@ describe('shared subscriptions', () => {
     expect(got.sort()).toEqual(Array.from({ length: 10 }, (_, n) => `${n}`));
   });
 
-  it('give what a member has not acknowledged to another one when its session ends', async () => {
+  it("move a member's unacknowledged messages to another member when its session ends", async () => {
     const { client } = bind(await room());
     const a = await client('a');
     await a.subscribe('$share/g/t', 1);
@@ -257,7 +257,7 @@ describe('shared subscriptions', () => {
 });
 
 describe('over a restart', () => {
-  it('names with quotes, SQL and emoji and payloads with any byte are text like others', async () => {
+  it('names with quotes, SQL and emoji, and payloads with any byte, survive unchanged', async () => {
     const place = new Place();
     const names = [
       "x'); DROP TABLE session;--",
@@ -289,7 +289,7 @@ describe('over a restart', () => {
     expect(topics.sort()).toEqual(names.map((name) => `r/${name}`).sort());
   });
 
-  it('a will of a client that said goodbye is gone; one of a client that does not come back is sent once', async () => {
+  it('a will is gone after DISCONNECT, and is sent once if its client does not return', async () => {
     const place = new Place();
     const will = (topicName: string) =>
       ({ topicName, payload: Buffer.from('x'), qos: 1, retain: false, properties: null, delayInterval: 0 }) as const;
@@ -310,7 +310,7 @@ describe('over a restart', () => {
     expect(await again.messages()).toEqual([]);
   });
 
-  it('what was in flight goes to its subscriber again with DUP and its id, and not to the publisher [MQTT-4.4.0-1]', async () => {
+  it('in-flight messages are resent with DUP and their id, to the subscriber only [MQTT-4.4.0-1]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     const c = await before.client('c', KEEP);
@@ -324,7 +324,7 @@ describe('over a restart', () => {
     expect(await publisher.messages()).toEqual([]);
   });
 
-  it('what a member of a shared subscription does not finish still goes to another one when its session ends [MQTT-4.8.2-5]', async () => {
+  it('unfinished shared messages still move to another member when a session ends [MQTT-4.8.2-5]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     const gone = await before.client('gone', { cleanStart: false, expiry: 60 });
@@ -344,7 +344,7 @@ describe('over a restart', () => {
     expect((await heir.messages()).map((m) => m.payload)).toEqual(['sent', 'queued']);
   });
 
-  it('a member whose session ended meanwhile leaves its messages to a member that is restored after it [MQTT-4.8.2-5]', async () => {
+  it('messages of a member that expired meanwhile go to a member restored after it [MQTT-4.8.2-5]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     const gone = await before.client('gone', { cleanStart: false, expiry: 60 });
@@ -361,7 +361,7 @@ describe('over a restart', () => {
     expect(await (await later.client('other', KEEP)).messages()).toEqual([]);
   });
 
-  it('a will that came due with the end of its session reaches a session that is restored after it [MQTT-3.1.2-8]', async () => {
+  it('a will that became due as its session ended reaches a session restored after it [MQTT-3.1.2-8]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     const will = {
@@ -385,7 +385,7 @@ describe('over a restart', () => {
     expect(await (await later.client('watcher', KEEP)).messages()).toEqual([]);
   });
 
-  it('a Will Delay goes on while the broker is down, and the will is published once [MQTT-3.1.3-9]', async () => {
+  it('a Will Delay continues while the broker is down, and the will is published once [MQTT-3.1.3-9]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     const watcher = await before.client('watcher', KEEP);
@@ -410,7 +410,7 @@ describe('over a restart', () => {
     expect(await (await later.client('watcher', KEEP)).messages()).toEqual([]);
   });
 
-  it('the grace of a will after a crash begins once, however often the gateway crashes again', async () => {
+  it('the grace period of a will after a crash begins once, however often the gateway crashes again', async () => {
     const place = new Place();
     const before = bind(await place.next());
     await (await before.client('watcher', KEEP)).subscribe('will', 1);
@@ -458,7 +458,7 @@ describe('over a restart', () => {
   const JUMPS = { 'an hour on': 3_600_000, 'an hour back': -3_600_000, 'to 1970': -Date.UTC(2026, 0, 1) } as const;
 
   for (const [how, byMs] of Object.entries(JUMPS)) {
-    it(`what waits expires by what has passed when the wall clock jumps ${how} [MQTT-3.3.2-6]`, async () => {
+    it(`queued messages expire by elapsed time when the wall clock jumps ${how} [MQTT-3.3.2-6]`, async () => {
       const place = new Place();
       const room = await place.next();
       await expiring(room);
@@ -475,7 +475,7 @@ describe('over a restart', () => {
     });
   }
 
-  it('a session ends at the time it would have ended without it, not later [MQTT-3.1.2-23]', async () => {
+  it('a session expires at its original time, not later [MQTT-3.1.2-23]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     await (await before.client('short', { cleanStart: false, expiry: 100 })).drop();
@@ -487,7 +487,7 @@ describe('over a restart', () => {
     expect((await after.client('long', { cleanStart: false, expiry: 300 })).present).toBe(true);
   });
 
-  it('Message Expiry goes on while the broker is down: what is over is gone, the rest says what is left [MQTT-3.3.2-5] [MQTT-3.3.2-6]', async () => {
+  it('downtime counts towards Message Expiry and the remaining interval [MQTT-3.3.2-5] [MQTT-3.3.2-6]', async () => {
     const place = new Place();
     const before = bind(await place.next());
     const c = await before.client('c', KEEP);
@@ -563,7 +563,7 @@ describe('over a restart', () => {
 });
 
 describe('retained messages', () => {
-  it('that expire are swept though nobody asks for them', async () => {
+  it('that expire are swept even if they are never read', async () => {
     const { room: r, client } = bind(await room());
     const publisher = await client('p');
     for (let n = 0; n < 2000; n++)
@@ -575,7 +575,7 @@ describe('retained messages', () => {
     expect(r.metric('retained_bytes')).toBe(0);
   });
 
-  it('all reach a slow subscriber of #, whatever its queue may hold', async () => {
+  it('all reach a slow subscriber of #, regardless of its queue limit', async () => {
     const { client } = bind(await room({ limits: { outbox: { queueLength: 100, inflight: 10 } } }));
     const publisher = await client('p');
     for (let n = 0; n < 1000; n++) publisher.publish(`t/${n}`, 'x', 0, { retain: true });

@@ -21,7 +21,7 @@ const OPTIONS = { qos: 1, noLocal: false, retainAsPublished: false, retainHandli
 const PRESET = [{ clientId: 'device', subscriptions: [{ topicFilter: 'down/#', ...OPTIONS }] }];
 const KEEP = { cleanStart: false, expiry: 3600 } as const;
 
-it('a preset session keeps messages for a client that has never been here', async () => {
+it('a preset session keeps messages for a client that has never connected', async () => {
   const r = await room();
   r.broker.preset(PRESET);
   await (await r.client('p')).published('down/a', 'x', 1);
@@ -30,7 +30,7 @@ it('a preset session keeps messages for a client that has never been here', asyn
   expect(await device.message()).toMatchObject({ topic: 'down/a', payload: 'x', qos: 1 });
 });
 
-it('a preset session belongs to the first user that continues it', async () => {
+it('a preset session belongs to the first user that resumes it', async () => {
   const r = await room();
   r.broker.preset(PRESET);
   const password = Buffer.from('p');
@@ -39,7 +39,7 @@ it('a preset session belongs to the first user that continues it', async () => {
   await expect(r.client('device', { ...KEEP, username: 'second', password })).rejects.toThrow('CONNACK 133');
 });
 
-it('a preset session that is there already is left as it is', async () => {
+it('an existing preset session is left unchanged', async () => {
   const r = await room();
   const device = await r.client('device', KEEP);
   await device.subscribe('own', 1);
@@ -55,7 +55,7 @@ it('a clean start ends a preset session', async () => {
   expect([...r.broker.subscriptions('device')]).toEqual([]);
 });
 
-it('what a preset session has kept is there after a restart, for whoever comes first', async () => {
+it("a preset session's messages survive a restart and go to the first client that resumes it", async () => {
   const path = storePath();
   cleanups.push(() => rmSync(dirname(dirname(path)), { recursive: true, force: true }));
   const clock = new FakeClock(Date.now());

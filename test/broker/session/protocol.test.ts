@@ -62,7 +62,7 @@ describe('an acknowledgement of the wrong kind', () => {
     },
   );
 
-  it('for a packet identifier that waits for nothing is no error: it may be a repetition', async () => {
+  it('for an unused packet identifier is not an error: it may be a retransmission', async () => {
     await begin();
     const client = await room.client('c');
     client.ack(PUBACK, 7);
@@ -75,7 +75,7 @@ describe('an acknowledgement of the wrong kind', () => {
 
 describe('a malformed topic filter', () => {
   it.each(['', '#a', 'a#b', 'a/#/b', 'a+', '$share/g', '$share//t', '$share/g+/t'])(
-    '"%s" in SUBSCRIBE or UNSUBSCRIBE closes the connection and changes nothing [MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.3-1] [MQTT-4.8.2-1] [MQTT-4.8.2-2]',
+    '"%s" in (UN)SUBSCRIBE only disconnects [MQTT-4.7.1-1] [MQTT-4.7.1-2] [MQTT-4.7.3-1] [MQTT-4.8.2-1] [MQTT-4.8.2-2]',
     async (topicFilter) => {
       await begin();
       const option = { qos: 0, noLocal: false, retainAsPublished: false, retainHandling: 0 } as const;
@@ -98,14 +98,14 @@ describe('a malformed topic filter', () => {
     },
   );
 
-  it('is told from one that is well-formed and not accepted', async () => {
+  it('is distinguished from a well-formed one that is refused', async () => {
     await begin({ limits: { maxTopicLevels: 2 } });
     const client = await room.client('c');
     expect(await client.subscribe('a/b/c')).toBe(0x8f);
   });
 });
 
-it('AUTH from a client that named no method, or in a packet without one, is a protocol error [MQTT-4.12.0-7]', async () => {
+it("AUTH is a protocol error if it or the client's CONNECT has no method [MQTT-4.12.0-7]", async () => {
   await begin();
   for (const properties of [null, { authenticationMethod: 'X' }]) {
     const client = await room.client('c');
@@ -171,7 +171,7 @@ describe('a message of a shared subscription that is too large for one member', 
     expect(room.broker.client('limited')).toMatchObject({ inflight: 0, queued: 0 });
   });
 
-  it('is dropped when it is too large for all of them, and nothing goes round', async () => {
+  it('is dropped when it is too large for all of them, without looping', async () => {
     await begin();
     for (const id of ['a', 'b', 'c']) await (await room.client(id, { ...KEEP, ...small })).subscribe('$share/g/t', 2);
     const publisher = await room.client('p');

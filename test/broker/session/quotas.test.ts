@@ -53,10 +53,10 @@ async function watched(): Promise<{ all: RoomClient; mark: RoomClient }> {
   return { all, mark: await room.client('mark') };
 }
 
-describe('publishes a second', () => {
+describe('publishes per second', () => {
   const ten = (from: number, to: number): string[] => Array.from({ length: to - from }, (_, i) => String(from + i));
 
-  test('delayed: all of them come, in order, in their time; nobody else waits', async () => {
+  test('delayed: all arrive in order, at the allowed rate; other clients do not wait', async () => {
     await place([{ publishes: 10, username: 'joe' }]);
     const { all, mark } = await watched();
     const joe = await room.client('joe', { username: 'joe' });
@@ -70,7 +70,7 @@ describe('publishes a second', () => {
     expect(room.broker.quotas()).toMatchObject([{ name: 'q', scopes: 1, limits: { publishes: 10 } }]);
   });
 
-  test('one client alone gets no more by many packets in one chunk, and QoS 1 is answered in order', async () => {
+  test("many packets in one chunk do not raise a client's rate, and QoS 1 is acknowledged in order", async () => {
     await place([{ publishes: 5, burst: 2 }]);
     const a = await room.client('a');
     for (let i = 0; i < 12; i++) a.publish('t', 'x', 1);
@@ -81,7 +81,7 @@ describe('publishes a second', () => {
     expect(await a.packet(PUBACK)).toMatchObject({ packetId: 12 });
   });
 
-  test('shared by all of a user, who are served in turn', async () => {
+  test('shared by all clients of a user, which are served in turn', async () => {
     await place([{ publishes: 2, per: 'user' }]);
     const { all, mark } = await watched();
     const clients = [];
@@ -100,7 +100,7 @@ describe('publishes a second', () => {
     expect(await came(all, mark)).toHaveLength(4);
   });
 
-  test('dropped: QoS 0 is, with its alias kept; QoS 1 waits', async () => {
+  test('dropped: QoS 0 is dropped but its alias is kept; QoS 1 waits', async () => {
     await place([{ publishes: 1, action: 'drop' }]);
     const { all, mark } = await watched();
     const a = await room.client('a');
@@ -126,7 +126,7 @@ describe('publishes a second', () => {
     expect(await came(all, mark)).toEqual(['0', '1', '2']);
   });
 
-  test('other quotas hold at once, and a client that waits does not wait for the old one', async () => {
+  test('changed quotas apply immediately, also to a waiting client', async () => {
     await place([{ publishes: 1, burst: 1 }]);
     const { all, mark } = await watched();
     const a = await room.client('a');
@@ -141,7 +141,7 @@ describe('publishes a second', () => {
   });
 });
 
-test('bytes a second are those of whole packets; one that is larger than the rate comes through', async () => {
+test('bytes per second count whole packets; a packet larger than the rate still passes', async () => {
   await place([{ bytes: 1000 }]);
   const { all, mark } = await watched();
   const a = await room.client('a');
@@ -154,8 +154,8 @@ test('bytes a second are those of whole packets; one that is larger than the rat
   expect(await came(all, mark)).toEqual(['small']);
 });
 
-describe('connects a second', () => {
-  test('of an address are judged before anybody is authenticated, and wait or are refused', async () => {
+describe('connects per second', () => {
+  test('of an address are checked before authentication, and wait or are refused', async () => {
     let asked = 0;
     await place([{ per: 'address', connects: 1 }], {
       authenticator: {
@@ -206,7 +206,7 @@ describe('connects a second', () => {
     await room.client('a');
   });
 
-  test('of IPv6 are those of a network of 64 bits', async () => {
+  test('of IPv6 addresses are counted per /64 network', async () => {
     await place([{ per: 'address', connects: 1, action: 'disconnect' }]);
     await room.client('a', { remoteAddress: '2001:db8:0:1::5' });
     const next = room.open(5, 'test', '2001:db8:0:1:ffff::6');
@@ -216,7 +216,7 @@ describe('connects a second', () => {
   });
 });
 
-describe('what is there at the same time', () => {
+describe('concurrent resources', () => {
   test('subscriptions of a user: more get 0x97 until one ends, also by the end of a session', async () => {
     await place([{ per: 'user', subscriptions: 2 }]);
     const a = await room.client('a', { username: 'joe' });
@@ -238,7 +238,7 @@ describe('what is there at the same time', () => {
     expect([await fresh.subscribe('1'), await fresh.subscribe('2')]).toEqual([0, 0]);
   });
 
-  test('sessions of an address: a new one is refused with 0x97, one that is there goes on', async () => {
+  test('sessions of an address: a new one is refused with 0x97, an existing one resumes', async () => {
     await place([{ per: 'address', sessions: 1 }]);
     const keep = { remoteAddress: '10.0.0.1', cleanStart: false, expiry: 60 };
     const a = await room.client('a', keep);
@@ -252,7 +252,7 @@ describe('what is there at the same time', () => {
     await room.client('b', keep);
   });
 
-  test('retained messages of a client: a new topic is refused, a new value and room are not', async () => {
+  test('retained messages of a client: a new topic is refused; updates and removals are allowed', async () => {
     await place([{ retained: 2 }]);
     const [a, b] = [await room.client('a'), await room.client('b')];
     const put = (client: RoomClient, topic: string, payload = 'x') =>
@@ -272,7 +272,7 @@ describe('what is there at the same time', () => {
     expect(await put(b, '5')).not.toBe(0x97);
   });
 
-  test('messages in flight: a client whose answers wait is not read, or has to go', async () => {
+  test('messages in flight: a client with pending acknowledgements is paused or disconnected', async () => {
     await place([
       { inflight: 2, username: 'slow' },
       { name: 'r', inflight: 2, username: 'rude', action: 'disconnect' },
@@ -300,7 +300,7 @@ describe('what is there at the same time', () => {
   });
 });
 
-test('a client that goes on asking for what is refused is not read for a moment; others of its scope are', async () => {
+test('a client that repeats refused requests is paused briefly; others in its scope are not', async () => {
   await place([{ per: 'listener', retained: 1, subscriptions: 2 }]);
   const { all, mark } = await watched();
   const a = await room.client('a');
@@ -318,7 +318,7 @@ test('a client that goes on asking for what is refused is not read for a moment;
   expect(await came(all, mark)).toEqual(['late']);
 });
 
-test('scopes are forgotten when nothing of them is left', async () => {
+test('empty scopes are removed', async () => {
   await place([{ publishes: 5, per: 'client' }]);
   for (let i = 0; i < 20; i++) {
     const client = await room.client(`c${i}`);

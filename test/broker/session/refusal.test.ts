@@ -94,7 +94,7 @@ async function unsubscribe(client: RoomClient, topicFilter: string): Promise<num
 }
 
 describe.each(VERSIONS)('while the disk fails, version %i', (version) => {
-  it('a new session that is to be kept is refused, and there is none afterwards [MQTT-3.2.2-6]', async () => {
+  it('a new persistent session is refused and not created [MQTT-3.2.2-6]', async () => {
     const place = await Place.open();
     place.fail();
     // The first one finds out that nothing can be written, the second is refused before anything is tried.
@@ -125,7 +125,7 @@ describe.each(VERSIONS)('while the disk fails, version %i', (version) => {
     expect(await watcher.messages()).toEqual([]);
   });
 
-  it('a session that is stored goes on, and one that is not to be kept begins', async () => {
+  it('a stored session resumes, and a non-persistent one starts', async () => {
     const place = await Place.open();
     await (await place.room.client('kept', keep(version))).drop();
     place.fail();
@@ -149,7 +149,7 @@ describe.each(VERSIONS)('while the disk fails, version %i', (version) => {
     expect(await first.messages()).toEqual([]);
   });
 
-  it('a subscription of a kept session is refused and not in force; one that is stored is granted again [MQTT-3.9.3-1]', async () => {
+  it("a persistent session's new subscription is refused; a stored one is granted again [MQTT-3.9.3-1]", async () => {
     const place = await Place.open();
     const client = await place.room.client('c', keep(version));
     expect(await client.subscribe('stored', 1)).toBe(1);
@@ -164,7 +164,7 @@ describe.each(VERSIONS)('while the disk fails, version %i', (version) => {
     expect((await place.crashed()).subscriptions('c')).toEqual(['first', 'stored']);
   });
 
-  it('a subscription brings no stored messages when it could not be stored', async () => {
+  it('a subscription delivers no stored messages when it could not be stored', async () => {
     const place = await Place.open();
     const publisher = await place.room.client('p');
     await publisher.published('r', 'x', 1, { retain: true });
@@ -174,7 +174,7 @@ describe.each(VERSIONS)('while the disk fails, version %i', (version) => {
     expect(await client.messages()).toEqual([]);
   });
 
-  it('two SUBSCRIBE packets for one filter on their way are both refused', async () => {
+  it('two pending SUBSCRIBE packets for one filter are both refused', async () => {
     const place = await Place.open();
     const client = await place.room.client('c', keep(version));
     place.fail();
@@ -186,7 +186,7 @@ describe.each(VERSIONS)('while the disk fails, version %i', (version) => {
     expect(place.subscriptions('c')).toEqual([]);
   });
 
-  it('the end of a subscription is not acknowledged, and it stays [MQTT-3.10.4-4]', async () => {
+  it('UNSUBSCRIBE is not acknowledged, and the subscription stays [MQTT-3.10.4-4]', async () => {
     const place = await Place.open();
     const client = await place.room.client('c', keep(version));
     await client.subscribe('t', 1);
@@ -267,7 +267,7 @@ describe.each(VERSIONS)('QoS 2, version %i', (version) => {
     return came;
   }
 
-  it('what a failing disk has not taken arrives once after it recovers, whatever became of the connection [MQTT-4.3.3-10]', async () => {
+  it('a message the disk failed to store arrives once after recovery, connected or not [MQTT-4.3.3-10]', async () => {
     const place = await Place.open();
     const { reader, live } = await listeners(place);
     const publisher = await place.room.client('p', keep(version));
@@ -283,7 +283,7 @@ describe.each(VERSIONS)('QoS 2, version %i', (version) => {
     expect((await reader.messages()).map((m) => m.payload)).toEqual(each);
   });
 
-  it('a full store refuses before anybody has the message, and remembers no identifier of it', async () => {
+  it('a full store refuses a message before any delivery, and does not keep its identifier', async () => {
     const place = await Place.open(storePath(), { maxSize: 512 * 1024 });
     const { reader, live } = await listeners(place);
     await reader.drop();
@@ -304,7 +304,7 @@ describe.each(VERSIONS)('QoS 2, version %i', (version) => {
   });
 });
 
-it('a 3.1.1 publisher to a kept session gets no PUBACK while the disk fails, and is closed', async () => {
+it('a 3.1.1 publisher to a persistent session gets no PUBACK while the disk fails, and is closed', async () => {
   const place = await Place.open();
   const reader = await place.room.client('reader', KEEP);
   await reader.subscribe('t', 1);
@@ -316,7 +316,7 @@ it('a 3.1.1 publisher to a kept session gets no PUBACK while the disk fails, and
   expect(came.filter((p) => p.type === PUBACK || p.type === DISCONNECT)).toEqual([]);
 });
 
-it('a disk that hangs holds back what waits for it, and nobody else', async () => {
+it('a hanging disk delays only the clients that depend on it', async () => {
   const place = await Place.open();
   const reader = await place.room.client('reader', KEEP);
   await reader.subscribe('t', 1);
@@ -357,7 +357,7 @@ describe('while the store is full', () => {
     return { place, asker };
   }
 
-  it('new sessions, subscriptions and retained topics are refused, counted and told once in ten seconds', async () => {
+  it('new sessions, subscriptions and retained topics are refused, counted and logged once per 10 s', async () => {
     const { place, asker } = await full();
     const { room } = place;
     for (let n = 0; n < 5; n++) expect(await place.connect(`new${n}`, KEEP)).toBe(0x97);
@@ -378,7 +378,7 @@ describe('while the store is full', () => {
     expect((await again.messages()).map((m) => m.payload)).toEqual(['new']);
   });
 
-  it('subscriptions end, acknowledgements count, and room makes it take more by itself', async () => {
+  it('unsubscribing and acknowledging still work, and it recovers automatically when there is room', async () => {
     const { place, asker } = await full();
     expect(await unsubscribe(asker, 'own')).toBe(0);
     const reader = await place.room.client('reader', KEEP);
@@ -388,7 +388,7 @@ describe('while the store is full', () => {
     expect(await place.connect('new', KEEP)).toBe(0);
   });
 
-  it('a message of a shared subscription still moves to another member when its session ends [MQTT-4.8.2-5]', async () => {
+  it('a shared message still moves to another member when its session ends [MQTT-4.8.2-5]', async () => {
     const place = await Place.open(storePath(), { maxSize: 512 * 1024 });
     const { room } = place;
     for (const clientId of ['gone', 'heir']) {
@@ -407,7 +407,7 @@ describe('while the store is full', () => {
     expect((await heir.messages()).map((m) => m.payload).sort()).toEqual(['0', '1', '2', '3']);
   });
 
-  it('a will still reaches a kept session: CONNACK promised it', async () => {
+  it('a will still reaches a persistent session: CONNACK promised it', async () => {
     const place = await Place.open(storePath(), { maxSize: 512 * 1024 });
     const { room } = place;
     const will = {

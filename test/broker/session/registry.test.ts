@@ -23,7 +23,7 @@ function restored(clientId: string, more: Partial<RestoredSession> & { expiresAt
   };
 }
 
-it('sessions that were away already are not written again; those that were connected count from now', async () => {
+it('sessions that were already offline are not rewritten; connected ones start expiring now', async () => {
   const clock = new FakeClock();
   const expiresAt = clock.now() + 100_000;
   const sessions = [restored('away', { expiresAt }), restored('was here')];
@@ -50,7 +50,7 @@ it('sessions that ended meanwhile are gone, with their subscriptions, and their 
   expect(room.metric('subscriptions')).toBe(1);
 });
 
-it('messages come again by what the store says of each: PUBREL, DUP under the old id, or for the first time', async () => {
+it('messages resume from their stored state: PUBREL, DUP with the old id, or first delivery', async () => {
   const sessions = [
     restored('c', {
       queue: [

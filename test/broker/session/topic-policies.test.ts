@@ -21,7 +21,7 @@ describe('a rewrite rule', () => {
     { ...ANY, from: 'new/#', to: 'elsewhere' },
   ];
 
-  test('gives publishes, retained messages and filters another topic, once', async () => {
+  test('rewrites publishes, retained messages and filters once', async () => {
     await place({ rewrite: rules });
     const [a, b] = [await room.client('a'), await room.client('b')];
     await b.subscribe('old/x/#', 1);
@@ -34,7 +34,7 @@ describe('a rewrite rule', () => {
     expect([...room.broker.subscriptions('b')].map((s) => s.topicFilter)).toEqual(['new/x/#']);
   });
 
-  test('holds for topics by alias, and leaves others in one chunk as they are', async () => {
+  test('applies to aliased topics, and leaves others in the same chunk unchanged', async () => {
     await place({ rewrite: rules });
     const [a, b] = [await room.client('a'), await room.client('b')];
     await b.subscribe('#');
@@ -62,7 +62,7 @@ describe('a rewrite rule', () => {
     ]);
   });
 
-  test('leads nobody around rights: those of the new topic count, for publishes, filters and wills', async () => {
+  test('cannot bypass permissions: the new topic is checked for publishes, filters and wills', async () => {
     await place(
       { rewrite: [{ ...ANY, from: 'open/#', to: 'secret/{1}' }] },
       {
@@ -90,7 +90,7 @@ describe('a rewrite rule', () => {
     expect(await b.message()).toMatchObject({ topic: 'fine' });
   });
 
-  test('is forgotten and found again with the configuration and with rights', async () => {
+  test('is re-evaluated when the configuration or permissions change', async () => {
     await place({ rewrite: rules });
     const [a, b] = [await room.client('a'), await room.client('b')];
     await b.subscribe('#');
@@ -107,7 +107,7 @@ describe('a rewrite rule', () => {
     expect(await a.published('old/x/y', '4', 1)).toBe(0x87);
   });
 
-  test('waits for a source of rights that answers later, in order', async () => {
+  test('waits for a source of permissions that answers later, in order', async () => {
     await place({ rewrite: rules }, { authorizer: { publish: (_, topic) => Promise.resolve(topic !== 'new/no/y') } });
     const [a, b] = [await room.client('a'), await room.client('b')];
     await b.subscribe('#');
@@ -117,7 +117,7 @@ describe('a rewrite rule', () => {
     expect(came.map(({ topic }) => topic)).toEqual(['new/x/y', 'plain', 'new/x/z']);
   });
 
-  test('with the name of a client goes nowhere where the name is no topic level', async () => {
+  test("with a client's name delivers nothing if the name is not a valid topic level", async () => {
     await place({ rewrite: [{ ...ANY, from: 'me/#', to: 'clients/%c/{1}' }] });
     const b = await room.client('b');
     await b.subscribe('#');
@@ -131,7 +131,7 @@ describe('a rewrite rule', () => {
     expect(await b.message()).toMatchObject({ topic: 'clients/{1}/t' });
   });
 
-  test('is for its listener and its user', async () => {
+  test('applies only to its listener and user', async () => {
     await place({
       rewrite: [
         { ...ANY, from: 'a', to: 'l', listener: 'second' },
@@ -148,7 +148,7 @@ describe('a rewrite rule', () => {
     expect(await b.message()).toMatchObject({ topic: 'a' });
   });
 
-  test('takes a shared filter apart, ends what it has begun, and refuses a filter that is none', async () => {
+  test('handles shared filters and UNSUBSCRIBE, and refuses an invalid filter', async () => {
     await place({
       rewrite: [
         { ...ANY, from: 'x/+/+', to: '{1}/{2}' },
@@ -172,7 +172,7 @@ describe('a mount point', () => {
     ['each', 'u/%u/'],
   ]);
 
-  test('keeps the topics of its clients apart and is never seen by them', async () => {
+  test('isolates the topics of its clients and is invisible to them', async () => {
     await place({ mounts });
     const a = await room.client('a', { listener: 'one' });
     const b = await room.client('b', { listener: 'one' });
@@ -197,7 +197,7 @@ describe('a mount point', () => {
     expect(await b.message()).toMatchObject({ topic: 'end' });
   });
 
-  test('is outermost: no rule, shared filter or name of a topic leads out of it', async () => {
+  test('is applied last: no rule, shared filter or topic name escapes it', async () => {
     await place({ mounts, exclusive: true, rewrite: [{ ...ANY, from: 'out/#', to: 'n/{1}' }] });
     const a = await room.client('a', { listener: 'one' });
     const root = await room.client('root');
@@ -212,7 +212,7 @@ describe('a mount point', () => {
     expect(filters).toEqual(['$share/g/m/#', '$exclusive/m/#', 'm/$SYS/#', 'm/n/#']);
   });
 
-  test('made of a name refuses names that would be more than a level, before anything is opened', async () => {
+  test('built from a name refuses names that span levels, before anything is opened', async () => {
     await place({ mounts });
     for (const username of ['+', '#', 'a/b', '', null]) {
       const client = room.open(5, 'each');
@@ -226,7 +226,7 @@ describe('a mount point', () => {
     expect(await root.message()).toMatchObject({ topic: 'u/joe/t' });
   });
 
-  test('does not give a session that comes back elsewhere what it subscribed before', async () => {
+  test('does not serve the old subscriptions of a session that resumes under another mount point', async () => {
     await place({ mounts });
     const root = await room.client('root');
     const one = await room.client('a', { listener: 'one', cleanStart: false, expiry: 100 });
@@ -242,7 +242,7 @@ describe('a mount point', () => {
     expect(await two.message()).toMatchObject({ topic: 'y', payload: 'mine' });
   });
 
-  test('holds for wills, and a client whose mount point changes is closed', async () => {
+  test('applies to wills, and a client whose mount point changes is closed', async () => {
     await place({ mounts });
     const root = await room.client('root');
     await root.subscribe('#');
@@ -254,7 +254,7 @@ describe('a mount point', () => {
   });
 });
 
-describe('a subscription by configuration', () => {
+describe('a configured subscription', () => {
   test.each(['$share/g/', '$exclusive/'])('with %s receives under a mount point', async (prefix) => {
     await place({
       autoSubscribe: [{ ...AUTO, topic: `${prefix}a` }],
@@ -267,7 +267,7 @@ describe('a subscription by configuration', () => {
     expect(await a.message()).toMatchObject({ topic: 'a', payload: 'one' });
   });
 
-  test('is there behind the CONNACK, with retained messages, and once', async () => {
+  test('is made once, after CONNACK, with retained messages', async () => {
     await place({
       autoSubscribe: [
         { ...AUTO, topic: 'c/%c/#' },
@@ -286,7 +286,7 @@ describe('a subscription by configuration', () => {
     expect([...room.broker.subscriptions('dev')]).toHaveLength(1);
   });
 
-  test('is not given to a name that would be a wildcard, nor against rights', async () => {
+  test('is skipped if the name would be a wildcard or permissions deny it', async () => {
     await place(
       { autoSubscribe: [{ ...AUTO, topic: 'c/%c' }] },
       { denyAction: 'disconnect', authorizer: { subscribe: (_, filter) => filter !== 'c/no' } },
@@ -302,7 +302,7 @@ describe('a subscription by configuration', () => {
 });
 
 describe('an exclusive subscription', () => {
-  test('is one client’s until it unsubscribes or its session ends; ordinary ones go on', async () => {
+  test('belongs to one client until it unsubscribes or its session ends; ordinary ones are unaffected', async () => {
     await place({ exclusive: true });
     const [a, b, c] = [await room.client('a'), await room.client('b'), await room.client('c')];
     expect(await a.subscribe('$exclusive/t/+', 1)).toBe(1);
@@ -321,7 +321,7 @@ describe('an exclusive subscription', () => {
     expect(room.metric('exclusive_subscriptions')).toBe(1);
   });
 
-  test('is judged by the filter behind the prefix, and cannot be shared', async () => {
+  test('is authorized by the filter after the prefix, and cannot be shared', async () => {
     const asked: string[] = [];
     const subscribe = (_: unknown, filter: string): boolean => {
       asked.push(filter);
@@ -335,7 +335,7 @@ describe('an exclusive subscription', () => {
     expect(await a.subscribe('$exclusive/')).toBe(0x8f);
   });
 
-  test('beside an ordinary one of the same client leaves the other one when it ends', async () => {
+  test('and an ordinary one of the same client end independently', async () => {
     await place({ exclusive: true });
     const [a, b] = [await room.client('a'), await room.client('b')];
     for (const [kept, ended] of [
@@ -365,7 +365,7 @@ describe('an exclusive subscription', () => {
     expect(await b.subscribe('$exclusive/t')).toBe(0);
   });
 
-  test('without the setting is a filter like others', async () => {
+  test('is an ordinary filter if the feature is off', async () => {
     room = await openRoom();
     const [a, b] = [await room.client('a'), await room.client('b')];
     expect(await a.subscribe('$exclusive/t')).toBe(0);

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 import { Ledger } from '../../../src/base/ledger.ts';
 import { TopicVerdicts, UNKNOWN, Verdicts } from '../../../src/broker/session/verdicts.ts';
 
-it('verdicts are remembered by topic, of long topics only the last one', () => {
+it('verdicts are cached by topic; for long topics only the last one', () => {
   const verdicts = new Verdicts(new Ledger());
   const long = (n: number): string => `${n}/${'x'.repeat(60_000)}`;
   verdicts.set('a', true);
@@ -16,7 +16,7 @@ it('verdicts are remembered by topic, of long topics only the last one', () => {
   expect([verdicts.get('a'), verdicts.get(long(2))]).toEqual([undefined, undefined]);
 });
 
-it('verdicts of many topics are forgotten rather than kept without bound', () => {
+it('the verdict cache evicts entries rather than grow without bound', () => {
   const verdicts = new Verdicts(new Ledger());
   for (let n = 0; n < 5000; n++) verdicts.set(`t/${n}`, true);
   const known = Array.from({ length: 5000 }, (_, n) => verdicts.get(`t/${n}`)).filter((v) => v !== undefined).length;
@@ -24,7 +24,7 @@ it('verdicts of many topics are forgotten rather than kept without bound', () =>
   expect(verdicts.get('t/4999')).toBe(true);
 });
 
-it('verdicts by serial are remembered for topics in a row, and forgotten rather than kept without bound or mixed up', () => {
+it('verdicts by serial are cached for consecutive topics, bounded and never mixed up', () => {
   const verdicts = new TopicVerdicts(new Ledger());
   for (let serial = 1; serial <= 3000; serial++) verdicts.set(serial, serial % 3 === 0);
   for (let serial = 1; serial <= 3000; serial++) expect(verdicts.get(serial)).toBe(serial % 3 === 0 ? 1 : 0);

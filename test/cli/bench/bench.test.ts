@@ -119,7 +119,7 @@ describe('a load', () => {
     expect(result).toMatchObject({ sent: 2000, received: 0, stalled: false });
   });
 
-  it('at a rate sends what is due', async () => {
+  it('at a fixed rate sends the expected number', async () => {
     const result = await new LoadRun(options({ rate: 5000, count: 500 }), null).run();
     expect(result).toMatchObject({ sent: 500, received: 500, lost: 0 });
     expect(result.latencyUs.p50).toBeGreaterThan(0);
@@ -164,7 +164,7 @@ async function passer(change: (chunk: Buffer) => Buffer): Promise<{ port: number
 }
 
 describe('a load over a broker that fails', () => {
-  it('counts what is lost and ends', async () => {
+  it('counts lost messages and ends', async () => {
     let dropped = false;
     const bad = await passer((chunk) => {
       if (dropped) return chunk;
@@ -180,7 +180,7 @@ describe('a load over a broker that fails', () => {
     bad.close();
   });
 
-  it('fails when bytes come that are no message of this load', async () => {
+  it('fails on bytes that are not a message of this load', async () => {
     const bad = await passer((chunk) => Buffer.alloc(chunk.length, 0x30));
     const run = new LoadRun(
       options({ broker: { kind: 'tcp', host: '127.0.0.1', port: bad.port }, count: 100, stallMs: 300 }),
@@ -258,20 +258,20 @@ describe('the meter', () => {
     return meter.look(payload, 0, 1000);
   };
 
-  it('tells gaps from disorder', () => {
+  it('distinguishes gaps from reordering', () => {
     const meter = new Meter(1, new LatencyHistogram(), true);
     for (const sequence of [0, 1, 4, 3, 4, 5]) show(meter, sequence);
     expect(meter.gaps).toBe(2);
     expect(meter.disorder).toBe(2);
   });
 
-  it('takes samples without calling the rest gaps', () => {
+  it('does not count unsampled messages as gaps', () => {
     const meter = new Meter(1, new LatencyHistogram(), false);
     for (const sequence of [0, 99, 100, 250]) show(meter, sequence);
     expect(meter.gaps + meter.disorder).toBe(0);
   });
 
-  it('refuses bytes that are not ours', () => {
+  it('refuses foreign bytes', () => {
     expect(new Meter(1, new LatencyHistogram(), false).look(Buffer.alloc(12), 0, 0)).toBe(false);
   });
 
@@ -327,7 +327,7 @@ describe('tidegate bench', () => {
     [['--pair']],
     [['--pair', '--sub-url', 'tcp://127.0.0.1:1', '--subs', '2']],
     [['-r', '-1']],
-  ])('%j is wrong usage', async (argv) => {
+  ])('%j is a usage error', async (argv) => {
     expect((await run(...argv)).code).toBe(64);
   });
 });

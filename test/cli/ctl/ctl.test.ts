@@ -52,22 +52,22 @@ function temporary(name: string, text: string): string {
   return file;
 }
 
-describe('where and as whom', () => {
-  test('options come before the environment', async () => {
+describe('address and credentials', () => {
+  test('options take precedence over the environment', async () => {
     const url = `http://127.0.0.1:${stage.server.port}`;
     const env = { TIDEGATE_URL: 'http://127.0.0.1:1', TIDEGATE_USER: 'nobody' };
     const words = ['--url', url, '--user', ADMIN.username, '--password', ADMIN.password, 'status'];
     expect((await run(words, env)).out).toContain('Running');
   });
 
-  test('the password may stand in a file, without its line end', async () => {
+  test('the password can be read from a file, without its line ending', async () => {
     const file = temporary('pw', `${ADMIN.password}\n`);
     const { TIDEGATE_PASSWORD: _no, ...env } = here();
     expect((await run(['--password-file', file, 'status'], env)).out).toContain('Running');
     expect((await run(['status'], { ...env, TIDEGATE_PASSWORD_FILE: file })).out).toContain('Running');
   });
 
-  test('a configuration file has address and credentials', async () => {
+  test('a configuration file supplies address and credentials', async () => {
     const { port } = stage.server;
     const block = `ip_addr = "127.0.0.1", port = ${port}, username = "${ADMIN.username}", password = "${ADMIN.password}"`;
     const file = temporary('t.conf', `http_server { ${block} }\n`);
@@ -80,7 +80,7 @@ describe('where and as whom', () => {
     await expect(run(['-c', temporary('t.conf', 'mqtt {'), 'status'], {})).rejects.toMatchObject({ exit: 78 });
   });
 
-  test('of the users in a configuration file an admin is taken whose password is not a hash', async () => {
+  test('picks an admin with a plain-text password from the configuration file', async () => {
     const hash = `$7$101$${Buffer.alloc(12).toString('base64')}$${Buffer.alloc(64).toString('base64')}`;
     const users = `v { password = other }, h { password = "${hash}", role = admin }, ${ADMIN.username} { password = "${ADMIN.password}", role = admin }`;
     const block = `ip_addr = "127.0.0.1", port = ${stage.server.port}, users { ${users} }`;
@@ -88,11 +88,11 @@ describe('where and as whom', () => {
     expect((await run(['-c', file, 'status'], {})).out).toContain('Running');
   });
 
-  test('options may stand behind the subcommand', async () => {
+  test('options may follow the subcommand', async () => {
     expect(JSON.parse(await ctl('status', '--json'))).toMatchObject({ node_status: 'Running' });
   });
 
-  test('nobody there is an error with exit code 1', async () => {
+  test('an unreachable gateway is an error with exit code 1', async () => {
     await expect(run(['status'], { TIDEGATE_URL: 'http://127.0.0.1:1' })).rejects.toMatchObject({
       code: 'CLI-FAILED',
       exit: 1,
@@ -107,19 +107,19 @@ describe('where and as whom', () => {
     });
   });
 
-  test.each(['ftp://x', 'nonsense', '127.0.0.1:8081'])('the address %s is wrong usage', async (url) => {
+  test.each(['ftp://x', 'nonsense', '127.0.0.1:8081'])('the address %s is a usage error', async (url) => {
     await expect(run(['--url', url, 'status'], {})).rejects.toMatchObject({ code: 'CLI-USAGE', exit: 64 });
   });
 
   test.each([[['bogus']], [['bridge', 'bogus']], [['kick']], [['clients', '--limit']]])(
-    'the words %j are refused by the parser',
+    'the arguments %j are refused by the parser',
     async (words) => {
       await expect(run(words, here())).rejects.toMatchObject({ code: expect.stringMatching(/^commander\./) });
     },
   );
 });
 
-describe('looking', () => {
+describe('inspecting', () => {
   test('status names bridges with errors', async () => {
     stage.bridges.put({ kind: 'nng', direction: 'pub', name: 'bad' }, {}, { state: 'error' });
     const out = await ctl('status');
@@ -127,7 +127,7 @@ describe('looking', () => {
     expect(out).toMatch(/NNG bridges +1, with errors: bad/);
   });
 
-  test('clients are a table, over all pages', async () => {
+  test('clients from all pages are shown as a table', async () => {
     for (let i = 0; i < 2500; i++) stage.broker.addClient(`dev-${i}`);
     const lines = (await ctl('clients')).trimEnd().split('\n');
     expect(lines[0]).toMatch(/^CLIENT +USER +STATE/);
@@ -143,7 +143,7 @@ describe('looking', () => {
     expect(out).toContain('\\x1b]0;owned\\x07');
   });
 
-  test('--json prints what the API gave', async () => {
+  test("--json prints the API's response", async () => {
     stage.broker.addClient('a');
     expect(JSON.parse(await ctl('--json', 'clients'))).toMatchObject([{ client_id: 'a', conn_state: 'connected' }]);
   });
@@ -167,7 +167,7 @@ describe('looking', () => {
     expect(stage.broker.retainedList.size).toBe(0);
   });
 
-  test('the store is a list of facts', async () => {
+  test("the store's status is shown as a list", async () => {
     expect(await ctl('store')).toBe('enable  false\n');
   });
 
@@ -247,13 +247,13 @@ describe('upstreams', () => {
     ]);
   });
 
-  test('a server that is not there is exit code 1, one without its pool wrong usage', async () => {
+  test('an unknown server gives exit code 1; a server without its pool is a usage error', async () => {
     await expect(ctl('upstreams', 'pool', '--drain', 'nope:1')).rejects.toMatchObject({ exit: 1 });
     await expect(ctl('upstreams', '--drain', 'one:1883')).rejects.toMatchObject({ code: 'CLI-USAGE', exit: 64 });
     expect(drained).toEqual([['pool', 'nope:1', true]]);
   });
 
-  test('of a gateway without a proxy are the title line', async () => {
+  test('of a gateway without a proxy print only the header', async () => {
     await stage.stop();
     stage = await new ConsoleStage().start();
     expect((await ctl('upstreams')).trimEnd().split('\n')).toHaveLength(1);
@@ -271,7 +271,7 @@ describe('changing', () => {
     });
   });
 
-  test('changes of bridges are kept with --keep only, and where they are kept is said', async () => {
+  test('bridge changes are kept only with --keep, and the file is reported', async () => {
     const document = { type: 'pub', name: 'cb', pub_url: 'tcp://127.0.0.1:0' };
     await ctl('bridge', 'add', temporary('b.json', JSON.stringify(document)));
     await ctl('bridge', 'disable', 'cb');
@@ -296,7 +296,7 @@ describe('changing', () => {
     await expect(ctl('bridge', 'remove', 'cb')).rejects.toMatchObject({ exit: 1 });
   });
 
-  test('a rule is tried', async () => {
+  test('a rule is tested', async () => {
     const trial = { type: 'pub', rule: { local_topic: 'a' }, topic: 'b' };
     expect(await ctl('bridge', 'test', temporary('t.json', JSON.stringify(trial)))).toBe(
       'matched  false\nreason   no rule matches\n',
@@ -309,7 +309,7 @@ describe('changing', () => {
     expect(stage.bridges.get({ kind: 'nng', direction: 'pub', name: 'p' })).toBeDefined();
   });
 
-  test('a document that is not JSON or not there is named', async () => {
+  test('a document that is missing or not JSON is named', async () => {
     const file = temporary('b.json', '{');
     await expect(ctl('bridge', 'add', file)).rejects.toMatchObject({ message: expect.stringContaining(file) });
     await expect(ctl('bridge', 'add', '/nonexistent/b')).rejects.toMatchObject({ exit: 1 });
@@ -360,7 +360,7 @@ describe('changing', () => {
     await expect(ctl('config', 'mqtt.max')).rejects.toMatchObject({ exit: 1 });
   });
 
-  test('keys are set together; a word without = is wrong usage', async () => {
+  test('keys are set together; an argument without = is a usage error', async () => {
     expect(await ctl('set', 'mqtt.max_qos=1', 'log.level=a=b')).toBe('set\n');
     expect(Object.fromEntries(stage.config.sets[0])).toEqual({ 'mqtt.max_qos': '1', 'log.level': 'a=b' });
     await expect(ctl('set', 'mqtt.max_qos')).rejects.toMatchObject({ exit: 64 });
@@ -378,7 +378,7 @@ describe('changing', () => {
     expect(await ctl('access')).toMatch(/^LISTENER {2}ANONYMOUS {2}USERS/);
   });
 
-  test('reload reads the file again; a wrong one is exit code 1 with what is wrong', async () => {
+  test('reload rereads the file; an invalid one gives exit code 1 and the errors', async () => {
     expect(await ctl('reload')).toMatch(/^reloaded +yes\nchanged/);
     expect(stage.config.reloads).toBe(1);
     stage.config.result = { ok: true, report: { failed: [], needRestart: ['log'] } };
@@ -423,7 +423,7 @@ describe('topics', () => {
     );
   });
 
-  test('are listed with rates and counts, the busiest first, with what they come to', async () => {
+  test('are listed with rates and counts, the busiest first, with totals', async () => {
     expect((await ctl('topics')).split('\n')).toEqual([
       'TOPIC          MSGS/S  BYTES/S  MESSAGES     BYTES',
       'plant/\\x1b[2J      40  78.1 KB       400  781.3 KB',
@@ -435,7 +435,7 @@ describe('topics', () => {
     ]);
   });
 
-  test('are narrowed, ordered and cut', async () => {
+  test('are filtered, sorted and limited', async () => {
     const topics = async (...words: string[]): Promise<string[]> =>
       JSON.parse(await ctl('topics', '--json', ...words)).map(({ topic }: { topic: string }) => topic);
     expect(await topics('--search', 'SIL')).toEqual(['silent']);
@@ -445,7 +445,7 @@ describe('topics', () => {
     await expect(ctl('topics', '--sort', 'wrong')).rejects.toMatchObject({ exit: 1 });
   });
 
-  test('the busiest stand below the counters of top on a terminal', async () => {
+  test('the busiest are shown below the counters of top on a terminal', async () => {
     await stage.stop();
     const clock = new FakeClock();
     const { topicList } = stage.broker;
@@ -468,7 +468,7 @@ describe('topics', () => {
 });
 
 describe('tables', () => {
-  test('columns are as wide as their widest cell, numbers stand right', () => {
+  test('columns are as wide as their widest cell, numbers are right-aligned', () => {
     const columns = [
       { title: 'A', value: (row: Readonly<Record<string, unknown>>) => row.a },
       { title: 'N', right: true, value: (row: Readonly<Record<string, unknown>>) => row.n },
@@ -481,7 +481,7 @@ describe('tables', () => {
     ).toBe('A             N\nlong text     5\n-          1000\n');
   });
 
-  test('an empty list is its title line', () => {
+  test('an empty list prints only the header', () => {
     expect(table([{ title: 'A', value: () => '' }], [])).toBe('A\n');
   });
 
@@ -496,7 +496,7 @@ describe('tables', () => {
     expect(durationText(seconds)).toBe(text);
   });
 
-  test('uptime, versions and bytes are for people', () => {
+  test('uptime, versions and bytes are human-readable', () => {
     expect(uptimeText('26 Hours, 2 minutes, 1 seconds')).toBe('1 d 2 h');
     expect(uptimeText(undefined)).toBeUndefined();
     expect([3, 4, 5, null].map(mqttVersion)).toEqual(['3.1', '3.1.1', '5.0', null]);

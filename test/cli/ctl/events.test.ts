@@ -43,7 +43,7 @@ async function events(...words: string[]): Promise<string> {
   return io.stdout.text();
 }
 
-test('events are a table with their details, and control characters of them are shown, not sent', async () => {
+test('events are shown as a table with their details, and control characters are escaped', async () => {
   const out = await events('--limit', '2', '--kind', 'bridge,alarm', '--search', 'pump', '--from', '-2h');
   const lines = out.trimEnd().split('\n');
   expect(lines[0]).toMatch(/^TIME +KIND +LEVEL +WHAT +DETAILS$/);
@@ -61,6 +61,6 @@ test('all pages are fetched up to the limit, each event once', async () => {
   expect(all.map(({ id }) => id)).toEqual(Array.from({ length: KEPT }, (_, i) => KEPT - i));
 });
 
-test('a kind that there is not is refused with those there are', async () => {
+test('an unknown kind is refused with a list of the valid ones', async () => {
   await expect(events('--kind', 'nonsense')).rejects.toThrow('gateway, configuration, bridge, alarm, login, clients');
 });

@@ -42,7 +42,7 @@ async function ctl(...words: string[]): Promise<string> {
   return io.stdout.text();
 }
 
-test('messages are a table, newest first unless asked otherwise, as many as are wanted', async () => {
+test('messages are shown as a table, newest first by default, up to the limit', async () => {
   const lines = (await ctl('recording', 'messages', 'plant/#', '--from', '-1h', '--limit', '2')).trimEnd().split('\n');
   expect(lines[0]).toMatch(/^TIME +TOPIC +QOS +BYTES +FROM +PAYLOAD$/);
   expect(lines.slice(1).map((line) => line.split(/ {2,}/).at(-1))).toEqual(['three', 'two']);
@@ -59,7 +59,7 @@ test('status, topics and files are those of the gateway', async () => {
   await expect(ctl('recording', 'export', 'plant/#/x')).rejects.toThrow('is not a topic filter');
 });
 
-test('a replay publishes what was recorded below its prefix and is listed', async () => {
+test('a replay publishes the recorded messages below its prefix and is listed', async () => {
   await client.subscribeAsync('again/#', { qos: 1 });
   const came: string[] = [];
   const all = new Promise<void>((resolve) => {

@@ -44,7 +44,7 @@ describe('tidegate doctor', () => {
     expect(readdirSync(folder)).toEqual(['d.conf']);
   });
 
-  it('names the program that has a port, and fails', async () => {
+  it('names the program that occupies a port, and fails', async () => {
     const server = createServer();
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
@@ -57,7 +57,7 @@ describe('tidegate doctor', () => {
     expect(of('ports')[0].advice).toContain(`(${process.pid})`);
   });
 
-  it('warns of a password file that every user can read, and fails for one that is not there', async () => {
+  it('warns about a world-readable password file, and fails for a missing one', async () => {
     const file = path.join(folder, 'pw');
     writeFileSync(file, '');
     chmodSync(file, 0o644);
@@ -71,7 +71,7 @@ describe('tidegate doctor', () => {
     expect(gone.of('files')).toContainEqual(expect.objectContaining({ state: 'fail' }));
   });
 
-  it('reaches the broker of a bridge, and says why it does not', async () => {
+  it('reaches the broker of a bridge, or says why it cannot', async () => {
     const remote = await testGateway('listeners.tcp { bind = "127.0.0.1:0" }\nauth { allow_anonymous = false }\n');
     const bridge = (port: number): string =>
       `${PLAIN}bridges.mqtt.b { server = "mqtt-tcp://127.0.0.1:${port}", forwards = [ { local_topic = "a" } ] }`;
@@ -101,7 +101,7 @@ describe('the machine', () => {
     expect(checkMemory(some, 4e9, 512e6)[0].state).toBe('warn');
   });
 
-  it('looks at the clock', async () => {
+  it('checks the clock', async () => {
     const now = Date.UTC(2026, 5, 1);
     const states = async (answer: string | null, at = now) => (await checkClock(async () => answer, at))[0].state;
     expect(await states('yes\n')).toBe('ok');
@@ -110,7 +110,7 @@ describe('the machine', () => {
     expect(await states('yes\n', 0)).toBe('fail');
   });
 
-  it('looks at the limits of the service', async () => {
+  it('checks the limits of the service', async () => {
     const some = config('listeners.tcp { bind = "127.0.0.1:0", max_connections = 5000 }\nmqtt.memory_budget = 256MB');
     const answer =
       'LoadState=loaded\nActiveState=active\nLimitNOFILE=1024\nMemoryMax=104857600\nTasksMax=8\nUser=tidegate\n';
@@ -123,7 +123,7 @@ describe('the machine', () => {
 });
 
 describe.skipIf(!hasOpenssl())('certificates', () => {
-  it('are warned of before they expire, and fail when they have', () => {
+  it('cause a warning before they expire, and a failure afterwards', () => {
     const authority = new Authority();
     const pair = authority.issue({ name: 'x', alt: ['DNS:gateway.example'] });
     const conf = `listeners.ssl { bind = "127.0.0.1:0", certfile = "${pair.cert}", keyfile = "${pair.key}" }`;

@@ -178,7 +178,7 @@ describe('pub', () => {
     expect(err).toContain('127.0.0.1:1: connection refused (ECONNREFUSED)');
   });
 
-  it('prints what a session holds, which comes together with CONNACK', async () => {
+  it("prints a session's queued messages that arrive together with CONNACK", async () => {
     const publish = Buffer.from([0x32, 8, 0, 1, 97, 0, 7, 111, 110, 101]);
     const acknowledged: number[] = [];
     const server = createServer((socket) => {
@@ -214,7 +214,7 @@ describe('pub', () => {
     expect({ code, out, acknowledged }).toEqual({ code: 0, out: 'one\n', acknowledged: [7] });
   });
 
-  it('says that what answers is no MQTT', async () => {
+  it('reports a server that does not speak MQTT', async () => {
     const server = createServer((socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
@@ -224,7 +224,7 @@ describe('pub', () => {
     expect(err).toContain(`127.0.0.1:${port}: the response is not MQTT`);
   });
 
-  it('says nothing with --quiet', async () => {
+  it('prints nothing with --quiet', async () => {
     expect(await tide(['pub', '--quiet', '-h', '127.0.0.1', '-p', '1', '-t', 'x', '-m', 'x'])).toMatchObject({
       code: 1,
       err: '',
@@ -253,7 +253,7 @@ describe('pub', () => {
     [['-t', 'a', '-m', 'x', '--cert', 'x']],
     [['-L', 'http://x/y', '-m', 'x']],
     [['-t', 'a', '-m', 'x', '--bogus']],
-  ])('%j is wrong usage: 64', async (argv) => {
+  ])('%j is a usage error: 64', async (argv) => {
     const { code, err } = await tide(['pub', ...argv]);
     expect(code).toBe(64);
     expect(err).toMatch(/\S/);
@@ -267,7 +267,7 @@ describe('pub', () => {
 });
 
 describe('lines', () => {
-  it('are put together from cutter of any size', async () => {
+  it('are assembled from chunks of any size', async () => {
     const found: string[] = [];
     for await (const line of lines(Readable.from([Buffer.from('a'), Buffer.from('b\nc'), Buffer.from('\n\nd')])))
       found.push(line.toString());
@@ -326,7 +326,7 @@ describe('sub', () => {
     expect(io.stdout.bytes()).toEqual(bytes);
   });
 
-  it('leaves out what -T and -R say', async () => {
+  it('omits the messages excluded by -T and -R', async () => {
     await publish('a', 'old', { retain: true });
     await publish('b', 'kept', { retain: true });
     expect((await subscribe('-t', `${topic}/#`, '-T', '+/a', '-C', '1')).out).toBe('kept\n');
@@ -339,7 +339,7 @@ describe('sub', () => {
     expect((await messages(2))[1]).toMatchObject({ topic: `${topic}/c`, payload: '' });
   });
 
-  it('ends with 1 when -W passes before -C', async () => {
+  it('exits with 1 when -W passes before -C', async () => {
     expect((await subscribe('-t', `${topic}/none`, '-C', '1', '-W', '1')).code).toBe(1);
   });
 
@@ -348,7 +348,7 @@ describe('sub', () => {
   });
 
   it.each([[['-t', 'a/#/b']], [[]], [['-t', 'a', '-F', '%z']], [['-t', 'a', '-F', '@q']], [['-t', 'a', '-C', '0']]])(
-    '%j is wrong usage: 64',
+    '%j is a usage error: 64',
     async (argv) => {
       expect((await tide(['sub', ...argv])).code).toBe(64);
     },
@@ -367,7 +367,7 @@ describe('sub', () => {
     qos: 0,
   };
 
-  it('disconnects and ends with 0 at SIGTERM', async () => {
+  it('disconnects and exits with 0 at SIGTERM', async () => {
     const signals = new EventEmitter();
     const id = `term-${topic}`;
     const running = sub({ ...flags, host: '127.0.0.1', port: broker.port, id, topic: [`${topic}/x`] }, fakeIo(), {
@@ -392,7 +392,7 @@ describe('sub', () => {
     expect(io.stdout.text()).toBe('a\\x1b[2J\\x9bb\tc\n');
   });
 
-  it('fails with 1 when the broker lets nobody in', async () => {
+  it('fails with 1 when the broker refuses the connection', async () => {
     const closed = await testGateway(
       'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\nauth { allow_anonymous = false, password { "bob" : "pw1" } }\n',
     );
@@ -409,7 +409,7 @@ describe('sub', () => {
 });
 
 describe('lines of standard input', () => {
-  it('go on over a new connection, and what was not acknowledged is sent again', async () => {
+  it('continue over a new connection, and unacknowledged ones are resent', async () => {
     const got: string[] = [];
     const arrived = new EventEmitter();
     const server = createServer((socket) => {

@@ -31,7 +31,7 @@ async function listening(protocol: Protocol): Promise<{ socket: SpSocket; watch:
 }
 
 describe('nng pub', () => {
-  test('sends topic, delimiter and data and ends with 0', async () => {
+  test('sends topic, delimiter and data and exits with 0', async () => {
     const sub = await listening('sub0');
     expect(await run(['pub', '--dial', sub.url, '--topic', 'can', '--delimiter', ':', '--data', 'hé']).code).toBe(0);
     await sub.watch.until(() => sub.watch.bodies.length > 0);
@@ -57,7 +57,7 @@ describe('nng pub', () => {
     await sub.watch.until(() => sub.watch.bodies.length === 3);
     expect(sub.watch.bodies).toEqual(['one', '', 'two']);
   });
-  test('tells once why a peer does not fit', async () => {
+  test('reports once why a peer is incompatible', async () => {
     const { url, watch } = await listening('pub0');
     const { io, code } = run(['pub', '--dial', url, '--data', 'x', '--timeout', '1s']);
     await watch.until(() => watch.refused().length > 1);
@@ -65,7 +65,7 @@ describe('nng pub', () => {
     const lines = io.stderr.text().trim().split('\n');
     expect(lines).toEqual([expect.stringContaining('incompatible SP protocol'), 'tidegate: timed out']);
   });
-  test('ends with 1 when nobody comes in time', async () => {
+  test('exits with 1 when no peer connects in time', async () => {
     const { io, code } = run(['pub', '--listen', 'tcp://127.0.0.1:0', '--data', 'x', '--timeout', '1ms']);
     expect(await code).toBe(1);
     expect(io.stderr.text()).toMatch(/timed out/);
@@ -84,7 +84,7 @@ describe('nng sub', () => {
     clearInterval(timer);
     return io;
   }
-  test('prints what begins with the topic, one a line, and ends after --count', async () => {
+  test('prints messages that begin with the topic, one per line, and exits after --count', async () => {
     const io = await fed(['--topic', 'can', '--count', '2'], 'other:no', 'can:yes');
     expect(io.stdout.text()).toBe('can:yes\ncan:yes\n');
   });
@@ -92,7 +92,7 @@ describe('nng sub', () => {
     expect((await fed(['--raw', '--count', '1'], 'a\x01\xff')).stdout.bytes().toString('hex')).toBe('6101ff');
     expect((await fed(['--hex', '--count', '1'], 'a\x01\xff')).stdout.text()).toBe('6101ff\n');
   });
-  test('prints nothing that a terminal would obey', async () => {
+  test('prints no terminal control sequences', async () => {
     expect((await fed(['--count', '1'], 'a\x1b[31m')).stdout.text()).toBe('a\\x1b[31m\n');
     expect((await fed(['--count', '1'], 'a\xff')).stdout.text()).toBe('a\\xff\n');
   });
@@ -170,7 +170,7 @@ describe('nng usage', () => {
 });
 
 describe('nng push, pull and pair', () => {
-  test('what push sends pull prints', async () => {
+  test('pull prints the messages that push sends', async () => {
     const pull = await listening('pull0');
     expect(await run(['push', '--dial', pull.url, '--topic', 'job', '--data', '1']).code).toBe(0);
     await pull.watch.until(() => pull.watch.bodies.length === 1);
@@ -202,7 +202,7 @@ describe('nng req, rep, survey, respond, bus', () => {
     expect(await code).toBe(0);
     expect(io.stdout.text()).toBe('re:A\nre:A\n');
   });
-  test('req without an answer in time ends with 1', async () => {
+  test('req without an answer in time exits with 1', async () => {
     const rep = await listening('rep0');
     rep.socket.onRequest?.(() => {});
     const { io, code } = run(['req', '--dial', rep.url, '--wait', '50ms']);
@@ -218,7 +218,7 @@ describe('nng req, rep, survey, respond, bus', () => {
     expect(await code).toBe(0);
     expect(io.stdout.text()).toBe('ping\n');
   });
-  test('survey prints what respondents say', async () => {
+  test('survey prints the responses', async () => {
     const surveyor = await listening('surveyor0');
     const answering = run(['respond', '--dial', surveyor.url, '--echo', '--count', '1']);
     await surveyor.watch.until(() => surveyor.watch.count('pipe-up') === 1);
@@ -231,7 +231,7 @@ describe('nng req, rep, survey, respond, bus', () => {
     expect(await asking.code).toBe(0);
     expect(asking.io.stdout.text()).toBe('me\n');
   });
-  test('bus sends and prints what comes', async () => {
+  test('bus sends, and prints received messages', async () => {
     const bus = await listening('bus0');
     const { io, code } = run(['bus', '--dial', bus.url, '--data', 'hello', '--count', '1']);
     await bus.watch.until(() => bus.watch.bodies.length === 1);

@@ -10,7 +10,7 @@ import { fakeIo } from '../../harness/io.ts';
 import { storePath, testJournal } from '../../harness/journal.ts';
 import { Mosquitto, programPath } from '../../harness/mosquitto.ts';
 
-it.skipIf(programPath('mosquitto') === null)('the database of mosquitto comes into a store', async () => {
+it.skipIf(programPath('mosquitto') === null)('a mosquitto database is imported into a store', async () => {
   const lines = [
     'allow_anonymous true',
     'persistence true',

@@ -89,7 +89,7 @@ for (const [what, line] of Object.entries({
   });
 }
 
-test('check counts what is in a whole store', async () => {
+test('check counts the contents of an intact store', async () => {
   const out = new Sink();
   expect(checkStore(crashCopy(await filled()), out)).toBe(true);
   expect(out.text()).toMatch(/^session +2$/m);
@@ -129,7 +129,7 @@ test('check and export of an older format read it and do not change it', async (
   expect((await load(copy)).sessions.map((s) => s.queue.length)).toEqual([2, 1]);
 });
 
-test('export of a damaged store gives what can be read and says what cannot', async () => {
+test('export of a damaged store writes the readable data and reports the rest', async () => {
   const { journal, path } = testJournal(storePath());
   open.push(journal);
   await journal.load();
@@ -184,18 +184,18 @@ test('export to a file never writes over the database itself', async () => {
   expect(readFileSync(path).equals(before)).toBe(true);
 });
 
-test('import of a file that is not there says so in one line', async () => {
+test('import of a missing file says so in one line', async () => {
   const { stderr, code } = await command('store', 'import', storePath(), '/nowhere/lines');
   expect(code).toBe(1);
   expect(stderr.trimEnd().split('\n')).toEqual([expect.stringMatching(/cannot read \/nowhere\/lines: no such file/)]);
 });
 
-test('import says that a folder is no file of lines', async () => {
+test('import refuses a folder', async () => {
   const { code, stderr } = await command('store', 'import', storePath(), tmpdir());
   expect(code).toBe(1);
   expect(stderr.trimEnd().split('\n')).toEqual([expect.stringMatching(/cannot read .*: it is a folder$/)]);
 });
 
-test('check refuses a path where there is nothing', () => {
+test('check refuses a path that does not exist', () => {
   expect(() => checkStore(storePath(), new Sink())).toThrow(/does not exist/);
 });

@@ -25,7 +25,7 @@ const KEY = block(
   PLAIN,
 );
 
-test('a block becomes its effective form: names of code, times with their unit, nothing that is ignored', () => {
+test("a block's effective form has code names, units on times, and no ignored keys", () => {
   const sink = new Sink();
   const value = KEY.read(blockNode(DEFAULTS), '', sink);
   expect(sink.problems).toEqual([]);

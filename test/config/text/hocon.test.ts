@@ -47,7 +47,7 @@ function mistake(text: string, dir?: string): string {
 describe('HOCON', () => {
   const dir = folder(vectors.files);
   for (const { name, text, value, error } of vectors.cases) {
-    test(`vector "${name}" gives what the language says`, () => {
+    test(`vector "${name}" gives the specified result`, () => {
       const source = text.replaceAll('{dir}', dir);
       if (error) expect(caught(() => parse(source, dir))).toBeInstanceOf(ConfigError);
       else expect(parse(source, dir)).toEqual(value);
@@ -66,7 +66,7 @@ describe('HOCON', () => {
     expect(parse('x = 1\na += 1\na += { b = 2 }\na += ${x}\na += 3')).toEqual({ x: 1, a: [1, { b: 2 }, 1, 3] });
   });
 
-  test('+= inside a block goes on with the list from an earlier block', () => {
+  test('+= inside a block extends the list from an earlier block', () => {
     expect(parse('p.a = [1]\np { a += 2 }\np { a += 3, a += 4 }\np.a += 5')).toEqual({ p: { a: [1, 2, 3, 4, 5] } });
     expect(parse('p { a += 1 }\np { a += 2 }')).toEqual({ p: { a: [1, 2] } });
     expect(parse('b.a = [0]\np = ${b}\np { a += 1 }')).toEqual({ b: { a: [0] }, p: { a: [0, 1] } });
@@ -94,7 +94,7 @@ describe('HOCON', () => {
   });
 });
 
-describe('HOCON mistakes', () => {
+describe('HOCON errors', () => {
   const cases: [string, string, string][] = [
     ['a text without an end', 'a {\n  b = "x\n}', '2:7 syntax: this string has no closing quote'],
     ['a triple-quoted text without an end', '\na = """x', '2:5 syntax: this string has no closing """'],
@@ -126,12 +126,12 @@ describe('HOCON mistakes', () => {
     ['a name that would change all objects', 'a.__proto__.b = 1', '1:1 a.__proto__.b: this name cannot be used'],
   ];
   for (const [name, text, want] of cases) {
-    test(`${name} is told with its place`, () => {
+    test(`${name} is reported with its location`, () => {
       expect(mistake(text)).toBe(want);
     });
   }
 
-  test('every reference that finds nothing is told, with the key it stands in', () => {
+  test('every unresolved reference is reported with its key', () => {
     const error = caught(() => parse('a.b = ${x}\nc = [${y.z}]\nd = ${?w}'));
     expect(error).toBeInstanceOf(ConfigError);
     expect((error as ConfigError).problems.map((p) => `${p.at.line}:${p.at.column} ${p.key}`)).toEqual([
@@ -146,7 +146,7 @@ describe('HOCON mistakes', () => {
     expect(warned.map((w) => `${w.at.line}:${w.at.column} ${w.key}`)).toEqual(['1:5 a', '4:5 d']);
   });
 
-  test('a comment that cuts a line is told with the mistake it causes', () => {
+  test('a comment that truncates a line is reported with the error it causes', () => {
     expect(problems('http_server { password = x#y }')[1]).toContain('a comment begins inside this value');
   });
 
@@ -190,13 +190,13 @@ describe('HOCON includes', () => {
     expect(problems('include "i0.conf"', { files: chain })[0]).toContain('more than 16 files include each other');
   });
 
-  test('a missing file is warned about, but is a mistake where rights depend on it', () => {
+  test('a missing file is a warning, or an error if permissions depend on it', () => {
     expect(warnings('include "none.conf"')).toEqual(['1:1 include: there is no file none.conf, nothing is included']);
     expect(problems('auth { acl = {include "none.conf"} }')).toEqual(['1:15 include: there is no file none.conf']);
     expect(problems('include required("none.conf")')).toEqual(['1:1 include: there is no file none.conf']);
   });
 
-  test('a mistake in an included file is told there', () => {
+  test('an error in an included file is reported in that file', () => {
     const error = caught(() => parse('include "sub/x.conf"', folder({ 'sub/x.conf': '\n\na = ]' })));
     expect((error as ConfigError).problems[0].at).toMatchObject({
       file: expect.stringMatching(/sub\/x\.conf$/),
@@ -228,7 +228,7 @@ describe('HOCON bounds', () => {
     ],
   ];
   for (const [name, text] of hostile) {
-    test(`${name} are refused with a place`, () => {
+    test(`${name} are refused with a location`, () => {
       expect(mistake(text)).toMatch(
         /^\d+:\d+ syntax: (more than 64 levels|references make this configuration too large)$/,
       );
@@ -242,7 +242,7 @@ describe('HOCON bounds', () => {
     ['blanks and comments', `${' '.repeat(4_000_000)}#${'x'.repeat(4_000_000)}`],
   ];
   for (const [name, text] of long) {
-    test(`${name} of megabytes is taken`, () => {
+    test(`${name} of megabytes is accepted`, () => {
       expect(warnings(text)).toEqual([]);
     });
   }
@@ -254,13 +254,13 @@ describe('HOCON bounds', () => {
     expect(mistake(`${'"x" '.repeat(1001)} = 1`)).toBe('1:1 syntax: a name of more than 1000 characters');
   });
 
-  test('of very many mistakes the first 200 are told and the rest counted', () => {
+  test('the first 200 errors are reported and the rest are counted', () => {
     const told = problems(Array.from({ length: 1000 }, (_, i) => `k${i} = 1`).join('\n'));
     expect(told).toHaveLength(201);
     expect(told[200]).toBe('configuration and: 800 more');
   });
 
-  test('20,000 elements added one by one are taken', () => {
+  test('20,000 elements added one by one are accepted', () => {
     expect(parse(`a = []\n${'a += 1\n'.repeat(20_000)}`)).toEqual({ a: Array.from({ length: 20_000 }, () => 1) });
   });
 
@@ -275,7 +275,7 @@ describe('HOCON bounds', () => {
     expect(problems(text, { files: { 'e.conf': ' '.repeat(100_000) } })[0]).toContain('larger than 16 MB');
   });
 
-  test('bytes that are no UTF-8 are told with their place', () => {
+  test('invalid UTF-8 is reported with its location', () => {
     expect(problems(Buffer.from([0x61, 0x3d, 0x31, 0x0a, 0x62, 0x3d, 0x22, 0xff, 0x22]))).toEqual([
       '2:4 syntax: this is not UTF-8',
     ]);
@@ -318,7 +318,7 @@ describe('HOCON bounds', () => {
     );
   });
 
-  test('what JSON writes is read as JSON reads it', () => {
+  test('JSON is read the same as by JSON.parse', () => {
     const leaf = fc.oneof(fc.string({ unit: 'grapheme' }), fc.integer(), fc.boolean(), fc.constant(null));
     const { tree } = fc.letrec((tie) => ({
       tree: fc.dictionary(
@@ -349,11 +349,11 @@ function outcome(text: string): unknown {
 }
 
 describe('key paths', () => {
-  test('dots part names, quotes keep them together', () => {
+  test('dots separate names, quotes keep them together', () => {
     expect(parsePath('a."b.c".d')).toEqual(['a', 'b.c', 'd']);
   });
 
-  test('what is no path is refused', () => {
+  test('an invalid path is refused', () => {
     for (const text of ['', 'a..b', '.a', 'a.', 'a=', '__proto__.x', 'a#b']) expect(parsePath(text)).toBeNull();
   });
 });

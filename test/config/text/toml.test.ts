@@ -20,7 +20,7 @@ function mistake(text: string): string {
 }
 
 describe('TOML', () => {
-  test('every value knows its place', () => {
+  test('every value has a location', () => {
     const text = [
       '# one',
       'a = 1',
@@ -76,12 +76,12 @@ describe('TOML', () => {
     ['half of a surrogate pair', 'a = "\\ud83d"', /^1:\d+ syntax/],
   ];
   for (const [name, text, want] of cases) {
-    test(`${name} is told with its place`, () => {
+    test(`${name} is reported with its location`, () => {
       expect(mistake(text)).toMatch(want);
     });
   }
 
-  test('texts of megabytes are taken, too many values and names that are too long are not', () => {
+  test('megabyte strings are accepted; too many values and overlong names are not', () => {
     for (const [quote, text] of [
       ['"', 'x\\t'],
       ["'", 'x'],
@@ -105,7 +105,7 @@ describe('TOML', () => {
     ]);
   });
 
-  test('objects stay as they are whatever a file names', () => {
+  test('no key pollutes Object.prototype', () => {
     for (const name of [
       'constructor',
       'toString',
@@ -129,7 +129,7 @@ describe('TOML', () => {
     }
   });
 
-  test('names that every object has are names like others', () => {
+  test('names from Object.prototype are ordinary keys', () => {
     const text =
       "[constructor]\na = 1\n[[toString]]\nvalueOf = 2\n[x]\nhasOwnProperty = { toString = 3 }\nisPrototypeOf.valueOf = 4\n'constructor' = 5\n";
     expect(places(parseToml(text, 'f')).map((p) => p.replace(/ \S+ /, ' '))).toEqual([

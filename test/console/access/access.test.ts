@@ -91,7 +91,7 @@ describe('Basic credentials', () => {
     expect((await ask(server.port, 'GET', '/api/v4/brokers', { user })).status).toBe(401);
   });
 
-  test('a script that names itself is not answered with a challenge the browser acts on', async () => {
+  test('a script that identifies itself gets no challenge that would open a browser prompt', async () => {
     const { server } = await stage();
     const headers = { 'x-requested-with': 'console' };
     const reply = await ask(server.port, 'GET', '/api/v4/brokers', { user: null, headers });
@@ -108,7 +108,7 @@ describe('Basic credentials', () => {
     expect(made.metrics.value('tidegate_http_login_failures_total')).toBe(10);
   });
 
-  test('a changed password holds for the next request', async () => {
+  test('a changed password applies to the next request', async () => {
     const made = await stage();
     made.settings = { ...made.settings, users: [{ ...ADMIN, password: 'new' }] };
     expect((await ask(made.server.port, 'GET', '/api/v4/brokers')).status).toBe(401);
@@ -179,14 +179,14 @@ describe('pages of other origins', () => {
     expect(made.broker.published).toEqual([]);
   });
 
-  test('a change from the own origin is taken', async () => {
+  test('a same-origin change is accepted', async () => {
     const { server } = await stage();
     const headers = { origin: `http://127.0.0.1:${server.port}`, 'sec-fetch-site': 'same-origin' };
     const body = { topic: 'a', payload: 'x' };
     expect((await ask(server.port, 'POST', '/api/v4/mqtt/publish', { body, headers })).status).toBe(200);
   });
 
-  test('a change from the own page through a proxy that changes Host is taken', async () => {
+  test('a same-origin change through a proxy that rewrites Host is accepted', async () => {
     const { server } = await stage();
     const headers = { origin: 'https://gateway.example', 'sec-fetch-site': 'same-origin' };
     const body = { topic: 'a', payload: 'x' };
@@ -303,7 +303,7 @@ describe('bearer tokens', () => {
     expect((await me(made, `Bearer ${forged}`)).status).toBe(401);
   });
 
-  test('neither Basic nor a login with a password is taken where tokens are asked for', async () => {
+  test('Basic and password logins are refused if tokens are required', async () => {
     const made = await jwtStage();
     made.settings = { ...made.settings, users: [ADMIN] };
     expect((await me(made, basic(ADMIN))).status).toBe(401);
@@ -311,7 +311,7 @@ describe('bearer tokens', () => {
     expect((await ask(made.server.port, 'POST', '/api/v4/login', { user: null, body })).status).toBe(401);
   });
 
-  test('issuer and audience have to fit where they are configured', async () => {
+  test('issuer and audience must match if configured', async () => {
     const made = await jwtStage();
     const { jwt } = made.settings;
     if (jwt !== null) made.settings = { ...made.settings, jwt: { ...jwt, issuer: 'https://id', audience: 'tidegate' } };
@@ -321,7 +321,7 @@ describe('bearer tokens', () => {
       expect((await me(made, `Bearer ${await token(wrong)}`)).status, JSON.stringify(wrong)).toBe(401);
   });
 
-  test('a token opens a console session no longer than it lasts itself', async () => {
+  test('a console session does not outlast the token that opened it', async () => {
     const made = await jwtStage();
     const body = { token: await token({ role: 'admin' }) };
     const reply = await ask(made.server.port, 'POST', '/api/v4/login', { user: null, body });
@@ -400,7 +400,7 @@ describe('time', () => {
     expect(sessions.find(token)).toBeUndefined();
   });
 
-  test('one user who logs in again and again ends his own sessions, never those of others', async () => {
+  test("repeated logins evict only that user's own sessions", async () => {
     const clock = new FakeClock();
     const { LoginSessions } = await import('../../../src/console/access/login.ts');
     const sessions = new LoginSessions(clock);
@@ -413,7 +413,7 @@ describe('time', () => {
     expect([other, first, last].map((token) => sessions.find(token) !== undefined)).toEqual([true, false, true]);
   });
 
-  test('where all places are taken, the user with the most sessions loses the one longest unused', async () => {
+  test('when the table is full, the user with the most sessions loses the least recently used', async () => {
     const clock = new FakeClock();
     const { LoginSessions } = await import('../../../src/console/access/login.ts');
     const sessions = new LoginSessions(clock);

@@ -23,7 +23,7 @@ function restarted(before: LoginSessions, wallMs: number): LoginSessions {
   return after;
 }
 
-test('a session goes on after a restart with what is left of its time, one of a token does not', () => {
+test('a session survives a restart with its remaining time; a token session does not', () => {
   const clock = new FakeClock();
   const before = new LoginSessions(clock);
   const { token, session } = before.open('alice', 'admin', 'hash');
@@ -40,7 +40,7 @@ test('a session goes on after a restart with what is left of its time, one of a 
   );
 });
 
-test('a closed session is told at once', () => {
+test('closing a session is reported immediately', () => {
   const sessions = new LoginSessions(new FakeClock());
   let told = 0;
   sessions.onClosed = () => {
@@ -53,7 +53,7 @@ test('a closed session is told at once', () => {
   expect(sessions.dump()).toEqual([]);
 });
 
-test('the file is for its user alone, whatever a crash has left, and holds no token', async () => {
+test('the file is private to its user, even after a crash, and contains no token', async () => {
   const file = path.join(folder, 'logins.json');
   writeFileSync(`${file}.new`, 'left over', { mode: 0o644 });
   const sessions = new LoginSessions(new FakeClock());
@@ -65,7 +65,7 @@ test('the file is for its user alone, whatever a crash has left, and holds no to
   expect(await new LoginFile(file, nullLog).read()).toEqual(logins);
 });
 
-test('a file of another shape keeps nobody logged in', async () => {
+test('a file in another format restores no session', async () => {
   const file = path.join(folder, 'logins.json');
   const read = (text: string): Promise<unknown> => {
     writeFileSync(file, text);

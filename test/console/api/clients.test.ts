@@ -90,7 +90,7 @@ describe('pages', () => {
     expect([after.data, after.meta.hasnext]).toEqual([[], false]);
   });
 
-  test('a page of its own size starts where the one before ended', async () => {
+  test('a page of a custom size starts where the previous one ended', async () => {
     for (let i = 0; i < 10; i++) stage.broker.addClient(`c${i}`);
     expect(await ids('?limit=4&page=2')).toEqual(['c4', 'c5', 'c6', 'c7']);
   });
@@ -114,7 +114,7 @@ describe('DELETE /clients/{id}', () => {
     expect([reply.status, reply.json.code]).toEqual([404, 112]);
   });
 
-  test('a session value that is no switch is refused and kicks nobody', async () => {
+  test('a non-boolean session value is refused and kicks nobody', async () => {
     stage.broker.addClient('k');
     expect((await ask(stage.server.port, 'DELETE', '/api/v4/clients/k?session=yes')).status).toBe(400);
     expect(stage.broker.kicked).toEqual([]);
@@ -175,7 +175,7 @@ describe('GET /topic-tree', () => {
   });
 });
 
-test('subscriptions are found by part of their filter and by a topic that they take', async () => {
+test('subscriptions are found by part of their filter and by a topic that they match', async () => {
   for (const filter of ['a/#', 'a/b', 'A/c', '$share/g/+/b', '#'])
     stage.broker.subscriptionList.push(subscriptionView('finder', filter));
   const found = async (query: string): Promise<string[]> => {

@@ -47,7 +47,7 @@ describe('GET /configuration', () => {
     expect([reply.status, reply.json.code]).toEqual([404, 101]);
   });
 
-  test('a name of Object is no section', async () => {
+  test('an Object.prototype name is not a section', async () => {
     for (const name of ['constructor', '__proto__', 'toString']) {
       expect((await ask(stage.server.port, 'GET', `/api/v4/configuration/${name}`)).status).toBe(404);
     }
@@ -55,7 +55,7 @@ describe('GET /configuration', () => {
 });
 
 describe('/reload', () => {
-  test('GET tells the limits in kilobytes', async () => {
+  test('GET returns the limits in kilobytes', async () => {
     const { data } = (await ask(stage.server.port, 'GET', '/api/v4/reload')).json;
     expect(data).toMatchObject({
       max_packet_size: 10240,
@@ -111,7 +111,7 @@ describe('/reload', () => {
   test.each([
     [{ failed: ['listeners.ssl: certificate'], needRestart: [] }, /could not be applied: listeners\.ssl: certificate$/],
     [{ failed: [], needRestart: ['log', 'metrics'] }, /needs a restart: log, metrics$/],
-  ])('a reload that leaves something as it was says so in its code: %j', async (report, text) => {
+  ])('a partly applied reload says so in its code: %j', async (report, text) => {
     stage.config.result = { ok: true, report };
     const { status, json } = await ask(stage.server.port, 'POST', '/api/v4/reload');
     expect([status, json.code, json.data]).toEqual([
@@ -122,7 +122,7 @@ describe('/reload', () => {
     expect(json.message).toMatch(text);
   });
 
-  test('a file that is wrong is answered with what is wrong', async () => {
+  test('an invalid file is answered with its errors', async () => {
     const problems = [{ pointer: '/mqtt/max_packet_size', message: 'mqtt.max_packet_size: is no size' }];
     stage.config.result = { ok: false, why: 'invalid', problems };
     const reply = await ask(stage.server.port, 'POST', '/api/v4/reload');

@@ -95,7 +95,7 @@ function connected(clientId: string): void {
   stage.broker.emit({ kind: 'connected', client: clientView(clientId) });
 }
 
-test('connects and disconnects are told in order, as JSON on one line each', async () => {
+test('connects and disconnects are sent in order, as JSON on one line each', async () => {
   const reader = await Reader.open(stage.server.port);
   expect(reader.response.headers['content-type']).toBe('text/event-stream');
   await reader.until(/retry/);
@@ -132,7 +132,7 @@ test('an unknown kind is refused, log lines are for admins', async () => {
   expect((await ask(stage.server.port, 'GET', '/api/v4/events?kinds=log', { user: VIEWER })).status).toBe(403);
 });
 
-test('log lines are told to who asks for them', async () => {
+test('log lines are sent to readers that request them', async () => {
   const reader = await Reader.open(stage.server.port, '?kinds=log');
   await reader.until(/retry/);
   for (const handler of stage.logTail.handlers) {
@@ -142,7 +142,7 @@ test('log lines are told to who asks for them', async () => {
   reader.close();
 });
 
-test('a reader that comes back gets what it missed', async () => {
+test('a reader that reconnects gets the events it missed', async () => {
   const first = await Reader.open(stage.server.port);
   await first.until(/retry/);
   connected('one');
@@ -154,7 +154,7 @@ test('a reader that comes back gets what it missed', async () => {
   second.close();
 });
 
-test('a heartbeat and the counters come with time', async () => {
+test('heartbeats and counters are sent periodically', async () => {
   const reader = await Reader.open(stage.server.port, '?kinds=stats');
   await reader.until(/retry/);
   clock.advance(15_000);
@@ -163,7 +163,7 @@ test('a heartbeat and the counters come with time', async () => {
   reader.close();
 });
 
-test('a reader that does not read is cut off and counted, the others go on', async () => {
+test('a reader that does not read is cut off and counted, the others continue', async () => {
   const slow = connect(stage.server.port, '127.0.0.1');
   slow.on('error', () => {});
   slow.pause();
@@ -194,7 +194,7 @@ test('the thirty-third reader is turned away', async () => {
   for (const reader of readers) reader.close();
 });
 
-test('HEAD of the stream ends and takes no place', async () => {
+test('HEAD of the stream ends and occupies no slot', async () => {
   const reply = await ask(stage.server.port, 'HEAD', '/api/v4/events');
   expect([reply.status, reply.headers['content-type']]).toEqual([200, 'text/event-stream']);
   expect(stage.metrics.value('tidegate_http_event_readers')).toBe(0);
@@ -207,14 +207,14 @@ test('open streams do not count as requests that run', async () => {
   reader.close();
 });
 
-test('stop ends the streams and lets go of the broker', async () => {
+test('stop ends the streams and detaches from the broker', async () => {
   const reader = await Reader.open(stage.server.port);
   await stage.server.stop(1000);
   await reader.untilEnd();
   expect([stage.broker.handlers.size, stage.logTail.handlers.size]).toEqual([0, 0]);
 });
 
-test('the stream of a user who is removed, or has another role or password, ends; others go on', async () => {
+test('the stream of a user who is removed, or has another role or password, ends; others continue', async () => {
   const { port } = stage.server;
   const readers = await Promise.all([ADMIN, VIEWER, OPERATOR].map((user) => Reader.open(port, '', {}, user)));
   const body = { username: ADMIN.username, password: ADMIN.password };
@@ -253,7 +253,7 @@ test('a name of 64 KB of control characters costs its reader a few KB', async ()
   reader.close();
 });
 
-test('what is replayed is bounded in bytes, the newest stay', async () => {
+test('the replay buffer is bounded in bytes and keeps the newest events', async () => {
   for (let i = 0; i < 256; i++) connected(`${i}-${'\u0001'.repeat(65_000)}`);
   connected('last');
   const reader = await Reader.open(stage.server.port, '', { 'last-event-id': '0' });

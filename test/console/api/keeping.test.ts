@@ -11,7 +11,7 @@ beforeEach(async () => {
 });
 afterEach(() => stage.stop());
 
-test('an operator switches a bridge and cannot keep it so', async () => {
+test('an operator can switch a bridge but cannot keep the change', async () => {
   const operator = { user: OPERATOR };
   const { port } = stage.server;
   expect((await ask(port, 'POST', '/api/v4/nng/bridges/b/disable', operator)).status).toBe(200);
@@ -48,7 +48,7 @@ test('keep takes true and false only', async () => {
   expect(stage.bridges.get({ kind: 'nng', direction: 'pub', name: 'b' })).toBeDefined();
 });
 
-test('a disk that does not take it is 503, not a mistake of the caller', async () => {
+test('a failed write gives 503, not a client error', async () => {
   stage.config.result = { ok: false, why: 'unavailable', message: 'it cannot be kept: no space' };
   const body = { values: { 'mqtt.max_qos': 1 } };
   const reply = await ask(stage.server.port, 'POST', '/api/v4/config?keep=true', { body });

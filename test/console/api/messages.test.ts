@@ -115,7 +115,7 @@ test('several filters are one stream, retained messages on request', async () =>
   reader.response.destroy();
 });
 
-test('a message that several filters take comes once', async () => {
+test('a message that matches several filters is sent once', async () => {
   const reader = await Reader.open(stage.server.port, '?topics=a/%23,a/%2B,%2B/b,a/%23');
   await reader.next(/event: open/);
   for (const topic of ['a/b', 'a/b', 'a/c', 'x/b']) stage.publish(topic, topic);
@@ -134,7 +134,7 @@ test('a payload is shown up to a limit and says so', async () => {
   reader.response.destroy();
 });
 
-test('messages above the rate are counted, not sent, and the number is told', async () => {
+test('messages above the rate are counted, not sent, and the number is reported', async () => {
   const reader = await Reader.open(stage.server.port, '?topic=a');
   for (let i = 0; i < 250; i++) stage.publish('a', String(i));
   clock.advance(1000);

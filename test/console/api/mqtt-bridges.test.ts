@@ -72,7 +72,7 @@ describe('PUT', () => {
     expect([reply.status, reply.json.code]).toEqual([404, 115]);
   });
 
-  test('a name of Object is not found in a body that lacks it', async () => {
+  test('an Object.prototype name is not found in a body that lacks it', async () => {
     expect((await call('PUT', '/constructor', {})).json.code).toBe(108);
   });
 });

@@ -46,7 +46,7 @@ describe('bridges', () => {
     expect(stage.bridges.get(SUB)?.config).toMatchObject({ enable: false, sub_url: 'tcp://127.0.0.1:9900' });
   });
 
-  test('what GET shows can be sent back', async () => {
+  test('the result of GET can be sent back', async () => {
     const config = {
       sub_url: 'tcp://127.0.0.1:1',
       reconnect_max: 30_000,
@@ -106,7 +106,7 @@ describe('bridges', () => {
     expect(reply.json.pointer).toBe('/__proto__');
   });
 
-  test('PUT cannot rename or turn a bridge around', async () => {
+  test('PUT cannot rename a bridge or reverse its direction', async () => {
     await call('POST', '/bridges', DOCUMENT);
     expect((await call('PUT', '/bridges/b1', { ...DOCUMENT, name: 'b2' })).json.pointer).toBe('/name');
     expect((await call('PUT', '/bridges/b1', { ...DOCUMENT, type: 'pub' })).json.pointer).toBe('/type');
@@ -148,7 +148,7 @@ describe('test', () => {
     expect(stage.bridges.trials[0].rule).toEqual(rule);
   });
 
-  test('a message that matches shows the frame, in base64 where it is no text', async () => {
+  test('a message that matches shows the frame, in base64 if it is binary', async () => {
     const frame = Buffer.from([0x72, 0x3a, 0xff]);
     stage.bridges.trialResult = { ok: true, matched: true, direction: 'pub', frame };
     const body = { type: 'pub', rule: {}, topic: 'a', payload_base64: '/w==' };
@@ -157,7 +157,7 @@ describe('test', () => {
     expect([...stage.bridges.trials[0].payload]).toEqual([0xff]);
   });
 
-  test('what does not match says so', async () => {
+  test('a mismatch is reported', async () => {
     const { data } = (await call('POST', '/test', { type: 'sub', rule, frame: 'x' })).json;
     expect(data).toEqual({ matched: false, reason: 'no rule matches' });
   });

@@ -6,7 +6,7 @@ import { asText, payloadFields } from '../../../src/console/api/text.ts';
 import { readQuery, readTarget } from '../../../src/console/http/target.ts';
 
 describe('walk', () => {
-  test('lets other work in between', async () => {
+  test('yields to other work', async () => {
     let turns = 0;
     const count = setImmediate(function again() {
       turns++;
@@ -18,13 +18,13 @@ describe('walk', () => {
     expect(turns).toBeGreaterThan(2);
   });
 
-  test('ends when told to', async () => {
+  test('stops on request', async () => {
     let seen = 0;
     await walk(Array(100).keys(), () => ++seen < 5);
     expect(seen).toBe(5);
   });
 
-  test('goes on while the map it walks changes', async () => {
+  test('continues while the map it walks changes', async () => {
     const map = new Map(Array.from({ length: 5000 }, (_, i) => [i, i]));
     const page = await collect(
       map.keys(),
@@ -62,7 +62,7 @@ describe('readTarget', () => {
 });
 
 describe('readQuery', () => {
-  test('reads what is known', () => {
+  test('reads known parameters', () => {
     expect(readQuery('a=1&b=x+y%2F', new Set(['a', 'b']))).toEqual(
       new Map([
         ['a', '1'],
@@ -77,11 +77,11 @@ describe('readQuery', () => {
 });
 
 describe('bytes', () => {
-  test.each(['a', 'ab', 'a===', 'a\n==', 'ab==ab==', '-_==', 'ab=c'])('%j is no base64', (text) => {
+  test.each(['a', 'ab', 'a===', 'a\n==', 'ab==ab==', '-_==', 'ab=c'])('%j is not base64', (text) => {
     expect(strictBase64(text)).toBeNull();
   });
 
-  test('bytes that are no UTF-8 are shown in base64 only', () => {
+  test('invalid UTF-8 is shown in base64 only', () => {
     expect(asText(Buffer.from([0xff]))).toBeNull();
     expect(payloadFields(Buffer.from([0xff]), 'p')).toEqual({ p_base64: '/w==' });
     expect(payloadFields(Buffer.from('é'), 'p')).toEqual({ p: 'é', p_base64: 'w6k=' });

@@ -114,7 +114,7 @@ describe('POST /mqtt/publish', () => {
     expect((await publish({ topic: 't', payload: 'x' })).status).toBe(status);
   });
 
-  test('at QoS 1 the answer waits until the message is accepted for good', async () => {
+  test('at QoS 1 the answer waits until the message is durably accepted', async () => {
     const hold = new Hold();
     hold.add();
     stage.broker.hold = hold;

@@ -11,7 +11,7 @@ beforeEach(async () => {
 });
 afterEach(() => stage.stop());
 
-test('the list shows topic, QoS and size, and long payloads only alone', async () => {
+test('the list shows topic, QoS and size; long payloads must be fetched individually', async () => {
   const { data, meta } = (await ask(stage.server.port, 'GET', '/api/v4/retained')).json;
   expect(data).toMatchObject([
     { topic: 't/a', qos: 1, bytes: 1, payload: 'x' },
@@ -29,7 +29,7 @@ test('the list can be narrowed by filter and by text', async () => {
   ]);
 });
 
-test('a message that is not there is 404 with code 204', async () => {
+test('a missing message is 404 with code 204', async () => {
   for (const [method, topic] of [
     ['GET', 'nope'],
     ['DELETE', 'nope'],

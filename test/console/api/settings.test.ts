@@ -87,7 +87,7 @@ describe('keys', () => {
   });
 });
 
-describe('who may come in', () => {
+describe('the access overview', () => {
   const view = {
     listener: '',
     anonymous: false,
@@ -97,7 +97,7 @@ describe('who may come in', () => {
     rules: true,
   };
 
-  test('is told to admins', async () => {
+  test('is shown to admins', async () => {
     const port = await started({ security: () => [view] });
     expect((await ask(port, 'GET', '/api/v4/access')).json.data).toEqual([
       {
@@ -129,7 +129,7 @@ describe('draining', () => {
     expect((await ask(port, 'POST', AT, { user: OPERATOR, body: other })).json).toMatchObject({ code: 206 });
   });
 
-  test('without a proxy finds nothing, with a wrong body says what', async () => {
+  test('finds nothing without a proxy, and explains an invalid body', async () => {
     const port = await started();
     expect((await ask(port, 'POST', AT, { body: { server: 'a', drain: true } })).json).toMatchObject({ code: 206 });
     expect((await ask(port, 'POST', AT, { body: { server: 'a' } })).json).toMatchObject({ pointer: '/drain' });
@@ -137,13 +137,13 @@ describe('draining', () => {
   });
 });
 
-describe('clients in an order', () => {
+describe('sorted clients', () => {
   async function ids(port: number, query: string): Promise<string[]> {
     const { json } = await ask(port, 'GET', `/api/v4/clients${query}`);
     return json.data.map((row: { client_id: string }) => row.client_id);
   }
 
-  test('come sorted by a number from the highest, page by page', async () => {
+  test('are ordered by a number, descending, page by page', async () => {
     const port = await started();
     for (const [id, queued] of [
       ['a', 1],
@@ -158,13 +158,13 @@ describe('clients in an order', () => {
     expect(await ids(port, '?sort=-client_id&limit=2&page=2')).toEqual(['b', 'a']);
   });
 
-  test('that there is not are refused', async () => {
+  test('with an unknown sort key are refused', async () => {
     const port = await started();
     expect((await ask(port, 'GET', '/api/v4/clients?sort=password')).json).toMatchObject({ code: 108 });
   });
 });
 
-test('bridges are told with their counters, and a change of state by itself', async () => {
+test('bridges are reported with their counters, and state changes separately', async () => {
   const clock = new FakeClock();
   const port = await started({ clock });
   const ref = { kind: 'nng', direction: 'pub', name: 'out' } as const;

@@ -56,7 +56,7 @@ test('the store and the proxy are shown as they are', async () => {
   ]);
 });
 
-test('explain tells which rule decides, with what is known of the client', async () => {
+test('explain reports the deciding rule and the known client details', async () => {
   stage.broker.addClient('c', { username: 'bob' });
   const no = (await ask(stage.server.port, 'GET', '/api/v4/access/explain?clientid=c&topic=no&action=subscribe')).json;
   const bob = { username: 'bob', address: '127.0.0.1', listener: 'tcp' };

@@ -21,7 +21,7 @@ const topics = async (query: string): Promise<string[]> => {
   return data.map(({ topic }: { topic: string }) => topic);
 };
 
-test('the list has counts and rates by topic, and the sums of what fits and of what is not counted by itself', async () => {
+test('the list has counts and rates by topic, and totals for matching and for untracked topics', async () => {
   const { data, meta } = (await ask(stage.server.port, 'GET', '/api/v4/topics', { user: VIEWER })).json;
   expect(data).toEqual([
     { topic: 'office', messages: 5, bytes: 900, messages_rate: 2, bytes_rate: 80 },
@@ -46,7 +46,7 @@ test.each([
   ['?sort=messages_rate', ['plant/2', 'plant/1', 'office']],
   ['?sort=-bytes', ['office', 'plant/2', 'plant/1']],
   ['?sort=-topic', ['plant/2', 'plant/1', 'office']],
-])('the list is ordered by %s, equal rows as they came', async (query, expected) => {
+])('the list is ordered by %s, with ties in their original order', async (query, expected) => {
   expect(await topics(query)).toEqual(expected);
 });
 
@@ -61,7 +61,7 @@ test.each([
   expect(await topics(query)).toEqual(expected);
 });
 
-test('the list comes in pages, and sums are of all of them', async () => {
+test('the list is paged, and totals cover all pages', async () => {
   const { data, meta } = (await ask(stage.server.port, 'GET', '/api/v4/topics?limit=1&page=2')).json;
   expect(data).toMatchObject([{ topic: 'plant/1' }]);
   expect(meta).toMatchObject({ count: 3, hasnext: true, sum: { messages: 35 } });
@@ -72,7 +72,7 @@ test.each(['?sort=rate', '?sort=', '?filter=a/%23/b', '?limit=0'])('%s is refuse
   expect([reply.status, reply.json.code]).toEqual([400, 108]);
 });
 
-test('an engine that has no per-topic counters is said so', async () => {
+test('an engine without per-topic counters is reported as such', async () => {
   await stage.stop();
   const broker: Broker = Object.assign(new BrokerStandIn(), { traffic: undefined });
   stage = await new ConsoleStage({ broker }).start();

@@ -34,7 +34,7 @@ async function ctl(...words: string[]): Promise<string> {
 }
 
 describe('the control socket', () => {
-  it('lets its user in as admin without address and password, and goes with the gateway', async () => {
+  it('accepts its user as admin without address or password, and is removed with the gateway', async () => {
     stage = await new ConsoleStage({ controlFolder: folder }).start();
     expect(statSync(folder).mode & 0o777).toBe(0o700);
     expect(statSync(own()).mode & 0o777).toBe(0o600);
@@ -47,13 +47,13 @@ describe('the control socket', () => {
     expect(readdirSync(folder)).toEqual([]);
   });
 
-  it('is no way in for TCP: the same request there is refused', async () => {
+  it('grants nothing over TCP: the same request is refused there', async () => {
     stage = await new ConsoleStage({ controlFolder: folder }).start();
     const answer = await fetch(`http://127.0.0.1:${stage.server.port}/api/v4/audit`);
     expect(answer.status).toBe(401);
   });
 
-  it('is not made where others could put theirs, and the gateway starts all the same', async () => {
+  it('is not created where others could replace it, and the gateway still starts', async () => {
     mkdirSync(folder);
     chmodSync(folder, 0o777);
     stage = await new ConsoleStage({ controlFolder: folder }).start();
@@ -80,7 +80,7 @@ describe('the control socket', () => {
     server.close();
   });
 
-  it('takes dead sockets away and leaves those that answer', async () => {
+  it('removes stale sockets and leaves live ones', async () => {
     mkdirSync(folder, { mode: 0o700 });
     const live = createServer();
     await listen(live, path.join(folder, '1.sock'));

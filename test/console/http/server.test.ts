@@ -47,7 +47,7 @@ describe('bodies', () => {
     expect(statusOf(await raw(stage.server.port, text, /"code":201/))).toBe(413);
   });
 
-  test('a body just below max_body is taken', async () => {
+  test('a body just below max_body is accepted', async () => {
     const body = { topic: 'big', payload: 'x'.repeat(8000) };
     expect((await ask(stage.server.port, 'POST', '/api/v4/mqtt/publish', { body })).status).toBe(200);
   });
@@ -188,7 +188,7 @@ describe('paths', () => {
 });
 
 describe('answers', () => {
-  test('every answer carries the security headers and is not kept by caches', async () => {
+  test('every response has the security headers and is not cacheable', async () => {
     for (const where of ['/api/v4/brokers', '/api/v4/nothing', '/metrics']) {
       const { headers } = await ask(stage.server.port, 'GET', where);
       expect(headers['content-security-policy']).toMatch(/^default-src 'none'/);
@@ -203,7 +203,7 @@ describe('answers', () => {
     expect([reply.status, reply.text, Number(reply.headers['content-length']) > 50]).toEqual([200, '', true]);
   });
 
-  test('a handler that throws is answered with 500 and nothing of the error', async () => {
+  test('a handler that throws is answered with 500 and no error details', async () => {
     stage.broker.clients = () => {
       throw new Error('inner secret');
     };
@@ -212,7 +212,7 @@ describe('answers', () => {
     expect(stage.logged.filter(({ id }) => id === 'WEB-FAILED')).toHaveLength(1);
   });
 
-  test('a request above the limit of those at once gets 503', async () => {
+  test('a request above the concurrency limit gets 503', async () => {
     stage.settings = { ...stage.settings, maxRequests: 1 };
     const hold = new Hold();
     hold.add();
@@ -230,7 +230,7 @@ describe('answers', () => {
     expect((await ask(stage.server.port, 'GET', '/api/v4/brokers')).status).toBe(200);
   });
 
-  test('a change is noted with who, what and the outcome, and never its body', async () => {
+  test('a change is recorded with user, action and outcome, but never its body', async () => {
     const body = { topic: 'a', payload: 'Payload-Secret' };
     await ask(stage.server.port, 'POST', '/api/v4/mqtt/publish', { body });
     const note = stage.logged.find(({ id }) => id === 'WEB-CHANGE');
@@ -240,7 +240,7 @@ describe('answers', () => {
     expect(reply.json.data[0]).toMatchObject({ user: 'admin', path: '/api/v4/mqtt/publish', remote: '127.0.0.1' });
   });
 
-  test('a change that takes an admin is logged at warn and stays in the list whatever scripts publish', async () => {
+  test('an admin change is logged at warn and stays in the list, however much scripts publish', async () => {
     await ask(stage.server.port, 'POST', '/api/v4/config', { body: { values: { 'mqtt.max_qos': 1 } } });
     expect(stage.logged.find(({ id }) => id === 'WEB-CHANGE')?.level).toBe('warn');
     const body = Array.from({ length: 4 }, () => ({ topic: 'a', payload: 'x' }));
@@ -276,7 +276,7 @@ describe('pages', () => {
     expect([reply.status, reply.text]).toEqual([304, '']);
   });
 
-  test('what is no page wants credentials', async () => {
+  test('anything other than a page requires credentials', async () => {
     expect((await ask(stage.server.port, 'GET', '/nothing', { user: null })).status).toBe(401);
   });
 });
@@ -286,14 +286,14 @@ describe('health', () => {
     expect((await ask(stage.server.port, 'GET', '/healthz', { user: null })).status).toBe(200);
   });
 
-  test('readyz tells when the gateway is not ready', async () => {
+  test('readyz reports when the gateway is not ready', async () => {
     stage.ready = false;
     expect((await ask(stage.server.port, 'GET', '/readyz', { user: null })).status).toBe(503);
     stage.ready = true;
     expect((await ask(stage.server.port, 'GET', '/readyz', { user: null })).status).toBe(200);
   });
 
-  test('readyz tells when a bridge that is on is not up, unless bridges are left out', async () => {
+  test('readyz reports an enabled bridge that is down, unless bridges are excluded', async () => {
     const ref = { kind: 'nng', direction: 'pub', name: 'secret-name' } as const;
     stage.bridges.put(ref, { enable: true }, { state: 'retrying' });
     const { status, json, text } = await ask(stage.server.port, 'GET', '/readyz', { user: null });
@@ -304,7 +304,7 @@ describe('health', () => {
     expect((await ask(stage.server.port, 'GET', '/readyz', { user: null })).status).toBe(200);
   });
 
-  test('readyz tells when the store takes nothing', async () => {
+  test('readyz reports a store that accepts nothing', async () => {
     stage.metrics.cell({ name: 'tidegate_store_ok', text: 'x', type: 'gauge', unit: 'none' }).value = 0;
     const { status, json } = await ask(stage.server.port, 'GET', '/readyz', { user: null });
     expect([status, json.status, json.store]).toEqual([503, 'unavailable', 'down']);
@@ -425,7 +425,7 @@ describe('TLS', () => {
   });
 });
 
-describe('rooms', () => {
+describe('reserved capacity', () => {
   /** A login request that stalls in its body. */
   function slowLogin(): Promise<Socket> {
     return new Promise((resolve) => {
@@ -447,7 +447,7 @@ describe('rooms', () => {
     for (const socket of slow) socket.destroy();
   });
 
-  test('health and metrics are answered while every other place is taken', async () => {
+  test('health and metrics are answered while every other slot is taken', async () => {
     stage.settings = { ...stage.settings, maxRequests: 1 };
     const hold = await new Promise<Socket>((resolve) => {
       const socket = connect(stage.server.port, '127.0.0.1', () => {
@@ -460,7 +460,7 @@ describe('rooms', () => {
     hold.destroy();
   });
 
-  test('connections that only hold their place make room for new ones', async () => {
+  test('idle connections are evicted for new ones', async () => {
     const idle = await Promise.all(
       Array.from(
         { length: 600 },
@@ -476,7 +476,7 @@ describe('rooms', () => {
   });
 });
 
-test('the body of a login has five seconds', async () => {
+test('a login body times out after five seconds', async () => {
   const clock = new FakeClock();
   const timed = await new ConsoleStage({ clock }).start();
   const before = clock.waiting;

@@ -19,7 +19,7 @@ test('percentiles lie within the bucket of the value', () => {
   expect(latency.seconds(99)).toBeLessThanOrEqual(0.005);
 });
 
-test('what is longer than the last bound counts as the last bound', () => {
+test('a value above the last bound counts as the last bound', () => {
   const metrics = new Metrics();
   latencyHistogram(metrics);
   const latency = new Latency(metrics, new FakeClock());
@@ -27,7 +27,7 @@ test('what is longer than the last bound counts as the last bound', () => {
   expect(latency.seconds(99)).toBe(1);
 });
 
-test('the distribution has a count for each bound and one for what is above', () => {
+test('the distribution has a count for each bound and one for overflow', () => {
   const metrics = new Metrics();
   const clock = new FakeClock();
   const latency = new Latency(metrics, clock);
@@ -41,7 +41,7 @@ test('the distribution has a count for each bound and one for what is above', ()
   expect(Math.max(...latency.distribution().counts)).toBe(0);
 });
 
-test('what was more than two minutes ago is forgotten', () => {
+test('samples older than two minutes are discarded', () => {
   const metrics = new Metrics();
   const clock = new FakeClock();
   const latency = new Latency(metrics, clock);
@@ -80,7 +80,7 @@ test('every 64th turn is measured as a whole, turns within it and within its flu
   expect([histogram.count, histogram.sum]).toEqual([1, 0.005]);
 });
 
-test('turns are not measured unless somebody asked for it', () => {
+test('turns are not measured unless requested', () => {
   const turn = new Turn();
   for (let i = 0; i < 200; i++) {
     turn.enter();

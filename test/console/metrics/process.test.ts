@@ -14,7 +14,7 @@ function outOfDescriptors(): never {
   throw Object.assign(new Error('EMFILE: too many open files, uv_resident_set_memory'), { code: 'EMFILE' });
 }
 
-test('resident memory is a figure, and 0 without a descriptor to read it', () => {
+test('resident memory is a number, and 0 without a descriptor to read it', () => {
   expect(residentBytes()).toBeGreaterThan(1_000_000);
   vi.spyOn(process.memoryUsage, 'rss').mockImplementation(outOfDescriptors);
   expect(residentBytes()).toBe(0);

@@ -41,7 +41,7 @@ test('label values and help are escaped', () => {
   ]);
 });
 
-test('what is no finite number is written as Prometheus reads it', () => {
+test('non-finite numbers are written in Prometheus syntax', () => {
   const metrics = new Metrics();
   const gauge = { ...COUNTER, name: 'g', type: 'gauge' } as const;
   for (const value of [Number.POSITIVE_INFINITY, Number.NEGATIVE_INFINITY, Number.NaN, 1e21]) {

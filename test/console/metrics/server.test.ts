@@ -37,7 +37,7 @@ test('serves nothing else', async () => {
   expect((await ask(port, 'POST', '/metrics', { user: null, body: '{}' })).status).toBe(405);
 });
 
-test('wants credentials with auth basic', async () => {
+test('requires credentials with auth basic', async () => {
   const port = await start({ auth: 'basic' });
   expect((await ask(port, 'GET', '/metrics', { user: null })).status).toBe(401);
   expect((await ask(port, 'GET', '/metrics', { user: { ...ADMIN, password: 'no' } })).status).toBe(401);
@@ -58,7 +58,7 @@ test('a busy port is an error that names the block', async () => {
   });
 });
 
-test('answers 500 to a request that fails unexpectedly, and goes on', async () => {
+test('answers 500 to a request that fails unexpectedly, and continues', async () => {
   const port = await start({ auth: 'basic' });
   vi.spyOn(WebAccess.prototype, 'admit').mockRejectedValueOnce(new Error('unexpected'));
   expect((await ask(port, 'GET', '/metrics')).status).toBe(500);

@@ -85,7 +85,7 @@ function faultsOf(method: string, at: string, status: number, json: unknown): st
   return (validate.errors ?? []).map(({ instancePath, message }) => `${method} ${at}: ${instancePath} ${message}`);
 }
 
-describe('the description', () => {
+describe('the OpenAPI document', () => {
   it('has a shape for every call', () => {
     expect(JSON.stringify(description.paths)).not.toContain('"application/json":{"schema":{}}');
   });
@@ -186,7 +186,7 @@ describe('answers', () => {
 describe('documents of bridges', () => {
   const schemaOf = (name: string): ValidateFunction => compile({ $ref: `#/components/schemas/${name}` });
 
-  it('that the gateway shows are valid, without what only tells its state', async () => {
+  it('that the gateway shows are valid, without their status fields', async () => {
     for (const [name, at] of [
       ['MqttBridge', '/api/v4/mqtt/bridges/far'],
       ['NngBridge_pub', '/api/v4/nng/bridges/out'],
@@ -238,7 +238,7 @@ export async function use(baseUrl: string): Promise<string[]> {
 }
 `;
 
-describe('a client made from the description', () => {
+describe('a generated client', () => {
   it('compiles and works', async () => {
     const input = path.join(folder, 'openapi.json');
     writeFileSync(input, JSON.stringify(description));

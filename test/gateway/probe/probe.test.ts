@@ -72,7 +72,7 @@ describe('a bridge to a remote broker', () => {
     ]);
   });
 
-  it('is told what is granted and what is not, filter by filter', async () => {
+  it('reports for each filter whether it is granted', async () => {
     const steps = await probe(document());
     expect(short(steps)).toEqual([
       'connect ok',
@@ -86,7 +86,7 @@ describe('a bridge to a remote broker', () => {
     expect(failed(steps)).toMatchObject({ text: 'not authorised', pointer: '/subscription/1/remote_topic' });
   });
 
-  it('publishes only where it is asked to, and is told whether it may', async () => {
+  it('publishes only on request, and reports whether that is allowed', async () => {
     expect((await probe(document(), 'up/test')).at(-1)).toMatchObject({ step: 'publish', outcome: 'ok' });
     expect((await probe(document(), 'other')).at(-1)).toMatchObject({ outcome: 'failed', text: 'not authorised' });
     const older = await probe(document({ proto_ver: 4, subscription: [] }), 'up/test');
@@ -155,7 +155,7 @@ describe.skipIf(!hasOpenssl() || programPath('mosquitto') === null)('over TLS to
     ...more,
   });
 
-  it('names the certificate and goes on where its authority is given, as a file or as text', async () => {
+  it('names the certificate and continues where its authority is given, as a file or as text', async () => {
     for (const cacertfile of [authority.ca, readFileSync(authority.ca, 'utf8')]) {
       const steps = await probe(document({ ssl: { cacertfile } }));
       expect(short(steps)).toEqual(['connect ok', 'tls ok', 'mqtt ok', 'subscribe ok']);
@@ -178,7 +178,7 @@ describe.skipIf(!hasOpenssl() || programPath('mosquitto') === null)('over TLS to
     expect(short(off)).toEqual(['connect ok', 'tls warning', 'mqtt ok', 'subscribe ok']);
   });
 
-  it('never shows a pasted key in what fails', async () => {
+  it('never shows a pasted key in an error', async () => {
     const key = '-----BEGIN PRIVATE KEY-----\nc2VjcmV0\n-----END PRIVATE KEY-----\n';
     const steps = await probe(document({ ssl: { cacertfile: authority.ca, certfile: authority.ca, keyfile: key } }));
     expect(failed(steps)).toBeDefined();
@@ -212,14 +212,14 @@ bridges.nng.pub.out { enable = true, pub_url = "tcp://127.0.0.1:0", forwards = [
     return probeNngBridge(read.value, null);
   }
 
-  it('is told that its peer fits, and the peer does not notice', async () => {
+  it('reports a compatible peer, without the peer noticing', async () => {
     const steps = await probeNng('sub', { sub_url: url, mode: 'dial', subscription: [{ remote_topic: 'a' }] });
     expect(short(steps)).toEqual(['connect ok', 'sp ok']);
     expect(steps[1].about).toBe('pub0');
     expect(peer.gateway.bridges.list()[0].peers).toEqual([]);
   });
 
-  it('is told of a peer of another protocol, of one that is no SP peer, and of an address that is taken', async () => {
+  it('reports a peer with another protocol, a non-SP peer, and an address in use', async () => {
     const wrong = await probeNng('pull', { pull_url: url, mode: 'dial', subscription: [{ remote_topic: 'a' }] });
     expect(failed(wrong)).toMatchObject({ text: 'a peer for pull0 must be push0', pointer: '/pull_url' });
     const taken = await probeNng('pub', { pub_url: url, forwards: [{ local_topic: 'a' }] });

@@ -146,7 +146,7 @@ describe.each(BROKERS)('a program over %s', (name, create) => {
     expect(await connect(port, { username: 'mallory', password: 'x' })).toBe(5);
   }, 20_000);
 
-  test('finds in every hook what it noted on the client at its login, and obeys hooks that are assigned later', async () => {
+  test('sees its login data on the client in every hook, and can assign hooks later', async () => {
     type Noted = { branch?: string; conn: { remoteAddress: string } };
     const broker = Object.assign(await create({}), {
       authenticate(client: Noted, _: string, password: Buffer, done: (error: null, ok: boolean) => void) {
@@ -175,7 +175,7 @@ describe.each(BROKERS)('a program over %s', (name, create) => {
     expect(ready).toEqual(['a', 'b']);
   });
 
-  test('decides on publishes, subscriptions and what is forwarded to whom', async () => {
+  test('authorizes publishes, subscriptions and forwarding', async () => {
     const port = await serve(await branches(create));
     const boss = await clientOf(port, { clientId: 'boss' });
     const meter = await clientOf(port, { clientId: 'meter' });
@@ -207,7 +207,7 @@ describe.each(BROKERS)('a program over %s', (name, create) => {
     await closed;
   }, 20_000);
 
-  test('hears of everything that happens and answers from inside', async () => {
+  test('receives all events and answers in-process', async () => {
     const lines: string[] = [];
     const port = await serve(await journal(create, lines));
     const client = await clientOf(port, { clientId: 'c1' });
@@ -231,7 +231,7 @@ describe.each(BROKERS)('a program over %s', (name, create) => {
   }, 20_000);
 });
 
-describe('what is not there refuses', () => {
+describe('unsupported features are refused', () => {
   test('options that would be without effect, events and calls that do not exist', async () => {
     await expect(OurAedes.createBroker({ persistence: {} } as object)).rejects.toThrow(/persistence.path/);
     await expect(OurAedes.createBroker({ authentcate: () => {} } as object)).rejects.toThrow(/authentcate/);

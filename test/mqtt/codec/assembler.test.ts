@@ -12,7 +12,7 @@ function packet(bytes: number, seed: number): Buffer {
   return encodePublish(4, { topic: 't', payload, qos: 0, retain: false, dup: false, packetId: 0, properties: null });
 }
 
-it('packets of any size come whole through any cuts, in chunks or to the region that is asked for', () => {
+it('packets of any size are reassembled from any split, in chunks or in the requested region', () => {
   const sizes = fc.oneof(fc.nat(300), fc.nat(20_000), fc.integer({ min: 30_000, max: 400_000 }));
   const cuts = fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: 90_000 }));
   fc.assert(
@@ -56,7 +56,7 @@ it('packets of any size come whole through any cuts, in chunks or to the region 
   );
 });
 
-it('who announces much and sends little gets little memory; who has sent much once gets its size at once', () => {
+it('memory follows the bytes received; after one large packet, the full size is allocated at once', () => {
   const assembler = new Assembler(new SpareBuffers());
   assembler.direct = true;
   const whole = packet(1_000_000, 1);

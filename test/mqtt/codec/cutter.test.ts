@@ -27,7 +27,7 @@ function shown(cutter: PacketCutter, stream: Buffer, cuts: readonly number[]): B
   return found;
 }
 
-it('shows each packet once, whole and in order, whatever the cuts', () => {
+it('emits each packet once, whole and in order, for any split', () => {
   const sizes = fc.array(fc.oneof(fc.nat(300), fc.nat(20_000)), { minLength: 1, maxLength: 8 });
   const cuts = fc.array(fc.oneof(fc.integer({ min: 1, max: 9 }), fc.integer({ min: 1, max: 30_000 })), {
     minLength: 1,
@@ -49,7 +49,7 @@ it('refuses a packet above the limit by its header, before its bytes have come',
   expect(() => cutter.feed(header, () => true)).toThrow('the limit is 100');
 });
 
-it('shows nothing more once a packet has ended the connection', () => {
+it('emits nothing more once a packet has ended the connection', () => {
   const cutter = new PacketCutter(1000);
   let count = 0;
   cutter.feed(Buffer.concat([packet(10, 1), packet(10, 2), packet(10, 3)]), () => ++count < 2);

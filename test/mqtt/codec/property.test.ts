@@ -90,7 +90,7 @@ describe('the table of properties', () => {
     expect(PROPERTIES.map((row) => row.key).sort()).toEqual(TABLE.map(([key]) => key).sort());
   });
   for (const [key, hex, homes] of TABLE) {
-    it(`${key} is taken in its packets and malformed in all others (section 2.2.2.2)`, () => {
+    it(`${key} is accepted in its packets and malformed in all others (section 2.2.2.2)`, () => {
       for (const packet of EVERY) {
         if (homes.includes(packet)) expect(Object.keys(decode(hex, packet) ?? {})).toEqual([key]);
         else expect(caught(() => decode(hex, packet))).toMatchObject({ reasonCode: 0x81 });
@@ -131,7 +131,7 @@ describe('decodeProperties', () => {
     ]);
   });
   it.each([PUBLISH, CONNECT, WILL, SUBSCRIBE])(
-    'takes 1,000 user properties and refuses one more as a quota (packet %i)',
+    'accepts 1,000 user properties and refuses one more as a quota (packet %i)',
     (packet) => {
       const pair = '26 00 00 00 00 ';
       const block = (count: number): Buffer => {
@@ -155,7 +155,7 @@ describe('decodeProperties', () => {
     buffer.fill(0);
     expect(properties?.correlationData).toEqual(Uint8Array.of(0x41));
   });
-  it.each(['__proto__', 'constructor'])('takes a user property named %s for what it is', (name) => {
+  it.each(['__proto__', 'constructor'])('treats a user property named %s as ordinary', (name) => {
     const properties: Properties = { userProperties: [[name, 'x']] };
     const block = encodeProperties(properties, PUBLISH);
     expect(decodeProperties(block, 0, block.length, PUBLISH).properties).toEqual(properties);
@@ -177,7 +177,7 @@ describe('encoding of properties', () => {
     expect(buffer.subarray(0, 2).toString('hex')).toBe('cb01');
     expect(encodedPropertiesBytes(properties, PUBLISH)).toBe(203);
   });
-  it('refuses a key that is no property', () => {
+  it('refuses an unknown property key', () => {
     const properties = { surprise: 1 } as unknown as Properties;
     expect(caught(() => encodeProperties(properties, PUBLISH))).toMatchObject({ reasonCode: 0x82 });
   });

@@ -15,7 +15,7 @@ const VERSIONS: Version[] = [3, 4, 5];
 const SENDERS: SendingSide[] = ['client', 'server'];
 
 describe.each(VERSIONS)('packets of version %i', (version) => {
-  it.each(SENDERS)('from a %s are decoded to what was encoded', (from) => {
+  it.each(SENDERS)('from a %s survive a round trip', (from) => {
     const packets = from === 'client' ? clientPacket(version) : serverPacket(version);
     fc.assert(
       fc.property(packets, (packet) => {
@@ -27,7 +27,7 @@ describe.each(VERSIONS)('packets of version %i', (version) => {
     );
   });
 
-  it.each(SENDERS)('from a %s stay what they are when the chunk is overwritten', (from) => {
+  it.each(SENDERS)('from a %s are unchanged when the chunk is overwritten', (from) => {
     const packets = from === 'client' ? clientPacket(version) : serverPacket(version);
     fc.assert(
       fc.property(packets, (packet) => {
@@ -79,7 +79,7 @@ describe.each(VERSIONS)('packets of version %i', (version) => {
 });
 
 describe('readFrame', () => {
-  it('finds the same packet however many of its bytes are there', () => {
+  it('finds the same packet however many of its bytes have arrived', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 255 }), fc.integer({ min: 0, max: 40_000 }), (first, length) => {
         const packet = withLength(first, Buffer.alloc(length));

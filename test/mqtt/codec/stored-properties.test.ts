@@ -22,7 +22,7 @@ const properties = fc.record(
   { requiredKeys: [] },
 );
 
-test('any set of properties comes back as it was', () => {
+test('any set of properties survives a round trip', () => {
   fc.assert(
     fc.property(properties, (set) => {
       expect(unpackProperties(packProperties(set))).toEqual(set);
@@ -30,7 +30,7 @@ test('any set of properties comes back as it was', () => {
   );
 });
 
-test('bytes that are no properties give null or a set, and never throw', () => {
+test('arbitrary bytes give null or a set, and never throw', () => {
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
       const set = unpackProperties(bytes);

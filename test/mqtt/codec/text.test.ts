@@ -64,8 +64,8 @@ describe('readText', () => {
 
   it('keeps U+FEFF, first or not [MQTT-1.5.4-3]', () =>
     expect(read(Buffer.from('\ufeffa\ufeff'))).toBe('\ufeffa\ufeff'));
-  it('reads nothing as the empty string', () => expect(read(Buffer.alloc(0))).toBe(''));
-  it('is not misled by the bytes behind the string', () => {
+  it('reads zero bytes as the empty string', () => expect(read(Buffer.alloc(0))).toBe(''));
+  it('is not misled by the bytes after the string', () => {
     const chunk = Buffer.from([0x61, 0xe2, 0x82, 0xac]);
     expect(caught(() => readText(chunk, 0, 3))).toMatchObject({ reasonCode: 0x81 });
     expect(isText(chunk, 0, 3)).toBe(false);

@@ -28,7 +28,7 @@ async function hello(servername: string | undefined): Promise<Buffer> {
 }
 
 describe('a ClientHello', () => {
-  it('tells the server name, in lower case', async () => {
+  it('yields the server name, in lower case', async () => {
     expect(helloName(await hello('Broker.Example.org'))).toEqual({ name: 'broker.example.org' });
   });
 
@@ -36,7 +36,7 @@ describe('a ClientHello', () => {
     expect(helloName(await hello(undefined))).toEqual({ name: null });
   });
 
-  it('cut anywhere wants more', async () => {
+  it('truncated anywhere needs more bytes', async () => {
     const bytes = await hello('a.example');
     for (let cut = 1; cut < bytes.length; cut++) expect(helloName(bytes.subarray(0, cut))).toBe('more');
   });
@@ -57,7 +57,7 @@ describe('a ClientHello', () => {
     });
   });
 
-  it('damaged anyhow gives a name, none, or asks for more', async () => {
+  it('with any corruption gives a name, none, or asks for more', async () => {
     const bytes = await hello('fuzz.example');
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(bytes.length - 1), fc.nat(255)), { maxLength: 8 }), (changes) => {

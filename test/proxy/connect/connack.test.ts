@@ -15,7 +15,7 @@ describe('the first packet of a server', () => {
     expect(seen?.bytes.toString('hex')).toBe('200c00000912000665646765' + '2d31' + 'd000');
   });
 
-  it('keeps the properties that are there behind it', () => {
+  it('keeps the existing properties after it', () => {
     const seen = new ConnackWatch(5, 'x').push(connack(0, { serverKeepAlive: 7 }));
     expect(seen?.bytes.toString('hex')).toBe('200a000007' + '12000178' + '130007');
     expect(seen?.serverKeepAlive).toBe(7);
@@ -42,12 +42,12 @@ describe('the first packet of a server', () => {
     }
   });
 
-  it('is passed on as it is when it is none', () => {
+  it('is passed on unchanged if it is not a CONNACK', () => {
     for (const bytes of [Buffer.from('HTTP/1.1 400'), hex('30 03 00 01 61'), hex('20 ff ff ff 7f 00')])
       expect(new ConnackWatch(4, null).push(bytes)).toMatchObject({ bytes, reasonCode: null });
   });
 
-  it('leaves what it holds to whoever asks at the end', () => {
+  it('hands over its buffered bytes at the end', () => {
     const watch = new ConnackWatch(4, null);
     expect(watch.push(hex('20 02'))).toBeNull();
     expect(watch.rest()?.toString('hex')).toBe('2002');

@@ -38,12 +38,12 @@ describe('a map', () => {
     ]);
   });
 
-  it('takes .name for the name and all below it', () => {
+  it('matches .name against the name and all its subdomains', () => {
     const { find } = table({ '.example.org': 'own' });
     expect(['example.org', 'a.example.org', 'xexample.org'].map(find)).toEqual(['own', 'own', 'default']);
   });
 
-  it('case-sensitive unless told otherwise, and masks only when told', () => {
+  it('is case-sensitive by default, and uses masks only if enabled', () => {
     expect(table({ Dev: 'x' }).find('dev')).toBe('default');
     expect(table({ Dev: 'x' }, { ignoreCase: true }).find('dEV')).toBe('x');
     expect(table({ '*.b': 'x' }, { hostnames: false }).find('a.b')).toBe('default');
@@ -82,7 +82,7 @@ describe('shares', () => {
     );
   });
 
-  it('hold what they promise, and every client keeps its own', () => {
+  it('match their percentages, and every client stays in its share', () => {
     const shares = [
       { percent: 1000, upstream: 'new' },
       { percent: -1, upstream: 'old' },
@@ -97,7 +97,7 @@ describe('shares', () => {
     expect(counts.new).toBeLessThan(1150);
   });
 
-  it('of 100 percent leave nobody out, of less some', () => {
+  it('cover every client at 100 percent, and only some below that', () => {
     const half = [{ percent: 5000, upstream: 'a' }];
     const keys = Array.from({ length: 200 }, (_, i) => `k${i}`);
     expect(keys.every((key) => chooseShare([...half, { percent: 5000, upstream: 'b' }], key) !== null)).toBe(true);

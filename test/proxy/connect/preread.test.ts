@@ -51,7 +51,7 @@ describe('preread', () => {
     expect(read(Buffer.from(text), 1)).toMatchObject({ result, at });
   });
 
-  it('knows TLS by its first two bytes', () => {
+  it('recognises TLS by its first two bytes', () => {
     expect(read(hex('16 03 01 02 00 01'), 1)).toMatchObject({ result: 'tls', at: 2 });
     expect(read(hex('16 10'), 1)).toMatchObject({ result: 'not-mqtt', at: 2 });
   });
@@ -87,7 +87,7 @@ describe('preread', () => {
     expect(read(bytes, 100, bytes.length - 1).result).toBe('too-large');
   });
 
-  it('holds no more than twice what has come, whatever was announced', () => {
+  it('buffers at most twice the bytes received, regardless of the announced length', () => {
     const preread = new Preread(1 << 20);
     preread.push(hex('10 ff ff 3f 00 04'));
     preread.push(hex('4d 51'));

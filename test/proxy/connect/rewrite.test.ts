@@ -101,7 +101,7 @@ describe('rewriteConnect', () => {
     expect(rewritten(odd, { clientId: 'dev' })).toBe(plain.toString('hex'));
   });
 
-  it('fills templates once: what clients send is never a template', () => {
+  it('fills templates once: client input is never a template', () => {
     const bytes = connectBytes({ clientId: '$1 ${username} $&', username: '${clientid}' });
     expect(
       rewritten(bytes, { clientId: '${username}.${clientid}', username: 'u-${clientid}-${env.X}' }, { X: 'ä' }),

@@ -17,7 +17,7 @@ const rules = (fields: Partial<ProxyOptions>) => makeRules(proxyOptions(fields),
 const go = (fields: Partial<ProxyOptions>, client: Partial<Facts>) => chooseUpstream(rules(fields), facts(client));
 
 describe('a route', () => {
-  it('needs all of its conditions, and the first that fits decides', () => {
+  it('needs all of its conditions, and the first match decides', () => {
     const routes = [
       to('both', condition('clientid', '=~', '^s-'), condition('username', '==', 'admin')),
       to('sensors', condition('clientid', '=~', '^s-')),
@@ -32,12 +32,12 @@ describe('a route', () => {
     expect(upstreams).toEqual(['both', 'sensors', 'admins', 'pool']);
   });
 
-  it('tells a user name that is empty from none', () => {
+  it('distinguishes an empty user name from a missing one', () => {
     const routes = [to('empty', condition('username', '==', ''))];
     expect([go({ routes }, { username: '' }), go({ routes }, { username: null })]).toEqual(['empty', 'pool']);
   });
 
-  it('takes a missing field as different from everything', () => {
+  it('treats a missing field as different from everything', () => {
     const missing = { username: null };
     for (const op of ['==', '=~'] as const)
       expect(go({ routes: [to('x', condition('username', op, ''))] }, missing)).toBe('pool');
@@ -45,7 +45,7 @@ describe('a route', () => {
       expect(go({ routes: [to('x', condition('username', op, ''))] }, missing)).toBe('x');
   });
 
-  it('takes a network for every address in it, in routes, lists and maps, where the smallest one decides', () => {
+  it('matches every address of a network in routes, lists and maps, where the smallest network wins', () => {
     const { config } =
       load(`upstreams { a { servers = [ { addr = "h:1" } ] }, b { servers = [ { addr = "h:1" } ] }, c { servers = [ { addr = "h:1" } ] } }
 proxy.p { bind = "127.0.0.1:1", default = c
@@ -60,7 +60,7 @@ proxy.p { bind = "127.0.0.1:1", default = c
     expect(led.map((address) => chooseUpstream(made, of(address)))).toEqual(['a', 'c', 'a', 'b', 'c', 'a', 'c', 'c']);
   });
 
-  it('is refused where a network is none', () => {
+  it('is refused if a network is invalid', () => {
     for (const line of [
       'deny = [ "remote_addr == 10.0.0.0/33" ]',
       'map { source = "${remote_addr}", values { "10.0/8" = a } }',
@@ -70,7 +70,7 @@ proxy.p { bind = "127.0.0.1:1", default = c
       ).toThrow('an address or network expected');
   });
 
-  it('leaves its captures to templates', () => {
+  it('exposes its captures to templates', () => {
     const client = facts({ clientId: 'site-7-pump', version: 5 });
     const set = rules({ routes: [to('x', condition('clientid', '=~', '^site-(?<site>\\d+)-(.+)$'))] });
     expect(chooseUpstream(set, client)).toBe('x');
@@ -104,7 +104,7 @@ describe('allow and deny', () => {
     [{ clientId: 'x', username: 'ann' }, true],
     [{ clientId: 'x', remoteAddress: '10.0.0.1' }, true],
     [{ clientId: 'x' }, false],
-  ])('%j is let in: %s', (client, allowed) => {
+  ])('%j is accepted: %s', (client, allowed) => {
     expect(isAllowed(rules({ deny, allow }), facts(client))).toBe(allowed);
   });
 

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest';
 import { altNames } from '../../../src/proxy/connect/tls-facts.ts';
 
-it('keeps a quoted name in one piece, drops one with a NUL, and ends at what cannot be read', () => {
+it('keeps a quoted name in one piece, drops one with a NUL, and stops at unparsable input', () => {
   const found = altNames(
     'DNS:a.test, URI:"http://x/, DNS:b.test", DNS:"c\\u0000.test", IP Address:::1, email:"broken, DNS:d.test',
   );

@@ -48,28 +48,28 @@ describe('overlaps', () => {
 });
 
 describe('the filter of a client', () => {
-  it('denies topics that begin with $ by wildcards too, and allows them by none [MQTT-4.7.2-1]', () => {
+  it('lets wildcards deny topics that begin with $, but never allow them [MQTT-4.7.2-1]', () => {
     const denied = filter({ publish: { allow: [], deny: ['#'] } });
     const allowed = filter({ publish: { allow: ['#', '+/x'], deny: [] } });
     expect(['$SYS/x', 'a'].map((topic) => denied.mayPublish(topic))).toEqual([false, false]);
     expect(['$SYS/x', 'a'].map((topic) => allowed.mayPublish(topic))).toEqual([false, true]);
   });
 
-  it('looks at deny before allow', () => {
+  it('checks deny before allow', () => {
     const { mayPublish } = {
       mayPublish: (t: string) => filter({ publish: { allow: ['dev/#'], deny: ['dev/secret/#'] } }).mayPublish(t),
     };
     expect(['dev/a', 'dev/secret/x', 'other'].map(mayPublish)).toEqual([true, false, false]);
   });
 
-  it('refuses filters that reach beyond what is allowed or touch what is denied', () => {
+  it('refuses filters that exceed the allowed topics or overlap denied ones', () => {
     const rules = filter({ subscribe: { allow: ['dev/#'], deny: ['dev/secret/#'] } });
     expect(
       ['dev/a', 'dev/+', 'dev/#', '#', 'dev/secret', '$share/g/dev/a', '$share/g/x'].map((f) => rules.maySubscribe(f)),
     ).toEqual([true, false, false, false, false, true, false]);
   });
 
-  it('puts its prefix behind the group of a shared subscription', () => {
+  it('puts its prefix after the group of a shared subscription', () => {
     const rules = filter({ prefix: 't/${username}/' }, { username: 'ann' });
     expect([rules.outside('a/#'), rules.outside('$share/g/a'), rules.outside('$SYS/#')]).toEqual([
       't/ann/a/#',

@@ -108,7 +108,7 @@ describe('on the way to the server', () => {
     expect(s.client()).toBe(hex(publish(5, 'a', 1, properties)));
   });
 
-  it('user properties are added behind those of the client', () => {
+  it('user properties are added after those of the client', () => {
     const s = session({ userProperties: [['gw', 'edge-${clientid}']] }, 5, { clientId: 'c9' });
     s.fromClient.push(publish(5, 'a', 1, { userProperties: [['x', 'y']] }));
     expect(s.server()).toBe(
@@ -131,16 +131,13 @@ describe('on the way to the server', () => {
     [5, 1, hex(encodeAck(5, PUBACK, 7, 0x87))],
     [5, 2, hex(encodeAck(5, PUBREC, 7, 0x87))],
     [5, 0, ''],
-  ] as const)(
-    'a PUBLISH that is not allowed goes nowhere and is answered, version %i QoS %i',
-    (version, qos, answer) => {
-      const s = session({ publish: { allow: [], deny: ['no/#'] } }, version);
-      s.fromClient.push(Buffer.concat([publish(version, 'no/x', qos), publish(version, 'yes')]));
-      expect(s.server()).toBe(hex(publish(version, 'yes')));
-      expect(s.client()).toBe(answer);
-      expect(s.cells.publishDenied.value).toBe(1);
-    },
-  );
+  ] as const)('a denied PUBLISH is answered and not forwarded, version %i QoS %i', (version, qos, answer) => {
+    const s = session({ publish: { allow: [], deny: ['no/#'] } }, version);
+    s.fromClient.push(Buffer.concat([publish(version, 'no/x', qos), publish(version, 'yes')]));
+    expect(s.server()).toBe(hex(publish(version, 'yes')));
+    expect(s.client()).toBe(answer);
+    expect(s.cells.publishDenied.value).toBe(1);
+  });
 
   it('a topic that is not allowed is not reached through its alias', () => {
     const s = session({ publish: { allow: ['ok/#'], deny: [] } }, 5);
@@ -152,7 +149,7 @@ describe('on the way to the server', () => {
     expect(s.server()).toBe(hex(publish(5, 'ok/x', 0, { topicAlias: 4 }), publish(5, '', 0, { topicAlias: 4 })));
   });
 
-  it('a topic too long for its prefix is not sent, nor what its alias meant before', () => {
+  it("a topic too long for its prefix is not sent, nor is its alias's previous topic", () => {
     const s = session({ prefix: 'p/' }, 5);
     const long = 'x'.repeat(65_534);
     s.fromClient.push(publish(5, 'a', 0, { topicAlias: 4 }));
@@ -170,7 +167,7 @@ describe('on the way to the server', () => {
     expect(() => s.fromClient.push(publish(4, 'x'))).toThrow(ProtocolError);
   });
 
-  it('filters that are not allowed are left out, and refused in their places', () => {
+  it('denied filters are not forwarded, and are refused at their positions', () => {
     const s = session({ subscribe: { allow: ['ok/#'], deny: [] }, prefix: 't/' }, 5);
     s.fromClient.push(subscribe(5, 'no', 'ok/a', '#', 'ok/b'));
     expect(s.server()).toBe(hex(subscribe(5, 't/ok/a', 't/ok/b')));
@@ -183,7 +180,7 @@ describe('on the way to the server', () => {
   it.each([
     [4, 0x80],
     [5, 0x87],
-  ] as const)('a SUBSCRIBE of which nothing is allowed is answered here, version %i', (version, code) => {
+  ] as const)('a fully denied SUBSCRIBE is answered by the proxy, version %i', (version, code) => {
     const s = session({ subscribe: { allow: [], deny: ['no/#'] } }, version);
     s.fromClient.push(subscribe(version, 'no/a', '#'));
     expect([s.server(), s.client()]).toEqual(['', hex(suback(version, code, code))]);
@@ -203,7 +200,7 @@ describe('on the way to the client', () => {
     expect(s.client()).toBe(hex(publish(version, 'a/b', 2)));
   });
 
-  it('what is outside the prefix is dropped and acknowledged', () => {
+  it('messages outside the prefix are dropped and acknowledged', () => {
     const s = session({ prefix: 't/' }, 5);
     s.fromServer.push(Buffer.concat([publish(5, 'other/a', 1), publish(5, 't/', 0), publish(5, 't/x', 1)]));
     expect(s.client()).toBe(hex(publish(5, 'x', 1)));
@@ -269,7 +266,7 @@ describe('packets in chunks', () => {
     expect(s.server().length / 2).toBe(1002);
   });
 
-  it('leave as one piece that is the chunk itself when nothing is changed', () => {
+  it('are forwarded as the original chunk when nothing is changed', () => {
     const out: Buffer[] = [];
     const cells = { publishDenied: { value: 0 }, subscribeDenied: { value: 0 }, foreign: { value: 0 } };
     const filter = new ClientFilter(compileFilter(OPEN, {}), facts());
@@ -310,7 +307,7 @@ describe('packets in chunks', () => {
     );
   });
 
-  it('keep their frames: what leaves can be read again', () => {
+  it('keep their framing: the output can be parsed again', () => {
     const s = session({ prefix: 'long/prefix/' }, 5);
     s.fromClient.push(publish(5, 'x'.repeat(116), 0, null, ''));
     const bytes = Buffer.from(s.server(), 'hex');
@@ -320,7 +317,7 @@ describe('packets in chunks', () => {
   });
 });
 
-describe('deliveries of what a client may not subscribe', () => {
+describe('deliveries on topics that a client may not subscribe to', () => {
   const deny = { subscribe: { allow: [], deny: ['secret/#', '+/x'] } };
   const allow = { subscribe: { allow: ['open/#'], deny: [] } };
 
@@ -378,7 +375,7 @@ describe("the proxy's own answers", () => {
   });
 });
 
-describe('prefixes that a broker takes off', () => {
+describe('prefixes that a broker strips', () => {
   it('do not hide a denied topic', () => {
     const rules = { allow: [], deny: ['no/#'] };
     const s = session({ publish: rules, subscribe: rules });

@@ -52,7 +52,7 @@ describe('round robin', () => {
     expect(sequence(pool('round_robin', [['a:1'], ['b:1'], ['c:1']]).of, 7, false)).toBe('abcabca');
   });
 
-  it('passes over servers that are down or full, and gives nothing when all are', () => {
+  it('skips servers that are down or full, and returns nothing when all are', () => {
     expect(sequence(pool('round_robin', [['a:1'], ['b:1', { down: true }], ['c:1']]).of, 4, false)).toBe('acac');
     expect(
       sequence(
@@ -77,7 +77,7 @@ describe('round robin', () => {
     ]);
   });
 
-  it('leaves a server alone while it rests, the only one never', () => {
+  it('skips a server during its cool-down, unless it is the only one', () => {
     const { of, peers } = pool('round_robin', [['a:1'], ['b:1']]);
     peers[0].fails = 1;
     peers[0].checkedMs = 0;
@@ -179,7 +179,7 @@ describe('hash', () => {
 });
 
 describe('random', () => {
-  it.each([2, 3])('gives each of %i servers its weight in connections that do not stay', (count) => {
+  it.each([2, 3])('gives each of %i servers its weight in short-lived connections', (count) => {
     const { of } = pool('random', [['a:1', { weight: 5 }], ['b:1', { weight: 2 }], ['c:1']].slice(0, count) as never);
     const chosen = new Map<string, number>();
     // Tries every pair of draws once, so the test is deterministic.

@@ -35,7 +35,7 @@ function fail({ pool, clock }: Made): string {
 }
 
 describe('failures', () => {
-  it('put a server to rest until fail_timeout is over; a success then counts again', () => {
+  it('suspend a server until fail_timeout is over; a success then counts again', () => {
     const made = make(upstreamOptions('u', [A, B]));
     expect(fail(made)).toBe('10.0.0.1:1');
     expect(made.states()).toEqual({ '10.0.0.1:1': 'resting', '10.0.0.2:1': 'up' });
@@ -45,7 +45,7 @@ describe('failures', () => {
     expect(seen).toContain('10.0.0.1:1');
   });
 
-  it('of all servers leave nobody until one may be tried again', () => {
+  it('of all servers leave none available until one may be tried again', () => {
     const made = make(upstreamOptions('u', [A, B]));
     fail(made);
     fail(made);
@@ -89,7 +89,7 @@ describe('a sticky pool', () => {
     return at;
   };
 
-  it('leads a client to its server again until it has been away for expire, counted from its last connection', () => {
+  it('routes a client to the same server until expire has passed since its last connection', () => {
     const made = make(options);
     expect([pass(made, 'a'), pass(made, 'b'), pass(made, 'a')]).toEqual(['10.0.0.1:1', '10.0.0.2:1', '10.0.0.1:1']);
     const first = visit(made, 'a');
@@ -103,7 +103,7 @@ describe('a sticky pool', () => {
     expect(made.pool.view().servers.map(({ connections }) => connections)).toEqual([0, 0, 0]);
   });
 
-  it('leads it elsewhere while its server cannot be used, and there from then on', () => {
+  it('reassigns it permanently when its server is unusable', () => {
     const made = make(options);
     expect(pass(made, 'a')).toBe('10.0.0.1:1');
     made.pool.drain('10.0.0.1:1', true);
@@ -113,7 +113,7 @@ describe('a sticky pool', () => {
     expect([pass(made, 'a'), pass(made, 'a')]).toEqual([other, other]);
   });
 
-  it('forgets the key that was used longest ago beyond its size, and remembers none for a client without a key', () => {
+  it('evicts the least recently used key at its size limit, and ignores clients without a key', () => {
     const made = make(options);
     for (const id of ['a', 'b', 'c', 'a', 'd', '', '']) pass(made, id);
     expect(made.metrics.value('tidegate_proxy_upstream_sticky', { upstream: 'u' })).toBe(3);
@@ -122,7 +122,7 @@ describe('a sticky pool', () => {
     expect(made.metrics.value('tidegate_proxy_upstream_sticky', { upstream: 'u' })).toBe(3);
   });
 
-  it('keeps its table over a reload, with new bounds', async () => {
+  it('keeps its table across a reload, with new bounds', async () => {
     const made = make(options);
     expect([pass(made, 'a'), pass(made, 'b')]).toEqual(['10.0.0.1:1', '10.0.0.2:1']);
     await made.pool.update(upstreamOptions('u', [A, B, C], { sticky: { ...sticky, expireMs: 1000 } }));
@@ -133,7 +133,7 @@ describe('a sticky pool', () => {
 });
 
 describe('names', () => {
-  it('stand for all their addresses, and for others after dns_refresh', async () => {
+  it('resolve to all their addresses, and again after dns_refresh', async () => {
     const made = make(upstreamOptions('u', [serverOptions('broker:1883')]));
     made.names.set('broker', ['10.1.0.1', '10.1.0.2']);
     expect(choose(made)).toBeNull();
@@ -155,7 +155,7 @@ describe('names', () => {
     made.pool.stop();
   });
 
-  it('that nobody knew at the start are asked for again', async () => {
+  it('that did not resolve at startup are retried', async () => {
     const made = make(upstreamOptions('u', [serverOptions('broker:1883')], { dnsRefreshMs: 0 }));
     await made.pool.start();
     expect(choose(made)).toBeNull();
@@ -228,7 +228,7 @@ describe('health checks', () => {
     made.pool.stop();
   });
 
-  it('of type mqtt end with silence, and each peer is asked under an id of its own', async () => {
+  it('of type mqtt time out on silence, and use a separate client id for each peer', async () => {
     const health = { ...HEALTH, type: 'mqtt', fails: 1 } as const;
     const made = make(upstreamOptions('u', [A, B], { health }));
     const servers = [await memoryServer(made.network, A.addr), await memoryServer(made.network, B.addr)];
@@ -258,7 +258,7 @@ describe('an operator', () => {
     expect(made.pool.drain('nobody:1', true)).toBe(false);
   });
 
-  it('changes servers; those that stay keep what is known of them', async () => {
+  it('changes servers; those that stay keep their state', async () => {
     const made = make(upstreamOptions('u', [A, B]));
     const peer = made.pool.select(client).next(0);
     fail(made);

@@ -59,17 +59,17 @@ describe.skipIf(!hasOpenssl())('revocation lists over a chain (needs openssl)', 
     return Promise.race([door.next().then(() => 'in'), door.nextReason()]);
   }
 
-  it('of the issuing authority alone refuses whom it lists and lets the others in', async () => {
+  it('of the issuing authority alone refuses listed clients and accepts the others', async () => {
     expect(await verdict(both, plantList, device)).toBe('in');
     expect(await verdict(both, plantList, lost)).toBe('tls-revoked');
   });
 
-  it('holds where the client brings the authority along', async () => {
+  it("applies when the client sends the authority's certificate", async () => {
     expect(await verdict(root.ca, plantList, plant.chain(device))).toBe('in');
     expect(await verdict(root.ca, plantList, plant.chain(lost))).toBe('tls-revoked');
   });
 
-  it('refuses a client that brings along a certificate that is not DER', async () => {
+  it('refuses a client that sends a certificate that is not DER', async () => {
     const { raw } = new X509Certificate(readFileSync(other.ca));
     const [signed, algorithm, signature] = children(readDer(raw, 0));
     // OpenSSL accepts BER's indefinite length and preserves it in the signed part.
@@ -80,12 +80,12 @@ describe.skipIf(!hasOpenssl())('revocation lists over a chain (needs openssl)', 
     expect(await verdict(both, plantList, { key: lost.key, cert })).toBe('tls-bad-certificate');
   });
 
-  it('of all authorities refuses what any of them lists', async () => {
+  it('of all authorities refuses certificates that any of them lists', async () => {
     expect(await verdict(both, plant.lists(plantList, rootList), device)).toBe('in');
     expect(await verdict(both, plant.lists(rootList, plantList), lost)).toBe('tls-revoked');
   });
 
-  it('of the root refuses everybody behind an authority that it lists, known or brought along', async () => {
+  it('of the root refuses all clients of a listed authority, whether configured or sent', async () => {
     const lists = root.lists(otherList, rootRevokes);
     const stray = other.issue({ name: 'stray' });
     expect(await verdict(root.together(other), lists, stray)).toBe('tls-revoked');
@@ -93,7 +93,7 @@ describe.skipIf(!hasOpenssl())('revocation lists over a chain (needs openssl)', 
     expect(await verdict(both, root.lists(plantList, rootRevokes), device)).toBe('in');
   });
 
-  it('is needed of the issuer of a client: without one nobody can tell', async () => {
+  it("is required for a client's issuer: without one the status is unknown", async () => {
     expect(await verdict(both, rootList, device)).toBe('tls-crl');
     expect(await verdict(both, otherList, device)).toBe('tls-crl');
   });
@@ -104,7 +104,7 @@ describe.skipIf(!hasOpenssl())('revocation lists over a chain (needs openssl)', 
     namesake.remove();
   });
 
-  it('does not count when it is past its time', async () => {
+  it('does not count when it has expired', async () => {
     const list = join(plant.folder, 'short.crl');
     const times = ['-crl_lastupdate', '20200101000000Z', '-crl_nextupdate', '20200102000000Z'];
     const args = ['ca', '-config', join(plant.folder, 'ca.cnf'), '-gencrl', ...times, '-out', list];
@@ -121,7 +121,7 @@ describe.skipIf(!hasOpenssl())('revocation lists over a chain (needs openssl)', 
     one.remove();
   });
 
-  it('lets a session be resumed by a client that had brought its authority along', async () => {
+  it("lets a client that sent its authority's certificate resume a session", async () => {
     const { door, port } = await listen(root.ca, plantList);
     const first = show(port, plant.chain(device), { maxVersion: 'TLSv1.2' });
     const session = await new Promise<Buffer>((resolve) => first.once('session', resolve));
@@ -131,7 +131,7 @@ describe.skipIf(!hasOpenssl())('revocation lists over a chain (needs openssl)', 
     expect(again.isSessionReused()).toBe(true);
   });
 
-  it('that is cut off, or no list, stops the start', async () => {
+  it('that is truncated or invalid prevents startup', async () => {
     const text = readFileSync(plantList, 'utf8');
     const body = Buffer.from(text.replaceAll(/-----.*-----|\s/g, ''), 'base64');
     const file = join(plant.folder, 'broken.crl');

@@ -57,7 +57,7 @@ describe.skipIf(!hasOpenssl())('a TLS server (openssl)', { timeout: 60_000 }, ()
     expect(await all()).toEqual(['no response sent']);
   });
 
-  it('refuses a response for another certificate, and a file that is no response', () => {
+  it('refuses a response for another certificate, and a file that is not a response', () => {
     const ocspFile = respond(root.issue({ name: 'stranger' }));
     expect(() => staplerOf(serverTls(own, { ocspFile }))).toThrow('another certificate');
     expect(() => staplerOf(serverTls(own, { ocspFile: own.cert }))).toThrow('not a successful OCSP response');

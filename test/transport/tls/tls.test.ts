@@ -88,7 +88,7 @@ function describeTls(): void {
   }
 
   describe('listenTls', () => {
-    it('carries bytes and tells version, cipher and name', async () => {
+    it('carries bytes and reports version, cipher and name', async () => {
       const door = new Door();
       const { port } = await listen(door);
       const a = await near(port, { serverName: 'localhost' });
@@ -109,7 +109,7 @@ function describeTls(): void {
       expect((await far(door)).tls?.version).toBe('TLSv1.2');
     });
 
-    it('takes no RSA key exchange and no CBC, unless its ciphers say so', async () => {
+    it('refuses RSA key exchange and CBC unless its ciphers include them', async () => {
       const door = new Door();
       const { port } = await listen(door);
       const outcome = (at: number, ciphers: string): Promise<string> =>
@@ -126,7 +126,7 @@ function describeTls(): void {
       expect(await outcome(old.port, 'ECDHE-ECDSA-AES128-SHA')).toBe('ECDHE-ECDSA-AES128-SHA');
     });
 
-    it('tells who a verified client is', async () => {
+    it('reports the identity of a verified client', async () => {
       const door = new Door();
       const { port } = await listen(door, must);
       await near(port, { cert: device.cert, key: device.key });
@@ -155,14 +155,14 @@ function describeTls(): void {
       expect((await far(door)).tls?.peer).toBeNull();
     });
 
-    it('does not look at certificates where it does not verify', async () => {
+    it('ignores certificates when verification is off', async () => {
       const door = new Door();
       const { port } = await listen(door, { cacertfile: authority.ca });
       await near(port, { cert: device.cert, key: device.key });
       expect((await far(door)).tls?.peer).toBeNull();
     });
 
-    it('takes sessions up again, certificate included', async () => {
+    it('resumes sessions, including the certificate', async () => {
       const door = new Door();
       const { port } = await listen(door, must);
       for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
@@ -177,7 +177,7 @@ function describeTls(): void {
       }
     });
 
-    it('takes its own groups for the key exchange', async () => {
+    it('uses the configured key exchange groups', async () => {
       const { port } = await listen(new Door(), { curves: 'P-384:P-256' });
       const socket = raw(port, { ecdhCurve: 'X25519:P-256:P-384', maxVersion: 'TLSv1.2' });
       await once(socket, 'secureConnect');
@@ -208,7 +208,7 @@ function describeTls(): void {
       return reused;
     }
 
-    it('takes up the sessions of another with the same ticket keys, while both verify clients alike, else none', async () => {
+    it('resumes sessions of a listener with the same ticket keys only if both verify clients alike', async () => {
       const folder = mkdtempSync(join(tmpdir(), 'tickets-'));
       const [one, other] = ['one', 'other'].map((name) => join(folder, name));
       for (const file of [one, other]) writeFileSync(file, randomBytes(48));
@@ -226,7 +226,7 @@ function describeTls(): void {
       }
     });
 
-    it('takes up no session without tickets', async () => {
+    it('resumes no session without tickets', async () => {
       const door = new Door();
       const { port } = await listen(door, { sessionTickets: false });
       for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
@@ -249,7 +249,7 @@ function describeTls(): void {
       await far(door);
     });
 
-    it('shows the certificate of the name that is asked for', async () => {
+    it('presents the certificate for the requested name', async () => {
       const door = new Door();
       const one = authority.issue({ name: 'one', alt: ['DNS:one.example'] });
       const wild = authority.issue({ name: 'wild', alt: ['DNS:*.wild.example'] });
@@ -298,7 +298,7 @@ function describeTls(): void {
       expect((await far(door)).remoteAddress).toBe('203.0.113.7');
     });
 
-    it('stops accepting, lets connections go on and ends handshakes under way', async () => {
+    it('stops accepting, lets connections continue and ends handshakes under way', async () => {
       const door = new Door();
       const { port, listener } = await listen(door);
       const a = new Catch(await near(port));
@@ -364,7 +364,7 @@ function describeTls(): void {
         }
     });
 
-    it('a revoked certificate, and takes others by the same list', async () => {
+    it('a revoked certificate, but accepts others with the same list', async () => {
       const lost = authority.issue({ name: 'lost' });
       const door = new Door();
       const { port } = await listen(door, { ...must, crlfile: authority.revoke(lost) });
@@ -431,7 +431,7 @@ function describeTls(): void {
       expect(await door.nextReason()).toBe('full');
     });
 
-    it('whoever comes without a PROXY header where one has to be', async () => {
+    it('a peer without a required PROXY header', async () => {
       const door = new Door();
       const { port } = await listen(door, {}, { proxyProtocol: true });
       await closed(raw(port));
@@ -440,7 +440,7 @@ function describeTls(): void {
   });
 
   describe('listenTls reload', () => {
-    it('shows the new certificate to new clients and keeps the connections there are', async () => {
+    it('presents the new certificate to new clients and keeps existing connections', async () => {
       const door = new Door();
       const { port, listener } = await listen(door);
       const a = new Catch(await near(port));
@@ -545,13 +545,13 @@ function describeTls(): void {
       );
     });
 
-    it('takes a locked key with its password', async () => {
+    it('accepts an encrypted key with its password', async () => {
       const door = new Door();
       const { port } = await listen(door, { certfile: locked.cert, keyfile: locked.key, keyPassword: 'open sesame' });
       await near(port, { verify: false });
     });
 
-    it('takes a CA file with several authorities', async () => {
+    it('accepts a CA file with several authorities', async () => {
       const door = new Door();
       const { port } = await listen(door, { ...must, cacertfile: authority.together(stranger) });
       for (const pair of [device, stranger.issue({ name: 'other' })]) {
@@ -583,7 +583,7 @@ function describeTls(): void {
       await expect(near(port)).rejects.toMatchObject({ code: 'TRANSPORT-TLS' });
     });
 
-    it('never takes an empty or missing CA file for "no CA file"', async () => {
+    it('never mistakes an empty or missing CA file for "no CA file"', async () => {
       const { port } = await listen(new Door());
       const empty = join(authority.folder, 'empty-client.pem');
       writeFileSync(empty, '\n');
@@ -597,7 +597,7 @@ function describeTls(): void {
       await expect(near(port, { cert: device.cert })).rejects.toMatchObject({ code: 'TRANSPORT-TLS' });
     });
 
-    it('takes any server only where verification is switched off', async () => {
+    it('accepts any server only where verification is switched off', async () => {
       const door = new Door();
       const { port } = await listen(door);
       const a = await near(port, { ca: null, verify: false });
@@ -605,7 +605,7 @@ function describeTls(): void {
       await far(door);
     });
 
-    it('tells whom it has verified', async () => {
+    it('reports the verified identity', async () => {
       const { port } = await listen(new Door());
       expect((await near(port)).tls?.peer?.commonName).toBe('localhost');
     });

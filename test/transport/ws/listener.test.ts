@@ -231,7 +231,7 @@ describe('listenWs', () => {
     (await door.next()).destroy();
   });
 
-  it('lets in only the origins it knows, and clients without one', async () => {
+  it('accepts only the origins it knows, and clients without one', async () => {
     const door = new Door();
     const port = await listen(door, { origins: ['https://console.example'] });
     const wrong = await client(port, request({ headers: ['Origin: https://evil.example'] }));
@@ -244,7 +244,7 @@ describe('listenWs', () => {
     }
   });
 
-  it('lets in pages of the same host on any port and no others, unless any origin is named', async () => {
+  it('accepts pages of the same host on any port and no others, unless any origin is named', async () => {
     const door = new Door();
     const port = await listen(door);
     for (const origin of ['http://evil.example', 'null', `http://x.evil.example:${port}`, '']) {
@@ -271,7 +271,7 @@ describe('listenWs', () => {
     (await door.next()).destroy();
   });
 
-  it('takes a request in pieces and frames that come with it', async () => {
+  it('accepts a fragmented request and the frames that come with it', async () => {
     const door = new Door();
     const made = await client(await listen(door));
     const bytes = Buffer.concat([Buffer.from(request()), frame('hel'), frame('lo')]);
@@ -285,7 +285,7 @@ describe('listenWs', () => {
     far.connection.destroy();
   });
 
-  it('takes frames in one piece with the request', async () => {
+  it('accepts frames in the same chunk as the request', async () => {
     const door = new Door();
     await client(await listen(door), Buffer.concat([Buffer.from(request()), frame('hello')]));
     const far = new Catch(await door.next());
@@ -322,7 +322,7 @@ describe('listenWs', () => {
     expect((await made.next())?.opcode).toBe(8);
   });
 
-  it('keeps messages apart and empty ones where it is framed', async () => {
+  it('preserves message boundaries and empty messages in framed mode', async () => {
     const door = new Door();
     const port = await listen(door, { framed: true, subprotocols: ['pub.sp.nanomsg.org'] });
     const target = { kind: 'ws', url: `ws://127.0.0.1:${port}/mqtt`, subprotocol: 'pub.sp.nanomsg.org' } as const;
@@ -390,7 +390,7 @@ describe('listenWs', () => {
     expect(await made.next()).toEqual({ opcode: 10, payload: Buffer.from('last') });
   });
 
-  it('lets a reader that has paused answer what came before a close', async () => {
+  it('lets a paused reader answer data that arrived before a close', async () => {
     const door = new Door();
     const [made, { connection }] = await open(await listen(door), door);
     connection.onData(() => {
@@ -409,7 +409,7 @@ describe('listenWs', () => {
     expect(await far.closed()).toEqual({ by: 'peer' });
   });
 
-  it('closes a peer that does not answer a close after the grace', async () => {
+  it('closes a peer that does not answer a close within the grace period', async () => {
     const door = new Door();
     const [made, far] = await open(await listen(door), door);
     far.connection.end(30);
@@ -456,7 +456,7 @@ describe('listenWs', () => {
     }
   });
 
-  it('lets connections go on when it stops', async () => {
+  it('lets connections continue when it stops', async () => {
     const door = new Door();
     const port = await listen(door);
     const [made, far] = await open(port, door);
@@ -525,7 +525,7 @@ function describeSecure(): void {
   const pair = authority.issue({ name: 'localhost', alt: ['DNS:localhost', 'IP:127.0.0.1'] });
   const device = authority.issue({ name: 'device-7' });
 
-  it('tells who a verified client is and takes browsers, whatever the configured application protocol', async () => {
+  it('reports a verified client and accepts browsers, regardless of the configured ALPN protocol', async () => {
     const door = new Door();
     const tls = serverTls(pair, { cacertfile: authority.ca, verifyPeer: true, failIfNoPeerCert: true, alpn: ['mqtt'] });
     const port = await listen(door, { tls });

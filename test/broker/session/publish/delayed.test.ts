@@ -49,7 +49,7 @@ describe('a delayed message', () => {
     expect(await b.message()).toMatchObject({ topic: 'end' });
   });
 
-  test('that is malformed, too far away or delayed twice is refused', async () => {
+  test('that is malformed, too far in the future or delayed twice is refused', async () => {
     const room = await place();
     const a = await room.client('a');
     for (const topic of ['$delayed/101/t', '$delayed/x/t', '$delayed/1/', '$delayed/-1/t', '$delayed/1/$delayed/1/t'])
@@ -60,7 +60,7 @@ describe('a delayed message', () => {
     expect([...room.broker.delayedMessages()]).toEqual([]);
   });
 
-  test('has bounds in number and bytes; before 5.0 the connection that is over them is closed', async () => {
+  test('is limited in number and bytes; a pre-5.0 client that exceeds the limits is closed', async () => {
     const room = await place();
     const a = await room.client('a');
     expect(await a.published('$delayed/9/t', Buffer.alloc(1001), 1)).toBe(0x97);
@@ -75,7 +75,7 @@ describe('a delayed message', () => {
     expect(await a.published('$delayed/9/t', 'x', 1)).toBe(0);
   });
 
-  test('is judged when it comes and again when it is due', async () => {
+  test('is authorized on arrival and again when it is due', async () => {
     const room = await place({ authorizer: { publish: (_, topic) => topic !== 'no' } });
     const [a, b] = [await room.client('a'), await room.client('b')];
     await b.subscribe('#');
@@ -102,7 +102,7 @@ describe('a delayed message', () => {
     expect(room.metric('delayed_total', { outcome: 'denied' })).toBe(1);
   });
 
-  test('waits where the source of rights cannot say', async () => {
+  test('waits while the source of permissions is unavailable', async () => {
     let answers = true;
     const publish = (): boolean | Promise<boolean> => (answers ? true : Promise.reject(new Error('down')));
     const room = await place({ authorizer: { publish } });
@@ -116,7 +116,7 @@ describe('a delayed message', () => {
     expect(await b.message()).toMatchObject({ topic: 't' });
   });
 
-  test('has its time to live from when it is published', async () => {
+  test('starts its expiry interval when it is published', async () => {
     const room = await place();
     const [a, b] = [await room.client('a'), await room.client('b')];
     await b.subscribe('#');
@@ -125,7 +125,7 @@ describe('a delayed message', () => {
     expect((await b.message()).properties).toEqual({ messageExpiryInterval: 3 });
   });
 
-  test('comes from wills and from inside the process too, and can be taken back', async () => {
+  test('can also come from wills and in-process clients, and can be cancelled', async () => {
     const room = await place();
     const will = { topicName: '$delayed/5/w', payload: Buffer.from('w'), qos: 0, retain: false, properties: null };
     const a = await room.client('a', { will: { ...will, qos: 0, delayInterval: 0 } });
@@ -143,7 +143,7 @@ describe('a delayed message', () => {
     expect([(await b.message()).topic, (await b.message()).topic]).toEqual(['w', 'soon']);
   });
 
-  test('without the setting is a message on a topic like others', async () => {
+  test('is an ordinary message if the feature is off', async () => {
     const room = await openRoom();
     cleanups.push(() => room.stop());
     const [a, b] = [await room.client('a'), await room.client('b')];
@@ -161,7 +161,7 @@ describe('on a store', () => {
     return testJournal(path, { clock: storeClock(clock) }).journal;
   }
 
-  test.each([1, 2] as const)('what is acknowledged at QoS %s survives a crash at that moment', async (qos) => {
+  test.each([1, 2] as const)('a message acknowledged at QoS %s survives a crash at that moment', async (qos) => {
     const path = storePath();
     const first = await place({ journal: opened(path), clock });
     const a = await first.client('a', { cleanStart: false, expiry: 1000, username: 'joe' });
@@ -180,7 +180,7 @@ describe('on a store', () => {
     ]);
   });
 
-  test('what was published is not there again, and what is refused by a full store never was', async () => {
+  test('messages that were published, or refused by a full store, are not restored', async () => {
     const path = storePath();
     const journal = opened(path);
     const room = await place({ journal, clock });
@@ -206,7 +206,7 @@ describe('on a store', () => {
     expect([...room.broker.delayedMessages()]).toHaveLength(1);
   });
 
-  test('rights at delivery are those of the listener and user it came by, also after a restart', async () => {
+  test('permissions at delivery are those of the listener and user it came by, also after a restart', async () => {
     const path = storePath();
     const judged: unknown[] = [];
     const first = await place({ journal: opened(path), clock });

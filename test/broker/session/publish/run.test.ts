@@ -48,7 +48,7 @@ function payloadOf(n: number, bytes: number): string {
   return `${n}`.padEnd(bytes, '.').slice(0, Math.max(bytes, 0));
 }
 
-it('packets of several topics in one chunk reach each receiver whole, in order and once, and are counted by topic', async () => {
+it('mixed topics in one chunk reach each receiver whole, in order and once, and are counted by topic', async () => {
   await fc.assert(
     fc.asyncProperty(
       fc.array(sent, { minLength: 1, maxLength: 25 }),
@@ -116,7 +116,7 @@ it('packets of several topics in one chunk reach each receiver whole, in order a
   );
 });
 
-it('a run stops at a topic without bytes: it is refused, and what came before it is delivered [MQTT-4.7.3-1]', async () => {
+it('a run stops at an empty topic, which is refused; earlier packets are delivered [MQTT-4.7.3-1]', async () => {
   room = await openRoom();
   const reader = await room.client('r', { version: 4 });
   await reader.subscribe('#', 0);
@@ -127,7 +127,7 @@ it('a run stops at a topic without bytes: it is refused, and what came before it
   expect(reader.closed).toBe(false);
 });
 
-it('rights that change between two chunks hold for topics that were known before, for each client', async () => {
+it('permission changes between two chunks apply to cached topics, for each client', async () => {
   room = await openRoom();
   const reader = await room.client('r', { version: 4 });
   await reader.subscribe('#', 0);
@@ -147,7 +147,7 @@ it('rights that change between two chunks hold for topics that were known before
   expect(came).toHaveLength(22);
 });
 
-it('an answer about rights that comes after they have changed holds for the packet that waited, not for the next', async () => {
+it('a verdict that arrives after a permission change applies only to the packet that waited', async () => {
   const asked: ((allowed: boolean) => void)[] = [];
   room = await openRoom({ authorizer: { publish: () => new Promise((resolve) => asked.push(resolve)) } });
   const reader = await room.client('r', { version: 4 });
