@@ -55,16 +55,16 @@ trynode: ## run all tests of the last commit on other versions of Node.js: NODES
 bench: setup peers build ## compare with mosquitto on this machine
 	npx tsx test/bench/run.ts $(BENCH)
 
-bench-check: setup build ## fail where this tree is slower than COMMIT=..., e.g. the last release
+bench-check: setup build ## fail if this tree is slower than COMMIT=..., e.g. the last release
 	npx tsx test/bench/check.ts $(COMMIT) $(BENCH)
 
-bench-console: setup build ## answers and cost of the console with 10,000 clients, 20,000 topics and recording
+bench-console: setup build ## measure the console with 10,000 clients, 20,000 topics and recording
 	npx tsx test/bench/console.ts $(BENCH)
 
 interop: setup peers ## NNG bridges against nngcat, nanocat and the nanomsg package; writes docs/interop.md
 	npx tsx test/interop/run.ts --write
 
-limits: setup ## fill and hold a gateway by every means known: all kinds of memory at once, each attack on time ten times
+limits: setup ## run all known attacks on memory (all kinds at once) and on the event loop (ten times each)
 	FULL=1 FIGURES=1 npx vitest run test/limits
 
 fuzz: setup ## coverage-guided fuzzing of every decoder, FUZZ_SECONDS=30 each
@@ -79,7 +79,7 @@ model: setup ## random client scripts against a model broker: MODEL="--scripts 2
 undo: setup peers ## undo past fixes in a scratch copy; a generator must find each within 60 s (UNDO=word for some)
 	npx tsx test/undo/run.ts $(UNDO)
 
-churn: setup ## load that comes and goes for MINUTES=10 (60: an hour), and what memory keeps of it
+churn: setup ## soak test: connection churn for MINUTES=10, then a check for leaks
 	npx tsx test/churn/run.ts --minutes $(MINUTES) $(CHURN)
 
 docs: setup ## write etc/*.reference.*, docs/reference-* and docs/conformance.md from the code
@@ -87,7 +87,7 @@ docs: setup ## write etc/*.reference.*, docs/reference-* and docs/conformance.md
 	npx tsx scripts/conformance.ts
 	npx tsx scripts/maps.ts
 
-pictures: setup ## the pictures of docs/console.md (Chromium): one for each page of the console
+pictures: setup ## take the screenshots for docs/console.md, one per console page (Chromium)
 	npx tsx scripts/pictures.ts
 
 drawings: ## render docs/drawings/*.dot as SVG (Graphviz)
@@ -96,29 +96,29 @@ drawings: ## render docs/drawings/*.dot as SVG (Graphviz)
 dist: build ## the npm package as release/tidegate-<version>.tgz
 	npx tsx scripts/dist.ts
 
-deb: build ## Debian packages in release/: amd64, arm64, armhf with their own Node.js, and slim (ARCHS="amd64 all" for some)
+deb: build ## build Debian packages in release/: amd64, arm64, armhf with Node.js, and slim; or ARCHS="amd64 all"
 	npx tsx scripts/deb.ts $(ARCHS)
 
 newcomer: ## a newcomer's first ten minutes: a fresh clone, make start, the sessions of docs/getting-started.md
 	scripts/newcomer.sh
 
-tryimage: ## build the container image and try it (root, buildah, debootstrap)
+tryimage: ## build and test the container image (root, buildah, debootstrap)
 	scripts/tryimage.sh
 
-trydeb: ## try the packages in fresh Debians (after make deb; root, debootstrap, lintian, qemu-user-static for arm): ARCHS="amd64 arm64 armhf"
+trydeb: ## test the output of make deb in a fresh Debian (root, debootstrap, lintian, qemu-user-static): ARCHS=...
 	@failed=0; for arch in $(or $(ARCHS),amd64 arm64 armhf); do scripts/trydeb.sh release/tidegate_*_$$arch.deb || failed=1; done; exit $$failed
 
-tryboot: ## try the amd64 package under systemd in an emulated machine of 256 MB (after make deb; root, debootstrap, qemu-system-x86)
+tryboot: ## test the amd64 package of make deb under systemd in a 256 MB VM (root, debootstrap, qemu-system-x86)
 	scripts/tryboot.sh release/tidegate_*_amd64.deb
 
-release: build ## everything of a release in release/, with checksums: archive, packages, bill of materials
+release: build ## build a full release in release/: archive, packages, bill of materials, checksums
 	rm -rf release
 	npx tsx scripts/dist.ts
 	npx tsx scripts/deb.ts $(ARCHS)
 	cp dist/sbom.cdx.json release/tidegate.cdx.json
 	cd release && rm -f SHA256SUMS && sha256sum *.tgz *.deb *.json > SHA256SUMS && cat SHA256SUMS
 
-reproduce: setup ## build the release twice, under different circumstances, and compare every byte (ARCHS=all: without Node.js)
+reproduce: setup ## build the release twice under different conditions and compare (ARCHS=all: without Node.js)
 	ARCHS="$(ARCHS)" scripts/reproduce.sh
 
 site: setup ## the documentation as a site in dist/docs, which the console serves at /docs
@@ -127,7 +127,7 @@ site: setup ## the documentation as a site in dist/docs, which the console serve
 setup: ## install npm packages that are missing or outdated
 	@scripts/setup.sh packages
 
-peers: ## Debian packages of the programs that tests talk to, if root
+peers: ## install the Debian packages of programs that tests talk to (needs root)
 	@scripts/setup.sh peers
 
 clean: ## remove build output

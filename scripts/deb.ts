@@ -281,7 +281,7 @@ async function build(target: Target, seconds: number): Promise<string> {
 
 const wanted = process.argv.slice(2);
 const targets = TARGETS.filter(({ arch }) => wanted.length === 0 || wanted.includes(arch));
-if (targets.length === 0) throw new Error(`known: ${TARGETS.map(({ arch }) => arch).join(', ')}`);
+if (targets.length === 0) throw new Error(`choose from: ${TARGETS.map(({ arch }) => arch).join(', ')}`);
 mkdirSync(release, { recursive: true });
 const seconds = epoch();
 for (const target of targets) {

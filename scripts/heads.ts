@@ -60,7 +60,7 @@ export function checkHeads(modules: readonly Headed[], others: ReadonlySet<strin
     for (const { line, text } of head) {
       for (const [name] of text.matchAll(/(?<![\w./*-])(?:[a-z0-9-]+\/)*[a-z0-9-]+\.ts\b/g)) {
         if (fileNamed(name, file, files) === null && !others.has(name))
-          found.push({ file, line, text: `names ${name}, which is not there` });
+          found.push({ file, line, text: `names ${name}, which does not exist` });
       }
     }
     const joined = head
@@ -72,7 +72,7 @@ export function checkHeads(modules: readonly Headed[], others: ReadonlySet<strin
       for (const [raw] of list.matchAll(NAME)) {
         const name = raw.replaceAll('~ts', '.ts');
         if (!isBacked(name, file, files, mine))
-          found.push({ file, line: 1, text: `is said to be used by ${name}, which does not import it` });
+          found.push({ file, line: 1, text: `claims to be used by ${name}, which does not import it` });
       }
     }
   }

@@ -285,7 +285,7 @@ class Check {
       // A seam may re-export from its own folder; no other re-exports are allowed.
       const seam = module.file === seamOf(folder) && layerOf(from.target) === folder;
       if (node.type === 'ExportAllDeclaration' || !seam) {
-        this.add(module, node.start, 're-exports another file; import from where a thing is made');
+        this.add(module, node.start, 're-exports another file; import from the defining file');
       }
     }
   }

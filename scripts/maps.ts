@@ -90,7 +90,7 @@ function main(check: boolean): void {
     const where = `src/${folder}/${seam}`;
     try {
       const old = existsSync(file) ? readFileSync(file, 'utf8') : '';
-      if (old === '') throw new Error('is missing: a folder opens with a file of its name');
+      if (old === '') throw new Error('is missing: each folder needs a file of the same name');
       const others = sourcesBelow(path.join(src, folder)).filter(
         (name) => name !== seam && listed(`${folder}/${name}`),
       );

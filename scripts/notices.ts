@@ -48,7 +48,7 @@ export function bundledPackages(files: Iterable<string>, root: string): BundledP
 
 function readPackage(folder: string): BundledPackage {
   const { name, version, license } = JSON.parse(readFileSync(path.join(folder, 'package.json'), 'utf8'));
-  if (!PERMISSIVE.has(license)) throw new Error(`${name}: licence ${String(license)} is not one that is passed on`);
+  if (!PERMISSIVE.has(license)) throw new Error(`${name}: licence ${String(license)} is not on the permitted list`);
   const names = readdirSync(folder)
     .filter((file) => /^(licen[cs]e|copying|notice)/i.test(file))
     .sort();

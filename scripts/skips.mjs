@@ -73,6 +73,6 @@ if (rows.size > 0) {
     );
 }
 if (mode === '--strict' && [...rows.values()].some(({ holds }) => !holds)) {
-  console.error('skips.mjs: a test was skipped without a reason that holds on this machine');
+  console.error('skips.mjs: a test was skipped without a reason that applies to this machine');
   process.exitCode = 1;
 }

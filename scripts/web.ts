@@ -44,7 +44,7 @@ async function bundleInto(folder: string): Promise<string[]> {
     },
   });
   writeList(folder, '/');
-  if (!('output' in result)) throw new Error('scripts/web.ts: vite gave no single build');
+  if (!('output' in result)) throw new Error('scripts/web.ts: vite did not return a single build');
   const chunks = result.output.filter((part) => part.type === 'chunk');
   return chunks
     .flatMap((chunk) => chunk.moduleIds)

@@ -11,10 +11,10 @@ function breaches(files: Record<string, readonly [head: string, ...targets: stri
 it('a claim of use is backed by an import, in the same folder or from another', () => {
   expect(breaches({ 'a/x.ts': ['// X. Called by y.ts.', 'a/z.ts'], 'a/y.ts': ['', 'a/x.ts'] })).toEqual([]);
   expect(breaches({ 'a/x.ts': ['// X. Called by y.ts.'], 'a/y.ts': ['', 'a/z.ts'] })).toEqual([
-    'a/x.ts is said to be used by y.ts, which does not import it',
+    'a/x.ts claims to be used by y.ts, which does not import it',
   ]);
   expect(breaches({ 'a/x.ts': ['// X. Used by b/ and c/q.ts.'], 'b/y.ts': ['', 'a/x.ts'], 'c/q.ts': [''] })).toEqual([
-    'a/x.ts is said to be used by c/q.ts, which does not import it',
+    'a/x.ts claims to be used by c/q.ts, which does not import it',
   ]);
 });
 
@@ -26,15 +26,15 @@ it('a claim may run over lines, and ends where the next verb begins', () => {
   };
   expect(breaches({ ...files, 'a/z.ts': ['', 'a/x.ts'] })).toEqual([]);
   expect(breaches({ ...files, 'a/z.ts': [''] })).toEqual([
-    'a/x.ts is said to be used by z.ts, which does not import it',
+    'a/x.ts claims to be used by z.ts, which does not import it',
   ]);
 });
 
 it('a file named in a head must exist: next to it, in a parent folder, below src or in the tests', () => {
   expect(breaches({ 'a/b/x.ts': ['// See c.ts, a/c.ts, test/there.ts.'], 'a/c.ts': [''] })).toEqual([]);
-  expect(breaches({ 'a/x.ts': ['// See gone.ts.'] })).toEqual(['a/x.ts names gone.ts, which is not there']);
+  expect(breaches({ 'a/x.ts': ['// See gone.ts.'] })).toEqual(['a/x.ts names gone.ts, which does not exist']);
   expect(breaches({ 'a/x.ts': ['// See gone.ts.'], 'b/gone.ts': [''] })).toEqual([
-    'a/x.ts names gone.ts, which is not there',
+    'a/x.ts names gone.ts, which does not exist',
   ]);
 });
 
