@@ -1,12 +1,13 @@
 // Checks how the folders of src/ depend on each other, in `make check`: values only from lower layers, types of other
 // stages only from their seam file, no cycles, no barrels, no state and no effects at import time, no two exported
 // types of one name. Prints file:line for each violation and exits 1. The table is the architecture in one place; a new
-// folder needs a row here.
+// folder needs a row here. Also runs the checks of wording.ts, on src/, test/ and scripts/.
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parseAst } from 'rolldown/parseAst';
 import { checkHeads } from './heads.ts';
+import { checkLines, checkProse } from './wording.ts';
 
 interface Layer {
   /** The top-level folder that contains this one, if any. */
@@ -62,11 +63,10 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   '': { values: ['base', 'cli'], seams: [] },
 };
 
-/** Columns of a line. */
-const WIDTH = 120;
-const UNIDIOMATIC = /(?<= )(?:(?:is|are) told|whoever|anew|so many|has to be given)\b/i;
 /** Translation tables, whose keys are whole English paragraphs and cannot be wrapped. */
 const UNWRAPPED = /^console\/web\/chinese\/keys\//;
+/** Files in test/ and scripts/ whose comments are checked. */
+const COMMENTED = /\.(?:tsx?|[cm]?js|c|py|sh)$/;
 /** Files that may depend on each other through types. */
 const TYPE_CYCLE_FILES = 3;
 
@@ -182,7 +182,7 @@ class Check {
 
   run(): void {
     for (const module of this.modules) {
-      this.lines(module);
+      if (!UNWRAPPED.test(module.file)) this.found.push(...checkLines(module.file, module.source));
       if (isPage(module.file)) {
         this.pageImports(module);
         continue;
@@ -225,18 +225,6 @@ class Check {
         if (home !== module.file)
           this.add(module, start, `${name} is also exported by ${home}; import it or rename one`);
       }
-    }
-  }
-
-  /** The formatter wraps neither comments nor strings, so width and wording are checked here. */
-  private lines(module: Module): void {
-    if (UNWRAPPED.test(module.file)) return;
-    let at = 0;
-    for (const line of module.source.split('\n')) {
-      if (line.length > WIDTH) this.add(module, at, `a line of ${line.length} columns; the limit is ${WIDTH}`);
-      const phrase = UNIDIOMATIC.exec(line)?.[0];
-      if (phrase !== undefined) this.add(module, at, `"${phrase}" is not plain technical English`);
-      at += line.length + 1;
     }
   }
 
@@ -425,7 +413,9 @@ if (process.argv[1] !== undefined && import.meta.url === pathToFileURL(process.a
       ),
     ),
   );
-  const found = checkLayers(sourceFiles(path.join(root, 'src')), others);
-  for (const { file, line, text: message } of found) console.error(`src/${file}:${line}: ${message}`);
+  const found = checkLayers(sourceFiles(path.join(root, 'src')), others).map((v) => ({ ...v, file: `src/${v.file}` }));
+  for (const file of others)
+    if (COMMENTED.test(file)) found.push(...checkProse(file, readFileSync(path.join(root, file), 'utf8')));
+  for (const { file, line, text: message } of found) console.error(`${file}:${line}: ${message}`);
   if (found.length > 0) process.exitCode = 1;
 }

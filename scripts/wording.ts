@@ -1,0 +1,34 @@
+// Checks line width and wording, since the formatter wraps neither comments nor strings. Called by layers.ts. Pure.
+
+/** Maximum columns per line. */
+const WIDTH = 120;
+const UNIDIOMATIC = /(?<= )(?:(?:is|are) told|whoever|anew|so many|has to be given)\b/i;
+/** A line with a comment in JavaScript, C or shell syntax. */
+const COMMENT = /(?:^|\s)\/\/ |^\s*(?:\/\*|\* |# )/;
+/** A line that opens a test or a group with its title. */
+const TITLE = /^\s*(?:it|test|describe)(?:\.\w+\(.*\))?\(['"`]/;
+
+export interface LineViolation {
+  readonly file: string;
+  readonly line: number;
+  readonly text: string;
+}
+
+function problemsOf(line: string): string[] {
+  const problems: string[] = [];
+  if (line.length > WIDTH) problems.push(`a line of ${line.length} columns; the limit is ${WIDTH}`);
+  const phrase = UNIDIOMATIC.exec(line)?.[0];
+  if (phrase !== undefined) problems.push(`"${phrase}" is not plain technical English`);
+  return problems;
+}
+
+/** Checks every line of a file. */
+export function checkLines(file: string, source: string): LineViolation[] {
+  return source.split('\n').flatMap((line, i) => problemsOf(line).map((text) => ({ file, line: i + 1, text })));
+}
+
+/** Checks only comments and test titles, because test data and page templates cannot always be wrapped. */
+export function checkProse(file: string, source: string): LineViolation[] {
+  const lines = source.split('\n');
+  return checkLines(file, source).filter(({ line }) => COMMENT.test(lines[line - 1]) || TITLE.test(lines[line - 1]));
+}
