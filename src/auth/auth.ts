@@ -13,7 +13,6 @@
 //   certificate.ts    Derives a user name from a TLS certificate
 //   chain.ts          Builds authentication and authorization for every listener, at start and on reload
 //   gate.ts           Limits the concurrency of slow jobs; the rest wait in bounded queues
-//   hash.ts           Creates and verifies mosquitto password hashes; base/password-hash.ts parses them
 //   hooks.ts          Auth hooks of an embedding program, for CONNECT, PUBLISH and SUBSCRIBE
 //   limits.ts         Lockout against password guessing, per address and per user
 //   options.ts        The options of auth/ as plain data

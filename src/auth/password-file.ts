@@ -2,13 +2,11 @@
 // it replaces anything. As strict as mosquitto 2.1: an invalid line aborts the load and is reported by file and line,
 // never by content. Comments start with # in the first column. As in mosquitto, lines without a colon, including blank
 // ones, are skipped.
-import { type PasswordHash, parseHash } from '../base/password-hash.ts';
+import { missingPackage, type PasswordHash, parseHash } from '../base/password-hash.ts';
 import { lineError, readTextFile, type TextFile, trim } from './text-file.ts';
 
 export interface PasswordEntry {
   readonly hash: PasswordHash;
-  /** The hash as written, compared to detect a changed password. */
-  readonly encoded: string;
   readonly line: number;
 }
 
@@ -42,12 +40,15 @@ export function parsePasswordFile(file: TextFile): PasswordFile {
     if (typeof hash === 'string') throw lineError(file.path, line, hash);
     const twin = users.get(name);
     if (twin !== undefined) throw lineError(file.path, line, `duplicate of the user on line ${twin.line}`);
-    users.set(name, { hash, encoded, line });
+    users.set(name, { hash, line });
   }
   return { path: file.path, users, mode: file.mode };
 }
 
 /** Reads a password file from disk; throws AUTH-SOURCE naming path and line. */
 export async function loadPasswordFile(path: string): Promise<PasswordFile> {
-  return parsePasswordFile(await readTextFile(path));
+  const file = parsePasswordFile(await readTextFile(path));
+  const missing = await missingPackage(file.users.values(), ({ hash }) => hash.format);
+  if (missing !== null) throw lineError(path, missing.entry.line, missing.message);
+  return file;
 }

@@ -12,7 +12,6 @@ import { AccountUsers, withoutAccounts } from './accounts/users.ts';
 import { type AclFile, loadAclFile } from './acl/file.ts';
 import { AclRules } from './acl/rules.ts';
 import type { Gate } from './gate.ts';
-import { type Argon2, loadArgon2 } from './hash.ts';
 import type { Hooks } from './hooks.ts';
 import type { HttpAuth } from './http/http.ts';
 import { JwtAuth, TOKEN_PERIOD_MS } from './jwt/jwt.ts';
@@ -25,7 +24,6 @@ import type { Realm } from './realm.ts';
 import { ScramMethod } from './scram/exchange.ts';
 import { loadScramFile, type ScramKeys } from './scram/scram.ts';
 import type { Rights } from './source.ts';
-import { lineError } from './text-file.ts';
 import { Users } from './users.ts';
 
 export interface AuthDeps {
@@ -40,8 +38,6 @@ export interface AuthDeps {
   readonly fetchKeys?: FetchKeys;
   /** The embedding program's hooks, if any. */
   readonly hooks?: Hooks | null;
-  /** Loads the optional argon2 package; for tests. */
-  readonly argon2?: () => Promise<Argon2 | null>;
 }
 
 /** State that survives reloads. */
@@ -97,32 +93,6 @@ function once<T>(known: Map<string, Promise<T>>, path: string, load: (path: stri
   return file;
 }
 
-/** Loads the argon2 package if a hash needs it. If it is missing, throws AUTH-SOURCE naming the first such hash. */
-async function argon2For(files: readonly PasswordFile[], book: Book | null, deps: AuthDeps): Promise<Argon2 | null> {
-  for (const [name, { hash }] of book?.accounts ?? []) {
-    if (hash?.parsed.kind !== 'argon2id') continue;
-    const argon2 = await (deps.argon2 ?? loadArgon2)();
-    const text = `the hash of client ${name} needs the package @node-rs/argon2, which is not installed`;
-    if (argon2 === null) throw new GatewayError('AUTH-SOURCE', text);
-    return argon2;
-  }
-  for (const file of files) {
-    for (const entry of file.users.values()) {
-      if (entry.hash.kind !== 'argon2id') continue;
-      const argon2 = await (deps.argon2 ?? loadArgon2)();
-      if (argon2 === null) {
-        throw lineError(
-          file.path,
-          entry.line,
-          'an argon2id hash needs the package @node-rs/argon2, which is not installed',
-        );
-      }
-      return argon2;
-    }
-  }
-  return null;
-}
-
 /** Reads every file that the options name; the first error, in the order of the keys, is thrown. */
 async function readFiles(options: AuthOptions): Promise<Files> {
   const files = new Files();
@@ -141,11 +111,10 @@ export async function loadRealms(options: AuthOptions, tools: Tools): Promise<Re
   const files = await readFiles(options);
   const { passwords, acls } = await files.loaded();
   const reading = await readAccounts(options, tools);
-  const argon2 = await argon2For(passwords, reading?.reading.book ?? null, tools.deps);
-  const base = await baseRealm(options, files, tools, { argon2, accounts: reading?.accounts ?? null });
+  const base = await baseRealm(options, files, tools, reading?.accounts ?? null);
   const made = new Map<string, Realm>();
   for (const [name, own] of options.listeners) {
-    const realm = await listenerRealm(base, own, files, tools, argon2);
+    const realm = await listenerRealm(base, own, files, tools);
     // A listener that names the global password file shares the global users.
     const same = own.passwordFile === options.passwordFile && realm.identity === null;
     made.set(name, same ? { ...realm, name: '' } : realm);
@@ -184,12 +153,7 @@ async function readAccounts(options: AuthOptions, tools: Tools): Promise<RealmsS
   return { accounts, reading: await accounts.read(), served: options.accountsControl ?? false };
 }
 
-async function baseRealm(
-  options: AuthOptions,
-  files: Files,
-  tools: Tools,
-  { argon2, accounts }: { readonly argon2: Argon2 | null; readonly accounts: Accounts | null },
-): Promise<Realm> {
+async function baseRealm(options: AuthOptions, files: Files, tools: Tools, accounts: Accounts | null): Promise<Realm> {
   const { clock } = tools.deps;
   const file = options.passwordFile === null ? null : await files.password(options.passwordFile);
   const scram = typeof options.scramFile === 'string' ? await loadScramFile(options.scramFile) : null;
@@ -201,7 +165,7 @@ async function baseRealm(
   const hook = tools.deps.hooks?.given.authenticate === undefined ? null : tools.deps.hooks;
   const scrams = scramFor(options, file, scram, tools);
   const methods = accounts === null ? scrams : scrams.map((method) => withoutAccounts(method, accounts));
-  const users = known ? new Users({ file, passwords: options.passwords, scram }, tools.gate, argon2) : null;
+  const users = known ? new Users({ file, passwords: options.passwords, scram }, tools.gate) : null;
   const rights: Rights[] = [];
   if (jwt !== null) rights.push(jwt);
   if (directory !== null) rights.push(directory);
@@ -210,7 +174,7 @@ async function baseRealm(
   return {
     name: '',
     allowAnonymous: options.allowAnonymous,
-    users: accounts === null ? users : new AccountUsers(accounts, users, tools.gate, argon2),
+    users: accounts === null ? users : new AccountUsers(accounts, users, tools.gate),
     accounts,
     token: jwt,
     directory,
@@ -284,13 +248,7 @@ function scramFor(
   return [new ScramMethod({ passwords, stored: without(others) }, tools)];
 }
 
-async function listenerRealm(
-  base: Realm,
-  own: ListenerAuthOptions,
-  files: Files,
-  tools: Tools,
-  argon2: Argon2 | null,
-): Promise<Realm> {
+async function listenerRealm(base: Realm, own: ListenerAuthOptions, files: Files, tools: Tools): Promise<Realm> {
   const realm: { -readonly [K in keyof Realm]: Realm[K] } = { ...base, identity: own.identity ?? null };
   // The certificate identifies the client, so no other method is offered.
   if (realm.identity !== null) {
@@ -301,7 +259,7 @@ async function listenerRealm(
   if (typeof own.allowAnonymous === 'boolean') realm.allowAnonymous = own.allowAnonymous;
   if (typeof own.passwordFile === 'string') {
     const file = await files.password(own.passwordFile);
-    realm.users = new Users({ file, passwords: null, scram: null }, tools.gate, argon2);
+    realm.users = new Users({ file, passwords: null, scram: null }, tools.gate);
     if (realm.identity === null) realm.name = `password_file ${own.passwordFile}`;
     realm.accounts = null;
     realm.token = null;

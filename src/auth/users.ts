@@ -2,10 +2,9 @@
 // reload, queried at CONNECT. No timing leak: unknown names cost as much as known ones, and comparisons are
 // constant-time. Slow hashes run off the event loop, a few at a time; when their queue is full, the client is refused.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import type { PasswordHash } from '../base/password-hash.ts';
+import { type PasswordHash, verifyHash } from '../base/password-hash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../mqtt/reason.ts';
 import type { Asker, Gate } from './gate.ts';
-import { type Argon2, verifyHash } from './hash.ts';
 import type { PasswordFile } from './password-file.ts';
 import { type ScramKeys, verifyScram } from './scram/scram.ts';
 import type { SourceAnswer } from './source.ts';
@@ -13,7 +12,7 @@ import type { SourceAnswer } from './source.ts';
 export type Secret =
   | { readonly kind: 'plain'; readonly digest: Buffer }
   | { readonly kind: 'scram'; readonly keys: ScramKeys }
-  | PasswordHash;
+  | { readonly kind: 'hash'; readonly hash: PasswordHash };
 
 interface User {
   readonly secret: Secret;
@@ -56,17 +55,15 @@ export interface UserTable {
 export class Users implements UserTable {
   private readonly users = new Map<string, User>();
   private readonly gate: Gate;
-  private readonly argon2: Argon2 | null;
   /** Plain-text passwords are compared by HMAC, which has a fixed length. */
   private readonly key = randomBytes(32);
   /** A secret of the most common cost, verified for unknown names. */
   private readonly decoy: Secret;
 
-  constructor(input: UsersInput, gate: Gate, argon2: Argon2 | null) {
+  constructor(input: UsersInput, gate: Gate) {
     this.gate = gate;
-    this.argon2 = argon2;
-    for (const [name, entry] of input.file?.users ?? []) {
-      this.users.set(name, { secret: entry.hash, mark: entry.encoded });
+    for (const [name, { hash }] of input.file?.users ?? []) {
+      this.users.set(name, { secret: { kind: 'hash', hash }, mark: hash.text });
     }
     for (const [name, password] of input.passwords ?? []) {
       if (this.users.has(name)) continue;
@@ -118,7 +115,7 @@ export class Users implements UserTable {
   }
 
   private verify(secret: Exclude<Secret, { kind: 'plain' }>, password: Uint8Array): Promise<boolean> {
-    return secret.kind === 'scram' ? verifyScram(secret.keys, password) : verifyHash(secret, password, this.argon2);
+    return secret.kind === 'scram' ? verifyScram(secret.keys, password) : verifyHash(secret.hash, password);
   }
 
   private digest(password: string | Uint8Array): Buffer {
@@ -127,7 +124,7 @@ export class Users implements UserTable {
 }
 
 function costOf(secret: Secret): string {
-  if (secret.kind === 'pbkdf2') return `pbkdf2:${secret.iterations}`;
+  if (secret.kind === 'hash') return `${secret.hash.format.name}:${secret.hash.cost}`;
   if (secret.kind === 'scram') return `scram:${secret.keys.iterations}`;
   return secret.kind;
 }

@@ -26,6 +26,7 @@ import {
   type Use,
   wrongName,
 } from './accounts.ts';
+import { PBKDF2 } from './hash-formats.ts';
 import { parseHash } from './password-hash.ts';
 
 /** An error with its location; the message never contains a value that may be secret. */
@@ -216,7 +217,7 @@ function readHash(json: JsonRecord, at: string): Account['hash'] {
   const text = typeof encoded === 'string' ? encoded : isOld ? `$7$${iterations}$${salt}$${password}` : '';
   const parsed = parseHash(text);
   if (typeof parsed === 'string') throw new BookError(`${at}/password`, parsed);
-  return { text, parsed };
+  return parsed;
 }
 
 /** Cache of serialized accounts and roles. */
@@ -252,10 +253,10 @@ export function bookText(book: Book, texts: Texts): string {
 /** mosquitto 2.0 reads PBKDF2 hashes only as separate fields. */
 function hashJson(hash: Account['hash']): JsonRecord {
   if (hash === null) return {};
-  const { text, parsed } = hash;
-  if (parsed.kind !== 'pbkdf2') return { encoded_password: text };
-  const [, , , salt, password] = text.split('$');
-  return { password, salt, iterations: parsed.iterations };
+  const { text, format } = hash;
+  if (format !== PBKDF2) return { encoded_password: text };
+  const [, , iterations, salt, password] = text.split('$');
+  return { password, salt, iterations: Number(iterations) };
 }
 
 function groupJson(groupname: string, group: Group, members: ReadonlyMap<string, readonly Use[]>): JsonRecord {

@@ -42,7 +42,7 @@ export interface Account extends Described {
   readonly isPattern: boolean;
   readonly disabled: boolean;
   /** In password file format; null disables password login. */
-  readonly hash: { readonly text: string; readonly parsed: PasswordHash } | null;
+  readonly hash: PasswordHash | null;
   readonly roles: readonly Use[];
   readonly groups: readonly Use[];
 }

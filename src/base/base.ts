@@ -10,6 +10,7 @@
 //   ciphers.ts         Default cipher suites of the gateway's servers
 //   clock.ts           An injectable clock, so that tests control time
 //   errors.ts          The table of errors: stable code, exit code and message
+//   hash-formats.ts    The table of password hash formats: how each is parsed, verified and created
 //   http-abort.ts      Ends the connection of an HTTP request together with the requests that were pipelined behind it
 //   in-order.ts        Releases responses in request order, each once it has settled
 //   json.ts            JSON with exact integers
@@ -22,7 +23,7 @@
 //   messages.ts        All log messages, by stable id
 //   metrics.ts         The metrics registry behind /metrics, REST, the console and $SYS
 //   networks.ts        Matches peer addresses against configured addresses and networks
-//   password-hash.ts   Parses mosquitto password hashes for password files, http_server and `tidegate passwd`
+//   password-hash.ts   A password hash in any format of hash-formats.ts
 //   pem.ts             Keys and certificates in the configuration: a path or inline PEM
 //   post.ts            Sends POST requests to an HTTP service over keep-alive connections
 //   queue.ts           A FIFO queue on a ring buffer: push and shift are O(1) and create no garbage

@@ -1,66 +1,53 @@
-// Parses mosquitto password hashes for password files, http_server and `tidegate passwd`. Pure. Called by auth/hash.ts,
-// auth/password-file.ts, auth/scram/scram.ts, config/web-users.ts, gateway/ and cli/; auth/hash.ts creates and verifies
-// them. Formats (H = padded base64 of 64 bytes; the salt has 12 bytes in mosquitto 1.6 and 2.0, 64 in 2.1):
-//   $6$<salt>$<H>                SHA-512 of password then salt, one round
-//   $7$<iterations>$<salt>$<H>   PBKDF2 with HMAC-SHA-512 (RFC 8018)
-//   $argon2id$v=19$m=,t=,p=$<salt>$<hash>   PHC string, base64 without padding (RFC 9106)
+// A password hash in any format of hash-formats.ts. For password files, accounts, http_server and `tidegate passwd`.
 // Errors must never include a password or hash.
-import { strictBase64 } from './base64.ts';
+import { HASH_FORMATS, type HashFormat } from './hash-formats.ts';
 
-export type PasswordHash =
-  | { readonly kind: 'sha512'; readonly salt: Buffer; readonly digest: Buffer }
-  | { readonly kind: 'pbkdf2'; readonly iterations: number; readonly salt: Buffer; readonly digest: Buffer }
-  | { readonly kind: 'argon2id'; readonly encoded: string };
-
-/** About half a second on one core: the most work an unauthenticated peer may cause. */
-export const MOST_ITERATIONS = 1_000_000;
-export const DIGEST_BYTES = 64;
-export const SHORT_SALT_BYTES = 12;
-export const LONG_SALT_BYTES = 64;
-/** KiB, passes and lanes. Far above usual values; guards against a file that would exhaust the machine. */
-const ARGON2_MOST = { memory: 1_048_576, passes: 64, lanes: 64 } as const;
-
-function saltAndDigest(salt64: string, digest64: string): { salt: Buffer; digest: Buffer } | string {
-  const salt = strictBase64(salt64);
-  if (salt === null || (salt.length !== SHORT_SALT_BYTES && salt.length !== LONG_SALT_BYTES)) {
-    return `the salt is not base64 of ${SHORT_SALT_BYTES} or ${LONG_SALT_BYTES} bytes`;
-  }
-  const digest = strictBase64(digest64);
-  if (digest === null || digest.length !== DIGEST_BYTES) return `the hash is not base64 of ${DIGEST_BYTES} bytes`;
-  return { salt, digest };
+export interface PasswordHash {
+  readonly format: HashFormat;
+  /** As written; compared to detect a changed password. */
+  readonly text: string;
+  /** Hashes of the same format and cost take equally long to verify. */
+  readonly cost: string;
 }
 
-function parseArgon2(text: string): PasswordHash | string {
-  const parts = /^\$argon2id\$v=19\$m=(\d{1,9}),t=(\d{1,9}),p=(\d{1,9})\$[A-Za-z0-9+/]{11,}\$[A-Za-z0-9+/]{16,}$/.exec(
-    text,
-  );
-  if (parts === null) return 'not a complete argon2id hash';
-  if (+parts[1] > ARGON2_MOST.memory || +parts[2] > ARGON2_MOST.passes || +parts[3] > ARGON2_MOST.lanes) {
-    return 'the argon2id hash asks for too much memory or time';
-  }
-  return { kind: 'argon2id', encoded: text };
+/** The format that a text claims to have, even if it is damaged. */
+export function hashFormatOf(text: string): HashFormat | undefined {
+  return HASH_FORMATS.find(({ prefix }) => text.startsWith(prefix));
+}
+
+/** Whether the text looks like a hash, even a damaged one or another variant of Argon2: never a plain password. */
+export function looksHashed(text: string): boolean {
+  return hashFormatOf(text) !== undefined || text.startsWith('$argon2');
 }
 
 /** Parses an encoded hash, or returns an error message that quotes no part of it. */
 export function parseHash(text: string): PasswordHash | string {
-  if (text.startsWith('$argon2id$')) return parseArgon2(text);
-  const parts = text.split('$');
-  if (text.startsWith('$6$') && parts.length === 4) {
-    const both = saltAndDigest(parts[2], parts[3]);
-    return typeof both === 'string' ? both : { kind: 'sha512', ...both };
-  }
-  if (text.startsWith('$7$') && parts.length === 5) {
-    const iterations = /^\d{1,9}$/.test(parts[2]) ? Number(parts[2]) : 0;
-    if (iterations < 1 || iterations > MOST_ITERATIONS) {
-      return `the number of iterations is not between 1 and ${MOST_ITERATIONS}`;
-    }
-    const both = saltAndDigest(parts[3], parts[4]);
-    return typeof both === 'string' ? both : { kind: 'pbkdf2', iterations, ...both };
-  }
-  return 'not a password hash ($6$, $7$ or $argon2id$)';
+  const format = hashFormatOf(text);
+  if (format === undefined) return `not a password hash (${HASH_FORMATS.map(({ prefix }) => prefix).join(', ')})`;
+  const parsed = format.parse(text);
+  return typeof parsed === 'string' ? parsed : { format, text, cost: parsed.cost };
 }
 
-/** Whether the text looks like a hash, even a damaged one. Such text is never treated as a plain password. */
-export function looksHashed(text: string): boolean {
-  return text.startsWith('$6$') || text.startsWith('$7$') || text.startsWith('$argon2');
+/** Whether the password matches. Rejects if the format's package is missing. */
+export function verifyHash({ format, text }: PasswordHash, password: Uint8Array): Promise<boolean> {
+  return format.verify(text, password);
+}
+
+/** The first entry whose format needs a package that is not installed, with an error message; null if there is none. */
+export async function missingPackage<T>(
+  entries: Iterable<T>,
+  formatOf: (entry: T) => HashFormat | undefined,
+): Promise<{ readonly entry: T; readonly message: string } | null> {
+  const loaded = new Set<HashFormat>();
+  for (const entry of entries) {
+    const format = formatOf(entry);
+    if (format?.package === undefined || loaded.has(format)) continue;
+    try {
+      await format.package.load();
+    } catch {
+      return { entry, message: `${format.name} needs the package ${format.package.name}, which is not installed` };
+    }
+    loaded.add(format);
+  }
+  return null;
 }

@@ -6,18 +6,20 @@ import { randomBytes } from 'node:crypto';
 import { type FileHandle, open, realpath, rename, stat, unlink } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
-import { DEFAULT_ITERATIONS, loadArgon2, makeArgon2, makePbkdf2 } from '../auth/hash.ts';
 import { DEFAULT_SCRAM_ITERATIONS, METHOD, makeScram } from '../auth/scram/scram.ts';
 import { trim } from '../auth/text-file.ts';
 import { GatewayError } from '../base/errors.ts';
-import { looksHashed, MOST_ITERATIONS, parseHash } from '../base/password-hash.ts';
+import { HASH_FORMATS, type HashFormat, MOST_ITERATIONS, PBKDF2 } from '../base/hash-formats.ts';
+import { looksHashed, missingPackage, parseHash } from '../base/password-hash.ts';
 import { systemErrorText } from '../base/system-error.ts';
 import type { Context, Io } from './cli.ts';
 import { askPassword } from './secret.ts';
 import { usage } from './usage.ts';
 
-const HASHES = ['pbkdf2', 'argon2id', 'scram-sha-256'] as const;
-type HashKind = (typeof HASHES)[number];
+/** The choices of -H: the hash formats that can be created, and keys for auth.scram_file. */
+const FORMATS = HASH_FORMATS.filter((format): format is CreatedFormat => format.create !== undefined);
+const SCRAM = 'scram-sha-256';
+type CreatedFormat = HashFormat & Required<Pick<HashFormat, 'create'>>;
 
 export interface PasswdOptions {
   readonly file: string;
@@ -33,7 +35,7 @@ export interface PasswdOptions {
   /** -U: hash the file's plaintext passwords. */
   readonly upgrade: boolean;
   /** scram-sha-256 writes entries for the separate auth.scram_file. */
-  readonly hash: HashKind;
+  readonly hash: CreatedFormat | typeof SCRAM;
   readonly iterations: number | null;
 }
 
@@ -53,14 +55,16 @@ function checkUsage(options: PasswdOptions): void {
   if (upgrade !== (user === null)) throw usage(upgrade ? '-U takes only a file' : 'a user is missing');
   if (batch !== (password !== null))
     throw usage(batch ? '-b needs a password' : 'a password on the command line needs -b');
-  const least = hash === 'pbkdf2' ? 1 : DEFAULT_SCRAM_ITERATIONS;
-  if (iterations !== null && (hash === 'argon2id' || iterations < least || iterations > MOST_ITERATIONS)) {
-    throw usage(
-      `-I takes iterations: 1 to ${MOST_ITERATIONS} of pbkdf2, from ${DEFAULT_SCRAM_ITERATIONS} of scram-sha-256`,
-    );
-  }
-  if (upgrade && hash === 'scram-sha-256') throw usage('-U hashes the passwords of a password file');
+  if (iterations !== null) checkIterations(hash, iterations);
+  if (upgrade && hash === SCRAM) throw usage('-U hashes the passwords of a password file');
   if (user !== null) checkName(user);
+}
+
+function checkIterations(hash: PasswdOptions['hash'], iterations: number): void {
+  if (hash !== SCRAM && hash.defaultIterations === undefined) throw usage(`-I does not apply to ${hash.name}`);
+  const least = hash === SCRAM ? DEFAULT_SCRAM_ITERATIONS : 1;
+  if (iterations < least || iterations > MOST_ITERATIONS)
+    throw usage(`-I takes ${least} to ${MOST_ITERATIONS} iterations`);
 }
 
 /** Rejects names that the file format or MQTT cannot represent. */
@@ -204,16 +208,13 @@ function removeUser(text: string, user: string): string | null {
   return kept.length === lines.length ? null : kept.join('\n');
 }
 
-async function hashOf(options: PasswdOptions, password: Uint8Array): Promise<string> {
+async function hashOf({ hash, iterations }: PasswdOptions, password: Uint8Array): Promise<string> {
   if (password.length === 0) throw failed('an empty password is not allowed');
   if (password.includes(0)) throw failed('a password must not contain a NUL character');
-  if (options.hash === 'pbkdf2') return makePbkdf2(password, options.iterations ?? DEFAULT_ITERATIONS);
-  if (options.hash === 'scram-sha-256') {
-    return (await makeScram(password, options.iterations ?? DEFAULT_SCRAM_ITERATIONS)).text;
-  }
-  const argon2 = await loadArgon2();
-  if (argon2 === null) throw failed('argon2id needs the package @node-rs/argon2, which is not installed');
-  return makeArgon2(password, argon2);
+  if (hash === SCRAM) return (await makeScram(password, iterations ?? DEFAULT_SCRAM_ITERATIONS)).text;
+  const missing = await missingPackage([hash], (format) => format);
+  if (missing !== null) throw failed(missing.message);
+  return hash.create(password, iterations ?? undefined);
 }
 
 /** Hashes every plaintext password; hashes, even damaged ones, are left unchanged. */
@@ -241,7 +242,7 @@ async function upgrade(content: Content, options: PasswdOptions, io: Io): Promis
 
 /** A file holds entries of one kind: password_file or scram_file. */
 function checkKind(content: Content, options: PasswdOptions): void {
-  const scram = options.hash === 'scram-sha-256';
+  const scram = options.hash === SCRAM;
   for (const line of content.text.split('\n')) {
     const field = entryOf(line)?.field ?? '';
     if (scram ? looksHashed(field) : field.startsWith(`${METHOD}$`)) {
@@ -262,7 +263,7 @@ async function edited(content: Content, options: PasswdOptions, io: Io): Promise
   }
   checkKind(content, options);
   const password = options.password === null ? await askPassword(io) : Buffer.from(options.password);
-  return setUser(content.text, user, await hashOf(options, password), options.hash === 'scram-sha-256');
+  return setUser(content.text, user, await hashOf(options, password), options.hash === SCRAM);
 }
 
 /** Performs one edit and returns 0. Throws CLI-USAGE or CLI-FAILED, leaving the file unchanged. */
@@ -293,6 +294,7 @@ interface Flags {
 
 /** Adds the command to the program. */
 export function registerPasswd(program: Command, context: Context): void {
+  const names = FORMATS.map(({ name }) => name);
   program
     .command('passwd')
     .description('edit a password file in the format of mosquitto')
@@ -304,12 +306,12 @@ export function registerPasswd(program: Command, context: Context): void {
     .option('-b', 'take the password from the command line (others can see it there)')
     .option('-D', 'delete the user')
     .option('-U', 'hash the plain passwords of the file')
-    .option('-H <hash>', 'pbkdf2 or argon2id; scram-sha-256 for a file of auth.scram_file', 'pbkdf2')
-    .option('-I <iterations>', `of pbkdf2 (default: ${DEFAULT_ITERATIONS})`)
+    .option('-H <hash>', `${names.join(' or ')}; ${SCRAM} for a file of auth.scram_file`, PBKDF2.name)
+    .option('-I <iterations>', `of pbkdf2 (default: ${PBKDF2.defaultIterations})`)
     .passThroughOptions()
     .action(async (file: string, user: string | undefined, password: string | undefined, flags: Flags) => {
-      const hash = HASHES.find((one) => one === flags.H);
-      if (hash === undefined) throw usage(`-H takes ${HASHES.join(', ')}`);
+      const hash = flags.H === SCRAM ? SCRAM : FORMATS.find(({ name }) => name === flags.H);
+      if (hash === undefined) throw usage(`-H takes ${names.join(', ')}, ${SCRAM}`);
       const iterations = flags.I === undefined ? null : numberOf(flags.I);
       if (Number.isNaN(iterations)) throw usage('-I takes a whole number');
       const options: PasswdOptions = {

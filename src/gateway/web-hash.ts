@@ -1,23 +1,22 @@
 // Verifies hashed http_server passwords for console/, which knows no hash formats. Loaded by console.ts with the
 // console or the metrics server. Never reveals a password or hash.
-import { loadArgon2, makePbkdf2, verifyHash } from '../auth/hash.ts';
+
 import { GatewayError } from '../base/errors.ts';
-import { parseHash } from '../base/password-hash.ts';
+import { PBKDF2 } from '../base/hash-formats.ts';
+import { hashFormatOf, missingPackage, parseHash, verifyHash } from '../base/password-hash.ts';
 import type { HttpServerConfig } from '../config/config.ts';
 
 /** Whether a password matches a hash; a malformed hash matches nothing. */
 export async function matchesHash(encoded: string, password: string): Promise<boolean> {
   const hash = parseHash(encoded);
-  if (typeof hash === 'string') return false;
-  const argon2 = hash.kind === 'argon2id' ? await loadArgon2() : null;
-  return verifyHash(hash, Buffer.from(password), argon2);
+  return typeof hash !== 'string' && verifyHash(hash, Buffer.from(password));
 }
 
-/** Throws CFG-INVALID if a console user needs argon2 and it is not installed. */
+/** Throws CFG-INVALID if the hash of a console user needs a package that is not installed. */
 export async function requireHashes(http: HttpServerConfig | null): Promise<void> {
-  const user = http?.users.find(({ password }) => password.startsWith('$argon2'));
-  if (user === undefined || (await loadArgon2()) !== null) return;
-  throw new GatewayError('CFG-INVALID', `http_server: ${user.username} needs the package @node-rs/argon2`);
+  const missing = await missingPackage(http?.users ?? [], ({ password }) => hashFormatOf(password));
+  if (missing !== null)
+    throw new GatewayError('CFG-INVALID', `http_server: ${missing.entry.username}: ${missing.message}`);
 }
 
 /** About 50 ms of CPU: logins are rare, and a correct password is cached. */
@@ -25,5 +24,5 @@ const ITERATIONS = 100_000;
 
 /** A hash for a new password. */
 export function makeHash(password: string): Promise<string> {
-  return makePbkdf2(Buffer.from(password), ITERATIONS);
+  return PBKDF2.create(Buffer.from(password), ITERATIONS);
 }

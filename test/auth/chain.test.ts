@@ -169,12 +169,6 @@ describe('start', () => {
     expect(await login(control, 'ann', 'p')).toBe('ok');
   });
 
-  it('fails with one clear line when an argon2id hash cannot be checked', async () => {
-    const path = folder.put('pw', 'a:$argon2id$v=19$m=47104,t=1,p=1$AAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAA\n');
-    const building = build({ passwordFile: path }, { argon2: async () => null });
-    await expect(building).rejects.toThrow(`${path}:1: an argon2id hash needs the package`);
-  });
-
   it('warns about a world-readable password file', async () => {
     const lines: unknown[] = [];
     const path = folder.put('pw', users('a'), 0o644);

@@ -3,9 +3,9 @@ import { createSecretKey } from 'node:crypto';
 import { createServer, type Server } from 'node:http';
 import { SignJWT } from 'jose';
 import type { AclRuleOptions } from '../../src/auth/acl/rules.ts';
-import { loadArgon2, makeArgon2, makePbkdf2 } from '../../src/auth/hash.ts';
 import type { HttpAuthOptions } from '../../src/auth/http/http.ts';
 import { makeScram } from '../../src/auth/scram/scram.ts';
+import { ARGON2ID, PBKDF2 } from '../../src/base/hash-formats.ts';
 import { authenticatorContract } from '../contract/authenticator.ts';
 import { authorizerContract } from '../contract/authorizer.ts';
 import { JWT_DEFAULTS } from '../harness/jwt-defaults.ts';
@@ -25,11 +25,9 @@ function fileContract(name: string, line: () => Promise<string> | string): void 
 }
 
 fileContract('a $6$ entry', () => line6('ann', PASSWORD));
-fileContract('a $7$ entry', async () => `ann:${await makePbkdf2(Buffer.from(PASSWORD), 1000)}`);
+fileContract('a $7$ entry', async () => `ann:${await PBKDF2.create(Buffer.from(PASSWORD), 1000)}`);
 fileContract('an argon2id entry', async () => {
-  const argon2 = await loadArgon2();
-  if (argon2 === null) throw new Error('@node-rs/argon2 is not installed');
-  return `ann:${await makeArgon2(Buffer.from(PASSWORD), argon2)}`;
+  return `ann:${await ARGON2ID.create(Buffer.from(PASSWORD))}`;
 });
 authenticatorContract('auth.password', {
   known: 'ann',

@@ -6,7 +6,7 @@ import { Users } from '../../src/auth/users.ts';
 import { fileOf, line6, line7 } from './support.ts';
 
 function usersOf(text: string): Users {
-  return new Users({ file: parsePasswordFile(fileOf(text)), passwords: null, scram: null }, new Gate(2, 10), null);
+  return new Users({ file: parsePasswordFile(fileOf(text)), passwords: null, scram: null }, new Gate(2, 10));
 }
 
 async function kind(users: Users, name: string, password: string): Promise<string> {
@@ -75,7 +75,7 @@ describe('users', () => {
       ['ann', 'p@ss w'],
       ['constructor', 'x'],
     ]);
-    const users = new Users({ file: null, passwords, scram: null }, new Gate(2, 10), null);
+    const users = new Users({ file: null, passwords, scram: null }, new Gate(2, 10));
     expect(await kind(users, 'ann', 'p@ss w')).toBe('accept');
     expect(await kind(users, 'ann', 'p@ss')).toBe('refuse');
     expect(await kind(users, 'constructor', 'x')).toBe('accept');
@@ -85,7 +85,7 @@ describe('users', () => {
 
   it('refuses at once when too many hashes wait', async () => {
     const file = parsePasswordFile(fileOf(line7('u', 'p', 20_000)));
-    const users = new Users({ file, passwords: null, scram: null }, new Gate(1, 1), null);
+    const users = new Users({ file, passwords: null, scram: null }, new Gate(1, 1));
     const answers = [1, 2, 3].map(() => users.check('u', Buffer.from('p'), true));
     expect(answers[2]).toMatchObject({ kind: 'refuse', why: 'busy' });
     expect(await answers[1]).toMatchObject({ kind: 'accept' });
@@ -93,7 +93,7 @@ describe('users', () => {
 
   it('prefers the file for a name that is also in the configuration', async () => {
     const file = parsePasswordFile(fileOf(line7('u', 'file')));
-    const users = new Users({ file, passwords: new Map([['u', 'conf']]), scram: null }, new Gate(2, 10), null);
+    const users = new Users({ file, passwords: new Map([['u', 'conf']]), scram: null }, new Gate(2, 10));
     expect(await kind(users, 'u', 'file')).toBe('accept');
     expect(await kind(users, 'u', 'conf')).toBe('refuse');
   });

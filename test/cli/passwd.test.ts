@@ -40,7 +40,7 @@ async function tool(words: readonly string[], input = ''): Promise<number> {
 }
 
 async function accepts(path: string, user: string, password: string): Promise<boolean> {
-  const users = new Users({ file: await loadPasswordFile(path), passwords: null, scram: null }, new Gate(2, 10), null);
+  const users = new Users({ file: await loadPasswordFile(path), passwords: null, scram: null }, new Gate(2, 10));
   return (await users.check(user, Buffer.from(password), true)).kind === 'accept';
 }
 

@@ -5,7 +5,7 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connect } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
-import { loadArgon2, makeArgon2, makePbkdf2 } from '../../src/auth/hash.ts';
+import { ARGON2ID, PBKDF2 } from '../../src/base/hash-formats.ts';
 import { ask, type Reply } from '../console/request.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
@@ -62,9 +62,9 @@ test('a removed user stays removed when http_server leaves the configuration', a
 });
 
 test('a hashed password lets its user in, and the hash itself lets nobody in', async () => {
-  const pbkdf2 = await makePbkdf2(Buffer.from('pw-of-ann'), 1000);
-  const argon2 = await loadArgon2();
-  const second = argon2 === null ? pbkdf2 : await makeArgon2(Buffer.from('pw-of-bob'), argon2);
+  const pbkdf2 = await PBKDF2.create(Buffer.from('pw-of-ann'), 1000);
+  const argon2 = await ARGON2ID.package.load().catch(() => null);
+  const second = argon2 === null ? pbkdf2 : await ARGON2ID.create(Buffer.from('pw-of-bob'));
   const port = await given(`username = ann, password = "${pbkdf2}", users.bob { password = "${second}" }`);
   expect(await role(port, 'ann', 'pw-of-ann')).toBe('admin');
   expect(await role(port, 'ann', 'pw-of-ann')).toBe('admin');

@@ -8,7 +8,7 @@ import { setImmediate as nextRound } from 'node:timers/promises';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createWebSocketStream, WebSocket } from 'ws';
-import { makePbkdf2 } from '../../src/auth/hash.ts';
+import { PBKDF2 } from '../../src/base/hash-formats.ts';
 import { BINARY, encodeFrame, PING, PONG } from '../../src/transport/ws/frames.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { freePort } from '../harness/port.ts';
@@ -27,7 +27,7 @@ async function configuration(): Promise<string> {
   const { key, cert } = authority.issue({ name: 'localhost' });
   const tls = `keyfile = "${key}", certfile = "${cert}"`;
   // One such hash takes longer than the loop may be blocked.
-  const hash = await makePbkdf2(Buffer.from('right'), 200_000);
+  const hash = await PBKDF2.create(Buffer.from('right'), 200_000);
   writeFileSync(`${authority.folder}/users`, `user:${hash}\n`, { mode: 0o600 });
   return `
     listeners.tcp { bind = "127.0.0.1:${ports.tcp}" }

@@ -4,19 +4,18 @@
 // nothing changes.
 
 import { type Account, type Book, EMPTY_BOOK, objectOf } from '../../base/accounts.ts';
-import { BookError, bookText, parseBook } from '../../base/accounts-file.ts';
+import { BookError, bookText, parseBook, type ReadBook } from '../../base/accounts-file.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
+import { PBKDF2 } from '../../base/hash-formats.ts';
 import type { Log } from '../../base/log.ts';
-import { parseHash } from '../../base/password-hash.ts';
+import { missingPackage, type PasswordHash, parseHash } from '../../base/password-hash.ts';
 import type { Explanation } from '../acl/file.ts';
 import type { Subject } from '../acl/placeholder.ts';
 import type { Gate } from '../gate.ts';
-import { DEFAULT_ITERATIONS, makePbkdf2 } from '../hash.ts';
 import { answerAll, type CommandResult } from './commands.ts';
 import { BookDraft } from './draft.ts';
 import { type AccountAction, Judge } from './judge.ts';
 import { KeptText, type ReadText } from './kept-text.ts';
-import type { Hashed } from './request.ts';
 
 /** Limits on commands per request and on queued requests. */
 export const MOST_COMMANDS = 1000;
@@ -106,7 +105,7 @@ export class Accounts {
       throw new GatewayError('AUTH-SOURCE', `${this.path}: no such file`);
     if (text.text === null) return { book: EMPTY_BOOK, text, warnings: [] };
     try {
-      return { ...parseBook(text.text), text };
+      return { ...(await usableBook(text.text)), text };
     } catch (error) {
       if (error instanceof BookError) throw new GatewayError('AUTH-SOURCE', `${this.path}: ${error.message}`, error);
       throw error;
@@ -152,10 +151,10 @@ export class Accounts {
     });
   }
 
-  /** Replaces the whole book. Throws BookError if the text is invalid. */
+  /** Replaces the whole book. Rejects with BookError if the text cannot be used. */
   replace(text: string, by: Changer): Promise<CommandsOutcome> {
-    const { book } = parseBook(text);
-    return this.inLine(() => {
+    return this.inLine(async () => {
+      const { book } = await usableBook(text);
       const draft = new BookDraft(this.current);
       draft.replace(book);
       return this.keep(draft, { ended: draft.ended, done: [{ command: 'replace', name: '' }], by }, []);
@@ -204,8 +203,8 @@ export class Accounts {
   }
 
   /** Hashes the password of each request, off the event loop. */
-  private async hashesOf(requests: readonly unknown[]): Promise<(Hashed | null)[]> {
-    const hashes: (Hashed | null)[] = [];
+  private async hashesOf(requests: readonly unknown[]): Promise<(PasswordHash | null)[]> {
+    const hashes: (PasswordHash | null)[] = [];
     for (const request of requests) {
       const password = objectOf(request)?.password;
       hashes.push(typeof password === 'string' && password !== '' ? await this.hash(password) : null);
@@ -213,12 +212,20 @@ export class Accounts {
     return hashes;
   }
 
-  private async hash(password: string): Promise<Hashed> {
-    const text = await makePbkdf2(Buffer.from(password), DEFAULT_ITERATIONS);
+  private async hash(password: string): Promise<PasswordHash> {
+    const text = await PBKDF2.create(Buffer.from(password));
     const parsed = parseHash(text);
     if (typeof parsed === 'string') throw new GatewayError('AUTH-SOURCE', parsed);
-    return { text, parsed };
+    return parsed;
   }
+}
+
+/** Parses a book. Throws BookError if it is invalid or has a hash that cannot be verified on this machine. */
+async function usableBook(text: string): Promise<ReadBook> {
+  const read = parseBook(text);
+  const missing = await missingPackage(read.book.accounts, ([, { hash }]) => hash?.format);
+  if (missing !== null) throw new BookError('/clients', `client ${missing.entry[0]}: ${missing.message}`);
+  return read;
 }
 
 /** A `*` in a pattern matches any text. Linear: each part is searched for once. */

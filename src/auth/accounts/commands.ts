@@ -13,8 +13,9 @@ import {
   readRight,
   type Use,
 } from '../../base/accounts.ts';
+import type { PasswordHash } from '../../base/password-hash.ts';
 import { type BookDraft, Refused, refuse } from './draft.ts';
-import { accountOf, clientId, described, type Hashed, name, priority, roleOf, uses } from './request.ts';
+import { accountOf, clientId, described, name, priority, roleOf, uses } from './request.ts';
 import { shownAccount, shownGroup, shownRole } from './shown.ts';
 
 export interface CommandResult {
@@ -23,7 +24,7 @@ export interface CommandResult {
   readonly changed: { readonly command: string; readonly name: string } | null;
 }
 
-type Command = (draft: BookDraft, request: JsonRecord, hash: Hashed | null) => JsonRecord | undefined;
+type Command = (draft: BookDraft, request: JsonRecord, hash: PasswordHash | null) => JsonRecord | undefined;
 
 /** Response size in characters above which further read commands are refused: about one list of 50,000 users. */
 const MOST_ANSWERED = 8 * 1024 * 1024;
@@ -32,7 +33,7 @@ const MOST_ANSWERED = 8 * 1024 * 1024;
 export async function answerAll(
   draft: BookDraft,
   requests: readonly unknown[],
-  hashes: readonly (Hashed | null)[],
+  hashes: readonly (PasswordHash | null)[],
 ): Promise<CommandResult[]> {
   const all: CommandResult[] = [];
   let characters = 0;
@@ -47,7 +48,7 @@ export async function answerAll(
 }
 
 /** Runs one command. `hash` is the hash of its password. */
-function answer(draft: BookDraft, request: unknown, hash: Hashed | null, mayRead: boolean): CommandResult {
+function answer(draft: BookDraft, request: unknown, hash: PasswordHash | null, mayRead: boolean): CommandResult {
   const json = objectOf(request);
   if (json === null) return failed('Unknown command', 'Command not an object', {});
   const { command, correlationData } = json;

@@ -10,10 +10,8 @@ import {
   readRight,
   type Use,
 } from '../../base/accounts.ts';
+import type { PasswordHash } from '../../base/password-hash.ts';
 import { refuse } from './draft.ts';
-
-/** The hash that accounts.ts substitutes for a request's password. */
-export type Hashed = NonNullable<Account['hash']>;
 
 export function name(request: JsonRecord, key: 'username' | 'groupname' | 'rolename'): string {
   const value = request[key];
@@ -70,12 +68,12 @@ export function clientId(request: JsonRecord, error: string): Partial<Account> {
   return id === undefined ? {} : { clientId: id === '' ? null : id, isPattern: false };
 }
 
-function password({ password: given }: JsonRecord, hash: Hashed | null): Partial<Account> {
+function password({ password: given }: JsonRecord, hash: PasswordHash | null): Partial<Account> {
   if (given !== undefined && typeof given !== 'string') refuse('Invalid/missing password');
   return hash === null ? {} : { hash };
 }
 
-export function accountOf(request: JsonRecord, hash: Hashed | null): Partial<Account> {
+export function accountOf(request: JsonRecord, hash: PasswordHash | null): Partial<Account> {
   const groups = uses(request, 'groups', 'groupname');
   const roles = uses(request, 'roles', 'rolename');
   return {

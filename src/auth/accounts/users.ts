@@ -1,12 +1,11 @@
 // The users of a listener with dynamic security: accounts first, then users from files. Built by realms.ts, queried at
 // CONNECT. If a name has an account, that account alone decides. No timing leak: an unknown name costs as much as a
 // known one.
-import { randomBytes } from 'node:crypto';
-import { DIGEST_BYTES, type PasswordHash, SHORT_SALT_BYTES } from '../../base/password-hash.ts';
+import { PBKDF2 } from '../../base/hash-formats.ts';
+import { type PasswordHash, verifyHash } from '../../base/password-hash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';
 import type { Credentials, EnhancedExchange, EnhancedMethod, EnhancedStep } from '../auth.ts';
 import type { Asker, Gate } from '../gate.ts';
-import { type Argon2, DEFAULT_ITERATIONS, verifyHash } from '../hash.ts';
 import type { SourceAnswer } from '../source.ts';
 import type { UserTable } from '../users.ts';
 import type { Accounts } from './accounts.ts';
@@ -19,21 +18,12 @@ export class AccountUsers implements UserTable {
   private readonly accounts: Accounts;
   private readonly others: UserTable | null;
   private readonly gate: Gate;
-  private readonly argon2: Argon2 | null;
-  /** Decoy hash for unknown names, used when no account has a password. */
-  private readonly spare: PasswordHash = {
-    kind: 'pbkdf2',
-    iterations: DEFAULT_ITERATIONS,
-    salt: randomBytes(SHORT_SALT_BYTES),
-    digest: randomBytes(DIGEST_BYTES),
-  };
 
   /** @param others users from files, consulted for names without an account; null = none */
-  constructor(accounts: Accounts, others: UserTable | null, gate: Gate, argon2: Argon2 | null) {
+  constructor(accounts: Accounts, others: UserTable | null, gate: Gate) {
     this.accounts = accounts;
     this.others = others;
     this.gate = gate;
-    this.argon2 = argon2;
   }
 
   mark(username: string): string | null {
@@ -59,8 +49,8 @@ export class AccountUsers implements UserTable {
     if (account === undefined && this.others !== null)
       return this.others.check(username, password, last, asker, clientId);
     if (account === undefined && !last) return { kind: 'unknown' };
-    const hash = account?.hash?.parsed ?? this.decoy();
-    const verified = this.gate.run(() => verifyHash(hash, password, this.argon2), asker);
+    const hash = account?.hash ?? null;
+    const verified = this.gate.run(() => (hash === null ? this.decoy(password) : verifyHash(hash, password)), asker);
     if (verified === null) return refused('busy', SERVER_BUSY);
     return verified.then(
       (same) => {
@@ -68,7 +58,7 @@ export class AccountUsers implements UserTable {
         if (account === undefined) return { kind: 'unknown' };
         // The account changed during hashing, so the result is stale.
         if (this.accounts.get(username)?.hash !== account.hash) return refused('changed');
-        if (!same || account.hash === null) return refused('bad-password');
+        if (!same) return refused('bad-password');
         const bar = this.accounts.bar(username, clientId);
         return bar === null ? { kind: 'accept', via: 'users' } : refused(bar);
       },
@@ -76,10 +66,16 @@ export class AccountUsers implements UserTable {
     );
   }
 
-  /** A hash that is as costly to verify as a real account's. */
-  private decoy(): PasswordHash {
-    for (const { hash } of this.accounts.book.accounts.values()) if (hash !== null) return hash.parsed;
-    return this.spare;
+  /** Takes as long as a wrong password of a real account, or of a new one if none has a password. */
+  private async decoy(password: Uint8Array): Promise<false> {
+    const hash = this.anyHash();
+    await (hash === null ? PBKDF2.create(password) : verifyHash(hash, password));
+    return false;
+  }
+
+  private anyHash(): PasswordHash | null {
+    for (const { hash } of this.accounts.book.accounts.values()) if (hash !== null) return hash;
+    return null;
   }
 }
 
