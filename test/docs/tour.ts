@@ -159,7 +159,12 @@ class Running {
   /** Interrupts it like Ctrl-C. Later output is ignored. */
   async interrupt(): Promise<void> {
     this.interrupted = true;
-    if (!this.hasEnded && this.child.pid !== undefined) process.kill(-this.child.pid, 'SIGINT');
+    try {
+      if (!this.hasEnded && this.child.pid !== undefined) process.kill(-this.child.pid, 'SIGINT');
+    } catch (error) {
+      // It has exited, but its output has not been closed yet.
+      if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+    }
     await this.ended;
   }
 }

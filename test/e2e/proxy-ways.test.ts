@@ -136,11 +136,15 @@ proxy.p { bind = "127.0.0.1:${port}", proxy_protocol = true, proxy_protocol_from
     const told = { ssl_protocol: 'TLSv1.3', ssl_cipher: 'AES', ssl_alpn_protocol: 'mqtt', ssl_client_serial: null };
     const lines = readFileSync(log, 'utf8').trim().split('\n');
     rmSync(path.dirname(log), { recursive: true });
-    expect(lines.map((line) => JSON.parse(line) as unknown)).toEqual([
-      { ...told, ssl_client_verify: 'SUCCESS', cert_cn: 'pump-7', clientid: 'dev' },
-      { ...told, ssl_client_verify: 'NONE', cert_cn: null, clientid: 'dev' },
-      expect.objectContaining({ ssl_protocol: null, ssl_client_verify: null, cert_cn: null }),
-    ]);
+    // A line is written when its session ends, in any order.
+    expect(lines).toHaveLength(3);
+    expect(lines.map((line) => JSON.parse(line) as unknown)).toEqual(
+      expect.arrayContaining([
+        { ...told, ssl_client_verify: 'SUCCESS', cert_cn: 'pump-7', clientid: 'dev' },
+        { ...told, ssl_client_verify: 'NONE', cert_cn: null, clientid: 'dev' },
+        expect.objectContaining({ ssl_protocol: null, ssl_client_verify: null, cert_cn: null }),
+      ]),
+    );
   });
 
   it('is trusted at a proxy from named networks only, and a reload changes which', async () => {
