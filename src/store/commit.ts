@@ -171,7 +171,6 @@ export class Committer {
     if (this.pendingBytes <= EARLY_BYTES) return;
     this.log.urgent = true;
     this.hurry();
-    if (this.pendingBytes > BEHIND_BYTES) this.judge();
   }
 
   /** Subtracts bytes that no longer need to be written. */
@@ -222,6 +221,8 @@ export class Committer {
     this.immediate = true;
     setImmediate(() => {
       this.immediate = false;
+      // Not during the turn: all receivers of a message must get the same answer.
+      this.judge();
       this.turn();
     });
   }
@@ -263,6 +264,7 @@ export class Committer {
       }
       return false;
     }
+    batch.emptiedLog = this.log.length === 0;
     batch.postedMs = this.options.clock.mono();
     this.posted.push(batch);
     this.stats.batch(batch.events.length, frame.at);
@@ -311,7 +313,7 @@ export class Committer {
       if (event.kind === STATE && event.slot?.states.get(event.sequence) === event)
         event.slot.states.delete(event.sequence);
     }
-    if (this.state === 'failing') this.recovering();
+    if (this.state === 'failing') this.recovering(batch);
     this.judge();
     for (const event of batch.events) release(event);
     for (const hold of batch.holds) hold.done(0);
@@ -369,10 +371,10 @@ export class Committer {
   }
 
   /** After a successful retry: sends the next piece or completes the recovery. */
-  private recovering(): void {
+  private recovering(batch: Batch): void {
     const link = this.thread.link;
     if (link === null) return;
-    if (!this.post(link, true, BATCH_EVENTS)) this.recovered();
+    if (batch.emptiedLog || !this.post(link, true, BATCH_EVENTS)) this.recovered();
   }
 
   private recovered(): void {

@@ -53,15 +53,15 @@ function rowOf(event: Event): string {
   }
 }
 
-/** Whether the event can only free space. */
+/** Whether the event only frees space and may be committed first. A deleted will may just have been published. */
 export function isDeletion(event: Event): boolean {
+  if (event.handsOver) return false;
   switch (event.kind) {
     case DONE:
     case SESSION_DELETE:
     case SUBSCRIPTION_DELETE:
     case INBOUND_DELETE:
     case RETAINED_DELETE:
-    case WILL_DELETE:
     case SPOOL_DELETE:
       return true;
     default:

@@ -53,6 +53,10 @@ export class Event {
   place = OPEN;
   /** Its batch was reopened but may be on disk: a writer can die between committing and replying. */
   inDoubt = false;
+  /** QUEUED: the previous receiver has the same message, whose bytes are counted there. */
+  repeats = false;
+  /** A deletion of messages that were queued elsewhere: it must not be committed before them. */
+  handsOver = false;
   /** Id of the group it must be committed with; 0 = none (log.ts). */
   group = 0;
   /** Waits for this one message to be durable or done. */
@@ -162,11 +166,14 @@ export function release(event: Event): void {
   hold.done(0);
 }
 
+/** Memory of an Event without its body. */
+const EVENT_BYTES = 128;
+
 /** An event's contribution to the pending byte count. */
 export function sizeOf(event: Event): number {
   switch (event.kind) {
     case QUEUED:
-      return (event.body as StoredMessage).message.bytes;
+      return event.repeats ? EVENT_BYTES : (event.body as StoredMessage).message.bytes;
     case RETAINED_PUT:
       return (event.body as Message).bytes;
     case SPOOL_PUT:

@@ -31,6 +31,8 @@ export class Batch {
   readonly events: Event[] = [];
   readonly holds: Hold[] = [];
   postedMs = 0;
+  /** No event was left behind when it was sent. */
+  emptiedLog = false;
   /** False once committed or reopened. */
   underway = true;
 
@@ -312,6 +314,8 @@ function isOpen(event: Event): boolean {
  * Deletions free space and may be committed on their own (compact.ts).
  */
 function separable(before: Event | null, event: Event): boolean {
+  // The next batch would write the payload again.
+  if (event.repeats && before?.kind === QUEUED) return false;
   if (before === null || event.group === 0 || before.group !== event.group) return true;
   return isDeletion(before) && !isDeletion(event);
 }

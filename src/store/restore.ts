@@ -152,6 +152,8 @@ export class Restorer {
   private origin: Origin = unpackOrigin(null);
   /** Rows skipped because of invalid values: damage that SQLite's own check misses. */
   skipped = 0;
+  /** Includes skipped sessions: a new session with such an id would inherit their rows. */
+  highestSessionId = 0;
 
   add(pack: Pack): void {
     const reader = new FrameReader(pack.buffer, pack.bytes);
@@ -231,6 +233,7 @@ export class Restorer {
 
   private session(row: Row): void {
     const id = whole(row[0], 0xffff_ffff);
+    this.highestSessionId = Math.max(this.highestSessionId, id);
     const session = SESSION.restore(row);
     this.sessionIds.set(session.clientId, id);
     this.drafts.set(id, { session, subscriptions: [], queue: [], inbound: [], will: null });

@@ -57,6 +57,7 @@ class SqliteJournal implements Journal {
   /** Each topic's latest retained event, while it may still be open. */
   private readonly retained = new Map<string, Event>();
   private lastSlot: Slot | null = null;
+  private lastQueued: Event | null = null;
   private nextSlotId = 1;
   /** Distinguishes spools in memory only; their rows are keyed by bridge name. */
   private nextSpoolId = 0x8000_0000;
@@ -81,8 +82,8 @@ class SqliteJournal implements Journal {
       const slot = new Slot(id, clientId, 0);
       slot.written = true;
       this.slots.set(clientId, slot);
-      if (id >= this.nextSlotId) this.nextSlotId = id + 1;
     }
+    this.nextSlotId = restorer.highestSessionId + 1;
     const restored = restorer.finish();
     if (restorer.skipped > 0) this.options.log('error', 'STO-ROWS', { rows: restorer.skipped });
     for (const [bridge, entries] of restored.spools) this.spool(bridge).top = entries[entries.length - 1].sequence;
@@ -99,15 +100,16 @@ class SqliteJournal implements Journal {
     this.add(SESSION_PUT, this.slot(session.clientId), 0, session);
   }
 
-  sessionDelete(clientId: string): void {
+  sessionDelete(clientId: string, handedOver = false): void {
     const slot = this.slots.get(clientId);
     if (slot === undefined) return;
     this.slots.delete(clientId);
     this.lastSlot = null;
-    this.add(SESSION_DELETE, slot, 0, null);
+    this.add(SESSION_DELETE, slot, 0, null).handsOver = handedOver;
     for (const state of slot.states.values()) state.place = GONE;
     slot.states.clear();
     for (const event of [...slot.open()]) {
+      if (handedOver && event.hold !== null) this.barrierAll(event.hold);
       if (event.place === OPEN) this.elide(event);
       else {
         event.place = GONE;
@@ -130,7 +132,10 @@ class SqliteJournal implements Journal {
     event.state = stateNumber(entry.state);
     event.packetId = entry.packetId;
     slot.push(event);
-    this.committer.pending(entry.message.bytes);
+    const last = this.lastQueued;
+    event.repeats = last?.place === OPEN && (last.body as StoredMessage).message === entry.message;
+    this.lastQueued = event;
+    this.committer.pending(sizeOf(event));
   }
 
   messageState(clientId: string, sequence: number, state: QueuedState, packetId: number): void {
@@ -149,12 +154,13 @@ class SqliteJournal implements Journal {
       this.committer.log.touch();
   }
 
-  messageDone(clientId: string, sequence: number): void {
+  messageDone(clientId: string, sequence: number, handedOver = false): void {
     const slot = this.slot(clientId);
     const event = slot.find(sequence);
     if (event !== null) {
-      if (event.inDoubt && event.place === OPEN) this.add(DONE, slot, sequence, null);
-      this.elide(event);
+      if (handedOver && event.hold !== null) this.barrierAll(event.hold);
+      if (event.inDoubt && event.place === OPEN) this.add(DONE, slot, sequence, null).handsOver = handedOver;
+      this.elide(event, handedOver);
       return;
     }
     const told = slot.states.get(sequence);
@@ -162,7 +168,7 @@ class SqliteJournal implements Journal {
       told.place = told.place === OPEN ? GONE : told.place;
       slot.states.delete(sequence);
     }
-    this.add(DONE, slot, sequence, null);
+    this.add(DONE, slot, sequence, null).handsOver = handedOver;
   }
 
   inboundPut(clientId: string, packetId: number): void {
@@ -271,7 +277,7 @@ class SqliteJournal implements Journal {
   }
 
   /** A session is done with a message that is not committed yet. */
-  private elide(event: Event): void {
+  private elide(event: Event, handedOver = false): void {
     const slot = event.slot;
     if (slot !== null) slot.misses = 0;
     if (event.place === OPEN) {
@@ -282,7 +288,7 @@ class SqliteJournal implements Journal {
     } else if (slot !== null) {
       // If its batch fails, no retry is needed; otherwise the next batch deletes the row.
       event.place = GONE;
-      this.add(DONE, slot, event.sequence, null);
+      this.add(DONE, slot, event.sequence, null).handsOver = handedOver;
     }
     release(event);
   }

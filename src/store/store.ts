@@ -95,8 +95,8 @@ export interface Journal {
 
   /** Must precede all other calls for a client id. */
   sessionPut(session: SparseSession): void;
-  /** With its subscriptions, queue, inbound ids and will. */
-  sessionDelete(clientId: string): void;
+  /** With its subscriptions, queue, inbound ids and will. `handedOver`: as in messageDone(). */
+  sessionDelete(clientId: string, handedOver?: boolean): void;
   subscriptionPut(clientId: string, subscription: StoredSubscription): void;
   subscriptionDelete(clientId: string, topicFilter: string): void;
   /** Captures the current state and packet id of `entry`; report later changes with messageState(). */
@@ -104,9 +104,10 @@ export interface Journal {
   messageState(clientId: string, sequence: number, state: QueuedState, packetId: number): void;
   /**
    * The message was acknowledged, dropped or has expired. Any hold on its commit is released immediately, since nothing
-   * is left to store. To move a message to another session, queue it there first and call this once that is durable.
+   * is left to store.
+   * @param handedOver it has just been queued for another session: the hold and the deletion wait for that copy
    */
-  messageDone(clientId: string, sequence: number): void;
+  messageDone(clientId: string, sequence: number, handedOver?: boolean): void;
   /** Call again for a duplicate PUBLISH, so that its PUBREC waits like the first. */
   inboundPut(clientId: string, packetId: number): void;
   inboundDelete(clientId: string, packetId: number): void;

@@ -197,7 +197,9 @@ export class JwtAuth implements UserSource, Rights {
     }
     const accepted = { kind: 'accept', username, claims, via: 'token' } as const;
     if (payload.exp === undefined) return accepted;
-    return { ...accepted, validUntil: (payload.exp + toleranceSeconds(this.options)) * 1000 };
+    // `exp` may be any number (RFC 7519 section 2); the store keeps integers.
+    const validUntil = Math.floor((payload.exp + toleranceSeconds(this.options)) * 1000);
+    return { ...accepted, validUntil: Math.min(validUntil, Number.MAX_SAFE_INTEGER) };
   }
 
   governs(identity: Identity): boolean {

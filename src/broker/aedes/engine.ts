@@ -16,6 +16,7 @@ import { EngineBase, type EngineOptions } from '../base.ts';
 import type { ClientView, Engine, ListenerContext } from '../broker.ts';
 import { aedesView } from '../client-views.ts';
 import { checkLimits } from '../session/connect/checks.ts';
+import { lasting } from '../session/origin.ts';
 import type { Refusal } from '../session/peer.ts';
 import type { SessionLimits } from '../session/session.ts';
 import { Front } from './front.ts';
@@ -286,7 +287,7 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
 
   private mayReceive(session: AedesSession, topic: string): boolean {
     const access = session.front?.listener.access() ?? this.core.absentees.access(session.identity);
-    return access.authorizer.deliver(session.identity, topic);
+    return access.authorizer.deliver(lasting(session.identity), topic);
   }
 
   private trouble({ clientId }: AedesSession, reason: 'queue-full' | 'slow'): void {

@@ -220,8 +220,8 @@ export interface SessionOutbox extends Receiver {
   attach(peer: Peer): void;
   /** The client has disconnected. */
   detach(): void;
-  /** The session has ended. */
-  end(): void;
+  /** The session has ended. True if messages of shared subscriptions were stored for other members. */
+  end(): boolean;
   /** Restores a session's messages from the store. */
   restore(messages: readonly StoredMessage[]): void;
   /** Sends pending messages while there is room. */

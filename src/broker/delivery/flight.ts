@@ -15,7 +15,7 @@ export interface FlightOwner {
   readonly peer: Sender | null;
   deliverable(entry: Entry): boolean;
   pass(share: string | null, message: Message): boolean;
-  forget(entry: Entry): void;
+  forget(entry: Entry, handedOver: boolean): void;
   windowOpened(): void;
 }
 
@@ -25,6 +25,8 @@ export class Flight implements Acknowledgements {
   private readonly journal: Journal;
   /** Messages waiting for their Packet Identifier to be committed. */
   private unsettled = 0;
+  /** Identifiers that resume() put back in the queue and that have not been sent again yet. */
+  private requeued: Set<number> | null = null;
 
   constructor(owner: FlightOwner, inflight: Inflight, journal: Journal) {
     this.owner = owner;
@@ -64,6 +66,8 @@ export class Flight implements Acknowledgements {
       }
     }
     if (peer === null || reasonCode >= 0x80) return true;
+    // After a PUBREL the client would take the coming retransmission for a new message [MQTT-4.3.3-6].
+    if (state === FREE && this.requeued?.has(packetId)) return true;
     const known = state === SENT_QOS2 || state === RELEASED;
     peer.release(packetId, known ? SUCCESS : PACKET_IDENTIFIER_NOT_FOUND);
     return true;
@@ -100,6 +104,7 @@ export class Flight implements Acknowledgements {
   /** Sends a queued QoS 1 or 2 entry; a retransmission keeps its identifier and gets DUP. */
   sendQueued(peer: Sender, entry: Entry): void {
     const again = entry.state !== 'queued';
+    this.requeued?.delete(entry.packetId);
     const state = entry.qos === 1 ? SENT_QOS1 : SENT_QOS2;
     if (entry.packetId > 0 && this.inflight.state(entry.packetId) === FREE)
       this.inflight.restore(entry.packetId, state, entry);
@@ -127,6 +132,7 @@ export class Flight implements Acknowledgements {
       } else later.push(entry);
     }
     for (const entry of later) this.inflight.free(entry.packetId);
+    for (const { packetId } of later) (this.requeued ??= new Set()).add(packetId);
     return later;
   }
 
@@ -176,7 +182,7 @@ export class Flight implements Acknowledgements {
     if (peer.publish(publication, qos, retain, dup, packetId, identifiersOf(entry))) return false;
     // A QoS 2 message that this member may have received must not go to another [MQTT-4.8.2-5].
     const stored = !(dup && qos === 2) && this.owner.pass(share, entry.message);
-    this.finish(packetId);
+    this.finish(packetId, stored);
     return stored;
   }
 
@@ -188,9 +194,9 @@ export class Flight implements Acknowledgements {
     this.write(peer, peer.view(entry.message), entry, true);
   }
 
-  private finish(packetId: number): void {
+  private finish(packetId: number, handedOver = false): void {
     const entry = this.inflight.free(packetId);
-    if (entry !== null) this.owner.forget(entry);
+    if (entry !== null) this.owner.forget(entry, handedOver);
     this.owner.windowOpened();
   }
 }

@@ -200,7 +200,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   /** The session has ended: discards everything, and hands shared subscription messages to other members. */
-  end(): void {
+  end(): boolean {
     this.peer = null;
     this.backlogs?.clear();
     const shared: Entry[] = [];
@@ -213,9 +213,11 @@ export class Outbox implements SessionOutbox, FlightOwner {
     }
     this.inflight.clear();
     this.queue.clear();
-    for (const { share, message } of shared) if (share !== null) this.redeliver(share, message);
+    let handedOver = false;
+    for (const { share, message } of shared) if (share !== null && this.redeliver(share, message)) handedOver = true;
     // Persist the reassigned messages before this session's removal.
     if (shared.length > 0 && this.journal.durable) this.journal.barrierAll(new Hold());
+    return handedOver;
   }
 
   /** Restores a session's messages from the store. */
@@ -269,9 +271,9 @@ export class Outbox implements SessionOutbox, FlightOwner {
   }
 
   /** Releases an entry that was delivered or dropped. */
-  forget(entry: Entry): void {
+  forget(entry: Entry, handedOver = false): void {
     this.tally.hold(entry.message, -1);
-    if (entry.stored) this.journal.messageDone(this.clientId, entry.sequence);
+    if (entry.stored) this.journal.messageDone(this.clientId, entry.sequence, handedOver);
   }
 
   /** An exchange has ended. */

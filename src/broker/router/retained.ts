@@ -20,9 +20,10 @@ class Node {
   serial = 0;
 }
 
-/** Values below $SYS are the gateway's own. */
-function isOwn(topic: string): boolean {
-  return topic.startsWith('$SYS/');
+/** How many levels of a topic are the gateway's own and not counted. Clients may write the state of their bridges. */
+function ownLevels(topic: string): number {
+  if (!topic.startsWith('$SYS/')) return 0;
+  return topic.startsWith('$SYS/broker/connection/') ? 3 : Number.POSITIVE_INFINITY;
 }
 
 export class RetainedStore {
@@ -63,8 +64,8 @@ export class RetainedStore {
   /** Replaces the topic's retained message [MQTT-3.3.1-5]. */
   set(message: Message): void {
     let node = this.root;
-    const counted = !isOwn(message.topic);
-    for (const level of message.topic.split('/')) node = this.child(node, level, counted);
+    let own = ownLevels(message.topic);
+    for (const level of message.topic.split('/')) node = this.child(node, level, own--);
     this.account(node.message, -1);
     node.message = message;
     node.serial = ++this.serial;
@@ -76,7 +77,7 @@ export class RetainedStore {
   /** Removes the topic's retained message [MQTT-3.3.1-6]. Returns false if there was none. */
   delete(topic: string): boolean {
     const levels = topic.split('/');
-    const counted = !isOwn(topic);
+    const own = ownLevels(topic);
     const path: Node[] = [this.root];
     for (const level of levels) {
       const node = path[path.length - 1].children?.get(level);
@@ -92,22 +93,23 @@ export class RetainedStore {
       if (path[i].message !== null || (path[i].children?.size ?? 0) > 0) break;
       const siblings = path[i - 1].children;
       siblings?.delete(levels[i - 1]);
-      if (!counted) continue;
+      if (i <= own) continue;
       const mapBytes = path[i].children === null ? 0 : MAP_BYTES;
       this.treeBytes -= RETAINED_NODE_BYTES + mapBytes + textBytes(levels[i - 1]) + entryBytes(siblings?.size ?? 0);
     }
     return true;
   }
 
-  private child(node: Node, level: string, counted: boolean): Node {
+  /** @param own the gateway's own levels from `level` on; negative if `node` is counted too */
+  private child(node: Node, level: string, own: number): Node {
     if (node.children === null) {
       node.children = new Map();
-      if (counted) this.treeBytes += MAP_BYTES;
+      if (own < 0) this.treeBytes += MAP_BYTES;
     }
     let child = node.children.get(level);
     if (child === undefined) {
       child = new Node();
-      if (counted) this.treeBytes += RETAINED_NODE_BYTES + textBytes(level) + entryBytes(node.children.size);
+      if (own <= 0) this.treeBytes += RETAINED_NODE_BYTES + textBytes(level) + entryBytes(node.children.size);
       // Copy the slice: the node may outlive the topic string it came from.
       node.children.set(ownText(level), child);
     }

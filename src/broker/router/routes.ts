@@ -274,6 +274,8 @@ export class Routes implements Router {
     if (publication.payloadEnd === publication.payloadStart) {
       // Delete [MQTT-3.3.1-6] and store nothing [MQTT-3.3.1-7]; the acknowledgement still waits for the commit.
       if (this.forget(publication.topic) && this.journal.durable) publication.stored = true;
+      // An earlier deletion of this topic may not be on disk yet.
+      else if (publication.qos > 0 && this.journal.durable) this.journal.barrierAll(publication.hold());
       return;
     }
     const message = publication.message();

@@ -142,8 +142,8 @@ export class Registry {
     session.bytes = 0;
     session.inbound.clear();
     session.forgetVerdicts();
-    session.outbox.end();
-    if (session.outbox.durable) this.core.journal.sessionDelete(session.clientId);
+    const handedOver = session.outbox.end();
+    if (session.outbox.durable) this.core.journal.sessionDelete(session.clientId, handedOver);
     session.outbox.durable = false;
     if (this.sessions.get(session.clientId) === session) this.sessions.delete(session.clientId);
     if (why === 'expired') {

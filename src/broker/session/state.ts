@@ -148,7 +148,8 @@ export class Session implements OutboxOwner {
     }
     let verdict = this.readVerdicts.get(topic);
     if (verdict === undefined) {
-      verdict = authorizer.deliver(this.client === null ? this.lasting : this.identity, topic);
+      // Routes cache this verdict, so it must not depend on time. served.ts disconnects when a token expires.
+      verdict = authorizer.deliver(this.lasting, topic);
       this.readVerdicts.set(topic, verdict);
     }
     return verdict;

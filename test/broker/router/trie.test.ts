@@ -124,6 +124,15 @@ describe('retained store', () => {
     expect(count).toBe(0);
   });
 
+  it('counts the tree below $SYS/broker/connection, where clients may write', () => {
+    const store = new RetainedStore(new FakeClock());
+    const topics = ['$SYS/broker/uptime', `$SYS/broker/connection/${'x'.repeat(5000)}/state`];
+    for (const topic of topics) store.set(new Message(topic, Buffer.from('1'), 0, true, null, 0, ORIGIN));
+    expect(store.treeBytes).toBeGreaterThan(5000);
+    for (const topic of topics) store.delete(topic);
+    expect(store.treeBytes).toBe(0);
+  });
+
   it('removes expired messages and counts the rest', () => {
     const clock = new FakeClock();
     const store = new RetainedStore(clock);

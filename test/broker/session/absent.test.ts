@@ -326,6 +326,39 @@ it('an offline session queues messages after its token expires; delivery require
   expect((await back.messages()).map((m) => m.payload)).toEqual(['late']);
 });
 
+it('a message between token expiry and disconnect does not cut the session off from its topic', async () => {
+  const listeners = new Map(['tcp', 'open'].map((name) => [name, {}]));
+  const room = await start(await control({ jwt: { ...JWT_DEFAULTS, secret: SECRET, keyfile: null }, listeners }));
+  const login = async () => {
+    const password = await token({ sub: 'u', exp: Math.floor(clock.now() / 1000) + 50, acl: { all: ['t/#'] } });
+    return room.client('c', { ...KEEP, listener: 'tcp', username: 'u', password });
+  };
+  const publisher = await room.client('p', { listener: 'open' });
+  await (await login()).subscribe('t/#', 1);
+  vi.spyOn(clock, 'now').mockReturnValue(clock.now() + 3_000_000);
+  await publisher.published('t/1', 'first', 1);
+  await room.advance(2000);
+  await publisher.published('t/1', 'second', 1);
+  expect((await (await login()).messages()).map((m) => m.payload)).toEqual(['first', 'second']);
+});
+
+it.each([0.123456, 1e18])(
+  'a session outlives a restart when its token expires %d seconds after a whole hour',
+  async (more) => {
+    const jwt = { ...JWT_DEFAULTS, secret: SECRET, keyfile: null };
+    const of = await control({ jwt, listeners: new Map([['tcp', {}]]) });
+    const path = storePath();
+    const room = await start(of, testJournal(path).journal);
+    const password = await token({ sub: 'u', exp: Math.floor(clock.now() / 1000) + 3600 + more });
+    await room.client('c', { ...KEEP, listener: 'tcp', username: 'u', password });
+    await stop(room);
+    const { journal } = testJournal(path);
+    const { sessions } = await journal.load();
+    await journal.close();
+    expect(sessions).toHaveLength(1);
+  },
+);
+
 it('a session whose listener was removed gets only messages that every listener would allow', async () => {
   const stored = (listener: string) => ({
     session: session('c', { arrival: { listener, remoteAddress: '', realm: '', via: 'anonymous', claims: null } }),

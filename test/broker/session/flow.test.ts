@@ -93,6 +93,23 @@ describe('Receive Maximum of the broker', () => {
 });
 
 describe('Receive Maximum of a client', () => {
+  it('does not release an id whose PUBLISH it has yet to send again [MQTT-4.3.3-6]', async () => {
+    await begin();
+    const c = await room.client('c', KEEP);
+    await c.subscribe('t', 2);
+    const publisher = await room.client('p');
+    for (const payload of ['a', 'b']) await publisher.published('t', payload, 2);
+    const [a, b] = [await c.message(false), await c.message(false)];
+    await c.drop();
+    const back = await room.client('c', { ...KEEP, properties: { receiveMaximum: 1 } });
+    await back.message(false);
+    back.ack(PUBREC, b.packetId);
+    back.ack(PUBREC, a.packetId);
+    expect(await back.packet(PUBREL)).toMatchObject({ packetId: a.packetId });
+    back.ack(PUBCOMP, a.packetId);
+    expect(await back.message(false)).toMatchObject({ packetId: b.packetId, dup: true });
+  });
+
   it('applies when lowered on reconnect: excess messages keep their order, id and DUP [MQTT-4.4.0-1]', async () => {
     await begin();
     const c = await room.client('c', KEEP);

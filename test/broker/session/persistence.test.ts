@@ -8,6 +8,7 @@ import { PUBACK, PUBCOMP, PUBLISH, PUBREC, PUBREL } from '../../../src/mqtt/pack
 import type { Journal } from '../../../src/store/store.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { settled as committed, crashCopy, storeClock, storePath, testJournal } from '../../harness/journal.ts';
+import { Diary } from '../diary.ts';
 import { openRoom, type Room, type RoomOptions, settled } from '../room.ts';
 
 const cleanups: (() => unknown)[] = [];
@@ -62,6 +63,14 @@ class Place {
 
 const KEEP = { cleanStart: false, expiry: 3600 } as const;
 const keep = (version: Version) => (version === 5 ? { ...KEEP, version } : { cleanStart: false, version });
+
+it('clearing a retained message again is refused while the first deletion cannot be written', async () => {
+  const journal = new Diary();
+  const client = await (await room({ journal })).client('c');
+  await client.published('t', 'x', 1, { retain: true });
+  journal.mode = 'failing';
+  for (let n = 0; n < 2; n++) expect(await client.published('t', '', 1, { retain: true })).toBe(0x97);
+});
 
 describe('a persistent session', () => {
   it.each([3, 4, 5] as const)(

@@ -177,7 +177,7 @@ export class Delayed {
     ledger.add('delayed', message.bytes + RECORD_BYTES);
   }
 
-  private forget(id: number): void {
+  private forget(id: number, published = false): void {
     const { journal, ledger } = this.parts;
     const one = this.waiting.get(id);
     if (one === undefined) return;
@@ -187,7 +187,7 @@ export class Delayed {
     ledger.add('delayed', -one.message.bytes - RECORD_BYTES);
     if (!journal.durable) return;
     // Commit the deletion together with the resulting deliveries, or a crash in between would lose the message.
-    journal.sessionDelete(DELAYED_SESSION + id);
+    journal.sessionDelete(DELAYED_SESSION + id, published);
     journal.barrierAll(new Hold());
   }
 
@@ -242,7 +242,7 @@ export class Delayed {
       this.counts.denied++;
       log('info', 'SES-DELAYED-DENIED', { clientId: message.origin.clientId, topic: message.topic });
     }
-    this.forget(id);
+    this.forget(id, may);
   }
 }
 
