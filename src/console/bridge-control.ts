@@ -5,7 +5,7 @@ import type { BridgeState } from '../bridge/bridge.ts';
 import type { Qos } from '../mqtt/packet.ts';
 import type { Properties } from '../mqtt/property.ts';
 import type { CertificateFacts } from '../transport/transport.ts';
-import type { ApiProblem, ChangeResult, JsonObject } from './console.ts';
+import type { ApiProblem, ChangeResult, JsonObject } from './document.ts';
 
 /** Names of the blocks of bridges.nng. */
 export type NngDirection = 'pub' | 'sub' | 'push' | 'pull' | 'pair' | 'req' | 'rep';

@@ -83,6 +83,7 @@ import type { Broker } from '../broker/broker.ts';
 import type { AuthConfig, HttpServerConfig, ListenerConfig, MqttConfig, PersistenceConfig } from '../config/config.ts';
 import type { CertificateFacts, HttpsContext, TlsServerOptions } from '../transport/transport.ts';
 import type { BridgeControl } from './bridge-control.ts';
+import type { ApiProblem, ChangeResult, Json, JsonObject } from './document.ts';
 import type { PastControl } from './past-control.ts';
 
 export type {
@@ -96,12 +97,8 @@ export type {
   Trial,
   TrialResult,
 } from './bridge-control.ts';
+export type { ApiProblem, ChangeResult, Json, JsonObject } from './document.ts';
 export type { PastControl, RecordingControl } from './past-control.ts';
-
-export type Json = null | boolean | number | string | readonly Json[] | JsonObject;
-export interface JsonObject {
-  readonly [key: string]: Json;
-}
 
 /** viewer reads; operator also acts on clients, messages and switches; admin also changes bridges and configuration. */
 export const ROLES = ['viewer', 'operator', 'admin'] as const;
@@ -151,20 +148,6 @@ export interface MetricsSettings {
   readonly auth: 'none' | 'basic';
   readonly users: readonly WebUser[];
 }
-
-/** An error in a document: a JSON pointer (RFC 6901) and a message that names the key. */
-export interface ApiProblem {
-  readonly pointer: string;
-  readonly message: string;
-}
-export type ChangeResult =
-  /** `report`: a readable summary of a reload. */
-  | { readonly ok: true; readonly report?: JsonObject }
-  | { readonly ok: false; readonly why: 'missing' }
-  | { readonly ok: false; readonly why: 'exists' }
-  /** The request was valid but could not be carried out, e.g. because of a disk error. */
-  | { readonly ok: false; readonly why: 'unavailable'; readonly message: string }
-  | { readonly ok: false; readonly why: 'invalid'; readonly problems: readonly ApiProblem[] };
 
 /** One certificate key of the configuration: the certificate's details, or the read error. */
 export interface CertificateView extends Partial<CertificateFacts> {

@@ -4,10 +4,6 @@ import type { Version } from './packet.ts';
 import { AUTH, CONNACK, DISCONNECT, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK, UNSUBACK } from './packet-type.ts';
 
 export const SUCCESS = 0x00;
-export const NORMAL_DISCONNECTION = 0x00;
-export const GRANTED_QOS_0 = 0x00;
-export const GRANTED_QOS_1 = 0x01;
-export const GRANTED_QOS_2 = 0x02;
 export const DISCONNECT_WITH_WILL = 0x04;
 export const NO_MATCHING_SUBSCRIBERS = 0x10;
 export const NO_SUBSCRIPTION_EXISTED = 0x11;
@@ -41,11 +37,8 @@ export const ADMINISTRATIVE_ACTION = 0x98;
 export const PAYLOAD_FORMAT_INVALID = 0x99;
 export const RETAIN_NOT_SUPPORTED = 0x9a;
 export const QOS_NOT_SUPPORTED = 0x9b;
-export const USE_ANOTHER_SERVER = 0x9c;
-export const SERVER_MOVED = 0x9d;
 export const SHARED_SUBSCRIPTIONS_NOT_SUPPORTED = 0x9e;
 export const CONNECTION_RATE_EXCEEDED = 0x9f;
-export const MAXIMUM_CONNECT_TIME = 0xa0;
 export const SUBSCRIPTION_IDENTIFIERS_NOT_SUPPORTED = 0xa1;
 export const WILDCARD_SUBSCRIPTIONS_NOT_SUPPORTED = 0xa2;
 

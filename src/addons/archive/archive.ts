@@ -15,7 +15,6 @@
 //   thread.ts      The gateway's side of the archive: runs its thread and relays writes and queries
 //   unwritten.ts   Rows pending for the archive file: written one batch at a time, retried on failure
 //   worker.ts      The archive thread: owns the file and handles writes and queries in order
-import type { NewEvent, Questions, Written } from './protocol.ts';
 
 /** Selects recorded messages. Times are wall-clock milliseconds, inclusive. */
 export interface MessageQuery {
@@ -90,13 +89,6 @@ export interface ReplayView extends ReplayRequest {
   readonly error: string | null;
 }
 
-export interface Archive {
-  /** Resolves once written to the file; rejects on failure. */
-  write(written: Written, transfer?: ArrayBuffer[]): Promise<void>;
-  /** Rejects with a human-readable message if the archive is unavailable. */
-  ask<N extends keyof Questions>(name: N, asked: Questions[N]['asked']): Promise<Questions[N]['answer']>;
-}
-
 export interface EventQuery {
   readonly from: number;
   readonly to: number;
@@ -105,4 +97,13 @@ export interface EventQuery {
   readonly limit: number;
   /** Only events before this id; 0 = start at the newest. */
   readonly before: number;
+}
+
+export interface NewEvent {
+  readonly time: number;
+  readonly kind: string;
+  readonly level: string;
+  readonly text: string;
+  /** JSON. */
+  readonly fields: string;
 }

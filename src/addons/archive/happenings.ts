@@ -6,8 +6,8 @@ import type { Clock, Timer } from '../../base/clock.ts';
 import type { Fields, Log } from '../../base/log.ts';
 import { MESSAGES, type MsgId } from '../../base/messages.ts';
 import type { Broker } from '../../broker/broker.ts';
-import type { Archive, EventQuery, EventRow } from './archive.ts';
-import type { NewEvent } from './protocol.ts';
+import type { EventQuery, EventRow, NewEvent } from './archive.ts';
+import type { Archive } from './protocol.ts';
 import { Unwritten } from './unwritten.ts';
 
 export const EVENT_KINDS = ['gateway', 'configuration', 'bridge', 'alarm', 'login', 'clients'] as const;

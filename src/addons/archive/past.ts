@@ -1,7 +1,7 @@
 // Metric history and events in the archive file. Called by worker.ts, on the archive thread.
 import type { Database, Statement } from '../../store/driver.ts';
-import type { EventQuery, EventRow } from './archive.ts';
-import type { FigureRow, Figures, NewEvent } from './protocol.ts';
+import type { EventQuery, EventRow, NewEvent } from './archive.ts';
+import type { FigureRow, Figures } from './protocol.ts';
 
 /** Rows kept per step size in seconds: an hour, a day, 30 days. */
 const KEPT_FIGURES: ReadonlyMap<number, number> = new Map([

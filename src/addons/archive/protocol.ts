@@ -1,5 +1,14 @@
-// Messages between the gateway and the archive thread. Read by archive.ts and worker.ts.
-import type { EventQuery, EventRow, MessageQuery, MessageRow, Point, SeriesQuery, TopicRow } from './archive.ts';
+// Messages between the gateway and the archive thread. Read by thread.ts and worker.ts.
+import type {
+  EventQuery,
+  EventRow,
+  MessageQuery,
+  MessageRow,
+  NewEvent,
+  Point,
+  SeriesQuery,
+  TopicRow,
+} from './archive.ts';
 
 /** Recorded messages as parallel arrays. */
 export interface RecordBatch {
@@ -59,15 +68,6 @@ export interface FigureRow {
   readonly values: Readonly<Record<string, number>>;
 }
 
-export interface NewEvent {
-  readonly time: number;
-  readonly kind: string;
-  readonly level: string;
-  readonly text: string;
-  /** JSON. */
-  readonly fields: string;
-}
-
 export type Written =
   | { readonly what: 'messages'; readonly batch: RecordBatch }
   | { readonly what: 'figures'; readonly rows: readonly FigureRow[] }
@@ -84,3 +84,10 @@ export type FromThread =
   /** Result of a write or a query. */
   | { readonly kind: 'done'; readonly id: number; readonly answer: unknown }
   | { readonly kind: 'failed'; readonly id: number; readonly text: string };
+
+export interface Archive {
+  /** Resolves once written to the file; rejects on failure. */
+  write(written: Written, transfer?: ArrayBuffer[]): Promise<void>;
+  /** Rejects with a human-readable message if the archive is unavailable. */
+  ask<N extends keyof Questions>(name: N, asked: Questions[N]['asked']): Promise<Questions[N]['answer']>;
+}

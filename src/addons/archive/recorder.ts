@@ -8,8 +8,7 @@ import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { Broker, LocalClient, LocalSubscription } from '../../broker/broker.ts';
 import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
 import type { Publication } from '../../mqtt/message.ts';
-import type { Archive } from './archive.ts';
-import type { RecordBatch } from './protocol.ts';
+import type { Archive, RecordBatch } from './protocol.ts';
 
 const FLUSH_MS = 250;
 /** A batch this large is flushed immediately. */

@@ -6,7 +6,8 @@ import type { Broker, LocalClient } from '../../broker/broker.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import type { Properties } from '../../mqtt/property.ts';
 import { isTopicName } from '../../mqtt/topic.ts';
-import type { Archive, MessageQuery, MessageRow, ReplayRequest, ReplayView } from './archive.ts';
+import type { MessageQuery, MessageRow, ReplayRequest, ReplayView } from './archive.ts';
+import type { Archive } from './protocol.ts';
 
 const PAGE_ROWS = 500;
 /** Messages published before yielding to the event loop. */

@@ -3,8 +3,7 @@
 // rates, so a restart shows as a gap rather than a drop.
 
 import type { Clock, Timer } from '../../base/clock.ts';
-import type { Archive } from './archive.ts';
-import type { FigureRow, Figures } from './protocol.ts';
+import type { Archive, FigureRow, Figures } from './protocol.ts';
 import { Unwritten } from './unwritten.ts';
 
 const LOOK_MS = 10_000;

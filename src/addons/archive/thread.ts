@@ -4,8 +4,7 @@ import type { Worker } from 'node:worker_threads';
 import { type Clock, sleep, type Timer } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import { spawnThread } from '../../base/thread.ts';
-import type { Archive } from './archive.ts';
-import type { ArchiveLimits, FromThread, Questions, ThreadOptions, ToThread, Written } from './protocol.ts';
+import type { Archive, ArchiveLimits, FromThread, Questions, ThreadOptions, ToThread, Written } from './protocol.ts';
 
 const AGAIN_MS = 10_000;
 const WARN_MS = 60_000;

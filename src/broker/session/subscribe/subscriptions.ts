@@ -53,7 +53,7 @@ function route(core: Core, session: Session, subscription: StoredSubscription): 
 }
 
 /** Unregisters a subscription that was already removed from the session. */
-export function withdraw(core: Core, session: Session, topicFilter: string): void {
+function withdraw(core: Core, session: Session, topicFilter: string): void {
   const exclusive = core.exclusives.heldBy(session.clientId, topicFilter);
   if (exclusive !== null) core.exclusives.release(exclusive);
   core.router.unsubscribe(session.outbox, exclusive ?? topicFilter);

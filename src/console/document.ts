@@ -1,0 +1,22 @@
+// JSON documents of the REST API, and the result of applying one. Types only; exported by console.ts.
+
+export type Json = null | boolean | number | string | readonly Json[] | JsonObject;
+
+export interface JsonObject {
+  readonly [key: string]: Json;
+}
+
+/** An error in a document: a JSON pointer (RFC 6901) and a message that names the key. */
+export interface ApiProblem {
+  readonly pointer: string;
+  readonly message: string;
+}
+
+export type ChangeResult =
+  /** `report`: a readable summary of a reload. */
+  | { readonly ok: true; readonly report?: JsonObject }
+  | { readonly ok: false; readonly why: 'missing' }
+  | { readonly ok: false; readonly why: 'exists' }
+  /** The request was valid but could not be carried out, e.g. because of a disk error. */
+  | { readonly ok: false; readonly why: 'unavailable'; readonly message: string }
+  | { readonly ok: false; readonly why: 'invalid'; readonly problems: readonly ApiProblem[] };
