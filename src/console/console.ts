@@ -5,6 +5,7 @@
 //
 // Map (made by `make docs`):
 //   bridge-control.ts  Run-time bridge control for REST and console: views, documents, trials, connection tests
+//   document.ts        JSON documents of the REST API, and the result of applying one
 //   past-control.ts    History as REST and console query it: figures, events, recorded messages, replay
 // access/
 //   access.ts         Authenticates and authorizes HTTP callers

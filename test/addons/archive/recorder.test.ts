@@ -1,7 +1,6 @@
 // Which messages the recorder accepts, and how it handles them while the archive is unavailable.
 import { expect, test } from 'vitest';
-import type { Archive } from '../../../src/addons/archive/archive.ts';
-import type { Written } from '../../../src/addons/archive/protocol.ts';
+import type { Archive, Written } from '../../../src/addons/archive/protocol.ts';
 import { Recorder } from '../../../src/addons/archive/recorder.ts';
 import { Ledger } from '../../../src/base/ledger.ts';
 import { Metrics } from '../../../src/base/metrics.ts';
