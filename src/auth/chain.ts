@@ -223,7 +223,7 @@ export class AccessControl {
   private async apply(options: AuthOptions): Promise<AuthReload> {
     let next: RealmsState;
     try {
-      next = await loadRealms(options, this.tools);
+      next = withClosed(await loadRealms(options, this.tools), this.state);
     } catch (error) {
       const known = error instanceof GatewayError ? error : new GatewayError('AUTH-SOURCE', errorText(error), error);
       return { ok: false, error: known };
@@ -240,6 +240,7 @@ export class AccessControl {
       ok: true,
       ...added,
       revoked: (listener, username, via) =>
+        next.closed?.has(listener) === true ||
         this.ends(listener, username, ended) ||
         revoked(realmOf(before, listener), realmOf(next, listener), username, via),
     };
@@ -327,7 +328,27 @@ function viewOf(listener: string, realm: Realm): RealmView {
 }
 
 function realmOf(state: RealmsState, listener: string): Realm {
-  return state.listeners.get(listener) ?? state.base;
+  return state.listeners.get(listener) ?? state.closed?.get(listener) ?? state.base;
+}
+
+const NO_LOGIN = {
+  allowAnonymous: false,
+  identity: null,
+  users: null,
+  token: null,
+  directory: null,
+  remote: null,
+  hook: null,
+  enhanced: [],
+};
+
+/** Connections and sessions outlive their listener. They keep its rights, not the global ones, and none may log in. */
+function withClosed(next: RealmsState, { base, listeners, closed }: RealmsState): RealmsState {
+  const all = new Map(closed);
+  for (const [name, realm] of listeners)
+    if (realm.acl !== base.acl || realm.name !== base.name) all.set(name, { ...realm, ...NO_LOGIN });
+  for (const name of next.listeners.keys()) all.delete(name);
+  return { ...next, closed: all };
 }
 
 /** The user tables of a state by listener name; the global table appears once, under "". */

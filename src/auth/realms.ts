@@ -62,6 +62,8 @@ export interface Tools {
 export interface RealmsState {
   readonly base: Realm;
   readonly listeners: ReadonlyMap<string, Realm>;
+  /** Listeners with their own users or rights that a reload has removed. */
+  readonly closed?: ReadonlyMap<string, Realm>;
   /** Accounts that have been read but not yet applied; null if not configured. */
   readonly reading: { readonly accounts: Accounts; readonly reading: Reading; readonly served: boolean } | null;
 }

@@ -3,7 +3,8 @@
 // files share the main file's size limit.
 import { readdirSync } from 'node:fs';
 import { GatewayError } from '../base/errors.ts';
-import { fileError } from './problem.ts';
+import { change } from './nanomq/tidy.ts';
+import { fileError, type Problem } from './problem.ts';
 import type { BlockNode, Node } from './text/node.ts';
 import { put, type Raw, type RawBlock } from './text/raw.ts';
 
@@ -32,6 +33,23 @@ function listed(folder: string): string[] {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return [];
     throw new GatewayError('CFG-READ', `${folder}: ${fileError(error)}`, error);
   }
+}
+
+/** Drops `enable` switches that the gateway kept for bridges which no file defines any more. */
+export function withoutOrphans(tree: BlockNode, warnings: Problem[]): BlockNode {
+  const orphans: string[][] = [];
+  const visit = (node: Node | undefined, path: string[]): void => {
+    if (node?.kind !== 'block') return;
+    const enable = node.fields.size === 1 ? node.fields.get('enable')?.value : undefined;
+    if (path.length < (path[1] === 'nng' ? 4 : 3))
+      for (const [key, { value }] of node.fields) visit(value, [...path, key]);
+    else if (enable?.at.file.endsWith(KEPT_NAME)) {
+      orphans.push(path);
+      warnings.push({ at: enable.at, key: path.join('.'), message: 'no file defines this bridge; it is ignored' });
+    }
+  };
+  visit(tree.fields.get('bridges')?.value, ['bridges']);
+  return orphans.reduce((rest, path) => change(rest, path, () => null), tree);
 }
 
 /** Overlays `over` on `root`: blocks are merged, values override. */

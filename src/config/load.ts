@@ -7,7 +7,7 @@ import { dirname, extname, isAbsolute, join, resolve, sep } from 'node:path';
 import { GatewayError } from '../base/errors.ts';
 import { buildConfig } from './build/build.ts';
 import type { Config, Loaded, LoadOptions, Tree } from './config.ts';
-import { dropInNames, FOLDER, KEPT_NAME, layOver, rawOf } from './drop-ins.ts';
+import { dropInNames, FOLDER, KEPT_NAME, layOver, rawOf, withoutOrphans } from './drop-ins.ts';
 import { refuseForeign } from './foreign.ts';
 import { adaptNanomq } from './nanomq/nanomq.ts';
 import { applyOverrides } from './overrides.ts';
@@ -126,7 +126,7 @@ function wholeTree(
     const written = name === KEPT_NAME && kept !== undefined ? reader.given(dropIn, kept) : reader.dropIn(dropIn);
     layOver(root, parseHocon(written, dropIn, reader, warnings));
   }
-  return resolveTree(root, env);
+  return withoutOrphans(resolveTree(root, env), warnings);
 }
 
 /** Reads a UTF-8 file within the size limit. Throws like treeOf(). */

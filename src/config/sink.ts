@@ -80,6 +80,14 @@ export class Sink {
     return member !== undefined && !isNull(member.value);
   }
 
+  /** The values of `base`, except for the keys written in `over`. Problems with the result are reported at `over`. */
+  overlay<T extends object>(base: T, over: T): T {
+    const merged = { ...base, ...Object.fromEntries(Object.entries(over).filter(([key]) => this.written(over, key))) };
+    const place = this.places.get(over);
+    if (place !== undefined) this.places.set(merged, place);
+    return merged;
+  }
+
   /** A problem with a key of a checked block. */
   refuse(value: object, key: string, message: string): void {
     this.problem(this.at(value, key), this.path(value, key), message);

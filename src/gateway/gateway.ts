@@ -241,6 +241,7 @@ export class Gateway implements Service {
     checkDescriptors(listeners.openCount + (onDemand.proxies?.bound.length ?? 0));
     onDemand.sparkplug?.announce(true);
     this.started.push({ name: 'sparkplug', stop: async () => onDemand.sparkplug?.announce(false) });
+    this.started.push({ name: 'reload', stop: () => this.current.settled() });
     this.state = 'ready';
     const mqtt = listeners.bound.map(({ kind, address }) => `${kind}://${address}`);
     const nng = bridges.list().flatMap((b) => b.endpoints.flatMap((e) => e.bound ?? []));

@@ -27,6 +27,7 @@ interface Open {
   readonly config: ListenerConfig;
   readonly listener: Listener;
   readonly bound: readonly Bound[];
+  readonly maxPacketBytes: number;
 }
 
 export interface ListenersParts {
@@ -84,7 +85,7 @@ export class Listeners {
       maxPacketBytes,
     );
     const bound = await listener.start();
-    this.open.set(name, { config, listener, bound });
+    this.open.set(name, { config, listener, bound, maxPacketBytes });
     for (const { kind, address } of bound) log('info', 'LSN-UP', { listener: name, kind, address });
     if (config.allowAnonymous && !isLocal(config)) log('warn', 'LSN-ANONYMOUS', { listener: name, bind: config.bind });
   }
@@ -104,7 +105,11 @@ export class Listeners {
   ): Promise<string[]> {
     const failed: string[] = [];
     const wanted = new Map(configs.map((config) => [config.name, config]));
-    for (const name of [...this.open.keys()]) if (!wanted.has(name) || changed.has(name)) await this.remove(name);
+    for (const [name, open] of [...this.open]) {
+      // A WebSocket listener bounds its messages by the packet size it was opened with.
+      const tooSmall = open.config.kind.startsWith('ws') && open.maxPacketBytes < maxPacketBytes;
+      if (!wanted.has(name) || changed.has(name) || tooSmall) await this.remove(name);
+    }
     for (const config of configs) {
       if (this.open.has(config.name)) continue;
       try {

@@ -80,6 +80,7 @@ export class RunningConfig {
   lastHttpServer: Config['httpServer'];
   /** Parts that the last reload could not apply; the next one tries them again, changed or not. */
   private failed: readonly string[] = [];
+  private applying: Promise<unknown> | null = null;
   private readonly parts: RunningConfigParts;
   /** The startup configuration, still in effect for settings that require a restart. */
   private readonly started: Loaded;
@@ -165,6 +166,11 @@ export class RunningConfig {
     };
   }
 
+  /** Resolves when no reload is opening or closing anything. A stop waits for this, or it would miss new parts. */
+  async settled(): Promise<void> {
+    await Promise.allSettled([this.applying]);
+  }
+
   private inLine<T>(work: () => Promise<T>): Promise<T> {
     const next = this.reloading.then(work);
     this.reloading = next.catch(() => {});
@@ -221,18 +227,25 @@ export class RunningConfig {
     if (typeof options === 'string') return this.refused(options);
     const access = await running.access.reload(options);
     if (!access.ok) return this.refused(access.error.message);
+    if (this.parts.running() === null) return this.refused('the gateway is not running');
+    const warnings = next.warnings.map((warning) => formatProblem(warning));
+    for (const at of warnings) this.parts.log('warn', 'CFG-WARNING', { at });
     running.broker.accessChanged();
     running.broker.setPolicies?.(policies);
     running.accounts.renew();
     const clientsDropped = running.broker.dropRevoked(access.revoked);
-    void running.broker.endSubscriptions((identity, filter) => running.access.deniesSubscription(identity, filter));
+    running.broker
+      .endSubscriptions((identity, filter) => running.access.deniesSubscription(identity, filter))
+      .catch((error) => this.parts.log('error', 'GW-INTERNAL', { part: 'auth', error: errorText(error) }));
     const changes = diffConfig(this.loaded, next);
     this.loaded = next;
     this.lastHttpServer = next.config.httpServer ?? this.lastHttpServer;
     this.set = set;
     const bridges =
       !sparing || this.failed.includes('bridges') || changes.some((change) => change.part.startsWith('bridges.'));
-    const failed = await this.apply(running, next, changes, bridges);
+    const applying = this.apply(running, next, changes, bridges);
+    this.applying = applying;
+    const failed = await applying;
     this.failed = failed;
     const { usersAdded, usersRemoved, usersChanged } = access;
     const needRestart = diffConfig(this.started, next).filter((change) => change.restart);
@@ -247,7 +260,7 @@ export class RunningConfig {
     };
     this.count(failed.length === 0 ? 'applied' : 'partly');
     this.parts.log(failed.length === 0 ? 'warn' : 'error', 'GW-RELOAD', report);
-    return { ok: true, report };
+    return { ok: true, report: { ...report, warnings } };
   }
 
   /** Applies each section even if others fail. Returns the names of those that failed. */

@@ -264,6 +264,7 @@ function reloadText(report: Partial<ReloadReportJson>): string {
     ],
     ['disconnected', report.clients_dropped ?? 0],
     ['need a restart', list(report.need_restart)],
+    ...(report.warnings ?? []).map((text): [string, string] => ['warning', text]),
     ['failed', list(report.failed)],
   ]);
 }

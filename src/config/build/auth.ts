@@ -49,6 +49,8 @@ export function buildAuth(
   if (acl?.length === 0 && auth.no_match === 'allow' && auth.acl !== null) {
     sink.doubt(auth.acl, 'rules', 'there are no rules and auth.no_match is allow: everything is allowed');
   }
+  if (acl === null && auth.no_match === 'deny' && auth.acl_file === null && httpAuth?.aclReq == null)
+    sink.doubt(auth, 'no_match', 'has no effect without auth.acl');
   const { password: _, ...own } = effective(AUTH, auth);
   return {
     ...own,

@@ -81,7 +81,7 @@ function buildListener({ name, kind, block }: Candidate, root: CheckedRoot, sink
   if ('keyfile' in block) {
     const own = block.keyfile !== null || block.certfile !== null || block.psk_file !== null;
     const shared = kind === 'wss' && !own ? root.listeners.ssl.own : null;
-    const from = shared ?? block;
+    const from = shared === null ? block : sink.overlay(shared, block);
     tls = from.psk_file === null ? tlsServer(from, sink) : pskServer(from, from.psk_file, sink);
     names = tlsNames(from.certificates);
     if (from.psk_file === null && from.psk_hint !== null)

@@ -58,7 +58,11 @@ export const BRIDGE: readonly Option[] = [
   bridge.lost('local_cleansession', 'flag', 'cleansession decides whether queued messages are kept'),
   bridge.lost('local_clientid', 'text', 'a bridge has no client id on its own broker'),
   bridge.lost('local_password', 'text', 'a bridge does not log in on its own broker'),
-  bridge.lost('local_username', 'text', 'a bridge does not log in on its own broker, so no rights are checked for it'),
+  bridge.lost(
+    'local_username',
+    'text',
+    'a bridge does not log in on its own broker; it has the rights of the user mqtt_bridge',
+  ),
   bridge.carried('notification_topic', 'text', '', { to: 'notifications.topic' }),
   bridge.carried('notifications', 'flag', 'at the remote broker with QoS 0', { to: 'notifications' }),
   bridge.carried('notifications_local_only', 'flag', '', { to: 'notifications.local_only' }),

@@ -46,6 +46,9 @@ const LOOK_LINES = 400;
  */
 export function looksLikeMosquitto(text: string): boolean {
   const { lines } = linesOf(text.split('\n', LOOK_LINES).join('\n'), '');
-  const isHocon = lines.some(({ key, value }) => /[={}[\]]|:$/.test(key) || /^[=:{[]|^\+=/.test(value));
-  return !isHocon && lines.some(({ key, value }) => value !== '' && optionNamed(key) !== undefined);
+  const isKnown = (key: string): boolean => optionNamed(key) !== undefined;
+  // The value of a mosquitto key may begin with [ or ::, as in `bind_address ::1`.
+  const operator = (key: string): RegExp => (isKnown(key) ? /^[={]|^:(?!:)|^\+=/ : /^[=:{[]|^\+=/);
+  const isHocon = lines.some(({ key, value }) => /[={}[\]]|:$/.test(key) || operator(key).test(value));
+  return !isHocon && lines.some(({ key, value }) => value !== '' && isKnown(key));
 }

@@ -2,6 +2,7 @@
 // draft; fills the tree and the report. Authentication is in security.ts. Sources: mosquitto.conf(5), observed
 // behaviour of mosquitto 2.0.11.
 import { isIP } from 'node:net';
+import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/ciphers.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { child, listOf, put } from '../text/grow.ts';
@@ -337,10 +338,13 @@ function placeIdentity(
     );
 }
 
-/** OpenSSL accepts both kinds of cipher in one list. */
-function placeCiphers(settings: Settings, block: BlockNode): void {
-  const lines = ['ciphers_tls1.3', 'ciphers'].flatMap((key) => settings.line(key) ?? []);
-  if (lines.length > 0) put(block, 'ciphers', lines.map((line) => line.value).join(':'), lines[0].at);
+/** Joins both kinds of cipher in one list. Without any suite for TLS 1.2, Node would turn that version off. */
+export function placeCiphers(settings: Settings, block: BlockNode, key = 'ciphers', to = key): void {
+  const lines = [`${key}_tls1.3`, key].flatMap((one) => settings.line(one) ?? []);
+  if (lines.length === 0) return;
+  const defaults = settings.has('psk_hint') || settings.has('bridge_psk') ? PSK_CIPHERS : SERVER_CIPHERS;
+  const older = settings.has(key) ? [] : defaults.split(':').filter((suite) => !suite.startsWith('TLS_'));
+  put(block, to, [...lines.map((line) => line.value), ...older].join(':'), lines[0].at);
 }
 
 /** The minimum TLS version of a listener or bridge. */

@@ -8,7 +8,10 @@ import { type BlockNode, blockNode } from '../text/node.ts';
 import { checkTopicFilter } from '../values.ts';
 import type { BridgeDraft, ConversionDraft, Settings } from './draft.ts';
 import { type Line, words } from './lines.ts';
-import { placeVersion, seconds } from './place.ts';
+import { placeCiphers, placeVersion, seconds } from './place.ts';
+
+/** mosquitto exempts its own bridges from the ACL file. */
+const NEEDS_RIGHTS = 'incoming messages need rights: add "user mqtt_bridge" and "topic write #" to the acl_file';
 
 export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: string, report: Report): void {
   for (const bridge of draft.bridges) {
@@ -20,6 +23,9 @@ export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: 
     placeNotices(bridge, block);
     placeStart(bridge.settings, report);
     tellMissing(bridge, report);
+    const auth = root.fields.get('auth')?.value;
+    if (block.fields.has('subscription') && auth?.kind === 'block' && auth.fields.has('acl_file'))
+      report.change(bridge.at, 'connection', NEEDS_RIGHTS);
   }
 }
 
@@ -97,8 +103,7 @@ function placeTls(settings: Settings, block: BlockNode, report: Report): void {
   }
   copy('bridge_certfile', 'certfile');
   copy('bridge_keyfile', 'keyfile');
-  const ciphers = ['bridge_ciphers_tls1.3', 'bridge_ciphers'].flatMap((key) => settings.line(key) ?? []);
-  if (ciphers.length > 0) put(block, 'ssl.ciphers', ciphers.map((line) => line.value).join(':'), ciphers[0].at);
+  placeCiphers(settings, block, 'bridge_ciphers', 'ssl.ciphers');
   const alpn = settings.line('bridge_alpn');
   if (alpn !== undefined) put(block, 'ssl.alpn', listOf([alpn.value], alpn.at), alpn.at);
   const insecure = settings.line('bridge_insecure');
@@ -214,7 +219,7 @@ function placeTopics({ settings, at, name, topics }: BridgeDraft, block: BlockNo
     const topic = parseTopic(line, report);
     if (topic === null) continue;
     if (topic.direction !== 'in') append(block, 'forwards', forwardOf(topic, settings), line.at);
-    if (topic.direction !== 'out') append(block, 'subscription', subscriptionOf(topic), line.at);
+    if (topic.direction !== 'out') append(block, 'subscription', subscriptionOf(topic, settings), line.at);
   }
 }
 
@@ -265,8 +270,9 @@ function forwardOf(topic: BridgeTopic, settings: Settings): BlockNode {
   return rule;
 }
 
-function subscriptionOf(topic: BridgeTopic): BlockNode {
+function subscriptionOf(topic: BridgeTopic, settings: Settings): BlockNode {
   const rule = ruleOf(topic, 'remote');
   put(rule, 'qos', topic.qos, topic.at);
+  if (settings.text('bridge_protocol_version')?.startsWith('mqttv50')) put(rule, 'retain_as_published', true, topic.at);
   return rule;
 }

@@ -23,6 +23,8 @@ const OWN = anyKey(
   /auth\.\d+\..+|auth\.http\..+|rule_option.*/,
 );
 
+const SWITCH = /(?:[._]enable|allow_anonymous|bridge_mode|clean_start|verify_peer|fail_if_no_peer_cert)$/;
+
 const LOOK_LINES = 600;
 
 /** Whether a text is in this format: only assignments, with at least one key that NanoMQ's HOCON files lack. */
@@ -54,7 +56,12 @@ export function readKeyValue(text: string, file: string, report: Report): BlockN
     const found = SETTING.exec(row);
     if (found === null) continue;
     const at = { file, line: i + 1, column: row.indexOf(found[1]) + 1 };
-    if (found[2] !== '') lines.set(found[1], { at, value: found[2] });
+    const [, key, value] = found;
+    if (value === '') continue;
+    // NanoMQ ignores the case of a switch.
+    const isSwitch = SWITCH.test(key);
+    if (isSwitch && !/^(?:true|on|yes|false|off|no)$/i.test(value)) report.invalid(at, key, 'true or false expected');
+    lines.set(key, { at, value: isSwitch ? String(isTrue(value)) : value });
   }
   const root = blockNode({ file, line: 1, column: 1 });
   const off = switchedOff(lines);
@@ -77,7 +84,7 @@ function switchedOff(lines: Lines): string[] {
 }
 
 function isTrue(value: string | undefined): boolean {
-  return value === 'true' || value === 'on' || value === 'yes';
+  return /^(?:true|on|yes)$/i.test(value ?? '');
 }
 
 /** Parses numbers and booleans; anything else stays a string. */
@@ -267,13 +274,17 @@ const BRIDGE_SECONDS = /^(?:keepalive|backoff_max)$/;
 
 function placeBridge(line: Line, root: BlockNode, key: string, report: Report): void {
   const found = /^bridge\.mqtt\.([^.]{1,200})\.(.+)$/.exec(key);
-  if (found === null) return;
+  if (found === null) {
+    report.change(line.at, key, 'not carried over: name the bridge, as in bridge.mqtt.NAME.address');
+    return;
+  }
   const [, name, item] = found;
   const { at, value } = line;
   const bridge = child(child(child(root, 'bridges', at), 'mqtt', at), name, at);
   if (item === 'bridge_mode' || BRIDGE_RULE.test(key)) return;
   if (BRIDGE_NEEDLESS.test(item)) report.cosmetic(at, key);
   else if (item === 'address') put(bridge, 'server', value, at);
+  else if (item === 'forwards') for (const filter of value.split(',')) append(bridge, item, filter.trim(), at);
   else if (BRIDGE_SECONDS.test(item) && /^\d+$/.test(value)) put(bridge, item, `${value}s`, at);
   else if (item.endsWith('.user_property')) {
     const node = jsonNode(value, at);

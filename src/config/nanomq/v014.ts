@@ -3,7 +3,7 @@
 // Sources: NanoMQ's documentation of 0.14.
 import type { Position } from '../problem.ts';
 import type { Sink } from '../sink.ts';
-import { append, child, put } from '../text/grow.ts';
+import { child, put } from '../text/grow.ts';
 import { type BlockNode, blockNode, type Member, type Node } from '../text/node.ts';
 import { change, textOf } from './tidy.ts';
 
@@ -11,6 +11,8 @@ export function adaptFirstForm(given: BlockNode, sink: Sink): BlockNode {
   let tree = withSession(given, sink);
   tree = withShortNames(tree);
   tree = withNodes(tree, sink);
+  tree = withShortRules(tree, 'forwards', forwardOf);
+  tree = withShortRules(tree, 'subscription', subscriptionOf);
   return withSources(tree, sink);
 }
 
@@ -110,15 +112,21 @@ function bridgeOf(node: BlockNode, path: string, sink: Sink): BlockNode {
   for (const [key, { at, value }] of node.fields) {
     if (key === 'connector' && value.kind === 'block')
       for (const [name, inner] of value.fields) bridge.fields.set(name, inner);
-    else if (key === 'forwards' && value.kind === 'list')
-      for (const item of value.items) append(bridge, key, forwardOf(item), at);
-    else if (key === 'subscription' && value.kind === 'list')
-      for (const item of value.items) append(bridge, key, subscriptionOf(item), at);
     else if (NODE_NEEDLESS.test(key)) {
       if (key !== 'name') sink.needless(at, `${path}.${key}`);
     } else bridge.fields.set(key, { at, value });
   }
   return bridge;
+}
+
+/** Later versions kept the short forms of rules for named bridges. */
+function withShortRules(tree: BlockNode, list: string, expand: (item: Node) => Node): BlockNode {
+  return change(tree, ['bridges', 'mqtt', '*', list], (member) => {
+    const { at, value } = member;
+    if (value.kind !== 'list') return member;
+    const items = value.items.map(expand);
+    return items.every((item, i) => item === value.items[i]) ? member : { at, value: { ...value, items } };
+  });
 }
 
 function forwardOf(item: Node): Node {
@@ -129,7 +137,7 @@ function forwardOf(item: Node): Node {
 }
 
 function subscriptionOf(item: Node): Node {
-  if (item.kind !== 'block' || !item.fields.has('topic')) return item;
+  if (item.kind !== 'block' || !item.fields.has('topic') || item.fields.has('remote_topic')) return item;
   const fields = new Map([...item.fields].map(([key, member]) => [key === 'topic' ? 'remote_topic' : key, member]));
   return { kind: 'block', fields, at: item.at };
 }
@@ -156,7 +164,10 @@ function placeSource(source: Node, root: BlockNode, at: Position, sink: Sink): v
   const type = textOf(fields.get('type')?.value);
   if (/^(?:false|off|no)$/.test(textOf(fields.get('enable')?.value))) return;
   const auth = child(root, 'auth', at);
-  if (type === 'simple') {
+  const taken =
+    type === 'file' ? blockAt(auth, 'acl')?.fields.has('rules') : type === 'http' && auth.fields.has('http_auth');
+  if (taken) sink.problem(source.at, 'authorization.sources', `only one source of type ${type} is supported`);
+  else if (type === 'simple') {
     const users = fields.get('users')?.value;
     for (const user of users?.kind === 'list' ? users.items : []) {
       const name = user.kind === 'block' ? textOf(user.fields.get('username')?.value) : '';

@@ -171,7 +171,8 @@ export function group<F extends BlockKeys>(
   options: BlockOptions & { readonly example: string },
 ): Key<NamedBlocks<Checked<F>>> {
   const item = block(fields, options);
-  const isName = (key: string, value: Node) => value.kind === 'block' && !Object.hasOwn(fields, key);
+  // `name = null` removes a named block.
+  const isName = (key: string, value: Node) => (value.kind === 'block' || isNull(value)) && !Object.hasOwn(fields, key);
   return {
     doc: { type: 'block', default: null, text: options.text },
     inside: { kind: 'named', item, example: options.example, group: true },
@@ -180,10 +181,10 @@ export function group<F extends BlockKeys>(
       if (node.kind !== 'block') return sink.problem(node.at, path, `a block { ... } expected, not ${kindOf(node)}`);
       const values = new Map<string, Checked<F>>();
       for (const [key, member] of node.fields) {
-        if (isName(key, member.value))
+        if (isName(key, member.value) && !isNull(member.value))
           values.set(key, item.read(member.value, joinPath(path, key), sink) as Checked<F>);
       }
-      const hasOwn = node.fields.size === 0 || node.fields.size > values.size;
+      const hasOwn = node.fields.size === 0 || [...node.fields].some(([key, { value }]) => !isName(key, value));
       const own = hasOwn ? readFields(fields, node, path, sink, options.unknown, isName) : null;
       return { own, named: values };
     },

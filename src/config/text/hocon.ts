@@ -352,8 +352,8 @@ class Parser extends Scanner {
     }
     const text = this.reading.source.open(path, at, key);
     if (text === null) {
-      // Under auth a missing file is always an error: a typo could drop users and rights and leave the gateway open.
-      const must = required || this.keys[0] === 'auth';
+      // Here a missing file is always an error: a typo could drop users and rights and leave the gateway open.
+      const must = required || ['auth', 'authorization', 'listeners'].includes(this.keys[0]);
       const problem = { at, key, message: `there is no file ${name}` };
       if (must) throw new ConfigError([problem]);
       this.reading.warnings.push({ ...problem, message: `${problem.message}, nothing is included` });

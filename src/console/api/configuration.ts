@@ -227,6 +227,7 @@ const RELOAD_REPORT = component(
       users_changed: INT,
       clients_dropped: INT,
       need_restart: arrayOf(TEXT),
+      'warnings?': arrayOf(TEXT),
       failed: arrayOf(TEXT),
     },
     OPEN,

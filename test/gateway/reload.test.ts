@@ -1,0 +1,67 @@
+// What a reload does to listeners and their clients, and what it reports.
+import { writeFileSync } from 'node:fs';
+import path from 'node:path';
+import mqtt, { type IClientOptions } from 'mqtt';
+import { expect, onTestFinished, test } from 'vitest';
+import { folder } from '../harness/config-files.ts';
+import { testGateway } from '../harness/gateway.ts';
+
+const BASE = 'persistence.enable = false\nlisteners.tcp { bind = "127.0.0.1:0" }\n';
+
+async function start(conf: string) {
+  const made = await testGateway(BASE + conf);
+  onTestFinished(() => made.stop());
+  const reload = (next: string) => {
+    writeFileSync(path.join(made.folder, 'test.conf'), BASE + next);
+    return made.gateway.reload();
+  };
+  /** Connects to the second listener. */
+  const connect = async (scheme: string, options: IClientOptions = {}) => {
+    const url = `${scheme}://127.0.0.1:${made.gateway.bound[1].port}/mqtt`;
+    const client = await mqtt.connectAsync(url, { reconnectPeriod: 0, ...options });
+    onTestFinished(() => client.endAsync(true));
+    return client;
+  };
+  return { ...made, reload, connect };
+}
+
+test.each(['renamed', 'removed'])('clients of a %s listener do not escape its ACL file', async (how) => {
+  const listener = (name: string) =>
+    `listeners.tcp.${name} { bind = "127.0.0.1:0", acl_file = "${folder({ acl: '' })}/acl" }`;
+  const { gateway, reload, connect } = await start(listener('a'));
+  const client = await connect('mqtt', { will: { topic: 'secret', payload: Buffer.from('x'), retain: true } });
+  expect(await reload(how === 'renamed' ? listener('b') : '')).toMatchObject({ report: { clientsDropped: 1 } });
+  await expect.poll(() => client.connected).toBe(false);
+  expect([...gateway.broker.retained('secret')]).toEqual([]);
+});
+
+test('clients of a removed listener stay if it had no users or rights of its own', async () => {
+  const { reload, connect } = await start('listeners.tcp.a { bind = "127.0.0.1:0" }');
+  await connect('mqtt');
+  expect(await reload('')).toMatchObject({ report: { clientsDropped: 0 } });
+});
+
+test('a reload logs and reports the warnings of the new file', async () => {
+  const { reload, messages } = await start('');
+  expect(await reload('auth.aclfile = acl')).toMatchObject({
+    report: { warnings: [expect.stringContaining('acl_file')] },
+  });
+  expect(messages.map(({ id }) => id)).toContain('CFG-WARNING');
+});
+
+test('a reload that a stop overtakes opens nothing', async () => {
+  const { gateway, reload, messages } = await start('');
+  const reloading = reload(`auth.acl_file = "${folder({ acl: '' })}/acl"\nlisteners.tcp.a { bind = "127.0.0.1:0" }`);
+  await Promise.resolve();
+  await gateway.stop(1000);
+  expect(await reloading).toMatchObject({ ok: false });
+  expect(messages.filter(({ id }) => id === 'LSN-UP')).toHaveLength(1);
+});
+
+test('a raised max_packet_size reaches WebSocket listeners', async () => {
+  const ws = 'listeners.ws { bind = "127.0.0.1:0/mqtt" }\nmqtt.max_packet_size = ';
+  const { gateway, reload, connect } = await start(`${ws}1KB`);
+  await reload(`${ws}10MB`);
+  (await connect('ws')).publish('t', Buffer.alloc(3_000_000), { retain: true });
+  await expect.poll(() => [...gateway.broker.retained('t')].length).toBe(1);
+});
