@@ -3,6 +3,7 @@
 // security; auth/ validates them, and each is applied atomically. Passwords arrive in plain text and are never
 // returned.
 
+import { RIGHTS } from '../../base/accounts.ts';
 import type { AccountsCaller, AccountsControl, AccountsOutcome, ConsoleOptions, Json, JsonObject } from '../console.ts';
 import { type Answer, data, done, fail, isObject } from '../http/answer.ts';
 import { type ApiRoute, type Call, param, type RouteHandler, route } from '../http/route.ts';
@@ -39,14 +40,7 @@ interface Kind {
 }
 
 const ACL = object({
-  acltype: words(
-    'publishClientSend',
-    'publishClientReceive',
-    'subscribeLiteral',
-    'subscribePattern',
-    'unsubscribeLiteral',
-    'unsubscribePattern',
-  ),
+  acltype: words(...RIGHTS),
   topic: TEXT,
   'priority?': INT,
   allow: FLAG,
