@@ -246,3 +246,9 @@ function moveAway(from: string, to: string): void {
     if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
   }
 }
+
+/** The fields of an AccessEntry that say who the client is. */
+export function clientFields(facts: Facts) {
+  const { remoteAddress, remotePort, listener, version, clientId, username } = facts;
+  return { remoteAddress, remotePort, listener, version, clientId: version === 0 ? null : clientId, username, facts };
+}

@@ -4,7 +4,7 @@
 import { type Timer, within } from '../base/clock.ts';
 import { hintFor } from '../mqtt/codec/hint.ts';
 import type { Bound, Connection } from '../transport/transport.ts';
-import { type AccessEntry, type AccessLog, FAULTS } from './access-log.ts';
+import { type AccessEntry, type AccessLog, clientFields, FAULTS } from './access-log.ts';
 import { addressFacts } from './connect/facts.ts';
 import type { ProxyCells, ProxyHome } from './home.ts';
 import { ConnectionCount, KeyedRate, Rate } from './limits.ts';
@@ -250,12 +250,7 @@ export class Entrance implements ProxyHome {
     const remotePort = remote.slice(colon + 1);
     this.record(this.rules, {
       timeMs: this.parts.clock.now(),
-      remoteAddress,
-      remotePort,
-      listener: this.name,
-      version: 0,
-      clientId: null,
-      username: null,
+      ...clientFields(addressFacts(this.name, remoteAddress, remotePort)),
       rewrittenClientId: null,
       upstreams: [],
       bytesReceived: 0,
@@ -263,7 +258,6 @@ export class Entrance implements ProxyHome {
       sessionMs: 0,
       status,
       reason,
-      facts: addressFacts(this.name, remoteAddress, remotePort),
     });
   }
 

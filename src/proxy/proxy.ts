@@ -5,21 +5,22 @@
 // balancing.
 //
 // Map (made by `make docs`):
-//   access-log.ts  The proxy's access log: one line per connection, NGINX-escaped or JSON
-//   datagrams.ts   UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle
-//   entrance.ts    One configured proxy: its listener, rules, limits and connected clients
-//   home.ts        What the relays and sessions of a proxy need from it: pools, counters and shared state
-//   limits.ts      Proxy limits: concurrent connections per key, and event rates overall and per key
-//   log-format.ts  Access log formats: text, json, a template, or a JSON object with selected keys
-//   metrics.ts     Definitions of the proxy's metrics: name, text, type, unit
-//   proxies.ts     All proxies and pools of a gateway: started, changed on reload and stopped together
-//   relay.ts       One proxy client, from accept to its line in the access log
-//   rules.ts       A compiled snapshot of a proxy's configuration, taken by each new connection
-//   session.ts     An open session between a client and a server
-//   splice.ts      Splices two connections: forwards bytes both ways until one side ends
-//   tally.ts       Sums one client's bytes in and out over the stages of its connection
-//   tap.ts         Wraps a connection handed to the built-in broker, to count its bytes and report its close
-//   watermarks.ts  When a slow receiver pauses its sender, and when the sender resumes
+//   access-log.ts      The proxy's access log: one line per connection, NGINX-escaped or JSON
+//   datagrams.ts       UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle
+//   entrance.ts        One configured proxy: its listener, rules, limits and connected clients
+//   home.ts            What the relays and sessions of a proxy need from it: pools, counters and shared state
+//   limits.ts          Proxy limits: concurrent connections per key, and event rates overall and per key
+//   log-format.ts      Access log formats: text, json, a template, or a JSON object with selected keys
+//   metrics.ts         Definitions of the proxy's metrics: name, text, type, unit
+//   proxies.ts         All proxies and pools of a gateway: started, changed on reload and stopped together
+//   relay.ts           One proxy client, from accept to its line in the access log
+//   rules.ts           A compiled snapshot of a proxy's configuration, taken by each new connection
+//   session.ts         An open session between a client and a server
+//   splice.ts          Splices two connections: forwards bytes both ways until one side ends
+//   tally.ts           Sums one client's bytes in and out over the stages of its connection
+//   tap.ts             Wraps a connection handed to the built-in broker, to count its bytes and report its close
+//   unread-answers.ts  Bounds the proxy's own answers to a client that does not read them
+//   watermarks.ts      When a slow receiver pauses its sender, and when the sender resumes
 // connect/
 //   client-hello.ts  Reads the server name from a TLS ClientHello, for SNI routing with TLS passthrough
 //   connack.ts       Inspects a server's CONNACK for the result and Server Keep Alive

@@ -17,6 +17,7 @@ import { CONNACK, DISCONNECT } from '../mqtt/packet-type.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE, UNSUPPORTED_PROTOCOL_VERSION } from '../mqtt/reason.ts';
 import type { Connection } from '../transport/transport.ts';
 import type { AccessEntry, Status } from './access-log.ts';
+import { clientFields } from './access-log.ts';
 import { helloName } from './connect/client-hello.ts';
 import { connectionFacts, type Facts, takeConnect } from './connect/facts.ts';
 import { type ConnectLayout, readLayout } from './connect/layout.ts';
@@ -266,6 +267,9 @@ export class Relay {
     const dialing = new Dialing(pool, this.client, this.home.parts.clock);
     this.dialing = dialing;
     this.tried = dialing.tried;
+    let ended = false;
+    // A client may send its packets and leave without waiting for CONNACK (MQTT 5.0 section 3.1.4).
+    if ((load.bytes?.length ?? 0) > (load.passage?.connect.length ?? 0)) this.client.onEnd(() => (ended = true));
     const reached = await dialing.reach(this.facts, this.rules.options);
     this.dialing = null;
     if (this.state !== 'dialing') {
@@ -284,10 +288,10 @@ export class Relay {
       return;
     }
     this.release = reached.release;
-    this.join(reached.server, load);
+    this.join(reached.server, load, ended);
   }
 
-  private join(server: Connection, load: Load): void {
+  private join(server: Connection, load: Load, ended: boolean): void {
     const { client, facts, home, rewrittenId } = this;
     const { idleTimeoutMs, halfClose } = this.rules.options;
     this.state = 'open';
@@ -304,7 +308,7 @@ export class Relay {
     });
     this.session = session;
     this.tally.stage = session;
-    session.start(load);
+    session.start(load, ended);
   }
 
   /** Creates the Guard that inspects this client's packets; null if there is no filter. */
@@ -317,6 +321,7 @@ export class Relay {
     const { home, version } = this;
     if (passage === null || passage.filter === null || version === null) return null;
     this.guard = new FilterGuard({
+      client: this.client,
       filter: passage.filter,
       version,
       connectBytes: passage.connect.length,
@@ -376,16 +381,10 @@ export class Relay {
   }
 
   private entry(status: Status, reason: string): AccessEntry {
-    const { facts } = this;
     const { clock } = this.home.parts;
     return {
       timeMs: clock.now(),
-      remoteAddress: facts.remoteAddress,
-      remotePort: facts.remotePort,
-      listener: facts.listener,
-      version: facts.version,
-      clientId: facts.version === 0 ? null : facts.clientId,
-      username: facts.username,
+      ...clientFields(this.facts),
       rewrittenClientId: this.rewrittenId,
       upstreams: this.tried,
       bytesReceived: this.tally.bytesIn,
@@ -393,7 +392,6 @@ export class Relay {
       sessionMs: clock.mono() - this.startMs,
       status,
       reason,
-      facts,
     };
   }
 }

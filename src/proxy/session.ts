@@ -71,8 +71,8 @@ export class ProxySession implements Counts {
     return this.splice.bytesOut;
   }
 
-  /** Sends the preread bytes, then starts forwarding. */
-  start({ bytes, passage }: Load): void {
+  /** Sends the preread bytes, then starts forwarding. `ended`: the client's input has already ended. */
+  start({ bytes, passage }: Load, ended: boolean): void {
     const { splice } = this;
     const { client, server, home, guarding } = this.parts;
     splice.start();
@@ -91,6 +91,9 @@ export class ProxySession implements Counts {
     if (filter === null) splice.up.read(buffers);
     else client.onData(splice.up.counting((chunk) => filter.fromClient(chunk)));
     splice.up.resume();
+    const onEnd = (): void => (filter === null ? splice.clientEnded() : filter.afterInput(() => splice.clientEnded()));
+    if (ended) onEnd();
+    else if (filter !== null) client.onEnd(onEnd);
   }
 
   /** Ends the session if it has been idle too long. Called periodically. */

@@ -146,10 +146,15 @@ export class Splice {
   /** Attaches the end and close handlers. Reading starts when the flows' data handlers are attached. */
   start(): void {
     const { client, server } = this;
-    client.onEnd(() => this.ended(this.up, 'client', server));
+    client.onEnd(() => this.clientEnded());
     server.onEnd(() => this.ended(this.down, 'server', client));
     client.onClose((reason) => this.closed(this.up, reason.by === 'error' ? 'client-error' : 'client'));
     server.onClose((reason) => this.closed(this.down, reason.by === 'error' ? 'server-error' : 'server'));
+  }
+
+  /** The client sends nothing more. */
+  clientEnded(): void {
+    this.ended(this.up, 'client', this.server);
   }
 
   get bytesIn(): number {

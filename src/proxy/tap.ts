@@ -63,7 +63,7 @@ export class Tap implements Connection {
   }
 
   onEnd(handler: () => void): void {
-    this.below.onEnd(handler);
+    this.below.onEnd(() => (this.guard === null ? handler() : this.guard.afterInput(handler)));
   }
 
   onClose(handler: (reason: CloseReason) => void): void {

@@ -22,15 +22,16 @@ export async function queryDns(
   const servers = server === null ? getServers() : [server];
   let error: unknown = new GatewayError('TRANSPORT-DIAL', 'no name server is configured');
   for (const one of servers) {
+    // AbortSignal.any() would not keep an AbortSignal.timeout() from being garbage-collected.
+    const limit = new AbortController();
+    const timer = setTimeout(() => limit.abort(), timeoutMs);
     try {
-      return recordsOf(
-        await ask(one, name, type, AbortSignal.any([signal, AbortSignal.timeout(timeoutMs)])),
-        name,
-        type,
-      );
+      return recordsOf(await ask(one, name, type, AbortSignal.any([signal, limit.signal])), name, type);
     } catch (reason) {
       error = reason;
       if (signal.aborted) break;
+    } finally {
+      clearTimeout(timer);
     }
   }
   throw error;
@@ -40,7 +41,8 @@ function recordsOf(packet: DecodedPacket, name: string, type: DnsRecord['type'])
   const rcode = (packet as { rcode?: string }).rcode ?? 'NOERROR';
   const found = (packet.answers ?? []).flatMap((answer) => foundOf(answer, type));
   if (rcode !== 'NOERROR') throw new GatewayError('TRANSPORT-DIAL', `${name}: ${rcode}`);
-  if (found.length === 0) throw new GatewayError('TRANSPORT-DIAL', `${name} has no ${type} records`);
+  if (found.length === 0)
+    throw new GatewayError('TRANSPORT-DIAL', `${name} has no ${type} records`, { code: 'ENODATA' });
   return found;
 }
 

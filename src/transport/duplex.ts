@@ -51,7 +51,8 @@ export class DuplexConnection implements Connection {
   }
 
   write(bytes: Uint8Array, done: WriteDone): void {
-    if (this.state === 'open' && this.stream.writable) writeTo(this.stream, bytes, done);
+    // Copy: a stream such as PassThrough calls back while it still holds the bytes.
+    if (this.state === 'open' && this.stream.writable) writeTo(this.stream, Buffer.from(bytes), done);
     else process.nextTick(done, WRITE_LOST);
   }
 

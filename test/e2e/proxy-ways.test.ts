@@ -68,6 +68,30 @@ proxy.p { bind = "127.0.0.1:${port}", preread = false, default = a }`);
   });
 });
 
+describe('a client that sends everything and closes without waiting for CONNACK', () => {
+  const TOPICS = 'topics = [ { filter = "other/#", upstream = b } ]';
+  const INSPECT = 'inspect = true, filter { prefix = "p/" }';
+
+  it.each([
+    'default = a',
+    `default = a, ${TOPICS}`,
+    `default = a, ${INSPECT}`,
+    `default = a, ${TOPICS}, ${INSPECT}`,
+    `default = local, ${INSPECT}`,
+  ])('has its message delivered: %s', async (keys) => {
+    const server = await gateway('');
+    const port = await freePort();
+    const pool = `{ servers = [ { addr = "127.0.0.1:${server.port}" } ] }`;
+    const proxy = await gateway(`upstreams { a ${pool}, b ${pool} }\nproxy.p { bind = "127.0.0.1:${port}", ${keys} }`);
+    // A retained PUBLISH on "t", and DISCONNECT.
+    const socket = connect(port, '127.0.0.1').end(Buffer.concat([CONNECT, Buffer.from('310400017478e000', 'hex')]));
+    await once(socket.resume(), 'close');
+    await expect
+      .poll(() => [server, proxy].flatMap((one) => [...one.gateway.broker.retained('#')]).length, { timeout: 3000 })
+      .toBe(1);
+  });
+});
+
 describe('a proxy with several addresses', () => {
   it('accepts clients on each, counts them together, and opens all of them or none', async () => {
     const server = await echo('a');

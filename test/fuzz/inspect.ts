@@ -48,6 +48,7 @@ function relay(
   const connect = connectBytes({ version });
   const options = { ...OPEN_FILTER, prefix, publish: RULES, subscribe: RULES };
   const guard = new FilterGuard({
+    client: { write: (_, done) => done() },
     filter: new ClientFilter(compileFilter(options, {}), facts({ version })),
     version,
     connectBytes: connect.length,

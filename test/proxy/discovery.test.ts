@@ -218,6 +218,17 @@ it('addresses are resolved again when the shortest TTL expires, but at most once
   made.pool.stop();
 });
 
+it('a family whose query fails keeps its last addresses', async () => {
+  const made = make({ type: 'dns', name: 'n' });
+  made.records.set('A n', [a('10.0.0.1', 1)]);
+  made.records.set('AAAA n', [{ type: 'AAAA', ttl: 300, address: '2001:db8::1' }]);
+  await made.pool.start();
+  made.records.delete('A n');
+  await pass(made, 1000);
+  expect(made.addresses()).toEqual(['10.0.0.1:1883', '[2001:db8::1]:1883']);
+  made.pool.stop();
+});
+
 it('http_sd labels set weight and backup, requests carry a token, unchanged documents are not reread', async () => {
   const made = make({ type: 'http', token: 'secret', weightLabel: '__meta_weight' });
   const seen: Record<string, string>[] = [];

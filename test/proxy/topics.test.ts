@@ -210,8 +210,11 @@ async function stage(routing: Partial<TopicRoutingOptions> = {}, fields: Partial
     enter: async (connectFields = {}, present = false) => {
       const before = new Map([...servers].map(([name, list]) => [name, list.length]));
       const client = await dial(connectFields);
-      for (const [name, list] of servers) for (const one of list.slice(before.get(name))) one.send(connack(present));
-      await settled();
+      // The others get CONNECT only after main has answered.
+      for (const [name, list] of servers) {
+        for (const one of list.slice(before.get(name))) one.send(connack(present));
+        await settled();
+      }
       client.got.length = 0;
       for (const list of servers.values()) for (const one of list) one.got.length = 0;
       return client;
@@ -461,6 +464,7 @@ describe('a client of a proxy with topics', () => {
       properties: { sessionExpiryInterval: 60, topicAliasMaximum: 4 },
     });
     at('main').send(connack(true, { receiveMaximum: 20, topicAliasMaximum: 3, maximumPacketSize: 5000 }));
+    await settled();
     at('alarms').send(connack(true, { receiveMaximum: 10 }));
     await settled();
     expect(client.got).toEqual([]);
@@ -505,14 +509,18 @@ describe('a client of a proxy with topics', () => {
     } as const;
     await dial({ clientId: 'dev', will: { ...will } });
     expect(at('main').news()).toEqual(['CONNECT dev']);
+    at('main').send(connack());
+    await settled();
     expect(at('plant').news()).toEqual(['CONNECT dev-p will']);
   });
 
   it('never gets more than its Receive Maximum at once, across all servers', async () => {
     const { dial, at } = await stage();
     const client = await dial({ version: 5, cleanStart: false, properties: { receiveMaximum: 2 } });
-    for (const name of Object.keys(PLACES)) at(name).send(connack());
-    await settled();
+    for (const name of Object.keys(PLACES)) {
+      at(name).send(connack());
+      await settled();
+    }
     client.got.length = 0;
     at('main').send(publish('a', 1, 1), publish('b', 1, 2), publish('c'));
     at('plant').send(publish('plant/x', 1, 1), publish('plant/y', 0));
@@ -693,6 +701,76 @@ describe('messages that wait for the Receive Maximum of a client', () => {
     client.send(ack(types.PUBACK, 1));
     await settled();
     expect(client.news()).toEqual(['PUBLISH main q1 3', 'PUBLISH main q0 0', 'PUBLISH main q0 0']);
+  });
+});
+
+describe('a hostile or hasty client', () => {
+  const DENYING = { filter: { ...OPEN_FILTER, prefix: 'p/', publish: { allow: ['ok'], deny: [] } } };
+
+  it('is refused if the client id for an upstream would be too long', async () => {
+    const { dial, servers } = await stage({}, { prereadMaxBytes: 100_000 });
+    const client = await dial({ clientId: 'x'.repeat(65_535), cleanStart: false });
+    expect([client.closed, servers.get('main')?.length]).toEqual([true, 0]);
+  });
+
+  it.each(['close', 'wait'] as const)(
+    'reaches no other server if that of its route refuses it: lost = %s',
+    async (lost) => {
+      const { dial, at } = await stage({ lost });
+      const client = await dial({ cleanStart: false });
+      at('main').send(connack(false, null, 0x87));
+      await settled();
+      expect([client.closed, at('plant').news(), at('alarms').news()]).toEqual([true, [], []]);
+    },
+  );
+
+  it.each<[string, Partial<ProxyOptions>, AnyPacket]>([
+    ['PINGREQ', {}, { type: types.PINGREQ }],
+    ['denied PUBLISH', { ...DENYING, topics: [] }, publish('no', 1, 1)],
+  ])('is closed if it does not read the answers to its %s packets', async (_, fields, packet) => {
+    const { enter, at } = await stage({}, fields);
+    const client = await enter();
+    const flood = async (): Promise<boolean> => {
+      for (let n = 0; n < 150 && !at('main').closed; n++) {
+        client.send(...Array(500).fill(packet));
+        await settled();
+      }
+      return at('main').closed;
+    };
+    expect(await flood(), 'while it reads').toBe(false);
+    client.connection.pause();
+    expect(await flood()).toBe(true);
+  });
+
+  it('has its last messages counted if their server then refuses it', async () => {
+    const { enter, at, value } = await stage();
+    (await enter()).send(publish('plant/a'), DISCONNECT);
+    await settled();
+    at('plant').send(connack(false, null, 0x87));
+    await settled();
+    expect(value('topic_refused_total')).toBe(1);
+  });
+
+  it('leaves no session behind at a server that stops acknowledging', async () => {
+    const { enter, at, advance } = await stage();
+    const client = await enter({ version: 5 });
+    client.send(publish('plant/a', 1, 1), publish('plant/a', 1, 2));
+    await settled();
+    client.send(DISCONNECT);
+    await settled();
+    at('plant').send(connack(false, { receiveMaximum: 1 }));
+    await settled();
+    await advance(120_000);
+    expect(at('plant').closed).toBe(true);
+  });
+
+  it('is closed, not refused, if a lost server may still hold the id of its QoS 2 message', async () => {
+    const { enter, away } = await stage({ lost: 'refuse' });
+    const client = await enter({ version: 5, properties: { sessionExpiryInterval: 60 } });
+    client.send(publish('plant/a', 2, 7));
+    await settled();
+    await away('plant');
+    expect(client.news()).toEqual(['DISCONNECT 139']);
   });
 });
 

@@ -1,6 +1,8 @@
 // Queries to a local name server: records with TTLs, TCP fallback for truncated responses, forged responses, timeouts.
 import { createSocket, type Socket } from 'node:dgram';
 import { createServer, type Server } from 'node:net';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import dnsPacket, { type Answer, type DecodedPacket } from 'dns-packet';
 import { afterEach, expect, it } from 'vitest';
 import { queryDns } from '../../src/transport/dns-query.ts';
@@ -116,4 +118,15 @@ it('a query to a silent server times out; an aborted one ends immediately', asyn
 
 it('a name server that cannot be connected to fails the query with the reason', async () => {
   await expect(ask('255.255.255.255:53', 'A')).rejects.toThrow(/EACCES|ENETUNREACH/);
+});
+
+it('an unanswered query times out even after a garbage collection', async () => {
+  setFlagsFromString('--expose-gc');
+  const server = await nameServer(() => {
+    runInNewContext('gc')();
+    return [];
+  });
+  await expect(queryDns('n', 'A', { server, timeoutMs: 500, signal: new AbortController().signal })).rejects.toThrow(
+    'in time',
+  );
 });

@@ -168,6 +168,8 @@ function pass(layout: ConnectLayout, rules: ProxyRules, facts: Facts): ProxyRefu
   let clientId: string | null = null;
   const missing = missingOf(rules.set, facts) ?? rules.topics?.missing(facts) ?? null;
   if (missing !== null) return refuse(403, `no ${missing} in a client certificate`, NOT_AUTHORIZED);
+  if (rules.topics?.hasValidIds(facts) === false)
+    return refuse(400, 'the client id for an upstream is not valid', CLIENT_IDENTIFIER_NOT_VALID);
   if (rules.set !== null) {
     const identity = rules.options.useIdentityAsUsername ? facts.certCn : null;
     const made = rewriteConnect(layout, rules.set, facts, identity);

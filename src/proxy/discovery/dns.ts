@@ -14,28 +14,35 @@ export function dnsSource(options: DiscoveryOptions, parts: ProxyParts): Discove
   const { type, name, resolver } = options;
   const query = (host: string, kind: 'A' | 'AAAA' | 'SRV', signal: AbortSignal): Promise<readonly DnsRecord[]> =>
     parts.transports.query(host, kind, { server: resolver, timeoutMs: options.timeoutMs, signal });
+  const lookup = bothFamilies(name, query);
   return {
     where: `${type} ${name}`,
-    next: (signal) => (type === 'srv' ? services(options, query, signal) : addresses(options, query, signal)),
+    next: (signal) =>
+      type === 'srv' ? services(options, query, signal) : lookup(signal).then((found) => addresses(options, found)),
   };
 }
 
 type Query = (host: string, kind: 'A' | 'AAAA' | 'SRV', signal: AbortSignal) => Promise<readonly DnsRecord[]>;
 
-async function addresses(options: DiscoveryOptions, query: Query, signal: AbortSignal): Promise<DiscoveryResult> {
-  const records = await both(options.name, query, signal);
+function addresses(options: DiscoveryOptions, records: readonly DnsRecord[]): DiscoveryResult {
   const servers = records.flatMap((record) =>
     record.type === 'SRV' ? [] : [foundServer(record.address, options.port)],
   );
   return { servers: distinct(servers), againMs: againAfter(records, options.refreshMs) };
 }
 
-/** One of the two families may fail as long as the other has an answer. */
-async function both(host: string, query: Query, signal: AbortSignal): Promise<readonly DnsRecord[]> {
-  const [v4, v6] = await Promise.allSettled([query(host, 'A', signal), query(host, 'AAAA', signal)]);
-  const records = [v4, v6].flatMap((outcome) => (outcome.status === 'fulfilled' ? outcome.value : []));
-  if (records.length === 0 && v4.status === 'rejected') throw v4.reason;
-  return records;
+/** Returns a lookup of A and AAAA records. While only one family fails, its last records stay. */
+function bothFamilies(host: string, query: Query): (signal: AbortSignal) => Promise<readonly DnsRecord[]> {
+  let last: (readonly DnsRecord[])[] = [[], []];
+  return async (signal) => {
+    const [v4, v6] = await Promise.allSettled([query(host, 'A', signal), query(host, 'AAAA', signal)]);
+    if (v4.status === 'rejected' && v6.status === 'rejected') throw v4.reason;
+    last = [v4, v6].map((outcome, i) => {
+      if (outcome.status === 'fulfilled') return outcome.value;
+      return outcome.reason?.cause?.code === 'ENODATA' ? [] : last[i];
+    });
+    return last.flat();
+  };
 }
 
 async function services(options: DiscoveryOptions, query: Query, signal: AbortSignal): Promise<DiscoveryResult> {

@@ -4,13 +4,20 @@
 // CONNACK), 4.13 (errors).
 import type { Clock, Timer } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
+import type { ByteSink } from '../../base/writer.ts';
 import type { Version } from '../../mqtt/packet.ts';
 import { Rate } from '../limits.ts';
+import { UnreadAnswers } from '../unread-answers.ts';
 import type { ClientFilter } from './filter.ts';
 import { type InspectCells, Inspector } from './inspect.ts';
 import type { Out } from './packet-stream.ts';
 
+/** How long the data of a client that has left may wait for the server's answer. */
+const ENDING_MS = 30_000;
+
 export interface GuardParts {
+  /** Only for empty writes, which show how far it has read. */
+  readonly client: Pick<ByteSink, 'write'>;
   readonly filter: ClientFilter;
   readonly version: Version;
   /** Size of the CONNECT as sent to the server; it is the first input to fromClient(). */
@@ -28,6 +35,8 @@ export interface GuardParts {
 export class FilterGuard {
   private readonly parts: GuardParts;
   private readonly inspector: Inspector;
+  private readonly unread: UnreadAnswers;
+  private onReleased: (() => void) | null = null;
   private readonly rate = new Rate();
   private timer: Timer | null = null;
   private state: 'new' | 'connecting' | 'open' | 'over' = 'new';
@@ -37,7 +46,9 @@ export class FilterGuard {
   constructor(parts: GuardParts) {
     this.parts = parts;
     const { filter, version, cells, toServer, toClient } = parts;
+    this.unread = new UnreadAnswers(parts.client);
     this.inspector = new Inspector(filter, version, cells, toServer, toClient);
+    this.inspector.onAnswer = (answer) => this.unread.add(answer);
   }
 
   /** Consumes client bytes, which must not be modified afterwards. The first call must contain the whole CONNECT. */
@@ -68,6 +79,19 @@ export class FilterGuard {
     if (waiting.length === 0) return;
     this.parts.hold(false);
     for (const chunk of waiting) this.take(chunk);
+    if (this.onReleased !== null) this.release();
+  }
+
+  /** Whether data after CONNECT waits for the server's answer. */
+  get isHolding(): boolean {
+    return this.waiting.length > 0;
+  }
+
+  /** The client's input has ended: calls `then` once all of it has been passed on, or after ENDING_MS. */
+  afterInput(then: () => void): void {
+    this.onReleased = then;
+    if (this.isHolding) this.timer = this.parts.clock.after(ENDING_MS, () => this.release());
+    else this.release();
   }
 
   /** Whether a packet to the client is only partly sent, so nothing else may be written to it. */
@@ -82,6 +106,12 @@ export class FilterGuard {
     this.waiting = [];
   }
 
+  private release(): void {
+    const then = this.onReleased;
+    this.onReleased = null;
+    then?.();
+  }
+
   private keep(bytes: Buffer): void {
     this.waiting.push(bytes);
     this.parts.hold(true);
@@ -92,7 +122,10 @@ export class FilterGuard {
     const { filter, clock, hold } = this.parts;
     const { fromClient } = this.inspector;
     const before = fromClient.messages;
-    this.guarded(() => fromClient.push(bytes));
+    this.guarded(() => {
+      this.unread.check();
+      fromClient.push(bytes);
+    });
     const waitMs = this.rate.owe(fromClient.messages - before, filter.options.messagesPerSecond, clock.mono());
     if (waitMs === 0) return;
     hold(true);

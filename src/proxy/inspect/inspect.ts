@@ -35,10 +35,15 @@ export interface InspectCells {
 export class Inspector {
   readonly fromClient: ClientStream;
   readonly fromServer: ServerStream;
+  /** Called after each of the filter's own answers to the client. */
+  onAnswer: (answer: Buffer) => void = () => {};
 
   constructor(filter: ClientFilter, version: Version, cells: InspectCells, toServer: Out, toClient: Out) {
     const shared: Inspected = { filter, version, cells, pending: new Map() };
-    this.fromClient = new ClientStream(shared, toServer, (own) => this.fromServer.insert(own));
+    this.fromClient = new ClientStream(shared, toServer, (own) => {
+      this.fromServer.insert(own);
+      this.onAnswer(own);
+    });
     this.fromServer = new ServerStream(shared, toClient, (own) => this.fromClient.insert(own));
   }
 }

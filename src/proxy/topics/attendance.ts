@@ -77,7 +77,9 @@ export class Attendance {
     ends.cells.lost.value++;
     const upstream = ends.table.upstreams[leg.index];
     home.parts.log('debug', 'PXY-TOPICS-LOST', { proxy: ends.options.name, upstream, reason });
-    if (lost === 'close' || broken) ends.close(broken ? UNSPECIFIED_ERROR : SERVER_SHUTTING_DOWN, reason);
+    // A refusal would free an identifier that the server may hold: the next message with it would be lost.
+    const inDoubt = lost === 'refuse' && leg.persistent && leg.backlog.awaitsPubrec;
+    if (lost === 'close' || broken || inDoubt) ends.close(broken ? UNSPECIFIED_ERROR : SERVER_SHUTTING_DOWN, reason);
     else if (lost === 'refuse') this.refuseAll(leg, UNSPECIFIED_ERROR);
   }
 

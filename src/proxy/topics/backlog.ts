@@ -53,7 +53,10 @@ export class ServerBacklog {
   }
 
   get hasQos2(): boolean {
-    if (this.releasing.size > 0) return true;
+    return this.releasing.size > 0 || this.awaitsPubrec;
+  }
+
+  get awaitsPubrec(): boolean {
     for (const one of this.sent.values()) if ((firstOf(one) & 0xf6) === QOS_2_PUBLISH) return true;
     return false;
   }

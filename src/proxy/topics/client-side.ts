@@ -2,9 +2,11 @@
 // any. Reading pauses while waiting for a server, the filter or CONNACK. Made by exchange.ts, which handles the
 // packets. Sources: MQTT 5.0 sections 2.1, 3.1.2.10.
 import { ProtocolError } from '../../base/errors.ts';
+import { PUBLISH } from '../../mqtt/packet-type.ts';
 import type { Connection } from '../../transport/transport.ts';
 import type { FilterGuard } from '../inspect/guard.ts';
 import type { Out } from '../inspect/packet-stream.ts';
+import { UnreadAnswers } from '../unread-answers.ts';
 import { Cutter, type TakePacket } from './cutter.ts';
 import type { ClientMemory } from './held.ts';
 import type { Loan } from './loan.ts';
@@ -42,6 +44,11 @@ export class ClientSide {
   private readonly outlet: Outlet;
   private readonly cutter: Cutter;
   private readonly run = new PacketRun<Outlet>((_, bytes) => this.out(bytes));
+  private readonly unread: UnreadAnswers;
+  /** Input is being handled, so packets other than PUBLISH are the proxy's own answers. */
+  private answering = false;
+  /** Its input ended while some of it waited for CONNACK. */
+  private ended = false;
   private guard: FilterGuard | null = null;
   private fullServers = 0;
   private guardHolds = false;
@@ -54,6 +61,7 @@ export class ClientSide {
     this.parts = parts;
     this.silence = new Silence(parts.keepAliveMs, parts.idleTimeoutMs, parts.nowMs);
     this.outlet = new Outlet(parts.client, parts.loan, parts.onFull);
+    this.unread = new UnreadAnswers(parts.client);
     this.cutter = new Cutter(parts.maxPacketBytes, parts.held, parts.take, parts.onDone);
   }
 
@@ -69,7 +77,10 @@ export class ClientSide {
   /** Attaches the handlers and the filter; does not read yet. */
   attach(): void {
     const { client, guarding, loan, onGone } = this.parts;
-    client.onEnd(() => onGone('closed by client'));
+    client.onEnd(() => {
+      this.ended = this.cutter.isBlocked || this.guard?.isHolding === true;
+      if (!this.ended) onGone('closed by client');
+    });
     client.onClose(({ by }) => {
       this.isConnected = false;
       this.onClosed?.();
@@ -104,6 +115,7 @@ export class ClientSide {
     this.cutter.limit(maxPacketBytes);
     this.guarded(() => this.cutter.go());
     this.regulate();
+    if (this.ended) this.parts.onGone('closed by client');
   }
 
   /** Called periodically. Returns the timeout that has expired, if any. */
@@ -123,6 +135,7 @@ export class ClientSide {
   send(bytes: Buffer): void {
     this.run.flush();
     this.out(bytes);
+    if (this.answering && bytes[0] >> 4 !== PUBLISH) this.unread.add(bytes);
   }
 
   /** Sends a range of a buffer, which must not change. Adjacent ranges are merged. */
@@ -170,7 +183,12 @@ export class ClientSide {
 
   private push(bytes: Buffer): void {
     if (this.over) return;
-    this.guarded(() => this.cutter.push(bytes));
+    this.answering = true;
+    this.guarded(() => {
+      this.unread.check();
+      this.cutter.push(bytes);
+    });
+    this.answering = false;
     if (!this.cutter.isBlocked) return;
     this.parts.loan.kept = true;
     this.regulate();

@@ -222,7 +222,7 @@ export class Exchange implements Counts, Ends, LegOwner {
   // ---- Ends
 
   leg(index: number): Leg | null {
-    return this.sessions.at(index);
+    return this.state === 'over' ? null : this.sessions.at(index);
   }
 
   legs(): readonly Leg[] {
@@ -387,11 +387,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     exchanges.leave(this.key, this);
     if (this.connect.clientId !== '' && outlives(this.connect))
       exchanges.remember(this.key, this.table.upstreams, this.deliveries.unfinished());
-    for (const leg of this.legs()) {
-      // Packets queued for a server that is down are lost now.
-      if (leg.state === 'down') this.cells.refused.value += leg.backlog.waitingCount;
-      leg.finish(farewell);
-    }
+    for (const leg of this.legs()) leg.finish(farewell);
   }
 }
 

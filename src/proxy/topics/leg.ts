@@ -36,6 +36,8 @@ export interface LegParts extends LegClient {
   readonly onShortage: () => void;
   /** Gauge of open sessions. */
   readonly sessions: Cell;
+  /** Counts packets that were still queued at the end. */
+  readonly refused: Cell;
   /** Addresses that were dialled, for the access log. */
   readonly tried: string[];
 }
@@ -60,7 +62,8 @@ export class Leg {
   /** Releases the server to its pool. */
   private giveBack: (() => void) | null = null;
   private timer: Timer | null = null;
-
+  /** Bounds the time after finish(). */
+  private deadline: Timer | null = null;
   private readonly pings = new Pings();
   private greeted = false;
   /** The exchange has ended with this DISCONNECT, or without one (null). */
@@ -157,20 +160,23 @@ export class Leg {
       this.destroy();
       return;
     }
-    this.timer?.cancel();
-    this.timer = this.parts.proxy.clock.after(this.parts.options.connectTimeoutMs, () => this.destroy());
+    this.deadline = this.parts.proxy.clock.after(this.parts.options.connectTimeoutMs, () => this.destroy());
     this.farewell = farewell;
     this.deferred.clear();
     this.hold(false);
     if (this.state === 'open') this.drain();
+    // The acknowledgements that the queue needs may be behind a message that waited for the client.
+    this.go();
   }
 
   /** Closes it at once. */
   destroy(): void {
     if (this.state === 'over') return;
     this.timer?.cancel();
+    this.deadline?.cancel();
     this.dialing?.giveUp();
     this.leave();
+    this.parts.refused.value += this.backlog.waitingCount;
     this.backlog.drop();
     this.state = 'over';
   }
@@ -287,7 +293,8 @@ export class Leg {
     if (answer.reasonCode !== 0) {
       this.leave();
       this.state = 'refused';
-      owner.legRefused(this, answer);
+      if (this.farewell === undefined) owner.legRefused(this, answer);
+      else this.destroy();
       return;
     }
     const again = this.greeted;
@@ -323,7 +330,7 @@ export class Leg {
     if (this.backlog.waitingCount > 0) return;
     const { server, farewell } = this;
     if (farewell !== null) this.outlet?.write(farewell);
-    this.timer?.cancel();
+    this.deadline?.cancel();
     this.leave(server);
     this.backlog.drop();
     this.state = 'over';

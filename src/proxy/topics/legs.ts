@@ -87,6 +87,7 @@ export class Legs {
       pool,
       proxy: home.parts,
       sessions: home.cells.topics.sessions,
+      refused: home.cells.topics.refused,
       onShortage: () => home.outOfDescriptors(),
       tried: this.tried,
       connect: connectFor(connect, {

@@ -30,6 +30,8 @@ export class ExchangeOpening {
   private readonly answers = new Map<Leg, ConnackPacket | null | undefined>();
   /** Connected servers that have not been sent CONNECT. */
   private readonly ready = new Set<Leg>();
+  /** The route's server has accepted the client. */
+  private admitted = false;
   private toldPresent = false;
 
   constructor(parts: OpeningParts) {
@@ -47,19 +49,22 @@ export class ExchangeOpening {
     for (const leg of made) leg.open();
   }
 
-  /** A server is connected. Returns false if its CONNECT is sent together with the others. */
+  /** A server is connected. Returns false if its CONNECT is sent from here, now or later. */
   reached(leg: Leg): boolean {
-    if (this.parts.options.topicRouting.lost !== 'close') return true;
-    // Do not start a session that would be abandoned at once because another server is down.
+    const { legs, options } = this.parts;
+    if (this.admitted) return true;
     this.ready.add(leg);
-    if (this.ready.size < this.answers.size) return false;
-    for (const one of this.ready) one.greet();
+    // Do not start a session that would be abandoned at once because another server is down.
+    if (options.topicRouting.lost !== 'close' || this.ready.size === this.answers.size) legs.home?.greet();
     return false;
   }
 
-  /** A server has accepted. */
+  /** A server has accepted. The route's server comes first: the others may leave authentication to it. */
   up(leg: Leg, answer: ConnackPacket): void {
     this.answers.set(leg, answer);
+    this.admitted = true;
+    for (const one of this.ready) one.greet();
+    this.ready.clear();
     this.openWhenAll();
   }
 

@@ -88,6 +88,13 @@ export class TopicRules {
     return null;
   }
 
+  /** Whether this client's id at each upstream can be encoded (MQTT 5.0 section 1.5.4). */
+  hasValidIds(facts: Facts): boolean {
+    return [...this.clientIds.values()]
+      .map((template) => template.fill(facts))
+      .every((id) => Buffer.byteLength(id) <= 0xffff && !id.includes('\0'));
+  }
+
   /** The table for clients routed to `home`, cached per upstream. */
   table(home: string): UpstreamTable {
     let table = this.tables.get(home);
