@@ -5,8 +5,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { parseAst } from 'rolldown/parseAst';
+import { checkEffects } from './effects.ts';
 import { checkHeads } from './heads.ts';
+import { importOf, isNode, type Module, read, text } from './modules.ts';
 import { checkLines, checkProse } from './wording.ts';
 
 interface Layer {
@@ -69,6 +70,7 @@ const UNWRAPPED = /^console\/web\/chinese\/keys\//;
 const COMMENTED = /\.(?:tsx?|[cm]?js|c|py|sh)$/;
 /** Files that may depend on each other through types. */
 const TYPE_CYCLE_FILES = 3;
+const FILE_LINES = 400;
 
 /** Files that run at import time by design: the command, and worker threads. */
 function isEntry(file: string): boolean {
@@ -86,79 +88,6 @@ export interface Violation {
   readonly file: string;
   readonly line: number;
   readonly text: string;
-}
-
-/** The part of an ESTree node that is used here. */
-interface Node {
-  readonly type: string;
-  readonly start: number;
-  readonly end: number;
-  readonly [key: string]: unknown;
-}
-
-interface Import {
-  /** Path below src/. */
-  readonly target: string;
-  readonly at: number;
-  readonly typeOnly: boolean;
-  readonly lazy: boolean;
-}
-
-interface Module {
-  readonly file: string;
-  readonly source: string;
-  readonly body: readonly Node[];
-  readonly imports: readonly Import[];
-}
-
-function isNode(value: unknown): value is Node {
-  return typeof value === 'object' && value !== null && typeof (value as { type?: unknown }).type === 'string';
-}
-
-function nodes(value: unknown): readonly Node[] {
-  return Array.isArray(value) ? value.filter(isNode) : [];
-}
-
-function* walk(node: Node): Generator<Node> {
-  yield node;
-  for (const key of Object.keys(node)) {
-    const value = node[key];
-    if (Array.isArray(value)) for (const child of nodes(value)) yield* walk(child);
-    else if (isNode(value)) yield* walk(value);
-  }
-}
-
-function text(node: unknown): string {
-  if (!isNode(node)) return '';
-  if (node.type === 'Identifier') return String(node.name);
-  if (node.type === 'Literal') return String(node.value);
-  return '';
-}
-
-function importOf(file: string, node: Node): Import | null {
-  const lazy = node.type === 'ImportExpression';
-  const wanted = ['ImportDeclaration', 'ExportNamedDeclaration', 'ExportAllDeclaration', 'TSImportType'];
-  if (!lazy && !wanted.includes(node.type)) return null;
-  const specifier = text(node.source ?? node.argument);
-  if (!specifier.startsWith('.')) return null;
-  const target = path.posix.join(path.posix.dirname(file), specifier);
-  const named = nodes(node.specifiers);
-  const typeOnly =
-    node.type === 'TSImportType' ||
-    node.importKind === 'type' ||
-    node.exportKind === 'type' ||
-    (named.length > 0 && named.every((s) => s.importKind === 'type' || s.exportKind === 'type'));
-  return { target, at: node.start, typeOnly, lazy };
-}
-
-function read(file: string, source: string): Module {
-  const program = parseAst(source, { lang: file.endsWith('.tsx') ? 'tsx' : 'ts' }) as unknown as Node;
-  const imports: Import[] = [];
-  for (const node of walk(program)) {
-    const found = importOf(file, node);
-    if (found !== null) imports.push(found);
-  }
-  return { file, source, body: nodes(program.body), imports };
 }
 
 /** The row of LAYERS that a file below src/ belongs to. */
@@ -183,13 +112,15 @@ class Check {
   run(): void {
     for (const module of this.modules) {
       if (!UNWRAPPED.test(module.file)) this.found.push(...checkLines(module.file, module.source));
+      if (module.source.trimEnd().split('\n').length > FILE_LINES)
+        this.add(module, 0, `more than ${FILE_LINES} lines; look for the missing noun`);
       if (isPage(module.file)) {
         this.pageImports(module);
         continue;
       }
       this.layers(module);
       this.barrels(module);
-      if (!isEntry(module.file)) this.effects(module);
+      if (!isEntry(module.file)) checkEffects(module, (at, message) => this.add(module, at, message));
     }
     this.cycles();
     this.typeCycles();
@@ -278,38 +209,6 @@ class Check {
     }
   }
 
-  private effects(module: Module): void {
-    const fromNode = new Set<string>();
-    for (const node of module.body) {
-      if (node.type !== 'ImportDeclaration' || !text(node.source).startsWith('node:')) continue;
-      for (const specifier of nodes(node.specifiers)) fromNode.add(text(specifier.local));
-    }
-    for (const outer of module.body) {
-      const node = outer.type === 'ExportNamedDeclaration' && isNode(outer.declaration) ? outer.declaration : outer;
-      if (node.type === 'ExpressionStatement' && !('directive' in node && node.directive)) {
-        this.add(module, node.start, 'does something at import time');
-      } else if (/^(If|For|While|DoWhile|Try|Switch|Block|ForOf|ForIn)/.test(node.type)) {
-        this.add(module, node.start, 'does something at import time');
-      } else if (node.type === 'VariableDeclaration') this.variable(module, node, fromNode);
-      else if (node.type === 'ImportDeclaration' && nodes(node.specifiers).length === 0) {
-        this.add(module, node.start, 'imports for a side effect');
-      }
-    }
-  }
-
-  private variable(module: Module, node: Node, fromNode: ReadonlySet<string>): void {
-    if (node.kind !== 'const') this.add(module, node.start, `module state: ${String(node.kind)} at the top of a file`);
-    for (const declarator of nodes(node.declarations)) {
-      const init = declarator.init;
-      if (!isNode(init)) continue;
-      const declared = module.source.slice(declarator.start, init.start);
-      if (isEmptyCollection(init) && !isReadonly(declared, module.source))
-        this.add(module, node.start, 'module state: an empty collection at the top of a file');
-      const culprit = effectIn(init, fromNode);
-      if (culprit !== null) this.add(module, init.start, `calls ${culprit} at import time`);
-    }
-  }
-
   /** Cycles of value imports between files; lazy and type imports do not count. */
   private cycles(): void {
     const byFile = new Map(this.modules.map((m) => [m.file, m]));
@@ -330,56 +229,6 @@ class Check {
     };
     for (const module of this.modules) if (!state.has(module.file)) visit(module);
   }
-}
-
-/** Whether the declared type is Readonly..., directly or through an alias in the same file. */
-function isReadonly(declared: string, source: string): boolean {
-  const type = declared.slice(declared.indexOf(':') + 1).match(/\w+/)?.[0] ?? '';
-  return type.startsWith('Readonly') || source.includes(`type ${type} = Readonly`);
-}
-
-function isEmptyCollection(init: Node): boolean {
-  return (
-    init.type === 'NewExpression' &&
-    /^(Map|Set|WeakMap|WeakSet)$/.test(text(init.callee)) &&
-    nodes(init.arguments).length === 0
-  );
-}
-
-/** Node.js functions without side effects. */
-const PURE = new Set([
-  'promisify',
-  'fileURLToPath',
-  'join',
-  'resolve',
-  'dirname',
-  'basename',
-  'createRequire',
-  'getSystemErrorName',
-]);
-const TIMERS = new Set(['setTimeout', 'setInterval', 'setImmediate', 'queueMicrotask', 'fetch']);
-
-/**
- * The call with an effect that runs while `init` is computed, or null. Bodies of functions run later and do not count.
- */
-function effectIn(init: Node, fromNode: ReadonlySet<string>): string | null {
-  if (/Function|Class/.test(init.type)) return null;
-  if (init.type === 'CallExpression' && isNode(init.callee)) {
-    const callee = init.callee;
-    const owner = callee.type === 'MemberExpression' ? text(callee.object) : '';
-    const name = callee.type === 'MemberExpression' ? text(callee.property) : text(callee);
-    if (!PURE.has(name) && (TIMERS.has(name) || owner === 'process' || fromNode.has(owner || name)))
-      return owner === '' ? name : `${owner}.${name}`;
-  }
-  if (init.type === 'AwaitExpression') return 'await';
-  for (const key of Object.keys(init)) {
-    const value = init[key];
-    for (const child of isNode(value) ? [value] : nodes(value)) {
-      const found = effectIn(child, fromNode);
-      if (found !== null) return found;
-    }
-  }
-  return null;
 }
 
 /** All violations in `files`: path below src/ to source text. `others` are files outside src/ that heads may name. */

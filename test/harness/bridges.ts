@@ -14,6 +14,7 @@ import type {
 import { Spools } from '../../src/bridge/nng/spool.ts';
 import { Supervisor } from '../../src/bridge/supervisor.ts';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import { Conditions } from './conditions.ts';
 import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
 import { StubBroker } from './stub-broker.ts';
 
@@ -102,12 +103,12 @@ export class BridgeBench {
   readonly supervisor: Supervisor;
   private readonly driver = testDriver();
   private readonly sockets: SpSocket[] = [];
-  private waiting: { done: () => boolean; resolve: () => void }[] = [];
+  private readonly conditions = new Conditions();
 
   constructor(...bridges: BridgeOptions[]) {
     const log: Log = (level, id, fields) => {
       this.lines.push({ level, id, fields: { ...fields } });
-      this.look();
+      this.conditions.check();
     };
     this.parts = {
       broker: this.broker,
@@ -137,7 +138,7 @@ export class BridgeBench {
   /** Waits for a condition, checked after each log line. */
   until(done: () => boolean): Promise<void> {
     if (done()) return Promise.resolve();
-    return new Promise((resolve) => this.waiting.push({ done, resolve }));
+    return this.conditions.wait(done);
   }
 
   state(type: 'pub' | 'sub', name: string): string | undefined {
@@ -151,14 +152,5 @@ export class BridgeBench {
 
   private comings(): number {
     return this.lines.filter((line) => line.id === 'NNG-PEER' && line.fields.up === true).length;
-  }
-
-  private look(): void {
-    const waiting = this.waiting;
-    this.waiting = [];
-    for (const one of waiting) {
-      if (one.done()) one.resolve();
-      else this.waiting.push(one);
-    }
   }
 }

@@ -3,6 +3,7 @@
 // what the gateway does.
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
+import { Conditions } from './conditions.ts';
 
 const CONNECT = Buffer.from([0x10, 0x0c, 0, 4, 0x4d, 0x51, 0x54, 0x54, 4, 2, 0, 0, 0, 0]);
 /** Publishes per write. */
@@ -31,16 +32,16 @@ export class Firehose {
   closed = false;
   readonly socket: Socket;
   private rest = Buffer.alloc(0);
-  private waiting: { done: () => boolean; resolve: () => void }[] = [];
+  private readonly conditions = new Conditions();
 
   private constructor(socket: Socket) {
     this.socket = socket;
     socket.on('data', (chunk) => this.data(chunk));
-    socket.on('drain', () => this.look());
+    socket.on('drain', () => this.conditions.check());
     socket.on('error', () => {});
     socket.on('close', () => {
       this.closed = true;
-      this.look();
+      this.conditions.check();
     });
   }
 
@@ -84,7 +85,7 @@ export class Firehose {
   /** Resolves once `done` returns true; checked after each chunk. */
   until(done: () => boolean): Promise<void> {
     if (done()) return Promise.resolve();
-    return new Promise((resolve) => this.waiting.push({ done, resolve }));
+    return this.conditions.wait(done);
   }
 
   end(): void {
@@ -109,7 +110,7 @@ export class Firehose {
       at = o + length;
     }
     this.rest = Buffer.from(bytes.subarray(at));
-    this.look();
+    this.conditions.check();
   }
 
   private packet(first: number, body: Buffer): void {
@@ -128,14 +129,5 @@ export class Firehose {
     const at = 2 + body.readUInt16BE(0);
     if (qos === 1) this.socket.write(packet(0x40, Buffer.from(body.subarray(at, at + 2))));
     this.received.push(Buffer.from(body.subarray(qos > 0 ? at + 2 : at)));
-  }
-
-  private look(): void {
-    const waiting = this.waiting;
-    this.waiting = [];
-    for (const one of waiting) {
-      if (one.done()) one.resolve();
-      else this.waiting.push(one);
-    }
   }
 }

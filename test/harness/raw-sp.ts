@@ -1,11 +1,12 @@
 // A bare peer for SP sockets: writes any bytes to a TCP port or Unix path and collects the response.
 import { connect, type Socket } from 'node:net';
+import { Conditions } from './conditions.ts';
 
 export class RawSp {
   readonly socket: Socket;
   private chunks: Buffer[] = [];
   ended = false;
-  private waiting: { done: () => boolean; resolve: () => void }[] = [];
+  private readonly conditions = new Conditions();
 
   constructor(where: number | string | Socket) {
     this.socket =
@@ -13,11 +14,11 @@ export class RawSp {
     this.socket.on('error', () => {});
     this.socket.on('data', (chunk: Buffer) => {
       this.chunks.push(chunk);
-      this.look();
+      this.conditions.check();
     });
     const end = (): void => {
       this.ended = true;
-      this.look();
+      this.conditions.check();
     };
     this.socket.on('end', end);
     this.socket.on('close', end);
@@ -39,7 +40,7 @@ export class RawSp {
 
   until(done: () => boolean): Promise<void> {
     if (done()) return Promise.resolve();
-    return new Promise((resolve) => this.waiting.push({ done, resolve }));
+    return this.conditions.wait(done);
   }
 
   async take(count: number): Promise<string> {
@@ -55,15 +56,6 @@ export class RawSp {
 
   destroy(): void {
     this.socket.destroy();
-  }
-
-  private look(): void {
-    const waiting = this.waiting;
-    this.waiting = [];
-    for (const one of waiting) {
-      if (one.done()) one.resolve();
-      else this.waiting.push(one);
-    }
   }
 }
 

@@ -6,6 +6,7 @@ import { spTransports } from '../../src/gateway/transports.ts';
 import { nativeDriver } from '../../src/sp/native.ts';
 import type { SpDriver, SpEvent, SpOptions, SpSocket } from '../../src/sp/sp.ts';
 import { MemoryNetwork } from '../../src/transport/memory.ts';
+import { Conditions } from './conditions.ts';
 
 export const SP_DEFAULTS: SpOptions = {
   sendBuffer: 4 << 20,
@@ -28,24 +29,24 @@ export function testDriver(network = new MemoryNetwork(), turn = new Turn()): Sp
 export class Watch {
   readonly events: SpEvent[] = [];
   readonly bodies: string[] = [];
-  private waiting: { done: () => boolean; resolve: () => void }[] = [];
+  private readonly conditions = new Conditions();
 
   constructor(socket: SpSocket) {
     socket.onEvent((event) => {
       // Views are live objects, so record their current values.
       this.events.push('pipe' in event ? { ...event, pipe: { ...snapshot(event.pipe) } } : event);
-      this.look();
+      this.conditions.check();
     });
     socket.onMessage((bytes, start, end) => {
       this.bodies.push(Buffer.from(bytes.subarray(start, end)).toString('latin1'));
-      this.look();
+      this.conditions.check();
     });
   }
 
   /** Resolves once `done` returns true; checked after each event and message. */
   until(done: () => boolean): Promise<void> {
     if (done()) return Promise.resolve();
-    return new Promise((resolve) => this.waiting.push({ done, resolve }));
+    return this.conditions.wait(done);
   }
 
   count(kind: SpEvent['kind']): number {
@@ -63,15 +64,6 @@ export class Watch {
 
   refused(): string[] {
     return this.events.flatMap((event) => (event.kind === 'refused' ? [event.reason] : []));
-  }
-
-  private look(): void {
-    const waiting = this.waiting;
-    this.waiting = [];
-    for (const one of waiting) {
-      if (one.done()) one.resolve();
-      else this.waiting.push(one);
-    }
   }
 }
 

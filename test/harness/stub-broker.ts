@@ -5,6 +5,7 @@ import { type Hold, Message, type Origin, Publication } from '../../src/mqtt/mes
 import type { Qos } from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { isTopicName, matches } from '../../src/mqtt/topic.ts';
+import { Conditions } from './conditions.ts';
 
 export interface Published {
   readonly topic: string;
@@ -26,7 +27,7 @@ export class StubBroker implements Pick<Broker, 'attach'> {
   /** If set, every QoS 1 and 2 publish of a local client is held until these are done. */
   holds: Hold[] | null = null;
   private readonly subscriptions: LocalSubscription[] = [];
-  private waiting: { done: () => boolean; resolve: () => void }[] = [];
+  private readonly conditions = new Conditions();
 
   attach(options: LocalOptions): LocalClient {
     this.attached.push(options);
@@ -75,7 +76,7 @@ export class StubBroker implements Pick<Broker, 'attach'> {
           this.holds.push(hold);
         }
         last = publication.held;
-        this.look();
+        this.conditions.check();
         return 'accepted';
       },
       deniedTopic: () => null,
@@ -107,7 +108,7 @@ export class StubBroker implements Pick<Broker, 'attach'> {
 
   until(done: () => boolean): Promise<void> {
     if (done()) return Promise.resolve();
-    return new Promise((resolve) => this.waiting.push({ done, resolve }));
+    return this.conditions.wait(done);
   }
 
   /** Topic and payload of all publishes so far. */
@@ -138,14 +139,5 @@ export class StubBroker implements Pick<Broker, 'attach'> {
       if (matches(topicFilter, topic)) receiver.receive(publication, qos < most ? qos : most);
     chunk.fill(0x3f);
     return publication;
-  }
-
-  private look(): void {
-    const waiting = this.waiting;
-    this.waiting = [];
-    for (const one of waiting) {
-      if (one.done()) one.resolve();
-      else this.waiting.push(one);
-    }
   }
 }

@@ -12,43 +12,13 @@ import { memoryPair } from '../../src/transport/memory.ts';
 import type { Connection } from '../../src/transport/transport.ts';
 import { FakeClock } from './clock.ts';
 import type { Peer, Place } from './conversation.ts';
+import { LIMITS } from './session-limits.ts';
 
 /** Default limits; a conversation can override them. */
-const LIMITS: SessionLimits = {
-  maxPacketSize: 1 << 20,
+const TALK_LIMITS: SessionLimits = {
+  ...LIMITS,
   maxConnectSize: 1 << 20,
-  maxTopicAlias: 10,
-  keepaliveMultiplier: 1.5,
-  maxKeepaliveSeconds: 0,
-  maxAwaitingRel: 100,
-  maxSessionExpiryMs: 0,
-  maxQos: 2,
-  retainAvailable: true,
-  wildcardAvailable: true,
-  sharedAvailable: true,
-  maxTopicLevels: 128,
-  maxPayloadSize: 0,
-  clientIdPrefix: '',
-  maxSessions: 0,
-  maxSubscriptions: 0,
-  maxTotalSubscriptions: 0,
-  retained: { messages: 0, bytes: 0 },
-  sendTimeoutMs: 30_000,
-  checkRetainSource: false,
-  sessionOwner: 'user',
-  maxConnectRate: 0,
-  maxPendingConnections: 0,
-  memoryBudget: 0,
-  keptBudget: 0,
-  maxMatching: 0,
-  outbox: {
-    inflight: 100,
-    queueLength: 1000,
-    queueBytes: 1 << 20,
-    queueQos0: false,
-    writeBuffer: 1 << 20,
-    topicAliases: 0,
-  },
+  outbox: { ...LIMITS.outbox, queueBytes: 1 << 20 },
 };
 
 /** Two steps, or one when the client says "ok" or "no" at once. */
@@ -120,7 +90,7 @@ export async function talkPlace(limits: TalkLimits = {}, chunkBytes = 0): Promis
     },
     metrics: new Metrics(),
     journal: memoryJournal(),
-    limits: { ...LIMITS, ...others, outbox: { ...LIMITS.outbox, ...outbox } },
+    limits: { ...TALK_LIMITS, ...others, outbox: { ...TALK_LIMITS.outbox, ...outbox } },
     localAccess: () => OPEN,
     absentees: { access: () => OPEN, realmOf: () => '' },
     sys: { version: 'test', intervalMs: 0, more: () => [] },

@@ -202,3 +202,8 @@ describe('the name of an exported type', () => {
     ).toEqual([]);
   });
 });
+
+it('a file may have 400 lines, not more', () => {
+  expect(breaches({ 'base/a.ts': '// x\n'.repeat(400) })).toEqual([]);
+  expect(one({ 'base/a.ts': '// x\n'.repeat(401) })).toContain('more than 400 lines');
+});

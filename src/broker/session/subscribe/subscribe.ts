@@ -4,7 +4,6 @@
 
 import type { Access } from '../../../auth/auth.ts';
 import { ProtocolError } from '../../../base/errors.ts';
-import type { Message } from '../../../mqtt/message.ts';
 import type { Qos, SubscribePacket, SubscriptionRequest, UnsubscribePacket } from '../../../mqtt/packet.ts';
 import {
   MALFORMED_PACKET,
@@ -32,11 +31,11 @@ import type { Backlog } from '../../delivery/delivery.ts';
 import type { ClientPolicy } from '../../policy/policy.ts';
 import type { Cap } from '../caps.ts';
 import { mostQos } from '../connect/checks.ts';
-import { sourceMayWrite } from '../origin.ts';
 import { noMoreSubscriptions } from '../quotas.ts';
 import type { Core } from '../session.ts';
 import { inSlices } from '../slices.ts';
 import type { Session } from '../state.ts';
+import { backlogOf } from './retained.ts';
 import { judgedBy, put, remove, same } from './subscriptions.ts';
 
 /** Filters of one SUBSCRIBE that get a slice of their own for retained messages; the others share theirs. */
@@ -304,41 +303,6 @@ class Grant implements Subscribed {
     if (many || (maxTotalSubscriptions > 0 && total >= maxTotalSubscriptions)) return 'subscriptions';
     return core.router.hasRoomFor(topicFilter) ? null : 'memory';
   }
-}
-
-function backlogOf(core: Core, session: Session, filter: string, subscription: StoredSubscription): Backlog {
-  const messages = core.router.retainedInPieces(filter, subscription.qos === 2);
-  const target = {
-    receiver: session.outbox,
-    qos: subscription.qos,
-    retainAsPublished: true,
-    subscriptionIdentifiers: subscription.subscriptionIdentifier > 0 ? [subscription.subscriptionIdentifier] : null,
-    own: null,
-    share: null,
-    order: 0,
-  };
-  /** The message that was permitted while the backlog waited. */
-  let permitted: Message | null = null;
-  return {
-    target,
-    filter: subscription.topicFilter,
-    next: () => {
-      const waited = permitted;
-      permitted = null;
-      // If it was replaced meanwhile, the subscriber has received the newer value live.
-      if (waited !== null && core.router.isRetained(waited)) return waited;
-      const step = messages.next();
-      if (step.done === true) return null;
-      const message = step.value;
-      if (message === null) return undefined;
-      if (!core.limits.checkRetainSource) return message;
-      const verdict = sourceMayWrite(core.absentees, message);
-      if (typeof verdict === 'boolean') return verdict ? message : undefined;
-      return verdict.then((allowed) => {
-        if (allowed) permitted = message;
-      });
-    },
-  };
 }
 
 export interface Unsubscribed {

@@ -1,0 +1,32 @@
+// The limits of a plain broker in tests.
+import type { SessionLimits } from '../../src/broker/session/limits.ts';
+
+export const LIMITS: SessionLimits = {
+  maxPacketSize: 1 << 20,
+  maxConnectSize: 65_536,
+  maxTopicAlias: 10,
+  keepaliveMultiplier: 1.5,
+  maxKeepaliveSeconds: 0,
+  maxAwaitingRel: 100,
+  maxSessionExpiryMs: 0,
+  maxQos: 2,
+  retainAvailable: true,
+  wildcardAvailable: true,
+  sharedAvailable: true,
+  maxTopicLevels: 128,
+  maxPayloadSize: 0,
+  clientIdPrefix: '',
+  maxSessions: 0,
+  maxSubscriptions: 0,
+  maxTotalSubscriptions: 0,
+  retained: { messages: 0, bytes: 0 },
+  sendTimeoutMs: 30_000,
+  checkRetainSource: false,
+  sessionOwner: 'user',
+  maxConnectRate: 0,
+  maxPendingConnections: 0,
+  memoryBudget: 0,
+  keptBudget: 0,
+  maxMatching: 0,
+  outbox: { inflight: 100, queueLength: 1000, queueBytes: 0, queueQos0: false, writeBuffer: 1 << 20, topicAliases: 0 },
+};
