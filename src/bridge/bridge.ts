@@ -81,12 +81,13 @@ export type PayloadForm = keys.ForwardRuleConfig['payload'];
 /** Handling of the 26-byte trace header before a payload (bridge/trace.ts). */
 export type TraceForm = keys.ForwardRuleConfig['trace'];
 
-/** Optional rule keys that have defaults. */
-type Shaping = 'payload' | 'frame' | 'trace' | 'rateLimit';
+/** A rule made in code needs only these keys; any other may be absent, which means off. */
+type Basic = 'enable' | 'localTopic' | 'remoteTopic' | 'nngDelimiter' | 'qos' | 'retain' | 'from';
+type RuleOf<Config> = keys.Given<Config, Exclude<keyof Config, Basic | 'source'>>;
 /** One entry of `forwards`: MQTT to NNG. */
-export type ForwardOptions = keys.Given<keys.ForwardRuleConfig, Shaping>;
+export type ForwardOptions = RuleOf<keys.ForwardRuleConfig>;
 /** One entry of `subscription`: NNG to MQTT. */
-export type SubscriptionOptions = keys.Given<keys.SubscriptionRule, Shaping | 'fallbackTopic'>;
+export type SubscriptionOptions = RuleOf<keys.SubscriptionRule>;
 /** One entry of `requests`: MQTT requests that an SP peer answers. */
 export type RequestOptions = keys.Given<keys.RequestRule>;
 
