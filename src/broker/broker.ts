@@ -37,7 +37,7 @@
 //   sharing.ts     Shares the broker with other gateways through Redis
 //   whose.ts       Identifies the publisher of a packet that carries its origin
 // delivery/
-//   delivery.ts  The outbound path
+//   delivery.ts  Sends messages to clients, with queues, flow control and retransmission
 // native/
 //   engine.ts  The native engine: wires session/, router/, delivery/ and store/ behind broker/broker.ts
 // policy/
@@ -45,7 +45,7 @@
 // router/
 //   router.ts  Maps a topic to its receivers
 // session/
-//   session.ts  The inbound half
+//   session.ts  Handles the packets of clients and keeps their sessions
 
 import type { Access, Identity, Verdict } from '../auth/auth.ts';
 import type { Service } from '../base/service.ts';

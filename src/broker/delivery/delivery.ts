@@ -1,4 +1,5 @@
-// SEAM of delivery/: the outbound path. router/ finds the Targets for a topic and passes each publication to their
+// SEAM of delivery/: sends messages to clients, with queues, flow control and retransmission.
+// router/ finds the Targets for a topic and passes each publication to their
 // Receivers; an Outbox (one per session) is the receiver that speaks MQTT. Independent of subscriptions, sockets and
 // files. Contract: deliver() and deliverRun() never block or throw, and receivers count what they drop. A publication's
 // bytes are valid only during the call. Order is preserved per topic and QoS [MQTT-4.6.0-6].

@@ -1,6 +1,6 @@
 // Splits a connection's chunks into packets. Packets are read in place; only one that spans chunks is copied. Used by
-// bridge/mqtt/probe.ts and proxy/topics/cutter.ts. Client connections use
-// broker/session/reader.ts instead, which chooses the read buffer.
+// bridge/mqtt/probe.ts and proxy/topics/cutter.ts. Two readers drive the Assembler themselves: broker/session/reader.ts
+// chooses the read buffer, and bridge/mqtt/reader.ts skips oversized messages.
 import { SpareBuffers } from '../../base/shared-bytes.ts';
 import { Assembler } from './assembler.ts';
 import { newFrame } from './codec.ts';
