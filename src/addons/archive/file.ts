@@ -137,10 +137,13 @@ export function diskRoom(file: string): number {
 export class Bounds {
   limits: ArchiveLimits;
   private readonly db: Database;
+  private readonly topicsDeleted: () => void;
   /** Bytes in use when disk space ran low; null while there is enough. */
   private ceiling: number | null = null;
 
-  constructor(db: Database, limits: ArchiveLimits) {
+  /** @param topicsDeleted called when cached topic ids have become invalid */
+  constructor(db: Database, limits: ArchiveLimits, topicsDeleted = (): void => {}) {
+    this.topicsDeleted = topicsDeleted;
     this.db = db;
     this.limits = limits;
   }
@@ -170,8 +173,12 @@ export class Bounds {
     const sizes = `SELECT id, time, length(payload) + length(extra) + ${ROW_BYTES} AS size FROM message
       WHERE +id <= ${lastId} ORDER BY time LIMIT ${Math.min(PRUNE_ROWS, Math.ceil(bytes / ROW_BYTES))}`;
     const sums = `SELECT id, sum(size) OVER (ORDER BY time, id) - size AS earlier FROM (${sizes})`;
-    db.exec(`DELETE FROM message WHERE id IN (SELECT id FROM (${sums}) WHERE earlier < ${bytes})`);
-    return numberOf(db, 'SELECT changes()') > 0;
+    const oldest = `SELECT id FROM (${sums}) WHERE earlier < ${bytes}`;
+    const topics = db.prepare(`DELETE FROM message WHERE id IN (${oldest}) RETURNING topic`, true).all([]);
+    // Names count towards the size too: left until the next sweep, they could fill the file on their own.
+    db.exec(`DELETE FROM topic WHERE id IN (${topics}) AND ${NEWEST} IS NULL`);
+    if (numberOf(db, 'SELECT changes()') > 0) this.topicsDeleted();
+    return topics.length > 0;
   }
 
   /** Deletes at most one batch of data over the age or size limit. Returns true if more remains. */

@@ -20,7 +20,7 @@ class Thread {
   constructor(db: Database, options: ThreadOptions) {
     this.db = db;
     this.path = options.path;
-    this.bounds = new Bounds(db, options);
+    this.bounds = new Bounds(db, options, () => this.recordings.forget());
     this.recordings = new Recordings(db);
     this.past = new Past(db);
     setInterval(() => this.prune(), PRUNE_MS);

@@ -293,3 +293,15 @@ test('long topics are not held in memory once they are written', () => {
   recordings.write(batchOf([{ time: 1, topic: 't'.repeat(60_000), payload: '' }]));
   expect([...Reflect.get(recordings, 'ids').keys()].join().length).toBeLessThan(1000);
 });
+
+test('topics that are used once neither exceed the size limit nor crowd out new messages', () => {
+  const bounds = new Bounds(db, { keepMs: 0, maxBytes: 1 << 20 }, () => recordings.forget());
+  const rows = Array.from({ length: 4000 }, (_, time) => ({ time, topic: `${time}/`.padEnd(200, 'x'), payload: '1' }));
+  recordings.write(batchOf(rows));
+  while (bounds.prune(0));
+  expect(bounds.bytes()).toBeLessThanOrEqual(1 << 20);
+  const later = ['new', rows[0].topic].map((topic) => ({ time: 5000, topic, payload: '2' }));
+  recordings.write(batchOf(later));
+  while (bounds.prune(0));
+  expect(found('#', 5000, 5000, false, 10)).toEqual(later);
+});
