@@ -13,6 +13,7 @@ import type { Cell, MetricSpec, Metrics } from '../../base/metrics.ts';
 import { type PostAnswer, Poster } from '../../base/post.ts';
 import type { Service } from '../../base/service.ts';
 import type { Broker, LocalClient, LocalReceiver } from '../../broker/broker.ts';
+import { FilterReceiver } from '../../mqtt/filter-receiver.ts';
 import { isTopicFilter } from '../../mqtt/topic.ts';
 import type { TlsClientOptions } from '../../transport/transport.ts';
 import { BROKER_EVENTS, type Encoding, publishBody } from './body.ts';
@@ -166,7 +167,8 @@ export class Webhook implements Service, LocalReceiver {
   private subscribe(): void {
     const filters = this.settings.events
       .filter((event) => event.event === 'on_message_publish')
-      .map((event) => event.topic || '#');
+      .map((event) => event.topic || '#')
+      .filter((filter) => isTopicFilter(filter));
     if (filters.length === 0) return;
     this.client = this.parts.broker.attach({
       clientId: 'webhook',
@@ -175,8 +177,9 @@ export class Webhook implements Service, LocalReceiver {
       bridge: null,
       trusted: true,
     });
-    for (const topicFilter of new Set(filters)) {
-      if (isTopicFilter(topicFilter)) this.client.subscribe({ topicFilter, qos: 2, receiver: this, retainHandling: 2 });
+    for (const [i, topicFilter] of filters.entries()) {
+      const receiver = new FilterReceiver((publication) => this.receive(publication), filters.slice(0, i));
+      this.client.subscribe({ topicFilter, qos: 2, receiver, retainHandling: 2 });
     }
   }
 

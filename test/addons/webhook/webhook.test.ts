@@ -357,3 +357,11 @@ test('base62 takes heap in proportion to its text', () => {
   const text = base62(payload);
   expect(process.memoryUsage().heapUsed - before).toBeLessThan(8 * text.length);
 });
+
+test('a message that matches several filters is posted once', async () => {
+  const events = ['a/#', '+/1'].map((topic) => ({ event: 'on_message_publish', topic }));
+  const b = await bench({ poolSize: 1, events });
+  for (const topic of ['a/1', 'b/1']) b.broker.publish(topic, 'x');
+  await b.hook.stop(5000);
+  expect(b.service.posts.map(({ body }) => body.topic)).toEqual(['a/1', 'b/1']);
+});
