@@ -163,14 +163,21 @@ function tell(given: GatewayHooks, event: BrokerEvent, connection: HookClient['c
 function alteration(answer: unknown, message: PublishedMessage, wrong: (why: string) => void): Altered | false | null {
   if (answer === true || answer === undefined) return null;
   if (answer === false) return false;
-  const found = typeof answer === 'object' && answer !== null ? replacement(answer, message) : null;
+  const found = isReplacement(answer) ? replacement(answer, message) : null;
   if (found !== null) return found;
   wrong('the answer is neither true, false nor { payload, properties }');
   return false;
 }
 
-function replacement(answer: object, message: PublishedMessage): Altered | null {
-  const { payload = message.payload, properties = message.properties } = answer as DeliveredInstead;
+/** Bytes, an error or a misspelt key must not pass for a replacement that leaves everything unchanged. */
+export function isReplacement(answer: unknown): answer is DeliveredInstead {
+  if (typeof answer !== 'object' || answer === null || 'then' in answer) return false;
+  if ('payload' in answer || 'properties' in answer) return true;
+  return answer.constructor === Object && Object.keys(answer).length === 0;
+}
+
+function replacement(answer: DeliveredInstead, message: PublishedMessage): Altered | null {
+  const { payload = message.payload, properties = message.properties } = answer;
   const bytes = typeof payload === 'string' ? Buffer.from(payload) : payload;
   if (!(bytes instanceof Uint8Array)) return null;
   return properties === null || areProperties(properties) ? { payload: bytes, properties } : null;

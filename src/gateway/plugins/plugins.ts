@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
-import { checkHooks, type GatewayHooks } from './hooks.ts';
+import { checkHooks, type GatewayHooks, isReplacement } from './hooks.ts';
 import { trusted } from './trust.ts';
 
 /** Calls that block the event loop for longer are logged. */
@@ -150,7 +150,7 @@ function deliverThrough(calls: readonly NonNullable<GatewayHooks['deliver']>[]):
     for (const call of calls) {
       const answer = call(current, client);
       if (answer === true || answer === undefined) continue;
-      if (typeof answer !== 'object' || answer === null || 'then' in answer) return answer;
+      if (!isReplacement(answer)) return answer;
       const { payload = current.payload, properties = current.properties } = answer;
       current = { ...current, payload: typeof payload === 'string' ? Buffer.from(payload) : payload, properties };
       changed = true;
