@@ -219,17 +219,18 @@ export class Gateway implements Service {
     this.started.push({ name: 'record', stop: async (deadlineMs) => onDemand.past?.stop(deadlineMs) });
     if (config.httpServer !== null || config.record.topics.length > 0) await onDemand.startPast(config, broker);
     await onDemand.startSparkplug(config, broker);
+    // Outlives the rules and bridges that feed it. Always registered: a reload may add a webhook.
+    this.started.push({ name: 'webhook', stop: async (ms) => onDemand.webhook?.stop(ms) });
+    await onDemand.applyWebhook(config, broker);
     const rules = await this.startRules(config, broker);
     const bridges = await this.startBridges(config, broker);
+    this.started.push({ name: 'throttles', stop: async () => rules.releaseThrottled() });
     const control = new BridgesControl(bridges, this.current);
     control.take(loaded.tree, loaded.masked, config.bridges.nng.compat);
     const listeners = new Listeners({ log, metrics: this.metrics, broker, access });
     this.running = { access, accounts, broker, bridges, control, listeners, rules };
     this.certificates.start();
     this.started.push({ name: 'certificates', stop: async () => this.certificates.stop() });
-    // Always registered, so a webhook added by a reload stops at the same point.
-    this.started.push({ name: 'webhook', stop: async (ms) => onDemand.webhook?.stop(ms) });
-    await onDemand.applyWebhook(config);
     broker.releaseDue?.();
     const web = await this.startWeb(config, this.running);
     // Stopped in data-flow order: listeners, clients, bridges, then the store.

@@ -43,9 +43,9 @@ export class OnDemand {
   }
 
   /** Replaces the webhook; the old one keeps running if the new one is invalid. */
-  async applyWebhook(config: Config): Promise<void> {
+  async applyWebhook(config: Config, broker = this.parts.running().broker): Promise<void> {
     const before = this.webhook;
-    const next = config.webhook === null ? null : await this.makeWebhook(config.webhook);
+    const next = config.webhook === null ? null : await this.makeWebhook(config.webhook, broker);
     this.webhook = next;
     // The old one gets no new events, and a moment to drain.
     const stopped = before?.stop(HOOK_DRAIN_MS);
@@ -53,10 +53,10 @@ export class OnDemand {
     await stopped;
   }
 
-  private async makeWebhook(config: WebhookConfig): Promise<Webhook> {
+  private async makeWebhook(config: WebhookConfig, broker: Engine): Promise<Webhook> {
     const { Webhook } = await import('../addons/webhook/webhook.ts');
-    const { clock, log, metrics, running } = this.parts;
-    const webhook = new Webhook(config, { broker: running().broker, clock, log, metrics });
+    const { clock, log, metrics } = this.parts;
+    const webhook = new Webhook(config, { broker, clock, log, metrics });
     await webhook.prepare();
     return webhook;
   }

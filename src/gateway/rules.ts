@@ -87,6 +87,11 @@ export class RulesControl implements RuleControl {
     return this.engine === null ? [] : problemsOf(this.engine, rules);
   }
 
+  /** Call before the bridges stop, so that they still forward these messages. */
+  releaseThrottled(): void {
+    this.engine?.releaseThrottled();
+  }
+
   stop(): void {
     this.engine?.stop();
     this.engine = null;

@@ -7,7 +7,7 @@ import type { AddressInfo } from 'node:net';
 import path from 'node:path';
 import { Command } from 'commander';
 import mqtt, { type IPublishPacket, type MqttClient } from 'mqtt';
-import { afterEach, describe, expect, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { registerCtl } from '../../src/cli/ctl/ctl.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 import { fakeIo } from '../harness/io.ts';
@@ -216,6 +216,34 @@ describe('rules', () => {
       look();
     });
     expect(JSON.parse(bodies[0])).toMatchObject({ topic: 'alarm', payload: '{"v":1}' });
+  });
+  test('at a stop, what throttles hold still reaches later rules, the webhook and bridges', async () => {
+    const posted: string[] = [];
+    const server = createServer((request, response) => {
+      request.on('data', (chunk: Buffer) => posted.push(JSON.parse(chunk.toString()).payload));
+      request.on('end', () => response.end());
+    });
+    servers.push(server);
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const remote = await testGateway(`${HEAD}rules.seen { from = "u", to = "v" }`);
+    onTestFinished(() => remote.stop());
+    await start(`webhook { enable = true, url = "http://127.0.0.1:${(server.address() as AddressInfo).port}/" }
+      bridges.mqtt.up { server = "mqtt-tcp://127.0.0.1:${remote.port}", forwards = [{ local_topic = "u", remote_topic = "u" }] }
+      rules.a { from = "t", to = "u", to_webhook = true, throttle = 1h }
+      rules.b { from = "s", to = "t", throttle = 1h }`);
+    await expect.poll(() => gateway.gateway.bridges.list()[0].state, { timeout: 5000 }).toBe('connected');
+    const { client } = await listener('none');
+    for (const text of ['first', 'last']) await client.publishAsync('s', text, { qos: 1 });
+    await gateway.gateway.stop(5000);
+    expect([posted.sort(), remote.gateway.rules.list()[0].matched]).toEqual([['first', 'last'], 2]);
+  });
+  test('a live test sees properties, and sees a message once if it matches several filters', async () => {
+    await start(`rules.r { from = ["s/#", "+/1"], where = "has(properties.contentType)", to = "out" }`);
+    const watched = gateway.gateway.rules.watch('r', 5000, 2);
+    const { client } = await listener('none', 5);
+    for (const topic of ['s/1', 't/1']) await client.publishAsync(topic, '', { properties: { contentType: 'a' } });
+    const results = ['s/1', 't/1'].map((topic) => ({ sample: { topic }, result: { outcome: 'passed' } }));
+    expect(await watched).toMatchObject({ results });
   });
   test('a reload adds, changes and removes rules; an invalid expression changes nothing and says where', async () => {
     await start(`rules.a { from = "s", to = "a" }\nrules.b { from = "s", to = "b" }\n`);

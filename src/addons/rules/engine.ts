@@ -8,7 +8,7 @@ import { type Log, limitLog } from '../../base/log.ts';
 import type { Metrics } from '../../base/metrics.ts';
 import type { Turn } from '../../base/turn.ts';
 import type { Broker } from '../../broker/broker.ts';
-import { Chains } from './chain.ts';
+import { Chains, LONGEST_CHAIN } from './chain.ts';
 import { Compiler, type RuleProblem } from './compiler.ts';
 import { type RuleTargets, RunningRule } from './rule.ts';
 import type { PayloadDecoder, RuleOptions, RuleSample, RuleStatus, RuleTrial } from './rules.ts';
@@ -118,6 +118,11 @@ export class Rules {
     const compiled = this.compiler.compile(options);
     if (!('sources' in compiled)) return Promise.resolve([]);
     return watchRule(compiled, this.parts, ms, most);
+  }
+
+  /** Sends what the throttles hold. One rule's output may be held again by each later rule of its chain. */
+  releaseThrottled(): void {
+    for (let i = 0; i < LONGEST_CHAIN; i++) for (const rule of this.running.values()) rule.releaseThrottled();
   }
 
   stop(): void {

@@ -132,10 +132,14 @@ export class RunningRule implements Flushable {
   stop(): void {
     for (const subscription of this.subscriptions) this.client?.unsubscribe(subscription);
     for (const end of this.taps) end();
-    this.throttle?.stop();
+    this.releaseThrottled();
     this.flush();
     this.client?.close();
     this.client = null;
+  }
+
+  releaseThrottled(): void {
+    this.throttle?.stop();
   }
 
   /** Memory of what `changed` and `throttle` keep. */

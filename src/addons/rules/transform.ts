@@ -200,7 +200,8 @@ export class Transform {
 
   private fillTopic(source: RuleSource, topic: string): TransformOutcome {
     const { to } = source;
-    if (to.json) return this.takeTopic(fillFromJson(to, topic, '', captured(source, topic), this.scope.payload));
+    if (to.json)
+      return this.takeTopic(source, fillFromJson(to, topic, '', captured(source, topic), this.scope.payload));
     let filled = this.filled.get(source);
     if (filled === undefined) {
       filled = new Map();
@@ -212,6 +213,7 @@ export class Transform {
       return 'passed';
     }
     const outcome = this.takeTopic(
+      source,
       to.parts.length === 0 ? topic : fillTemplate(to, topic, '', captured(source, topic)),
     );
     if (outcome !== 'passed' || topic.length > LONG_CHARACTERS) return outcome;
@@ -220,7 +222,9 @@ export class Transform {
     return outcome;
   }
 
-  private takeTopic(filled: string | null): TransformOutcome {
+  private takeTopic({ to }: RuleSource, filled: string | null): TransformOutcome {
+    // Rules publish without a rights check, so a publisher must not steer them into $SYS or the like.
+    if (filled?.startsWith('$') && to.parts[0]?.kind === 'capture') return 'invalid-topic';
     const topic = filled ?? this.rule.options.fallbackTopic;
     if (topic === '') return 'missing-field';
     if (!isTopicName(topic)) return 'invalid-topic';

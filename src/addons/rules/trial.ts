@@ -2,6 +2,7 @@
 // engine.ts.
 import type { Clock } from '../../base/clock.ts';
 import type { Broker } from '../../broker/broker.ts';
+import type { Properties } from '../../mqtt/property.ts';
 import type { CompiledRule } from './compiler.ts';
 import type { RuleTargets } from './rule.ts';
 import type { RuleSample, RuleTrial } from './rules.ts';
@@ -35,14 +36,15 @@ export function watchRule(
       resolve(found);
     };
     const timer = clock.after(ms, end);
-    const take = (sample: RuleSample): void => {
+    const take = (sample: RuleSample, properties: Properties | null = null): void => {
       if (found.length >= most || bytes > MOST_BYTES) return;
       bytes += sample.payload.length;
-      found.push({ sample, result: tryRule(rule, sample, () => clock.now()) });
+      found.push({ sample, result: tryRule(rule, sample, () => clock.now(), properties) });
       // Deferred: the publish is still iterating over this client's subscriptions.
       if (found.length >= most || bytes > MOST_BYTES) setImmediate(end);
     };
-    for (const { filter, bridge } of rule.sources) {
+    for (const source of rule.sources) {
+      const { filter, bridge } = source;
       if (bridge !== null) {
         taps.push(
           targets.tap(bridge, (topic, from, start, stop, qos, retain) =>
@@ -60,9 +62,10 @@ export function watchRule(
       }
       const receiver = {
         receive: (publication: Parameters<Parameters<typeof client.subscribe>[0]['receiver']['receive']>[0]): void => {
-          const { topic, qos, retain, origin } = publication;
+          const { topic, qos, retain, origin, properties } = publication;
+          if (rule.sources.find((one) => one.takes(topic)) !== source) return;
           const payload = Uint8Array.from(publication.payload());
-          take({ topic, payload, qos, retain, clientId: origin.clientId, username: origin.username });
+          take({ topic, payload, qos, retain, clientId: origin.clientId, username: origin.username }, properties);
         },
       };
       client.subscribe({ topicFilter: filter, qos: 2, receiver, retainHandling: 2 });
@@ -70,12 +73,17 @@ export function watchRule(
   });
 }
 
-export function tryRule(rule: CompiledRule, sample: RuleSample, now: () => number): RuleTrial {
+export function tryRule(
+  rule: CompiledRule,
+  sample: RuleSample,
+  now: () => number,
+  properties: Properties | null = null,
+): RuleTrial {
   const { topic, payload, retain } = sample;
   const source = rule.sources.find((one) => one.takes(topic) || one.bridge !== null);
   if (source === undefined) return { outcome: 'filtered', reason: 'the topic matches no filter in from' };
   const transform = new Transform(rule, now);
-  const input = { topic, buffer: payload, payloadStart: 0, payloadEnd: payload.length, retain, properties: null };
+  const input = { topic, buffer: payload, payloadStart: 0, payloadEnd: payload.length, retain, properties };
   const outcome = transform.run(source, input, sample.qos, sample.clientId, sample.username);
   if (outcome === 'filtered') return { outcome, reason: 'where is false' };
   if (outcome !== 'passed') return { outcome: 'error', reason: outcome === 'error' ? transform.error : outcome };

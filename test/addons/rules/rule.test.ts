@@ -88,3 +88,14 @@ test('chains keep distinct client ids after a rule is removed', () => {
   chains.extend(b, 'c');
   expect(broker.attached.slice(3).map((origin) => chains.of(origin)?.names.join())).toEqual(['a,c', 'b,c']);
 });
+
+test.each([
+  ['{1}', 'in/$SYS/broker/uptime', []],
+  ['{1}/{json:a}', 'in/$delayed/5', []],
+  ['{1}', 'in/a/$b', ['a/$b']],
+  ['$aws/{1}', 'in/a', ['$aws/a']],
+])('only the rule, not a publisher, chooses a $ topic: to %s from %s', (to, topic, expected) => {
+  const { broker, publish } = start({ to });
+  publish(topic, '{"a":1}');
+  expect(broker.published.map((one) => one.topic)).toEqual(expected);
+});
