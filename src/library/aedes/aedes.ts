@@ -271,9 +271,12 @@ export class Aedes extends EventEmitter {
       authorizeSubscribe(client, { ...subscription }, (error, granted) => {
         if (error !== null && error !== undefined) done(false);
         else if (granted === null || granted === undefined) done(false);
-        else if (granted.topic !== subscription.topic || granted.qos !== subscription.qos)
-          throw refused('authorizeSubscribe cannot change a subscription: use topics.rewrite in the configuration');
-        else done(true);
+        else if (granted.topic !== subscription.topic || granted.qos !== subscription.qos) {
+          // Not thrown: the program may call this from a callback of its own, where nothing would catch it.
+          const text = 'authorizeSubscribe cannot change a subscription: use topics.rewrite in the configuration';
+          this.failed('authorizeSubscribe', refused(text));
+          done(false);
+        } else done(true);
       }),
     );
   }

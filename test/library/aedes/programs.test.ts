@@ -266,3 +266,12 @@ describe('unsupported features are refused', () => {
     expect(tried[1]).toContain('cannot change a packet');
   }, 20_000);
 });
+
+test('a subscription that authorizeSubscribe changes later is refused without throwing into the program', async () => {
+  const broker = await OurAedes.createBroker({
+    authorizeSubscribe: (_client, { topic }, done) => setImmediate(done, null, { topic, qos: 0 }),
+  });
+  const client = await clientOf(await serve(broker as unknown as AnyBroker), {});
+  client.subscribe('t', { qos: 1 }, () => {});
+  expect(await event(client, 'packetreceive')).toMatchObject([{ granted: [0x80] }]);
+});
