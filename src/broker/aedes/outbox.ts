@@ -70,6 +70,7 @@ export class SharedOutbox {
   /** PUBACK or PUBCOMP. */
   completed(packetId: number): void {
     if (!this.inflight.delete(packetId)) return;
+    this.parts.session.dequeued();
     this.resend.delete(packetId);
     this.guard(this.parts.queues.acknowledge(this.parts.owner, packetId, false));
     this.proceed();

@@ -61,6 +61,7 @@ export function listenTo(aedes: AedesInstance, { core, sessions, refusals, stopp
   aedes.on('clientError', failed);
   aedes.on('connectionError', failed);
   aedes.on('error', (error) => refusals('error', 'BRK-SHARE', { error: errorText(error) }));
+  aedes.on('clientReady', ({ conn }) => (conn as Front).session?.caughtUp());
   aedes.on('ack', (_, client) => (client.conn as Front).session?.acknowledged());
   aedes.on('subscribe', (subscriptions, client) => {
     for (const { topic, qos } of subscriptions)
@@ -98,6 +99,13 @@ export function overridePersistence(persistence: Persistence, { core, sessions, 
     delWill.call(persistence, client).catch((error: unknown) => {
       refusals('error', 'BRK-SHARE', { error: errorText(error) });
     });
+  const clear = persistence.outgoingClearMessageId.bind(persistence);
+  persistence.outgoingClearMessageId = async (client, packet) => {
+    const session = sessions.get(client.id);
+    const cleared = await clear(client, packet);
+    if (cleared !== undefined) session?.dequeued();
+    return cleared;
+  };
   const outgoing = persistence.outgoingStream.bind(persistence);
   persistence.outgoingStream = (client) => Readable.from(sentBefore(outgoing(client)));
   persistence.createRetainedStreamCombi = (filters) => Readable.from(retainedPackets(core, filters));

@@ -43,7 +43,12 @@ export interface EngineClient {
   readonly id: string;
   readonly clean: boolean;
   readonly closed: boolean;
+  readonly connackSent: boolean;
+  /** CONNACK and the stored queue have been sent. */
+  readonly connected: boolean;
   readonly conn: Duplex;
+  /** By topic filter. */
+  subscriptions: object;
   /** Last message counter per broker; a message with a lower one is treated as a duplicate. */
   duplicates: object;
   deliver0(packet: EnginePacket, done: () => void): void;
@@ -68,6 +73,7 @@ export interface Persistence {
   /** Packet ids of QoS 2 publishes that are not released yet. */
   incomingStorePacket(client: EngineClient, packet: EnginePacket): Promise<unknown>;
   incomingGetPacket(client: EngineClient, packet: EnginePacket): Promise<unknown>;
+  cleanIncoming?(client: { id: string }): Promise<unknown>;
   incomingDelPacket(client: EngineClient, packet: EnginePacket): Promise<unknown>;
 }
 

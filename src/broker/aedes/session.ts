@@ -53,6 +53,8 @@ export class AedesSession implements Receiver {
   messagesOut = 0;
   dropped = 0;
   lastError: string | null = null;
+  /** Messages that arrived while aedes was sending the stored queue; they are in that queue too. */
+  behindQueue: EnginePacket[] = [];
   private troubled = false;
   private readonly parts: AedesSessionParts;
 
@@ -120,6 +122,11 @@ export class AedesSession implements Receiver {
   send(packet: EnginePacket): void {
     const { client } = this;
     if (client === null) return;
+    if (!client.clean && !client.connected) {
+      // aedes reads the stored queue right after CONNACK, and nothing may overtake it [MQTT-4.6.0-5].
+      if (client.connackSent) this.behindQueue.push(packet);
+      return;
+    }
     const { inflight, queueLength } = this.parts.limits();
     // A clean session has no stored queue, so its limit is enforced here.
     if (client.clean && queueLength > 0 && this.inflight >= inflight + queueLength) {
@@ -131,6 +138,11 @@ export class AedesSession implements Receiver {
     this.pass(client, packet);
   }
 
+  /** Call when aedes has sent the stored queue. */
+  caughtUp(): void {
+    for (const packet of this.behindQueue.splice(0)) this.send(packet);
+  }
+
   /** Call when a message was offered to its Redis queue, which holds up to `limit` (0 = no limit). */
   queued(limit: number): void {
     if (limit === 0 || this.stored < limit) this.stored++;
@@ -139,6 +151,10 @@ export class AedesSession implements Receiver {
 
   acknowledged(): void {
     if (this.inflight > 0) this.inflight--;
+  }
+
+  /** Call when a message has left its stored queue. */
+  dequeued(): void {
     if (this.stored > 0) this.stored--;
   }
 
@@ -154,7 +170,8 @@ export class AedesSession implements Receiver {
   private now(packet: EnginePacket): void {
     const { client } = this;
     const { stats, limits } = this.parts;
-    if (client === null) {
+    // CONNACK comes first [MQTT-3.2.0-1]; aedes writes it in the turn in which it announces the client.
+    if (client === null || !(this.announced || client.connackSent)) {
       stats.droppedOffline++;
       return;
     }

@@ -5,7 +5,7 @@ import type { Access, Credentials, Identity } from '../../auth/auth.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { ConnectPacket } from '../../mqtt/packet.ts';
-import { CLIENT_IDENTIFIER_NOT_VALID, NOT_AUTHORIZED } from '../../mqtt/reason.ts';
+import { CLIENT_IDENTIFIER_NOT_VALID, NOT_AUTHORIZED, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
 import { aedesView } from '../client-views.ts';
 import { foreignOwner } from '../session/connect/checks.ts';
 import { credentialsOf } from '../session/connect/connect.ts';
@@ -23,8 +23,8 @@ const SERVER_UNAVAILABLE = 3;
 const REFUSED = 5;
 const FOREIGN = 'the session of this client id belongs to another user';
 
-/** Disables aedes's duplicate filter: relay.ts keeps the order, and QoS 0 may overtake messages being stored. */
-const NO_DUPLICATES = new Proxy(Object.freeze(Object.create(null) as object), {
+/** Replaces a table that aedes must not use. */
+const ALWAYS_EMPTY = new Proxy(Object.freeze(Object.create(null) as object), {
   get: () => undefined,
   set: () => true,
   deleteProperty: () => true,
@@ -109,7 +109,11 @@ export class AedesSessions {
       );
     };
     const result = listener.access().authenticator.authenticate(credentials);
-    if (result instanceof Promise) void result.then(decide);
+    const failed = (error: unknown): void => {
+      this.refusals('error', 'GW-INTERNAL', { error: errorText(error) });
+      decide({ accepted: false, reasonCode: UNSPECIFIED_ERROR, why: 'source-down' });
+    };
+    if (result instanceof Promise) void result.then(decide, failed);
     else decide(result);
   }
 
@@ -177,7 +181,10 @@ export class AedesSessions {
     if (queues !== null && open !== undefined) this.resume(session, front, queues, open);
     front.identity = identity;
     front.session = session;
-    client.duplicates = NO_DUPLICATES;
+    // No duplicate filter: relay.ts keeps the order, and QoS 0 may overtake messages being stored.
+    client.duplicates = ALWAYS_EMPTY;
+    // aedes would lower the QoS to that of an exact filter, whatever other filters match [MQTT-3.3.5-1].
+    client.subscriptions = ALWAYS_EMPTY;
     core.router.invalidate();
     return null;
   }
@@ -214,6 +221,7 @@ export class AedesSessions {
     }
     session.front = null;
     session.client = null;
+    session.behindQueue = [];
     session.since = this.core.clock.now();
     session.leftMs = this.core.clock.mono();
     session.lastError = why === '' ? null : why;
@@ -253,13 +261,14 @@ export class AedesSessions {
     });
   }
 
-  /** Drops a session's subscriptions and queue, unless another gateway has taken it over. */
+  /** Drops a session's subscriptions, packet ids and queue, unless another gateway has taken it over. */
   private async discard(session: Owner): Promise<void> {
     const persistence = this.parts.persistence();
     if (persistence === null) return;
     if ((await this.parts.queues()?.end(session)) === false) return;
     const client = { id: session.clientId };
     await persistence.cleanSubscriptions(client);
+    await persistence.cleanIncoming?.(client);
     for await (const packet of persistence.outgoingStream(client))
       await persistence.outgoingClearMessageId(client, packet as EnginePacket);
   }
