@@ -1,4 +1,5 @@
-// The row that records when the gateway was last known to be running. See time.ts for its purpose. Called by worker.ts.
+// The row that records when the gateway was last known to be running. See time.ts for its purpose. Called by worker.ts
+// and by `tidegate store export`.
 import type { Database } from './driver.ts';
 import type { Noted } from './time.ts';
 

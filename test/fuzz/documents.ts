@@ -137,6 +137,8 @@ export const documents: ByteTarget = {
 export const storelines: ByteTarget = {
   seeds: () => texts({ type: 'spool', bridge: 'b', sequence: 1, bytes: 'AA==' }),
   read(bytes) {
-    unless(SyntaxError, () => unless(Error, () => tellLine(memoryJournal(), bytes.toString(), new Set(['a']))));
+    const now = { steadyMs: 0, wallMs: 0, boot: { id: null, uptimeMs: 0 } };
+    const state = { known: new Set(['a']), now, aheadMs: 0 };
+    unless(SyntaxError, () => unless(Error, () => tellLine(memoryJournal(), bytes.toString(), state)));
   },
 };

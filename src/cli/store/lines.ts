@@ -8,6 +8,7 @@ import { PROPERTIES, type Properties, type PropertyType } from '../../mqtt/prope
 import type { RecordFields, RecordOf } from '../../store/layout.ts';
 import { SESSION, SUBSCRIPTION, WILL } from '../../store/records.ts';
 import type { Journal, Restored } from '../../store/store.ts';
+import { type Noted, resumedMs } from '../../store/time.ts';
 import type { StoredKind, ValueOfKind } from '../../store/values.ts';
 
 const LINES_FORMAT = 1;
@@ -104,8 +105,15 @@ function schemasOf<F extends RecordFields>(fields: F): { [K in keyof F]: v.Gener
   return Object.fromEntries(entries);
 }
 
+/** The store's expiry clock, on which all times of the export are measured. */
+const clock = v.strictObject({
+  steadyMs: BY_KIND.integer,
+  wallMs: BY_KIND.integer,
+  boot: v.strictObject({ id: v.nullable(text), uptimeMs: v.pipe(v.number(), v.finite()) }),
+});
+
 const line = v.variant('type', [
-  v.strictObject({ type: v.literal('tidegate-store'), format: v.literal(LINES_FORMAT) }),
+  v.strictObject({ type: v.literal('tidegate-store'), format: v.literal(LINES_FORMAT), clock: v.optional(clock) }),
   v.strictObject({ type: v.literal('session'), ...schemasOf(SESSION.fields) }),
   v.strictObject({ type: v.literal('subscription'), clientId: text, ...schemasOf(SUBSCRIPTION.fields) }),
   v.strictObject({
@@ -161,8 +169,8 @@ function base64Of(bytes: Uint8Array): string {
 }
 
 /** A store's entire contents, in an order suitable for import. */
-export function* linesOf(restored: Restored): Iterable<Json> {
-  yield { type: 'tidegate-store', format: LINES_FORMAT };
+export function* linesOf(restored: Restored, noted: Noted | null): Iterable<Json> {
+  yield { type: 'tidegate-store', format: LINES_FORMAT, clock: noted ?? undefined };
   for (const { session, subscriptions, queue, inbound, will } of restored.sessions) {
     const { clientId } = session;
     yield { type: 'session', ...recordJson(SESSION.fields, session) };
@@ -179,11 +187,28 @@ export function* linesOf(restored: Restored): Iterable<Json> {
   }
 }
 
-/**
- * Applies one line to a journal. Throws a descriptive Error if it is invalid.
- * @param known client ids that have a session; a session line adds its own
- */
-export function tellLine(journal: Journal, json: string, known: Set<string>): void {
+/** What an import carries from one line to the next. */
+export interface ImportState {
+  /** Client ids that have a session; a session line adds its own. */
+  readonly known: Set<string>;
+  /** The start of the import, with the steady time of the receiving store. */
+  readonly now: Noted;
+  /** How far the receiving store's clock is ahead of the export's; the first line sets it. */
+  aheadMs: number;
+}
+
+/** Converts a time to the receiving store's clock. Zero and negative values are not times. */
+function movedTime(ms: number, { aheadMs }: ImportState): number {
+  return ms > 0 ? Math.max(1, ms + aheadMs) : ms;
+}
+
+function movedMessage(m: Message, state: ImportState): Message {
+  return new Message(m.topic, m.payload, m.qos, m.retain, m.properties, movedTime(m.expiresAt, state), m.origin);
+}
+
+/** Applies one line to a journal. Throws a descriptive Error if it is invalid. */
+export function tellLine(journal: Journal, json: string, state: ImportState): void {
+  const { known, now } = state;
   const parsed = v.safeParse(line, JSON.parse(json));
   if (!parsed.success) {
     const [issue] = parsed.issues;
@@ -196,15 +221,17 @@ export function tellLine(journal: Journal, json: string, known: Set<string>): vo
   }
   switch (it.type) {
     case 'tidegate-store':
+      // Whole seconds, like the intervals of MQTT, so that clocks that agree change nothing.
+      state.aheadMs = it.clock === undefined ? 0 : Math.trunc((now.steadyMs - resumedMs(it.clock, now)) / 1000) * 1000;
       return;
     case 'session':
-      journal.sessionPut(it);
+      journal.sessionPut({ ...it, expiresAt: movedTime(it.expiresAt, state) });
       return;
     case 'subscription':
       journal.subscriptionPut(it.clientId, it);
       return;
     case 'queued':
-      journal.messageQueued(it.clientId, it);
+      journal.messageQueued(it.clientId, { ...it, message: movedMessage(it.message, state) });
       return;
     case 'inbound':
       // Do not group this id with the unrelated messages just imported.
@@ -212,10 +239,14 @@ export function tellLine(journal: Journal, json: string, known: Set<string>): vo
       journal.inboundPut(it.clientId, it.packetId);
       return;
     case 'will':
-      journal.willPut(it.clientId, it);
+      journal.willPut(it.clientId, {
+        ...it,
+        dueAt: movedTime(it.dueAt, state),
+        message: movedMessage(it.message, state),
+      });
       return;
     case 'retained':
-      journal.retainedPut(it.message);
+      journal.retainedPut(movedMessage(it.message, state));
       return;
     case 'spool':
       journal.spoolPut(it.bridge, it.sequence, it.bytes);

@@ -185,7 +185,9 @@ class Reader {
     }
     const isOut = qos > 0 && (SENT.has(state) || RELEASED.has(state));
     const word = RELEASED.has(state) ? 'received' : isOut ? 'sent' : 'queued';
-    session.queue.push(this.entry(message, qos, word, isOut ? packetId : 0, (body[14] & 0xf0) !== 0));
+    const entry = this.entry(message, qos, word, isOut ? packetId : 0, (body[14] & 0xf0) !== 0);
+    const properties = 16 + id < body.length ? decodeProperties(body, 16 + id, body.length, PUBLISH).properties : null;
+    session.queue.push({ ...entry, subscriptionIdentifiers: properties?.subscriptionIdentifiers ?? [] });
   }
 
   private route(message: Message): void {

@@ -17,11 +17,13 @@ import { systemErrorText } from '../../base/system-error.ts';
 import { Hold } from '../../mqtt/message.ts';
 import { SqliteError } from '../../store/driver.ts';
 import { type Inspected, inspectStore } from '../../store/inspect.ts';
+import { readNote } from '../../store/note.ts';
 import { OpenError } from '../../store/open.ts';
 import { Restorer, readPacks, TABLES, type Table } from '../../store/restore.ts';
 import { FORMAT_VERSION } from '../../store/schema.ts';
 import { sqliteJournal } from '../../store/sqlite.ts';
 import type { Journal, Restored } from '../../store/store.ts';
+import type { Noted } from '../../store/time.ts';
 import type { Context } from '../cli.ts';
 import { linesOf, tellLine } from './lines.ts';
 import { MAGIC, readMosquittoDb } from './mosquitto-db.ts';
@@ -100,27 +102,34 @@ function readTable({ db }: Inspected, table: Table, into: Restorer, fault: (text
 }
 
 /** Reads as much of a store as possible and lists the faults. */
-function readStore(path: string): { restored: Restored; faults: string[] } {
+function readStore(path: string): { lines: Iterable<string>; faults: string[] } {
   const inspected = inspect(path);
   const faults: string[] = [];
   try {
     const restorer = new Restorer();
     for (const table of TABLES) readTable(inspected, table, restorer, (text) => faults.push(text));
     if (restorer.skipped > 0) faults.push(`${restorer.skipped} rows are invalid`);
-    return { restored: restorer.finish(), faults };
+    const noted = attempt(() => readNote(inspected.db, inspected.format), faults, 'clock');
+    return { lines: textOf(restorer.finish(), noted), faults };
   } finally {
     inspected.close();
   }
 }
 
-function* textOf(restored: Restored): Iterable<string> {
-  for (const line of linesOf(restored)) yield `${JSON.stringify(line)}\n`;
+/** The present, on an expiry clock that follows the wall clock. */
+function present(): Noted {
+  const wallMs = systemClock.now();
+  return { wallMs, steadyMs: wallMs, boot: systemClock.boot() };
+}
+
+function* textOf(restored: Restored, noted: Noted | null): Iterable<string> {
+  for (const line of linesOf(restored, noted)) yield `${JSON.stringify(line)}\n`;
 }
 
 /** Writes a store as JSON lines, one record each; returns the damage it skipped. Throws STORE-OPEN. */
 export async function exportStore(path: string, out: Writable): Promise<readonly string[]> {
-  const { restored, faults } = readStore(path);
-  for (const line of textOf(restored)) if (!out.write(line)) await once(out, 'drain');
+  const { lines, faults } = readStore(path);
+  for (const line of lines) if (!out.write(line)) await once(out, 'drain');
   return faults;
 }
 
@@ -152,6 +161,7 @@ export async function importStore(path: string, input: Readable, force: boolean)
     metrics: new Metrics(),
   });
   try {
+    const now = present();
     const { sessions, retained, spools } = await journal.load();
     if (!force && sessions.length + retained.length + spools.size > 0) {
       throw new GatewayError(
@@ -161,12 +171,13 @@ export async function importStore(path: string, input: Readable, force: boolean)
     }
     let count = 0;
     const known = new Set(sessions.map((s) => s.session.clientId));
+    const state = { known, now: { ...now, steadyMs: journal.steadyMs ?? now.wallMs }, aheadMs: 0 };
     const lines = createInterface({ input, crlfDelay: Number.POSITIVE_INFINITY });
     for await (const line of lines) {
       count++;
       if (line.trim() === '') continue;
       try {
-        tellLine(journal, line, known);
+        tellLine(journal, line, state);
       } catch (error) {
         throw new GatewayError('CLI-FAILED', `line ${count}: ${errorText(error)}`, error);
       }
@@ -195,6 +206,8 @@ async function linesFrom(file: string): Promise<Readable> {
 
 /** Converts a mosquitto database to lines; null for any other file. */
 async function mosquittoLines(file: string): Promise<{ input: Readable; expired: number } | null> {
+  // Reading the first bytes of a pipe would consume them.
+  if (!existsSync(file) || !statSync(file).isFile()) return null;
   const isOne = await open(file)
     .then(async (handle) => {
       const { buffer, bytesRead } = await handle.read(Buffer.alloc(MAGIC.length)).finally(() => handle.close());
@@ -202,18 +215,18 @@ async function mosquittoLines(file: string): Promise<{ input: Readable; expired:
     })
     .catch(() => false);
   if (!isOne) return null;
-  const time = { wallMs: systemClock.now(), steadyMs: systemClock.steady() };
+  const time = present();
   const { restored, expired } = readMosquittoDb(await readFile(file), time);
-  return { input: Readable.from(textOf(restored)), expired };
+  return { input: Readable.from(textOf(restored, time)), expired };
 }
 
 async function exportTo(file: string, output: string): Promise<readonly string[]> {
   const same = existsSync(output) && existsSync(file) && realpathSync(output) === realpathSync(file);
   if (same) throw new GatewayError('CLI-FAILED', `${output} is the database itself`);
-  const { restored, faults } = readStore(file);
+  const { lines, faults } = readStore(file);
   try {
     // Payloads are as private as the database.
-    await pipeline(Readable.from(textOf(restored)), createWriteStream(output, { mode: 0o600 }));
+    await pipeline(Readable.from(lines), createWriteStream(output, { mode: 0o600 }));
   } catch (error) {
     throw new GatewayError('CLI-FAILED', `cannot write ${output}: ${systemErrorText(error)}`, error);
   }

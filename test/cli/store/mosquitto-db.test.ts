@@ -21,7 +21,8 @@ it.skipIf(programPath('mosquitto') === null)('a mosquitto database is imported i
   const broker = await Mosquitto.start(lines);
   const session = { clean: false, properties: { sessionExpiryInterval: 3600 } };
   const away = await dial(broker.port, { clientId: 'away', username: 'bob', ...session });
-  await away.subscribeAsync({ 'a/#': { qos: 2, rap: true, nl: true }, b: { qos: 1 } });
+  await away.subscribeAsync('b', { qos: 1 });
+  await away.subscribeAsync('a/#', { qos: 2, rap: true, nl: true, properties: { subscriptionIdentifier: 300 } });
   await away.endAsync();
   const writer = await dial(broker.port, { clientId: 'writer' });
   const properties = { contentType: 'text/plain', userProperties: { k: 'v' } };
@@ -55,6 +56,7 @@ it.skipIf(programPath('mosquitto') === null)('a mosquitto database is imported i
     ['a/1', 'first', 1, 'queued'],
     ['a/2', 'second', 2, 'queued'],
   ]);
+  expect(queue.map((entry) => entry.subscriptionIdentifiers)).toEqual([[300], [300]]);
   // A truncated file is either refused or read up to its last complete chunk.
   const bytes = readFileSync(copy);
   const time = { wallMs: Date.now(), steadyMs: 0 };

@@ -1,11 +1,13 @@
 // `tidegate store`: check, export and import of databases.
 import { spawnSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
+import { writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { Readable } from 'node:stream';
 import { gunzipSync } from 'node:zlib';
 import { afterAll, afterEach, expect, test } from 'vitest';
+import { systemClock } from '../../../src/base/clock.ts';
 import { runCli } from '../../../src/cli/cli.ts';
 import { checkStore, exportStore, importStore } from '../../../src/cli/store/store.ts';
 import type { Journal, Restored } from '../../../src/store/store.ts';
@@ -67,6 +69,37 @@ test('export and import give the same store', async () => {
   const copy = storePath();
   expect(await importStore(copy, Readable.from([out.text()]), false)).toBe(out.text().trimEnd().split('\n').length);
   expect(await load(copy)).toEqual(await load(crashCopy(path)));
+});
+
+test('a store created before the clock was set keeps its remaining times through export and import', async () => {
+  const { journal, path } = testJournal(storePath(), { clock: { ...systemClock, now: () => 5000 } });
+  open.push(journal);
+  await journal.load();
+  const expiresAt = 5000 + 3_600_000;
+  journal.sessionPut(session('c', { expiresAt }));
+  journal.messageQueued('c', queued(1, message('q', 'v', { expiresAt })));
+  journal.willPut('c', { message: message('w'), dueAt: expiresAt });
+  journal.retainedPut(message('r', 'v', { retain: true, expiresAt }));
+  expect(await settled(journal)).toBe(0);
+  const out = new Sink();
+  await exportStore(crashCopy(path), out);
+  const copy = storePath();
+  await importStore(copy, Readable.from([out.text()]), false);
+  const { sessions, retained } = await load(copy);
+  const [{ session: stored, queue, will }] = sessions;
+  const times = [stored.expiresAt, queue[0]?.message.expiresAt, will?.dueAt, retained[0]?.expiresAt];
+  expect(times.map((ms) => Math.round((Number(ms) - Date.now()) / 60_000))).toEqual([60, 60, 60, 60]);
+  expect(will?.message.expiresAt).toBe(0);
+});
+
+test('import reads a named pipe from its first byte', async () => {
+  const path = storePath();
+  mkdirSync(dirname(path), { recursive: true });
+  spawnSync('mkfifo', [`${path}.pipe`]);
+  const written = writeFile(`${path}.pipe`, `${SESSION}\n`);
+  expect(await command('store', 'import', path, `${path}.pipe`)).toEqual({ code: 0, stderr: '' });
+  await written;
+  expect((await load(path)).sessions).toHaveLength(1);
 });
 
 test('import refuses a store that is not empty', async () => {
