@@ -5,7 +5,7 @@ import { accessSync, constants, copyFileSync, existsSync, mkdtempSync, rmSync, s
 import { tmpdir } from 'node:os';
 import { basename, dirname, join, resolve } from 'node:path';
 import { closeAfterError, type Database, openDatabase } from './driver.ts';
-import { identify, OpenError, refusal } from './open.ts';
+import { followLink, identify, OpenError, refusal } from './open.ts';
 import { upgrades } from './schema.ts';
 
 export interface Inspected {
@@ -21,7 +21,7 @@ export interface Inspected {
  * it needs migrating; pages are not checked.
  */
 export function inspectStore(file: string): Inspected {
-  const path = resolve(file);
+  const path = followLink(resolve(file));
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined) throw new OpenError(`${path} does not exist`);
   if (!found.isFile()) throw new OpenError(`${path} is not a file`);

@@ -6,8 +6,10 @@ import {
   closeSync,
   constants,
   existsSync,
+  lstatSync,
   mkdirSync,
   openSync,
+  realpathSync,
   renameSync,
   rmSync,
   statSync,
@@ -80,6 +82,11 @@ export function openStore(options: OpenOptions): OpenDatabase {
       ? new OpenError(`${path} cannot be created: the disk is full`, error, false, true)
       : refusal(path, error);
   }
+}
+
+/** The target if `path` is a symbolic link, else `path`. SQLite keeps the write-ahead log beside the target. */
+export function followLink(path: string): string {
+  return existsSync(path) && lstatSync(path).isSymbolicLink() ? realpathSync(path) : path;
 }
 
 /** Page cache size on a small machine; SQLite's default is 2,000 KB. */

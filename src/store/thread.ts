@@ -3,7 +3,7 @@
 import { GatewayError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { type Link, openLink } from './link.ts';
-import { setAside } from './open.ts';
+import { followLink, setAside } from './open.ts';
 import { Opening, type StoreContents } from './opening.ts';
 import type { SqliteOptions } from './options.ts';
 import type { FromWriter } from './protocol.ts';
@@ -22,7 +22,7 @@ export class WriterThread {
   /** null while there is no thread. */
   link: Link | null = null;
   private opening: Opening | null = null;
-  private readonly options: SqliteOptions;
+  private options: SqliteOptions;
   private readonly complain: Log;
   private readonly user: ThreadUser;
 
@@ -34,6 +34,7 @@ export class WriterThread {
 
   /** Opens the file and reads everything; a damaged one is set aside where that is allowed. Throws STORE-OPEN. */
   async load(): Promise<StoreContents> {
+    this.options = { ...this.options, path: followLink(this.options.path) };
     // SQLite reports a failed read (EIO) as corruption, so try twice before giving up the stored data.
     let found = (await this.open(true)) ?? (await this.open(true));
     if (found === null) {

@@ -1,5 +1,5 @@
 // Store files that are deleted, moved or replaced while in use: every acknowledged message survives the next restart.
-import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import type { Journal } from '../../src/store/store.ts';
@@ -89,4 +89,15 @@ test('while it cannot be put back nothing is acknowledged, and nothing is lost w
   mkdirSync(dirname(path));
   const last = await publishUntilTaken(journal, 6);
   expect(await sequences(crashCopy(path))).toEqual(Array.from({ length: last }, (_, n) => n + 1));
+});
+
+test('when the write-ahead log behind a symbolic link is deleted, acknowledged messages survive a crash', async () => {
+  const path = crashCopy((await filled()).path);
+  symlinkSync(path, `${path}.link`);
+  const { journal } = testJournal(`${path}.link`);
+  open.push(journal);
+  await journal.load();
+  rmSync(`${path}-wal`);
+  const last = await publishUntilTaken(journal, 4);
+  expect(await sequences(crashCopy(path))).toHaveLength(last);
 });
