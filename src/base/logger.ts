@@ -193,6 +193,12 @@ class FileOutput implements Output {
   }
 
   private rotate(): void {
+    // A deleted file leaves nothing to rotate, and takes up disk space until it is closed.
+    if (!existsSync(this.file)) {
+      this.sizeBytes = 0;
+      this.reopen();
+      return;
+    }
     try {
       for (let n = this.rotateCount - 1; n >= 1; n--) {
         if (existsSync(`${this.file}.${n}`)) renameSync(`${this.file}.${n}`, `${this.file}.${n + 1}`);

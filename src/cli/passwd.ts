@@ -255,13 +255,13 @@ function checkKind(content: Content, options: PasswdOptions): void {
 
 async function edited(content: Content, options: PasswdOptions, io: Io): Promise<string> {
   const user = options.user === null ? null : Buffer.from(options.user).toString('latin1');
+  if (!options.remove) checkKind(content, options);
   if (user === null) return upgrade(content, options, io);
   if (options.remove) {
     const text = removeUser(content.text, user);
     if (text === null) throw failed(`${options.file}: no such user`);
     return text;
   }
-  checkKind(content, options);
   const password = options.password === null ? await askPassword(io) : Buffer.from(options.password);
   return setUser(content.text, user, await hashOf(options, password), options.hash === SCRAM);
 }

@@ -157,6 +157,14 @@ describe('a log file', () => {
     expect(errors).toEqual([]);
   });
 
+  it('is recreated at the next rotation after it was deleted', async () => {
+    const logger = await open({ rotateBytes: 600, rotateCount: 2 });
+    rmSync(file);
+    for (let n = 0; n < 40; n++) logger.log('info', 'CLI-CONNECT', { n });
+    expect(readdirSync(path.dirname(file))).toContain('gate.log');
+    expect(errors).toEqual([]);
+  });
+
   it('is recreated under its name after a move and a reopen', async () => {
     const logger = await open();
     logger.log('info', 'GW-START');

@@ -52,6 +52,13 @@ const HASH = String.raw`\$7\$\d+\$[A-Za-z0-9+/]{16}\$[A-Za-z0-9+/]{86}==`;
 const MIXED = `# top comment: keep\n\n${line7('ann', 'p')}\n  # indented note\n${line6('bob', 'p')}\r\n\r\n#end of bob\nno colon\n${line7('cy', 'p')}`;
 
 describe('passwd', () => {
+  it('refuses -U for a file of SCRAM keys and leaves it unchanged', async () => {
+    await tool(['-c', '-b', '-H', 'scram-sha-256', folder.at('pw'), 'ann', 'p']);
+    const before = text();
+    expect(await tool(['-U', folder.at('pw')])).toBe(1);
+    expect(text()).toBe(before);
+  });
+
   it('creates a file that only its owner can read', async () => {
     expect(await tool(['-c', '-b', folder.at('pw'), 'ann', 'a b$c:d'])).toBe(0);
     expect(await tool(['-b', folder.at('pw'), 'bob', 'pässwörd'])).toBe(0);
