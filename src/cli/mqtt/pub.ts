@@ -114,8 +114,13 @@ class Sender {
     this.limit = limit;
   }
 
+  /** The broker's Receive Maximum may be lower than the limit [MQTT-3.3.4-7]. */
+  private get full(): boolean {
+    return this.open >= Math.min(this.limit, this.client.serverProperties?.receiveMaximum ?? this.limit);
+  }
+
   async send(topic: string, payload: Buffer, options: IClientPublishOptions): Promise<void> {
-    while (this.open >= this.limit && this.failure === null) await this.change();
+    while (this.full && this.failure === null) await this.change();
     if (this.failure !== null) throw this.failure;
     this.open++;
     this.client.publish(topic, payload, options, (error) => {

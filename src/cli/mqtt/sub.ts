@@ -88,13 +88,16 @@ class Printer {
     });
   }
 
-  take(packet: IPublishPacket): void {
+  /** Returns false once an exit condition is met: the message must stay unacknowledged, for the next run. */
+  take(packet: IPublishPacket): boolean {
+    if (this.flags.retainedOnly === true && !packet.retain) this.end();
+    if (this.over) return false;
+    this.print(packet);
+    return true;
+  }
+
+  private print(packet: IPublishPacket): void {
     const { flags } = this;
-    if (this.over) return;
-    if (flags.retainedOnly === true && !packet.retain) {
-      this.end();
-      return;
-    }
     if (packet.retain && !flags.stale) return;
     if (flags.filterOut.some((filter) => matches(filter, packet.topic))) return;
     if (flags.removeRetained === true && packet.retain) this.client.publish(packet.topic, '', { retain: true, qos: 1 });
@@ -165,39 +168,37 @@ export async function sub(flags: SubFlags, io: Io, parts: SubParts): Promise<num
   const late = new Promise<number>((resolve) => {
     if (flags.timeout !== undefined) timer = setTimeout(() => resolve(TIMED_OUT), flags.timeout * 1000);
   });
+  const interrupted = Promise.race([signal.fired, late]);
+  const report = (code: number): number => {
+    if (code === TIMED_OUT && !settings.quiet) io.stderr.write('tidegate: timed out\n');
+    return code;
+  };
+  let cut = (): void => {};
   try {
     let finished: Promise<unknown> = Promise.resolve();
     const prepare = (client: MqttClient): void => {
       const printer = new Printer(flags, client, io, parts);
-      client.on('message', (_topic, _payload, packet) => printer.take(packet));
+      client.handleMessage = (packet, done) => done(printer.take(packet) ? undefined : new Error('not printed'));
+      cut = () => client.end(true);
       if (flags.exitAfterSub !== true) finished = printer.done;
     };
-    const { client, lost, close } = await Promise.race([
-      openClient(settings, true, io, prepare),
-      signal.fired.then(() => Promise.reject(new Stopped())),
-    ]);
-    try {
-      const again = (error: unknown): void => void io.stderr.write(`tidegate: ${errorText(error)}\n`);
-      client.on('connect', () => subscribe(client, filters, flags, settings).catch(again));
-      await Promise.race([subscribe(client, filters, flags, settings), lost]);
-      const code = await Promise.race([finished.then(() => 0), signal.fired, late, lost]);
-      if (code === TIMED_OUT && !settings.quiet) io.stderr.write('tidegate: timed out\n');
-      await close();
-      return code;
-    } finally {
-      client.end(true);
-    }
-  } catch (error) {
-    if (error instanceof Stopped) return 0;
-    throw error;
+    const opened = await Promise.race([openClient(settings, true, io, prepare), interrupted]);
+    if (typeof opened === 'number') return report(opened);
+    const { client, lost, close } = opened;
+    const again = (error: unknown): void => void io.stderr.write(`tidegate: ${errorText(error)}\n`);
+    client.on('connect', () => subscribe(client, filters, flags, settings).catch(again));
+    const early = await Promise.race([subscribe(client, filters, flags, settings), interrupted, lost]);
+    // close() would wait for the SUBACK.
+    if (typeof early === 'number') return report(early);
+    const code = report(await Promise.race([finished.then(() => 0), interrupted, lost]));
+    await close();
+    return code;
   } finally {
+    cut();
     clearTimeout(timer);
     signal.off();
   }
 }
-
-/** A signal arrived while connecting. */
-class Stopped extends Error {}
 
 export function registerSub(program: Command, context: Context): void {
   mqttOptions(program.command('sub'))

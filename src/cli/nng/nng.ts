@@ -59,6 +59,9 @@ async function sendBodies(
     first = false;
     if (over()) return;
   }
+  // Stopping the socket would cut off a slow peer.
+  const last = station.socket.receipt();
+  while (!over() && last.state() === 'waiting') await station.change();
 }
 
 async function* bodies(

@@ -35,7 +35,7 @@ async function nngAsk(options: NngAskOptions, io: Io): Promise<number> {
     while (!over() && station.peers === 0) await station.change();
     for (let i = 0; i < options.count && !over(); i++) if (!(await askOnce(station, body, options, io))) unanswered++;
   });
-  if (unanswered === 0) return code;
+  if (code !== 0 || unanswered === 0) return code;
   io.stderr.write(`tidegate: no answer within ${options.waitMs} ms\n`);
   return 1;
 }

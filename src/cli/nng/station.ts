@@ -113,12 +113,17 @@ export async function within(
 ): Promise<number> {
   const endMs = options.timeoutMs > 0 ? systemClock.mono() + options.timeoutMs : Number.POSITIVE_INFINITY;
   const over = (): boolean => systemClock.mono() >= endMs;
-  const ticks = setInterval(() => {
-    if (over()) station.wake();
-  }, 100);
+  let ticks: NodeJS.Timeout | undefined;
+  const late = new Promise<void>((resolve) => {
+    ticks = setInterval(() => {
+      station.wake();
+      if (over()) resolve();
+    }, 100);
+  });
   try {
     station.open(options);
-    await work(over);
+    // The work may be waiting for input, an interval or a reply, where it cannot see the deadline.
+    await Promise.race([work(over), late]);
   } finally {
     clearInterval(ticks);
     await station.socket.stop(STOP_MS);

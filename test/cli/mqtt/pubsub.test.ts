@@ -367,6 +367,28 @@ describe('sub', () => {
     qos: 0,
   };
 
+  it('leaves QoS 1 messages beyond -C in a persistent session', async () => {
+    const session = ['-c', '-i', topic, '-q', '1', '-t', `${topic}/x`];
+    await subscribe(...session, '-E');
+    for (const payload of ['1', '2', '3']) await publish('x', payload, { qos: 1 });
+    expect((await subscribe(...session, '-C', '1')).out).toBe('1\n');
+    expect((await subscribe(...session, '-C', '2', '-W', '3')).out).toBe('2\n3\n');
+  });
+
+  it.each([
+    ['CONNACK', ''],
+    ['SUBACK', '20020000'],
+  ])('obeys -W while it waits for %s', async (_packet, answer) => {
+    const server = createServer((socket) => {
+      socket.on('error', () => {}).once('data', () => socket.write(answer, 'hex'));
+    });
+    await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+    const { port } = server.address() as AddressInfo;
+    const result = await tide(['sub', '-h', '127.0.0.1', '-p', String(port), '-t', 'x', '-W', '1']);
+    server.close();
+    expect(result).toMatchObject({ code: 1, err: 'tidegate: timed out\n' });
+  });
+
   it('disconnects and exits with 0 at SIGTERM', async () => {
     const signals = new EventEmitter();
     const id = `term-${topic}`;
@@ -451,4 +473,9 @@ it('sub -F %J reports a payload that is not JSON and continues', async () => {
   const { code, out, err } = await subscribe('-t', `${topic}/a`, '-t', `${topic}/b`, '-C', '1', '-F', '%J');
   expect([code, JSON.parse(out).payload]).toEqual([0, 7]);
   expect(err).toContain('is not JSON');
+});
+
+it('pub stays within the Receive Maximum of the broker [MQTT-3.3.4-7]', async () => {
+  const result = await pub('-V', '5', '-q', '2', '-t', 'unwatched', '-n', '--repeat', '3000', '-M', '3000');
+  expect(result).toMatchObject({ code: 0, err: '' });
 });

@@ -37,6 +37,16 @@ describe('nng pub', () => {
     await sub.watch.until(() => sub.watch.bodies.length > 0);
     expect(Buffer.from(sub.watch.bodies[0], 'latin1').toString()).toBe('can:hé');
   });
+  test('obeys --timeout while standard input is silent', async () => {
+    const sub = await listening('sub0');
+    expect(await run(['pub', '--dial', sub.url, '--timeout', '200ms'], null).code).toBe(1);
+  });
+  test('does not report success while a stalled peer has not taken its messages', async () => {
+    const pull = await listening('pull0');
+    pull.socket.pause();
+    const data = ['--data', 'x'.repeat(30_000_000)];
+    expect(await run(['push', '--dial', pull.url, ...data, '--timeout', '3s']).code).toBe(1);
+  });
   test('sends --count times', async () => {
     const sub = await listening('sub0');
     const args = ['pub', '--dial', sub.url, '--topic', 't', '--data', 'x', '--count', '3', '--interval', '1ms'];
