@@ -240,8 +240,11 @@ function caList(flags: MqttFlags): (string | Buffer)[] | undefined {
   if (flags.cafile !== undefined) list.push(readTlsFile(flags.cafile));
   if (flags.capath !== undefined) {
     const folder = flags.capath;
-    const names = filesOf(folder).filter((name) => /\.(pem|crt|cer)$/i.test(name));
+    const names = filesOf(folder).filter((name) => /\.(pem|crt|cer)$|^[0-9a-f]{8}\.\d+$/i.test(name));
     for (const name of names) list.push(readTlsFile(path.join(folder, name)));
+    // Without any, Node.js would trust its built-in CAs.
+    if (list.length === 0 && flags.tlsUseOsCerts !== true)
+      throw new GatewayError('CLI-FAILED', `${folder} holds no certificate`);
   }
   if (flags.tlsUseOsCerts === true) list.push(...rootCertificates);
   return list.length > 0 ? list : undefined;

@@ -479,3 +479,8 @@ it('pub stays within the Receive Maximum of the broker [MQTT-3.3.4-7]', async ()
   const result = await pub('-V', '5', '-q', '2', '-t', 'unwatched', '-n', '--repeat', '3000', '-M', '3000');
   expect(result).toMatchObject({ code: 0, err: '' });
 });
+
+it('--capath without certificates is an error, not trust in the public CAs', async () => {
+  const result = await pub('--capath', mkdtempSync(path.join(folder, 'ca-')), '-t', 'x', '-n');
+  expect(result).toMatchObject({ code: 1, err: expect.stringContaining('holds no certificate') });
+});
