@@ -2,7 +2,7 @@
 // keep-alive connections. Built by gateway/on-demand.ts, loaded only when webhook is configured. Never blocks the
 // broker: the queue is bounded, and overflow is dropped and counted. 2xx means delivered; an unreachable or busy
 // service is retried with backoff; any other response drops the event. Source: NanoMQ's webhook block and bodies;
-// docs/rest-api.md.
+// docs/mqtt-bridges.md.
 //
 // Map (made by `make docs`):
 //   body.ts   Webhook request bodies in NanoMQ's format

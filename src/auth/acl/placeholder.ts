@@ -16,6 +16,7 @@ export interface Placeholder {
   readonly nameOf: (subject: Subject) => string;
 }
 
+/** As in mosquitto, a client gets no `pattern` line at all if any of these names contains + or #, used or not. */
 export const PLACEHOLDERS: readonly Placeholder[] = [
   { level: '%c', variable: 'clientid', nameOf: (subject) => subject.clientId },
   { level: '%u', variable: 'username', nameOf: (subject) => subject.username ?? '' },

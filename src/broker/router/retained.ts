@@ -1,6 +1,6 @@
 // Retained messages and their expiry. They have their own trie, so a filter finds them without a full scan.
 // Used by routes.ts; messages found are pulled one at a time, so a hundred thousand of them do not stall the loop.
-// Expiry is decided here alone: no reader gets an expired message, even before the sweep has removed it.
+// Enforces each message's `expiresAt`: no reader gets an expired one, even before the sweep has removed it.
 // Sources: MQTT 5.0 section 3.3.1.3, message expiry in 3.3.2.3.3.
 import { ownText } from '../../base/brief.ts';
 import type { Clock } from '../../base/clock.ts';

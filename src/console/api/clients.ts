@@ -33,34 +33,35 @@ const CLIENT_QUERY: readonly QueryParameter[] = [
   ...PAGE_QUERY,
 ];
 
+type SortValue = (client: ClientView) => string | number;
+
 /** The sortable fields. */
-const ORDERS: ReadonlyMap<string, (client: ClientView) => string | number> = new Map<
-  string,
-  (client: ClientView) => string | number
->([
-  ['client_id', (c) => c.clientId],
-  ['username', (c) => c.username ?? ''],
-  ['remote', (c) => c.remote],
-  ['listener', (c) => c.listener],
-  ['conn_state', (c) => (c.connected ? 0 : 1)],
-  ['proto_ver', (c) => c.version],
-  ['since', (c) => c.since],
-  ['subscriptions', (c) => c.subscriptions],
-  ['inflight', (c) => c.inflight],
-  ['queued', (c) => c.queued],
-  ['unsent_bytes', (c) => c.unsentBytes],
-  ['recv_msg', (c) => c.messagesIn],
-  ['send_msg', (c) => c.messagesOut],
-  ['dropped', (c) => c.dropped],
-]);
+const ORDERS = {
+  client_id: (c) => c.clientId,
+  username: (c) => c.username ?? '',
+  remote: (c) => c.remote,
+  listener: (c) => c.listener,
+  conn_state: (c) => (c.connected ? 0 : 1),
+  proto_ver: (c) => c.version,
+  since: (c) => c.since,
+  subscriptions: (c) => c.subscriptions,
+  inflight: (c) => c.inflight,
+  queued: (c) => c.queued,
+  unsent_bytes: (c) => c.unsentBytes,
+  recv_msg: (c) => c.messagesIn,
+  send_msg: (c) => c.messagesOut,
+  dropped: (c) => c.dropped,
+} satisfies Record<string, SortValue>;
+export type ClientSortKey = keyof typeof ORDERS;
+
 type Order = (a: ClientView, b: ClientView) => number;
 
 /** The comparator for `sort`, null if absent; ties are ordered by client id. */
 function readOrder(sort: string | undefined): Order | null | Answer {
   if (sort === undefined) return null;
   const down = sort.startsWith('-');
-  const by = ORDERS.get(down ? sort.slice(1) : sort);
-  if (by === undefined) return fail('query', `sort must be one of ${[...ORDERS.keys()].join(', ')}`);
+  const by = new Map<string, SortValue>(Object.entries(ORDERS)).get(down ? sort.slice(1) : sort);
+  if (by === undefined) return fail('query', `sort must be one of ${Object.keys(ORDERS).join(', ')}`);
   const sign = down ? -1 : 1;
   return (a, b) => {
     const x = by(a);

@@ -137,7 +137,7 @@ const EVENTS_QUERY: readonly QueryParameter[] = [
   { name: 'format', text: 'jsonl or csv: all of them as a file', type: 'string' },
 ];
 
-export function pastRoutes({ past, clock }: ConsoleOptions): ApiRoute[] {
+export function historyRoutes({ past, clock }: ConsoleOptions): ApiRoute[] {
   const control = past?.() ?? null;
   const none = (): Answer => fail('past');
   return [

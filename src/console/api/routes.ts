@@ -15,7 +15,7 @@ import { configurationRoutes } from './configuration.ts';
 import { delayedRoutes } from './delayed.ts';
 import { type EventFeed, eventRoutes } from './events.ts';
 import { healthRoutes } from './health.ts';
-import { pastRoutes } from './history.ts';
+import { historyRoutes } from './history.ts';
 import { messageRoutes } from './messages.ts';
 import { mqttBridgeRoutes } from './mqtt-bridges.ts';
 import { nngRoutes } from './nng-bridges.ts';
@@ -31,7 +31,7 @@ import { securityRoutes } from './security.ts';
 import { sessionRoutes } from './session.ts';
 import { settingRoutes } from './settings.ts';
 import { sparkplugRoutes } from './sparkplug.ts';
-import { apiRoutes } from './status.ts';
+import { statusRoutes } from './status.ts';
 import { topicRoutes } from './topics.ts';
 import { userRoutes } from './users.ts';
 
@@ -51,7 +51,7 @@ export function allRoutes({ options, access, audit, feed, process }: RouteParts)
   const routes: ApiRoute[] = [
     ...healthRoutes(options),
     ...adminRoutes(options, audit),
-    ...apiRoutes(options, process, () => routes),
+    ...statusRoutes(options, process, () => routes),
     ...clientRoutes(options),
     ...publishRoutes(options),
     ...messageRoutes(options),
@@ -65,7 +65,7 @@ export function allRoutes({ options, access, audit, feed, process }: RouteParts)
     ...quotaRoutes(options),
     ...topicRoutes(options),
     ...sparkplugRoutes(options),
-    ...pastRoutes(options),
+    ...historyRoutes(options),
     ...recordingRoutes(options),
     ...replayRoutes(options),
     ...eventRoutes(feed),

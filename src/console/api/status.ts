@@ -170,7 +170,7 @@ function index(routes: readonly ApiRoute[]): Answer<TypeOf<typeof INDEX_ENTRY>[]
 }
 
 /** @param all returns the complete route list, for the index */
-export function apiRoutes(
+export function statusRoutes(
   options: ConsoleOptions,
   process: ProcessMetrics,
   all: () => readonly ApiRoute[],

@@ -1,7 +1,7 @@
 // Clients page: search, sorting, paging, details and disconnect. Details show subscriptions, in-flight and queued
 // messages, and the last error.
 import { useEffect, useState } from 'preact/hooks';
-import type { ClientJson, SubscriptionJson } from '../../api/clients.ts';
+import type { ClientJson, ClientSortKey, SubscriptionJson } from '../../api/clients.ts';
 import type { MetaJson, PageJson } from '../../api/paging.ts';
 import { call, can, escaped, fetchData, query } from '../lib/api.ts';
 import { bytes, count, date, duration } from '../lib/format.ts';
@@ -32,7 +32,7 @@ const EVERY_MS = 5000;
 const TYPING_MS = 250;
 
 interface Column {
-  readonly key: keyof ClientJson;
+  readonly key: ClientSortKey;
   readonly title: string;
   readonly number?: boolean;
   readonly cell: (client: ClientJson) => string;
