@@ -135,7 +135,7 @@ function speed(folder: string, sync: string, found: Findings): void {
   } catch (error) {
     found.fail(`${folder}: ${systemErrorText(error)}`, 'the store cannot be written there');
   } finally {
-    rmSync(file, { force: true });
+    if (existsSync(file)) rmSync(file);
   }
 }
 
