@@ -203,6 +203,7 @@ export class EmbeddedGateway {
     while (this.held !== null) await this.held;
     const bytes = typeof payload === 'string' ? Buffer.from(payload) : payload;
     const { qos = 0, retain = false, properties = null } = options;
+    checkQos(qos);
     if (properties !== null) checkProperties(properties);
     this.gateway.turn.enter();
     let outcome: ReturnType<LocalClient['publish']>;
@@ -224,6 +225,7 @@ export class EmbeddedGateway {
   subscribe(topicFilter: string, handler: Handler, options: SubscribeOptions = {}): () => void {
     if (!isTopicFilter(topicFilter))
       throw new GatewayError('CLI-USAGE', `not a topic filter: ${JSON.stringify(topicFilter)}`);
+    checkQos(options.qos ?? 0);
     const client = this.attached();
     const subscription: LocalSubscription = {
       topicFilter,
@@ -346,4 +348,8 @@ function checkProperties(properties: Properties): void {
     if (value !== undefined && !isMessageProperty(name, value))
       throw new GatewayError('CLI-USAGE', `invalid message property: ${JSON.stringify(name)}`);
   }
+}
+
+function checkQos(qos: unknown): void {
+  if (qos !== 0 && qos !== 1 && qos !== 2) throw new GatewayError('CLI-USAGE', 'qos must be 0, 1 or 2');
 }

@@ -99,6 +99,8 @@ describe('embedded gateway', () => {
     gateway = createGateway({ tree: { listeners: { tcp: { bind: '127.0.0.1:0' } } } });
     await gateway.start();
     await expect(gateway.publish('a/#', 'x')).rejects.toThrow(GatewayError);
+    await expect(gateway.publish('a', 'x', { qos: 3 as 2 })).rejects.toThrow('qos must be');
+    expect(() => gateway?.subscribe('a', () => {}, { qos: -1 as 0 })).toThrow('qos must be');
     expect(() => gateway?.subscribe('a/#/b', () => {})).toThrow(GatewayError);
   });
 
