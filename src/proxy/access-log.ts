@@ -130,6 +130,7 @@ export class AccessLog {
   private waitingBytes = 0;
   private writing = false;
   private failing = false;
+  private onIdle: (() => void) | null = null;
 
   /** `onError` is called only for the first of consecutive failures. */
   constructor(file: string, rotation: LogRotation, lost: Cell, onError: (text: string) => void) {
@@ -172,6 +173,11 @@ export class AccessLog {
     // A pending write still uses the old descriptor, so close it afterwards.
     if (this.writing) this.closing.push(old);
     else if (old >= 0) closeSync(old);
+  }
+
+  /** Resolves when no write is under way; close() would overtake one. For one caller at a time. */
+  async idle(): Promise<void> {
+    if (this.writing) await new Promise<void>((resolve) => (this.onIdle = resolve));
   }
 
   /** Flushes and closes. Never throws. */
@@ -217,6 +223,7 @@ export class AccessLog {
       this.writing = false;
       for (const old of this.closing.splice(0)) closeSync(old);
       this.writeNext();
+      if (!this.writing) this.onIdle?.();
     });
   }
 

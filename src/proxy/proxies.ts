@@ -45,6 +45,8 @@ export class Proxies implements Service {
   }
 
   async stop(deadlineMs: number): Promise<void> {
+    const { clock } = this.parts;
+    const endMs = clock.mono() + deadlineMs;
     const all = [...this.entrances.values(), ...this.retired.keys()];
     await Promise.all(all.map((entrance) => entrance.stop(deadlineMs)));
     for (const { name } of [...this.options.proxies, ...this.retired.values()])
@@ -53,6 +55,13 @@ export class Proxies implements Service {
     this.retired.clear();
     for (const pool of this.pools.values()) pool.stop();
     this.pools.clear();
+    await new Promise<void>((resolve) => {
+      const timer = clock.after(Math.max(0, endMs - clock.mono()), resolve);
+      void Promise.all([...this.logs.values()].map((log) => log.idle())).then(() => {
+        timer.cancel();
+        resolve();
+      });
+    });
     for (const log of this.logs.values()) log.close();
     this.logs.clear();
   }

@@ -1,5 +1,7 @@
 // Whole gateways whose proxies lead to test servers: plain bytes, several proxies and pools, PROXY protocol in and out,
 // TLS on both sides.
+
+import { pbkdf2 } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
@@ -156,19 +158,17 @@ proxy.p { bind = "127.0.0.1:${port}", proxy_protocol = true, proxy_protocol_from
     const came = async (info: TlsInfo | null) =>
       (await ask(port, Buffer.concat([header(info), CONNECT]))).split(' ')[0];
     expect([await came(tls), await came({ ...tls, peer: null }), await came(null)]).toEqual(['pumps', 'rest', 'rest']);
+    // Keeps the thread pool busy, so that the first line is still being written when the proxy stops.
+    for (let n = 0; n < 4; n++) pbkdf2('', '', 50_000, 64, 'sha512', () => {});
     await made.stop();
     const told = { ssl_protocol: 'TLSv1.3', ssl_cipher: 'AES', ssl_alpn_protocol: 'mqtt', ssl_client_serial: null };
     const lines = readFileSync(log, 'utf8').trim().split('\n');
     rmSync(path.dirname(log), { recursive: true });
-    // A line is written when its session ends, in any order.
-    expect(lines).toHaveLength(3);
-    expect(lines.map((line) => JSON.parse(line) as unknown)).toEqual(
-      expect.arrayContaining([
-        { ...told, ssl_client_verify: 'SUCCESS', cert_cn: 'pump-7', clientid: 'dev' },
-        { ...told, ssl_client_verify: 'NONE', cert_cn: null, clientid: 'dev' },
-        expect.objectContaining({ ssl_protocol: null, ssl_client_verify: null, cert_cn: null }),
-      ]),
-    );
+    expect(lines.map((line) => JSON.parse(line) as unknown)).toEqual([
+      { ...told, ssl_client_verify: 'SUCCESS', cert_cn: 'pump-7', clientid: 'dev' },
+      { ...told, ssl_client_verify: 'NONE', cert_cn: null, clientid: 'dev' },
+      expect.objectContaining({ ssl_protocol: null, ssl_client_verify: null, cert_cn: null }),
+    ]);
   });
 
   it('is trusted at a proxy from named networks only, and a reload changes which', async () => {
