@@ -53,7 +53,7 @@
 //   ask.ts        Relays MQTT requests to a local process (type req)
 //   backlog.ts    Ordered queue of one bridge's frames while its peers are offline or slow
 //   bridge.ts     One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs
-//   forward.ts    One `forwards` rule as a broker receiver: filters messages and turns them into frames
+//   forward.ts    Decides by loop, rate, retain flag and origin whether a `forwards` rule sends a message
 //   heads.ts      A cache from the head of a frame (topic part and delimiter) to its meaning
 //   in.ts         The receiving half of an NNG bridge: parses frames and publishes them to MQTT
 //   incoming.ts   Computes the topic and payload for a frame that matched a `subscription` rule

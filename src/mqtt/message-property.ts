@@ -1,4 +1,4 @@
-// Checks message properties that did not pass the decoder: those from REST, the library and hooks. The encoder must
+// Validates message properties from REST, the library and hooks. The encoder must
 // never meet a value that it cannot write. Source: MQTT 5.0 sections 1.5.4, 1.5.6 and 3.3.2.3.
 
 import { PUBLISH } from './packet-type.ts';

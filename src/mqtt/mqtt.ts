@@ -5,13 +5,13 @@
 //   arrival.ts           Converts an Arrival (how a client connected) to and from JSON
 //   client-id.ts         Client Identifiers that no client can have
 //   filter-receiver.ts   The receiver for one of several topic filters that may overlap
-//   message-property.ts  Checks message properties that did not pass the decoder: those from REST
-//   message.ts           The two forms of an Application Message
+//   message-property.ts  Validates message properties from REST, the library and hooks
+//   message.ts           An Application Message as Publication (borrowed) or Message (kept), and its Hold
 //   packet-type.ts       Control Packet types: the high four bits of the first byte (MQTT 5.0 section 2.1.2)
 //   packet.ts            The Control Packets of MQTT 3.1, 3.1.1 and 5.0 as plain objects
 //   property.ts          The table of MQTT 5.0 properties (section 2.2.2.2)
 //   reason.ts            MQTT 5.0 reason codes (section 2.4) and their equivalents for older clients
-//   template.ts          Topic templates
+//   template.ts          Fills parts of a message into a topic template
 //   topic.ts             Topic Names and Topic Filters: validation, levels, shared subscriptions and matching
 //   traceparent.ts       A message's W3C Trace Context, carried in the MQTT 5.0 User Property traceparent
 //   varint.ts            The Variable Byte Integer (MQTT 5.0 section 1.5.5)

@@ -35,7 +35,7 @@
 //   certificate.ts      TLS contexts and peer certificates
 //   der.ts              A minimal ASN.1 DER reader for revocation lists: one-byte tags and definite lengths
 //   examine.ts          Inspects a TLS server's certificate: names, validity and whether it would be trusted
-//   handshake-turns.ts  TLS handshakes take turns
+//   handshake-turns.ts  Paces TLS handshakes
 //   https.ts            TLS for the console's HTTPS server, with the same rules as listeners
 //   psk.ts              TLS pre-shared keys: parses a listener's identity file and hexadecimal keys
 //   reason.ts           Maps OpenSSL and Node handshake errors to stable reasons for metrics and logs

@@ -102,7 +102,7 @@ interface Coming {
   readonly remoteAddress?: string;
 }
 
-const PATIENCE_MS = 5000;
+const PATIENCE_MS = 10_000;
 const NOBODY = { kind: 'server', clientId: '', username: null, bridge: null } as const;
 
 export class Room {

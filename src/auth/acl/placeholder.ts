@@ -1,7 +1,7 @@
 // The placeholders of access rules: each stands for a name of the client. Used by file.ts, tree.ts, rules.ts and
 // accounts/judge.ts, which decide what a missing or unsafe name means in their language.
 
-/** The parts of an Identity that rules use. */
+/** The names that placeholders stand for. */
 export interface Subject {
   readonly clientId: string;
   readonly username: string | null;
@@ -12,7 +12,10 @@ export interface Placeholder {
   readonly level: string;
   /** In acl.rules, as ${variable} anywhere in a topic (NanoMQ). */
   readonly variable: string;
-  /** Empty if the client has no such name. Untrusted: may contain / + # and $. */
+  /**
+   * Untrusted: may contain / + # and $. Empty if the client has no such name: ACL files and acl.rules then skip the
+   * rule, even a denial; roles deny.
+   */
   readonly nameOf: (subject: Subject) => string;
 }
 

@@ -1,5 +1,5 @@
-// One `forwards` rule as a broker receiver: filters messages and turns them into frames. Filters by loop, rate, retain
-// flag and origin. Made by out.ts, which sends or queues the frames.
+// Decides by loop, rate, retain flag and origin whether a `forwards` rule sends a message. A broker receiver, made by
+// out.ts, which sends or queues the frames.
 import type { LocalReceiver } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -52,6 +52,7 @@ export class ForwardRule implements LocalReceiver {
     return this.out.stores;
   }
 
+  /** The fast path skips receive(), so any option that acts on each message must turn it off here. */
   receiveRun(publication: Publication, start: number, end: number): void {
     if (publication.origin.bridge !== null || this.rate !== null || !this.outgoing.plain) {
       for (let at = start; at < end; ) {

@@ -1,4 +1,4 @@
-// TLS handshakes take turns. Each costs milliseconds of the event loop inside OpenSSL, as soon as its bytes are read;
+// Paces TLS handshakes. Each costs milliseconds of the event loop inside OpenSSL, as soon as its bytes are read;
 // hundreds that arrive together would stop all traffic for seconds. So while many are pending, only a few of their
 // sockets are read in each round of the loop. Used by tls.ts and https.ts.
 import type { Socket } from 'node:net';
