@@ -60,6 +60,13 @@ test("NanoMQ's short bridge rules are read in both formats", () => {
   expect(config(hocon).bridges.mqtt).toMatchObject([wanted]);
 });
 
+test.each([
+  ['key', `bridge.mqtt.x${'.a'.repeat(70)}=1`],
+  ['value', `acl.rule.1={"permit":"deny","a":${'['.repeat(70)}${']'.repeat(70)}}`],
+])('a NanoMQ %s that nests too deeply is refused at its line', (_, line) => {
+  expect(() => fromNanomq(`${OLD_BRIDGE}${line}\n`)).toThrow('nanomq.conf:3:1');
+});
+
 test('a bridge line without a name is reported', () => {
   expect(fromNanomq('bridge.mqtt.address=tcp://far.test:1883\n').err).toContain('bridge.mqtt.address');
 });

@@ -25,6 +25,9 @@ const OWN = anyKey(
 
 const SWITCH = /(?:[._]enable|allow_anonymous|bridge_mode|clean_start|verify_peer|fail_if_no_peer_cert)$/;
 
+/** Of a key, and of the JSON in a value. Together they stay below the depth that a HOCON file may have. */
+const MOST_LEVELS = 24;
+
 const LOOK_LINES = 600;
 
 /** Whether a text is in this format: only assignments, with at least one key that NanoMQ's HOCON files lack. */
@@ -161,6 +164,7 @@ function placeLine(key: string, line: Line, root: BlockNode, report: Report): vo
   const place = PLACES.find(([pattern]) => pattern.test(key))?.[1];
   if (place === undefined) report.change(line.at, key, 'not carried over: unknown NanoMQ key');
   else if (key.includes(FORBIDDEN_KEY)) report.invalid(line.at, key, 'this name cannot be used');
+  else if (key.split('.').length > MOST_LEVELS) report.invalid(line.at, key, `more than ${MOST_LEVELS} levels`);
   else place(line, root, key, report);
 }
 
@@ -235,11 +239,13 @@ function jsonNode(text: string, at: Position): Node | null {
   }
 }
 
-function fromJson(value: unknown, at: Position): Node {
-  if (Array.isArray(value)) return { kind: 'list', items: value.map((item) => fromJson(item, at)), at };
+function fromJson(value: unknown, at: Position, depth = 0): Node {
+  if (depth > MOST_LEVELS) throw new RangeError('too deep');
+  if (Array.isArray(value)) return { kind: 'list', items: value.map((item) => fromJson(item, at, depth + 1)), at };
   if (typeof value === 'object' && value !== null) {
     const block = blockNode(at);
-    for (const [key, inner] of Object.entries(value)) block.fields.set(key, { at, value: fromJson(inner, at) });
+    for (const [key, inner] of Object.entries(value))
+      block.fields.set(key, { at, value: fromJson(inner, at, depth + 1) });
     return block;
   }
   const plain = typeof value === 'number' || typeof value === 'boolean' || value === null ? value : String(value);
