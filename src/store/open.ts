@@ -30,7 +30,7 @@ import {
   SqliteError,
 } from './driver.ts';
 import { headerDamage } from './header.ts';
-import { APPLICATION_ID, FORMAT_VERSION, isOurs } from './schema.ts';
+import { APPLICATION_ID, FORMAT_VERSION, isOurs, missingColumn } from './schema.ts';
 
 export interface OpenOptions {
   readonly path: string;
@@ -194,8 +194,8 @@ export function identify(db: Database, path: string): number {
   if (tables === 0 && application === 0) return 0;
   const ours = isOurs(db);
   if (application !== APPLICATION_ID && !ours) throw new OpenError(`${path} is a database of another program`);
-  // The version is also stored in a table; a mismatch means that the header is damaged.
-  const noted = ours ? Number(db.prepare('SELECT CAST(max(version) AS REAL) FROM format', true).get([])?.[0] ?? 0) : 0;
+  // The version is also the key of a table; a mismatch means that the header is damaged.
+  const noted = ours ? Number(db.prepare('SELECT CAST(max(rowid) AS REAL) FROM format', true).get([])?.[0] ?? 0) : 0;
   const newer = version > FORMAT_VERSION && (version === noted || version <= FORMAT_VERSION + PLAUSIBLE_STEPS);
   if (application !== APPLICATION_ID || (version !== noted && !newer)) {
     throw new OpenError(`${path} is damaged (its header says format ${version}, its tables ${noted})`, undefined, true);
@@ -211,8 +211,10 @@ export function identify(db: Database, path: string): number {
 /** A larger store is not checked at the start, which would take minutes; its damage shows when a page is read. */
 const CHECKED_BYTES = 16 * 1024 * 1024;
 
-/** Checks every page of a small store, or of one that is about to be migrated. Throws SqliteError. */
+/** Checks the columns, and every page of a small store or of one that is about to be migrated. Throws SqliteError. */
 export function checkPages({ db, pageBytes, version }: OpenDatabase): void {
+  const missing = missingColumn(db, version);
+  if (missing !== null) throw new SqliteError(SQLITE_CORRUPT, `the column ${missing} is missing`);
   if (version === 0 || (version === FORMAT_VERSION && number(db, 'page_count') * pageBytes > CHECKED_BYTES)) return;
   const found = db.prepare('PRAGMA quick_check(1)', true).all([])[0]?.[0];
   if (found !== 'ok') throw new SqliteError(SQLITE_CORRUPT, String(found).replaceAll('\n', ' '));

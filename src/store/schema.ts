@@ -94,3 +94,15 @@ export function isOurs(db: Database): boolean {
   const found = db.prepare(`SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name IN (${names})`, true);
   return Number(found.get([])?.[0] ?? 0) === 6;
 }
+
+/** The first column of format `version` that the file lacks. To SQLite, a damaged name is just another name. */
+export function missingColumn(db: Database, version: number): string | null {
+  const has = db.prepare('SELECT count(*) FROM pragma_table_info(?) WHERE name = ?', true);
+  for (const statement of MIGRATIONS.slice(0, version).join(';').split(';')) {
+    const table = /TABLE (\w+)/.exec(statement)?.[1];
+    if (table === undefined) continue;
+    for (const [, column] of statement.matchAll(/(\w+) (?:INTEGER|TEXT|BLOB)/g))
+      if (Number(has.all([table, column])[0][0]) === 0) return `${table}.${column}`;
+  }
+  return null;
+}

@@ -79,6 +79,19 @@ test('a flipped bit in a queued topic costs its block, which is counted and logg
   expect(readdirSync(dirname(path)).filter((name) => name.includes('bad'))).toEqual([]);
 });
 
+test.each(['client_id TEXT', 'options INTEGER', 'queued_at INTEGER', 'marks BLOB', 'version INTEGER'])(
+  'a damaged name of the column %s costs nothing',
+  async (text) => {
+    const path = await filled(1000, 200);
+    writeFileSync(path, readFileSync(path, 'latin1').replaceAll(text, `z${text.slice(1)}`), 'latin1');
+    const again = await opened(path);
+    expect(again.stored).toContain('STO-DAMAGED');
+    expect(again.restored.sessions.map((s) => [s.session.clientId, s.subscriptions.length])).toEqual([['device', 1]]);
+    expect(again.restored.retained).toHaveLength(2);
+    expect(await delivered(again)).toHaveLength(1000);
+  },
+);
+
 test.each(['retained/topic/one', 'filter/of/the/device'])('a flipped high bit in %s costs that row', async (text) => {
   const path = await filled(10, 10);
   flip(path, text);
