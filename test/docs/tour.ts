@@ -1,8 +1,8 @@
 // Runs the sessions that a page shows: `console` blocks with lines "(one)$ command" or "$ command", each followed by
 // its output. "..." stands for any text in a line, and alone for any lines. `hocon` blocks named by a first line "#
-// file NAME" are written. The commands of one terminal follow each other; one that still runs is interrupted by the
-// next of its terminal. Used by tours.test.ts and `make newcomer`, in its own network namespace, so that the usual
-// ports are free. Prints each command.
+// file NAME" are written. The commands of one terminal follow each other: each must exit before the next, unless that
+// is "# Ctrl-C". Used by tours.test.ts and `make newcomer`, in its own network namespace, so that the usual ports are
+// free. Prints each command.
 // Usage: tsx tour.ts PAGE FOLDER [shell words that run tidegate, instead of dist/main.js]
 import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
@@ -17,6 +17,8 @@ const MOST_MS = 60_000;
 const MOST_START_MS = Number(process.env.TOUR_START_MS ?? 10_000);
 /** Delay after a long-running command has connected, before the next command of another terminal. */
 const SETTLE_MS = 1000;
+/** How a page interrupts the running command of a terminal. */
+const INTERRUPT = '# Ctrl-C';
 
 export interface Command {
   readonly terminal: string;
@@ -155,6 +157,7 @@ class Running {
   async end(): Promise<void> {
     await Promise.race([this.ended, pause(MOST_MS, undefined, { ref: false })]);
     await this.asShown();
+    if (!this.hasEnded) throw new Error(`$ ${this.command.text}\nstill runs, and the page shows no ${INTERRUPT}`);
   }
 
   /** A silent sender, such as nngcat, stays connected for a moment after its message has arrived. */
@@ -209,10 +212,10 @@ export async function runTour(
       const here: Running[] = [];
       for (const command of block.commands) {
         const last = terminals.get(command.terminal);
-        if (last !== undefined) {
-          await last.asShown();
-          await last.interrupt();
-        }
+        if (command.text === INTERRUPT) {
+          await last?.asShown();
+          await last?.interrupt();
+        } else await last?.end();
         log(`${command.terminal === '' ? '' : `(${command.terminal})`}$ ${command.text}`);
         const running = new Running(command, folder, env);
         terminals.set(command.terminal, running);
