@@ -57,10 +57,20 @@ function row(scenario: Scenario, ours: readonly Sample[], bare: readonly Sample[
   return `| ${cells.join(' | ')} |`;
 }
 
-/** Describes the programs, the machine and its prior load: on a busy machine, figures are low and ratios imprecise. */
+/** Clock ticks since boot: all of them, and those that the host of a virtual machine gave to others. */
+function ticks(): { all: number; stolen: number } {
+  const fields = readFileSync('/proc/stat', 'utf8').split(/\s+/, 9).slice(1).map(Number);
+  return { all: fields.reduce((sum, field) => sum + field), stolen: fields[7] };
+}
+
+const ticksAtStart = ticks();
+
+/** Describes the programs, the machine and its other load: on a busy machine, figures are low and ratios imprecise. */
 function machine(load: number): string {
+  const now = ticks();
+  const steal = (100 * (now.stolen - ticksAtStart.stolen)) / (now.all - ticksAtStart.all);
   const cpu = os.cpus()[0]?.model.trim() ?? 'unknown processor';
-  return `${os.cpus().length} cores (${cpu}), ${Math.round(os.totalmem() / 2 ** 30)} GB, Linux ${os.release().split('-')[0]}, Node.js ${process.version}, load average ${load.toFixed(1)} before`;
+  return `${os.cpus().length} cores (${cpu}), ${Math.round(os.totalmem() / 2 ** 30)} GB, Linux ${os.release().split('-')[0]}, Node.js ${process.version}, load average ${load.toFixed(1)} before, steal time ${steal.toFixed(1)} %`;
 }
 
 const HEAD = [
