@@ -44,6 +44,15 @@ describe('tidegate init', () => {
     expect((await run('init', 'local', '-o', file, '--force')).code).toBe(0);
   });
 
+  it.each(['central', 'rabbitmq', 'nats'])('%s with a server without TLS has no warning', async (kind) => {
+    const file = path.join(folder, `plain-${kind}.conf`);
+    const { out } = await run('init', kind, '-o', file, '--server', 'mqtt-tcp://b.local:1883');
+    expect(out).toContain(`in ${file}: clientid, topics`);
+    const io = fakeIo();
+    expect(await check({ config: file }, io, { env: {}, cwd: folder })).toBe(0);
+    expect(io.stderr.text()).toBe('');
+  });
+
   it('accepts the address of a central broker, and refuses other arguments', async () => {
     expect((await run('init', 'central', '--server', 'tls+mqtt-tcp://b.local:8883')).out).toContain(
       'server    = "tls+mqtt-tcp://b.local:8883"',

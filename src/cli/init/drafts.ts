@@ -25,7 +25,7 @@ const STORE = `
 # Acknowledged data is on disk: sessions, queued and retained messages survive a restart and a power cut.
 persistence {
   path = "data/tidegate.db"
-  # Maximum database size; when it is full, new QoS 1 and 2 messages are refused, not lost.
+  # Maximum database size, which bounds every queue. 1GB holds about three million messages of 200 bytes.
   max_size = 1GB
 }
 `;
@@ -103,7 +103,7 @@ bridges.nng.pair.ekuiper {
 log { level = info }
 `;
 
-const CENTRAL = `# An edge gateway: forwards to a central broker over TLS and queues while the link is down.
+const CENTRAL = `# An edge gateway: forwards to a central broker and queues while the link is down.
 ${HEAD}
 # Local devices. For devices on the network, set "0.0.0.0:1883" and enable users below.
 listeners.tcp { bind = "127.0.0.1:1883" }
@@ -124,13 +124,11 @@ bridges.mqtt.central {
   # Queue QoS 0 messages too. The queue may fill most of the store; then the oldest messages make room.
   retry_qos_0 = true
 
-  ssl {
-    # The certificate authority of the broker, PEM. Without this line: those of the system.
-    # cacertfile = "central-ca.pem"
-    # A client certificate, if the broker requires one.
-    # certfile = "edge-1.pem"
-    # keyfile  = "edge-1.key"
-  }
+  # For TLS: the certificate authority of the broker, PEM. Without this line: those of the system.
+  # ssl.cacertfile = "central-ca.pem"
+  # A client certificate, if the broker requires one.
+  # ssl.certfile = "edge-1.pem"
+  # ssl.keyfile  = "edge-1.key"
 
   # Publish local topics under plants/edge-1 at the broker, and receive commands from there.
   forwards     = [ { local_topic = "sensor/#", remote_topic = "plants/edge-1/sensor/#", qos = 1 } ]

@@ -51,7 +51,7 @@ function draft(kind: DraftKind, server: string | undefined): { text: string; nex
   if (server === undefined) return { text, next };
   if (!/^[a-z0-9+-]{2,20}:\/\/[^\s"\\]{1,300}$/.test(server))
     throw usage(`--server expects a URL such as ${SERVER}, not "${server}"`);
-  return { text: text.replace(example, () => server), next };
+  return { text: text.replace(example, () => server), next: next.map((step) => step.replace('server, ', '')) };
 }
 
 export function registerInit(program: Command, context: Context): void {

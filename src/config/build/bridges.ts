@@ -338,7 +338,7 @@ function mqttTls(block: MqttKeys, kind: BrokerUrl['kind'] | null, sink: Sink): T
   const { ssl } = block;
   if (kind !== 'tls' && kind !== 'wss') {
     if (ssl?.enable && kind !== 'quic')
-      sink.doubt(block, 'ssl', 'no effect with this server; tls+mqtt-tcp:// speaks TLS');
+      sink.doubt(block, 'ssl', 'has no effect: for TLS, the server must begin with tls+mqtt-tcp:// or wss://');
     return null;
   }
   if (ssl === null || !ssl.enable) return DEFAULT_TLS;

@@ -148,7 +148,7 @@ function checkService(
   const { url, tls } = block;
   checkHttpUrl(block, url, sink);
   if (tls !== null && !url.startsWith('https:'))
-    sink.doubt(block, 'tls', 'no effect with this url; https:// speaks TLS');
+    sink.doubt(block, 'tls', 'has no effect: for TLS, the url must begin with https://');
   if (tls !== null && tls.cert !== null && tls.key === null) sink.refuse(tls, 'key', 'is required together with cert');
 }
 
