@@ -218,7 +218,9 @@ export class CtlClient {
       });
     } catch (error) {
       const cause = error instanceof GatewayError ? (error.cause ?? error) : error;
-      throw new GatewayError('CLI-FAILED', `${this.address} does not answer: ${systemErrorText(cause)}`, cause);
+      const refused = (cause as NodeJS.ErrnoException).code === 'ECONNREFUSED';
+      const hint = refused ? '; ctl needs a running gateway with an http_server block' : '';
+      throw new GatewayError('CLI-FAILED', `${this.address} does not answer: ${systemErrorText(cause)}${hint}`, cause);
     }
   }
 
