@@ -11,8 +11,11 @@ export SOURCE_DATE_EPOCH
 copy() { # FOLDER
   mkdir -p "$1"
   git -C "$root" ls-files -z --cached --others --exclude-standard | tar -C "$root" --null --files-from=- --ignore-failed-read -cf - | tar -C "$1" -xf -
-  # Link the files: a package resolved from another location would get a different path.
-  cp -al "$root/node_modules" "$1/" 2>/dev/null || cp -a "$root/node_modules" "$1/"
+  # Link the files: a package resolved from another location would get a different path. Other hidden folders are left
+  # out, since running tests create and delete them.
+  local packages=("$root"/node_modules/{*,.bin,.package-lock.json})
+  mkdir "$1/node_modules"
+  cp -al "${packages[@]}" "$1/node_modules" 2>/dev/null || cp -a --remove-destination "${packages[@]}" "$1/node_modules"
 }
 
 one() { # FOLDER: runs in a subshell of its own

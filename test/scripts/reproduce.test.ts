@@ -15,13 +15,14 @@ const reason = wanted
 describe.skipIf(reason !== '')(`a release${reason}`, () => {
   it('built twice is byte-identical', () => {
     const env = { ...process.env, ARCHS: 'all' };
-    const { stdout, status } = spawnSync('scripts/release/reproduce.sh', {
+    const { stdout, stderr, status } = spawnSync('scripts/release/reproduce.sh', {
       cwd: ROOT,
       env,
       encoding: 'utf8',
       timeout: 570_000,
     });
-    expect({ status, differs: stdout.match(/^DIFFERS .*$/gm) }).toEqual({ status: 0, differs: null });
+    const differs = stdout.match(/^DIFFERS .*$/gm);
+    expect({ status, differs }, stderr.slice(0, 2000)).toEqual({ status: 0, differs: null });
     const same = [...stdout.matchAll(/^same +(.*)$/gm)].map(([, name]) => name.replace(/\d+\.\d+\.\d+/, '*'));
     expect(same).toEqual(['SHA256SUMS', 'tidegate-*.tgz', 'tidegate-slim_*_all.deb', 'tidegate.cdx.json']);
   }, 600_000);
