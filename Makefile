@@ -125,7 +125,7 @@ docs: setup ## write etc/*.reference.*, docs/reference and the pages on moving i
 site: setup ## the documentation as a site in dist/docs, which the console serves at /docs
 	npx tsx scripts/site/site.ts
 
-pictures: setup ## take the screenshots for docs/guides/console.md, one per console page (Chromium)
+pictures: build ## take the screenshots for docs/guides/console.md, one per console page (Chromium)
 	npx tsx scripts/docs/pictures.ts
 
 drawings: ## render docs/drawings/*.dot as SVG (Graphviz)

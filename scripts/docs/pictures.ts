@@ -1,15 +1,14 @@
 // `make pictures`: the screenshots of docs/guides/console.md, one for each page of the console, as WebP in
 // docs/console/. A gateway with bridges, clients and traffic is started on loopback ports and opened in Chromium. Not
 // part of `make docs`: screenshots differ from run to run. The language button needs a Chinese font.
-import { execFileSync } from 'node:child_process';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import path from 'node:path';
+import { createInterface } from 'node:readline';
 import mqtt, { type MqttClient } from 'mqtt';
 import { chromium, type Page } from 'playwright-core';
-import { systemClock } from '../../src/base/clock.ts';
-import { loadConfig } from '../../src/config/load.ts';
-import { createGateway } from '../../src/gateway/gateway.ts';
 import { PLANT } from '../../test/harness/sparkplug.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');
@@ -48,20 +47,28 @@ upstreams.servers { servers = [ { addr = "127.0.0.1:{far}" }, { addr = "127.0.0.
 proxy.front { bind = "127.0.0.1:0", default = "servers" }
 `;
 
-type Gateway = ReturnType<typeof createGateway>;
+interface Gateway {
+  readonly port: number;
+  readonly http: string;
+  stop(): Promise<void>;
+}
 
-async function start(folder: string, name: string, conf: string): Promise<{ gateway: Gateway; http: string }> {
-  const file = path.join(folder, name);
-  writeFileSync(file, conf.replaceAll('{dir}', folder));
-  const load = (set?: readonly string[], kept?: string): ReturnType<typeof loadConfig> =>
-    loadConfig({ file, set, env: {}, cwd: folder, kept });
-  let http = '';
-  const log = (_level: string, id: string, fields?: Readonly<Record<string, unknown>>): void => {
-    if (id === 'GW-READY') http = String(fields?.http ?? '');
+/** Runs the built command, so that the console shows the memory and processor time of a gateway alone. */
+async function start(folder: string, name: string, conf: string): Promise<Gateway> {
+  writeFileSync(path.join(folder, name), conf.replaceAll('{dir}', folder));
+  const words = [path.join(ROOT, 'dist/main.js'), 'start', '-c', name];
+  const child = spawn(process.execPath, words, { cwd: folder, stdio: ['ignore', 'pipe', 'inherit'] });
+  process.once('exit', () => child.kill());
+  const exited = once(child, 'exit');
+  const ready = await new Promise<{ mqtt: string[]; http?: string }>((resolve, reject) => {
+    createInterface(child.stdout).on('line', (line) => line.includes('GW-READY') && resolve(JSON.parse(line)));
+    void exited.then(() => reject(new Error(`the gateway of ${name} did not start`)));
+  });
+  const stop = async (): Promise<void> => {
+    child.kill();
+    await exited;
   };
-  const gateway = createGateway(load(), { log, clock: systemClock, load, relog: () => {} });
-  await gateway.start();
-  return { gateway, http };
+  return { port: Number(new URL(ready.mqtt[0]).port), http: ready.http ?? '', stop };
 }
 
 /** Devices that publish until stopped. */
@@ -162,12 +169,11 @@ async function bridgeForm(page: Page, shot: (page: Page, name: string) => Promis
 }
 
 const folder = mkdtempSync(path.join(tmpdir(), 'pictures-'));
-execFileSync(path.join(ROOT, 'node_modules/.bin/tsx'), ['scripts/build/web.ts'], { cwd: ROOT });
 mkdirSync(FOLDER, { recursive: true });
 const far = await start(folder, 'far.conf', 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n');
-const near = await start(folder, 'edge.conf', CONF.replaceAll('{far}', String(far.gateway.bound[0].port)));
+const near = await start(folder, 'edge.conf', CONF.replaceAll('{far}', String(far.port)));
 await accounts(near.http);
-const { clients, timer } = await devices(near.gateway.bound[0].port);
+const { clients, timer } = await devices(near.port);
 await new Promise((resolve) => setTimeout(resolve, WARM_S * 1000));
 await pages(near.http, picture);
 // Phone screenshots are for review only and are not kept.
@@ -182,7 +188,7 @@ if (phones !== undefined) {
 }
 clearInterval(timer);
 for (const client of clients) await client.endAsync(true);
-await near.gateway.stop(2000);
-await far.gateway.stop(2000);
+await near.stop();
+await far.stop();
 rmSync(folder, { recursive: true, force: true });
 process.exit(0);
