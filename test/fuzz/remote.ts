@@ -1,7 +1,8 @@
 // Fuzz target: an MQTT bridge against a remote broker that lies. It stops acknowledging, acknowledges twice, with the
 // wrong packet or for ids it never got, refuses, closes at any point, and comes back with other limits or a session
 // that it does not have. Invariants: the limits of each CONNACK are kept; once the remote behaves, every message has
-// been acknowledged by it or is counted as dropped, and the spool is empty.
+// been acknowledged by it or is counted as dropped, and the spool is empty. Only a connection with Maximum QoS 0 may
+// lose messages as it closes.
 import assert from 'node:assert/strict';
 import type { AckPacket } from '../../src/mqtt/packet.ts';
 import { DISCONNECT, PINGREQ, PINGRESP, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK } from '../../src/mqtt/packet-type.ts';
@@ -29,7 +30,7 @@ class Liar {
   /** Unanswered messages and PUBREL ids. */
   private open: Received[] = [];
   private readonly released: number[] = [];
-  private readonly limits: Properties | null;
+  readonly limits: Properties | null;
   private readonly memory: Memory;
 
   constructor(call: RemoteCall, limits: Properties | null, memory: Memory) {
@@ -120,8 +121,14 @@ export const target: FuzzTarget = {
     void bench.bridge.start();
     let liar = await answer(false);
     let sent = 0;
+    /** The messages before this one may have been written at QoS 0 into a closing connection. */
+    let promised = 0;
+    const reconnect = (honest: boolean): Promise<Liar> => {
+      if (liar.limits?.maximumQos === 0) promised = sent;
+      return answer(honest);
+    };
     for (let step = 0, kind = 1; kind !== 0 && step < MOST_STEPS; step++, kind = random.below(40)) {
-      if (liar.call.closed) liar = await answer(false);
+      if (liar.call.closed) liar = await reconnect(false);
       else if (kind < 16)
         bench.publish('up/a', `${sent++}`.padEnd(random.pick([1, 1, 200])), random.pick([1, 2] as const), kind === 2);
       else if (kind < 32) liar.lie(random);
@@ -130,14 +137,15 @@ export const target: FuzzTarget = {
       await liar.listen();
     }
     for (let turn = 0; turn < 4 * MOST_STEPS && bench.spool.entries.length > 0; turn++) {
-      if (liar.call.closed) liar = await answer(true);
+      if (liar.call.closed) liar = await reconnect(true);
       liar.behave();
       await bench.clock.advanceAsync(500);
       await liar.listen();
     }
     assert.equal(bench.spool.entries.length, 0, 'messages are stuck');
     const dropped = bench.dropped('refused-by-remote') + bench.dropped('too-large');
-    assert(taken.size + dropped >= sent, `${sent} sent, ${taken.size} acknowledged, ${dropped} counted as dropped`);
+    const [owed, came] = [sent - promised, [...taken].filter((payload) => Number(payload) >= promised).length];
+    assert(came + dropped >= owed, `${owed} sent, ${came} acknowledged, ${dropped} counted as dropped`);
     await Promise.all([bench.bridge.stop(0, false), bench.clock.advanceAsync(10)]);
   },
 };
