@@ -468,6 +468,8 @@ describe('bridges', () => {
       expect(wrong(`${BRIDGE}${row}`)).toContain(what);
     expect(wrong('connection up\ntopic # out')).toContain('up has no address');
     expect(wrong('connection up\naddress a')).toContain('up has no topic');
+    for (const name of ['__proto__', 'n'.repeat(2000)])
+      expect(wrong(`connection ${name}\naddress a\ntopic # out`)).toContain('this name cannot be used');
   });
 });
 

@@ -4,7 +4,7 @@
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, child, listOf, put } from '../text/grow.ts';
-import { type BlockNode, blockNode } from '../text/node.ts';
+import { type BlockNode, blockNode, FORBIDDEN_KEY, MAX_KEY } from '../text/node.ts';
 import { checkTopicFilter } from '../values.ts';
 import type { BridgeDraft, ConversionDraft, Settings } from './draft.ts';
 import { type Line, words } from './lines.ts';
@@ -15,6 +15,10 @@ const NEEDS_RIGHTS = 'incoming messages need rights: add "user mqtt_bridge" and 
 
 export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: string, report: Report): void {
   for (const bridge of draft.bridges) {
+    if (bridge.name === FORBIDDEN_KEY || bridge.name.length > MAX_KEY) {
+      report.invalid(bridge.at, 'connection', 'this name cannot be used');
+      continue;
+    }
     const block = child(child(child(root, 'bridges', bridge.at), 'mqtt', bridge.at), bridge.name, bridge.at);
     placeServers(bridge, block, report);
     placeClient(bridge, block, hostname, report);
