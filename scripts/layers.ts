@@ -237,9 +237,7 @@ export function checkLayers(files: ReadonlyMap<string, string>, others: Readonly
   const modules = [...files].map(([file, source]) => read(file, source));
   const check = new Check(modules);
   check.run();
-  const headed = modules
-    .filter(({ file }) => !isPage(file))
-    .map(({ file, source, imports }) => ({ file, source, targets: imports.map((i) => i.target) }));
+  const headed = modules.filter(({ file }) => !isPage(file));
   return [...check.found, ...checkHeads(headed, others)];
 }
 

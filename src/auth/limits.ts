@@ -2,6 +2,7 @@
 // each time. authenticator.ts checks it before verifying a password and reports the outcome. Memory is bounded: long
 // names are hashed and the oldest entries evicted. A user locked out by others can still log in from an address that
 // has succeeded before. An IPv6 /64 is counted too, with higher limits: it may be one guesser, or a whole LAN.
+import { backoffMs } from '../base/backoff.ts';
 import { boundedKey, brief } from '../base/brief.ts';
 import type { Clock } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -137,7 +138,7 @@ export class FailureLimits {
     }
     record.failures++;
     if (record.failures >= most) {
-      const lockMs = Math.min(firstMs * 2 ** record.locks, Math.max(maxLockMs, firstMs));
+      const lockMs = backoffMs(record.locks, { firstMs, maxMs: Math.max(maxLockMs, firstMs) });
       record.lockedUntil = now + lockMs;
       record.locks = Math.min(record.locks + 1, 30);
       record.failures = 0;

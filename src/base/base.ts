@@ -4,6 +4,7 @@
 // Map (made by `make docs`):
 //   accounts-file.ts   Reads and writes users, groups and roles in mosquitto's dynamic security JSON format
 //   accounts.ts        Data model of the users, groups and roles managed at run time
+//   backoff.ts         Exponential backoff: delays that double with each failure in a row, up to a limit
 //   base64.ts          Base64 decoding that refuses what Buffer.from() would silently skip
 //   brief.ts           Truncates untrusted text that is only stored or displayed
 //   broker-url.ts      Parses MQTT broker URLs for configuration, REST and dialling

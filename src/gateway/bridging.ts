@@ -80,7 +80,7 @@ function makeBridges(config: Config, parts: BridgingParts): Supervisor {
   const names = config.bridges.mqtt.map((bridge) => bridge.name);
   const shared = { broker, clock, turn, log, metrics };
   const mqtt = new MqttBridges(
-    { ...remoteDialing(clock), ...shared, maxPacketSize, journal, queues: broker.queues, sessions, pool },
+    { ...remoteDialing(), ...shared, maxPacketSize, journal, queues: broker.queues, sessions, pool },
     names,
   );
   const retained = broker.releasedRetained.bind(broker);

@@ -1,6 +1,5 @@
 // Adapts the transports for the listeners, sp/, bridge/ and proxy/. TLS and WebSocket are loaded on first use. Called
 // by gateway.ts, listeners.ts and `tidegate nng`; the main entry point into the files of transport/.
-import type { Clock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import type { MqttParts } from '../bridge/mqtt/options.ts';
 import type { ListenerConfig, TlsNameConfig } from '../config/listeners.ts';
@@ -8,7 +7,6 @@ import { lookupHost } from '../outbound/lookup.ts';
 import type { ListenAt, ProxyTransports } from '../proxy/proxy.ts';
 import type { ListenTarget, ProgramTarget, Transports } from '../sp/transports.ts';
 import { parseHostPort } from '../transport/address.ts';
-import { Backoff } from '../transport/backoff.ts';
 import { ACCEPT_RESERVE, Descriptors, DIAL_RESERVE } from '../transport/descriptors.ts';
 import { type DialOptions, dial } from '../transport/dial.ts';
 import { listenMemory, type MemoryNetwork } from '../transport/memory.ts';
@@ -187,11 +185,11 @@ function proxyListener(at: ListenAt, options: ListenerOptions): Listener {
   });
 }
 
-/** Dialling and retry backoff for MQTT bridges. */
-export function remoteDialing(clock: Clock): Pick<MqttParts, 'dial' | 'retry'> {
+/** Dialling for MQTT bridges. */
+export function remoteDialing(): Pick<MqttParts, 'dial' | 'random'> {
   return {
     dial: (target, timeoutMs, signal) => dial(target, { timeoutMs, signal }),
-    retry: (maxMs) => new Backoff({ clock, random: Math.random, maxMs }),
+    random: Math.random,
   };
 }
 

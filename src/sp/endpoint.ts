@@ -1,7 +1,8 @@
-// Listeners and dialers of a native socket: they retry indefinitely and report their state. Made by native.ts, one per
-// URL. A busy address, an absent peer or a bad greeting is a state, never an exception. Backoff: 100 ms doubling up to
-// reconnectMax, with jitter so that gateways do not reconnect in lockstep.
+// Listeners and dialers of a native socket: they retry indefinitely and report their state.
+// A busy address, an absent peer or a bad greeting is a state, never an exception.
+
 import { isIP } from 'node:net';
+import { Backoff } from '../base/backoff.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { type SpUrl, withPort } from '../base/sp-url.ts';
@@ -42,12 +43,13 @@ export abstract class Endpoint implements EndpointView {
   lastError: string | null = null;
   protected readonly context: EndpointContext;
   private timer: Timer | null = null;
-  private retryMs = FIRST_RETRY_MS;
+  protected readonly backoff: Backoff;
 
   constructor(url: string, parsed: SpUrl, context: EndpointContext) {
     this.url = url;
     this.parsed = parsed;
     this.context = context;
+    this.backoff = new Backoff({ firstMs: FIRST_RETRY_MS, maxMs: context.options.reconnectMaxMs, jitter: 0.25 });
   }
 
   abstract start(): void;
@@ -63,17 +65,11 @@ export abstract class Endpoint implements EndpointView {
 
   protected retryLater(error: string): void {
     if (this.state === 'stopped') return;
-    const delayMs = Math.min(this.retryMs, this.context.options.reconnectMaxMs);
-    this.retryMs = Math.min(this.retryMs * 2, this.context.options.reconnectMaxMs);
     this.timer?.cancel();
-    this.timer = this.context.clock.after(delayMs * (0.75 + Math.random() / 4), () => this.start());
+    this.timer = this.context.clock.after(this.backoff.next(), () => this.start());
     // Another process may be all that this one waits for. An inproc:// peer cannot appear once nothing else runs.
     if (this.parsed.scheme !== 'inproc') this.timer.keepAlive?.();
     this.enter('retrying', error);
-  }
-
-  protected retrySoonAgain(): void {
-    this.retryMs = FIRST_RETRY_MS;
   }
 
   protected halt(): void {
@@ -121,7 +117,7 @@ export class ListenEndpoint extends Endpoint {
       const bound = await listener.start();
       this.listener = listener;
       this.bound = 'port' in this.parsed && bound.length > 0 ? withPort(this.url, bound[0].port) : this.url;
-      this.retrySoonAgain();
+      this.backoff.reset();
       this.enter('listening', null);
     } catch (error) {
       this.retryLater(errorText(error));
@@ -164,7 +160,7 @@ export class DialEndpoint extends Endpoint {
 
   /** Called when this endpoint's pipe closes. */
   pipeDown(reason: string): void {
-    if (this.state === 'connected' && this.context.clock.mono() - this.upSince >= STABLE_MS) this.retrySoonAgain();
+    if (this.state === 'connected' && this.context.clock.mono() - this.upSince >= STABLE_MS) this.backoff.reset();
     this.retryLater(reason);
   }
 

@@ -1,8 +1,10 @@
 // The SP driver `nanomsg`: the C library, through the optional npm package of that name. Loaded on demand. Useful for
 // sharing inproc:// with other libnanomsg users in the process. The library does not expose its peers, and drops
 // messages for peers that are not ready. Passes test/contract/sp.ts, except as noted in that file's capability list.
+
 import { chmodSync } from 'node:fs';
 import { isIP } from 'node:net';
+import { backoffMs } from '../base/backoff.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
 import { parseSpUrl, type SpUrl } from '../base/sp-url.ts';
@@ -47,7 +49,7 @@ class NanomsgEndpoint implements EndpointView {
   /** The library's endpoint ids, one per resolved address. */
   ids: number[] = [];
   timer: Timer | null = null;
-  retryMs = FIRST_RETRY_MS;
+  failures = 0;
   readonly parsed: SpUrl;
 
   constructor(url: string, mode: 'listen' | 'dial', parsed: SpUrl) {
@@ -221,8 +223,7 @@ class NanomsgSocket extends SocketHandlers implements SpSocket {
       for (const id of endpoint.ids) this.nn.Shutdown(this.socket, id);
       endpoint.ids = [];
       if (this.gone(endpoint)) return;
-      const delayMs = endpoint.retryMs;
-      endpoint.retryMs = Math.min(endpoint.retryMs * 2, this.options.reconnectMaxMs);
+      const delayMs = backoffMs(endpoint.failures++, { firstMs: FIRST_RETRY_MS, maxMs: this.options.reconnectMaxMs });
       endpoint.timer = this.parts.clock.after(delayMs, () => this.begin(endpoint));
       this.enter(endpoint, 'retrying', errorText(error));
     });

@@ -1,5 +1,5 @@
 // Outgoing connections of every kind, on the sockets of outbound/. gateway/transports.ts provides it to sp/ (dialers),
-// proxy/ (upstreams) and bridges to remote brokers. One attempt per call; callers retry with backoff.ts. The promise
+// proxy/ (upstreams) and bridges to remote brokers. One attempt per call; callers retry with backoff. The promise
 // resolves once the socket is open and all handshakes are done.
 import { isIP, type Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';

@@ -14,7 +14,6 @@
 //   abstract.ts      Abstract Unix sockets with byte-exact names
 //   acceptor.ts      Accepts, counts and limits the incoming sockets of a listener's port (ports.ts)
 //   address.ts       Parses and formats "host:port", and normalizes IPv6 and dual-stack addresses
-//   backoff.ts       Exponential backoff with a limit and jitter
 //   descriptors.ts   Tracks how close this process is to its file descriptor limit
 //   dial.ts          Outgoing connections of every kind, on the sockets of outbound/
 //   dns-query.ts     A DNS query that returns the TTLs that Node's resolver hides

@@ -41,7 +41,6 @@ import type {
   SparseSession,
   StoredMessage,
 } from '../../src/store/store.ts';
-import { Backoff } from '../../src/transport/backoff.ts';
 import { memoryPair } from '../../src/transport/memory.ts';
 import type { Connection, DialTarget } from '../../src/transport/transport.ts';
 import { FakeClock } from './clock.ts';
@@ -432,7 +431,7 @@ export class MqttBench {
         bridgeStatus: ({ clientId }, online) => void this.statuses.push([clientId, online]),
       },
       dial: (target) => this.dialled(target),
-      retry: (maxMs) => new Backoff({ clock, random: () => 0, maxMs }),
+      random: () => 0,
       journal: this.spool,
       maxPacketSize: () => 1 << 20,
       clock,

@@ -1,15 +1,17 @@
 // Exports spans and metrics to the collector. Spans go in batches from a bounded queue, one request at a time; metrics
-// as snapshots. Made by tracing.ts. An unreachable or busy collector is retried with backoff, honouring Retry-After.
+// as snapshots. An unreachable or busy collector is retried with backoff, honouring Retry-After.
 // Refused spans and queue overflow are dropped and counted. A failed metrics export is covered by the next. Source: the
 // OTLP specification, "OTLP/HTTP Response" and "Failures".
+
 import { hostname } from 'node:os';
+import { Backoff } from '../../base/backoff.ts';
 import { sleep, type Timer } from '../../base/clock.ts';
 import { parseJson } from '../../base/json.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { Fifo } from '../../base/queue.ts';
 import { HttpClient, type HttpResult } from '../../outbound/http.ts';
-import { RetryDelay, verdictOf } from '../../outbound/retry.ts';
+import { retryAfterMs, verdictOf } from '../../outbound/retry.ts';
 import { TRACING_METRICS } from './metrics.ts';
 import type { TracingParts, TracingSettings } from './options.ts';
 import { metricsBody, type Resource, tracesBody } from './otlp.ts';
@@ -17,9 +19,6 @@ import type { Span, SpanTaker } from './span.ts';
 
 const TRACES_PATH = '/v1/traces';
 const METRICS_PATH = '/v1/metrics';
-/** Exponential backoff range while the collector is unavailable. */
-const FIRST_PAUSE_MS = 1000;
-const LONGEST_PAUSE_MS = 60_000;
 const WARN_EVERY_MS = 60_000;
 const DRAIN_MS = 20;
 /** Characters of the collector's response to log. */
@@ -40,7 +39,7 @@ export class Exporter implements SpanTaker {
   private sending: readonly Span[] = [];
   private underway = false;
   private measuring = false;
-  private readonly delay = new RetryDelay(FIRST_PAUSE_MS, LONGEST_PAUSE_MS);
+  private readonly backoff = new Backoff({ firstMs: 1000, maxMs: 60_000 });
   /** The backoff timer. */
   private pause: Timer | null = null;
   private timers: Timer[] = [];
@@ -148,8 +147,8 @@ export class Exporter implements SpanTaker {
   }
 
   private taken({ body }: HttpResult): void {
-    if (this.delay.failing) this.parts.log('info', 'OTLP-UP', { host: this.http.host, queued: this.queued });
-    this.delay.reset();
+    if (this.backoff.failures > 0) this.parts.log('info', 'OTLP-UP', { host: this.http.host, queued: this.queued });
+    this.backoff.reset();
     const refused = Math.min(this.sending.length, rejectedOf(body, 'rejectedSpans'));
     this.exported.value += this.sending.length - refused;
     if (refused > 0) {
@@ -161,7 +160,8 @@ export class Exporter implements SpanTaker {
   private failed(signal: 'traces' | 'metrics', answer: HttpResult): void {
     this.parts.metrics.cell(TRACING_METRICS.failures, { signal }).value++;
     if (isTemporary(answer)) {
-      if (!this.delay.failing) this.warn('warn', 'OTLP-DOWN', { host: this.http.host, signal, error: answer.why });
+      if (this.backoff.failures === 0)
+        this.warn('warn', 'OTLP-DOWN', { host: this.http.host, signal, error: answer.why });
     } else {
       const error = `${answer.why} ${answer.body.toString().slice(0, LONGEST_WORD)}`.trim();
       this.warn('warn', 'OTLP-REFUSED', { host: this.http.host, signal, error });
@@ -170,7 +170,7 @@ export class Exporter implements SpanTaker {
 
   private wait(answer: HttpResult): void {
     const { clock } = this.parts;
-    this.pause = clock.after(this.delay.after(answer, clock.now()), () => {
+    this.pause = clock.after(Math.max(this.backoff.next(), retryAfterMs(answer, clock.now())), () => {
       this.pause = null;
       this.flush();
     });

@@ -2,6 +2,7 @@
 // is a superuser (super_req) and who may publish or subscribe (acl_req). Status 200 allows and 4xx refuses; 408, 429
 // and anything else mean the server is down, and logins are refused. Called by realms.ts; serves authenticator.ts and
 // authorizer.ts. Requests are bounded in number and time, and never throw.
+import { backoffMs } from '../../base/backoff.ts';
 import { type Clock, sleep } from '../../base/clock.ts';
 import { GatewayError, ProtocolError } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
@@ -190,9 +191,10 @@ export class HttpAuth implements UserSource, Rights {
     const fields = { ...fieldsOf(credentials, this.options.portOf?.(listener) ?? 0), t: topic, A: access };
     // No answer is not a denial: the client waits, and is disconnected at the timeout.
     const endsAt = this.clock.mono() + this.timeoutMs;
-    for (let delayMs = FIRST_RETRY_MS; ; delayMs *= 2) {
+    for (let failures = 0; ; failures++) {
       const outcome = await this.ask(acl, fields, null, { key: clientId });
       if (outcome === 'allowed' || outcome === 'refused') return outcome === 'allowed';
+      const delayMs = backoffMs(failures, { firstMs: FIRST_RETRY_MS, maxMs: this.timeoutMs });
       if (this.clock.mono() + delayMs >= endsAt) break;
       await sleep(this.clock, delayMs);
     }

@@ -32,19 +32,13 @@ export interface MqttBridgeOptions
   readonly subscription: readonly MqttSubscription[];
 }
 
-/** Delay between attempts; see transport/backoff.ts. */
-export interface Retry {
-  schedule(again: () => void): number;
-  reset(): void;
-  cancel(): void;
-}
-
 /** Dependencies shared by all MQTT bridges of a gateway. */
 export interface MqttParts {
   readonly broker: Pick<Engine, 'attach' | 'onEvent' | 'subscriptions' | 'bridgeStatus'>;
   /** Connects once, TLS and WebSocket handshakes included. Rejects with the reason. */
   readonly dial: (target: DialTarget, timeoutMs: number, signal: AbortSignal) => Promise<Connection>;
-  readonly retry: (maxMs: number) => Retry;
+  /** In [0, 1), for the jitter of reconnects. */
+  readonly random: () => number;
   readonly journal: SessionJournal;
   /** Largest packet accepted from a remote broker, in bytes; 0 = the MQTT maximum. */
   readonly maxPacketSize: () => number;

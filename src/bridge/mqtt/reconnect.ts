@@ -1,5 +1,7 @@
-// The retry policy for connections: which server to dial, when, and whether to identify as a bridge. Made by
-// bridge.ts, which gets a callback for each outcome. Source: docs/concepts/mqtt-bridges.md.
+// The retry policy for connections: which server to dial, when, and whether to identify as a bridge.
+// Source: docs/concepts/mqtt-bridges.md.
+import { Backoff } from '../../base/backoff.ts';
+import type { Timer } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { isUntrusted } from '../../base/system-tls.ts';
 import { maskUrl } from '../../base/url.ts';
@@ -7,7 +9,7 @@ import type { Connection } from '../../transport/transport.ts';
 import type { BridgeState, EndpointStatus } from '../bridge.ts';
 import { remoteTarget, wantsBridgeBit } from './connect.ts';
 import type { ConnectionEnd } from './connection.ts';
-import type { MqttBridgeOptions, MqttParts, Retry } from './options.ts';
+import type { MqttBridgeOptions, MqttParts } from './options.ts';
 
 /** A connection that ends sooner than this does not reset the backoff. */
 const STABLE_MS = 10_000;
@@ -55,7 +57,8 @@ export class Reconnector {
   private readonly parts: Pick<MqttParts, 'dial' | 'clock'>;
   private readonly events: DialEvents;
   private readonly servers: readonly { readonly url: string; readonly bit: BridgeBit }[];
-  private readonly backoff: Retry;
+  private readonly backoff: Backoff;
+  private timer: Timer | null = null;
   /** Index of the current server. */
   private index = 0;
   /** When the current connection was accepted; null = it was not. */
@@ -63,13 +66,13 @@ export class Reconnector {
   private attempt: AbortController | null = null;
   private stopped = false;
 
-  constructor(options: MqttBridgeOptions, parts: Pick<MqttParts, 'dial' | 'retry' | 'clock'>, events: DialEvents) {
+  constructor(options: MqttBridgeOptions, parts: Pick<MqttParts, 'dial' | 'random' | 'clock'>, events: DialEvents) {
     this.options = options;
     this.parts = parts;
     this.events = events;
     const urls = [options.server, ...options.hybridServers];
     this.servers = urls.map((url) => ({ url, bit: new BridgeBit(wantsBridgeBit(options)) }));
-    this.backoff = parts.retry(options.backoffMaxMs);
+    this.backoff = new Backoff({ firstMs: 100, maxMs: options.backoffMaxMs, jitter: 0.5, random: parts.random });
   }
 
   /** The current server; may hold a secret. */
@@ -127,12 +130,15 @@ export class Reconnector {
     // A server that accepts and soon disconnects is treated like one that does not answer.
     if (stable) this.index = 0;
     else if (!bridgeBit || this.bridgeBit) this.index = (this.index + 1) % this.servers.length;
-    return Math.round(this.backoff.schedule(() => this.dial()));
+    const delayMs = this.backoff.next();
+    this.timer?.cancel();
+    this.timer = this.parts.clock.after(delayMs, () => this.dial());
+    return Math.round(delayMs);
   }
 
   stop(): void {
     this.stopped = true;
-    this.backoff.cancel();
+    this.timer?.cancel();
     this.attempt?.abort();
   }
 

@@ -1,13 +1,12 @@
-// Reconnect backoff for a lost server, and when to give up. Made by leg.ts. Only tracks time.
+// Reconnect backoff for a lost server, and when to give up. Only tracks time.
+import { Backoff } from '../../base/backoff.ts';
 
-const FIRST_MS = 500;
-const MOST_MS = 10_000;
 /** This many consecutive sessions ending this soon after CONNACK mean that the server rejects the client's traffic. */
 const SHORT_MS = 2000;
 const SHORT_COUNT = 3;
 
 export class Retries {
-  private waitMs = FIRST_MS;
+  private readonly backoff = new Backoff({ firstMs: 500, maxMs: 10_000 });
   private openedMs = 0;
   private shortCount = 0;
 
@@ -20,14 +19,12 @@ export class Retries {
   lost(nowMs: number): boolean {
     const short = nowMs - this.openedMs < SHORT_MS;
     this.shortCount = short ? this.shortCount + 1 : 0;
-    if (!short) this.waitMs = FIRST_MS;
+    if (!short) this.backoff.reset();
     return this.shortCount >= SHORT_COUNT;
   }
 
   /** Milliseconds until the next try: doubled each time. */
   nextMs(): number {
-    const { waitMs } = this;
-    this.waitMs = Math.min(waitMs * 2, MOST_MS);
-    return waitMs;
+    return this.backoff.next();
   }
 }

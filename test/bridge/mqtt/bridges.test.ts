@@ -5,7 +5,6 @@ import { Metrics } from '../../../src/base/metrics.ts';
 import { Turn } from '../../../src/base/turn.ts';
 import { BlockPool } from '../../../src/base/writer.ts';
 import { MqttBridges } from '../../../src/bridge/mqtt/bridges.ts';
-import { Backoff } from '../../../src/transport/backoff.ts';
 import {
   message,
   mqttForward,
@@ -45,7 +44,7 @@ class Place {
           bridgeStatus: () => {},
         },
         dial: () => Promise.reject(new Error('nobody there')),
-        retry: (maxMs) => new Backoff({ clock: systemClock, random: () => 0, maxMs }),
+        random: () => 0,
         journal: this.spool,
         queues,
         maxPacketSize: () => 1 << 20,
