@@ -5,7 +5,7 @@ import type { AccessControl } from '../auth/chain.ts';
 import { withHint } from '../base/refusals.ts';
 import type { Broker, ListenerContext } from '../broker/broker.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
-import type { Accept, Bound, Listener } from '../transport/transport.ts';
+import type { Accept, Bound, Listener, Occupancy } from '../transport/transport.ts';
 import type { Addresses } from './addresses.ts';
 import type { Common, Part, Prepared, Transition } from './lifecycle.ts';
 import { mqttListener } from './transports.ts';
@@ -28,6 +28,7 @@ interface Open {
   readonly listener: Listener;
   readonly bound: readonly Bound[];
   readonly maxPacketBytes: number;
+  readonly occupancy: Occupancy;
 }
 
 export interface ListenersParts extends Common {
@@ -40,6 +41,8 @@ export class Listeners implements Part {
   readonly name = 'listeners';
   private readonly parts: ListenersParts;
   private readonly open = new Map<string, Open>();
+  /** Closed listeners whose clients may still be connected. */
+  private closed: readonly Open[] = [];
   /** The names as configured. */
   private order: readonly string[] = [];
   /** Monotonic ms of the last descriptor shortage. */
@@ -67,14 +70,24 @@ export class Listeners implements Part {
         await Promise.all(closing.map((name) => this.remove(name)));
         for (const config of listeners) {
           if (this.open.has(config.name) || this.parts.addresses.waits(`listeners.${config.name}`)) continue;
-          await this.add(config, mqtt.maxPacketSize);
+          await this.add(config, mqtt.maxPacketSize, this.inherit(config, listeners));
         }
+        this.closed = this.closed.filter(({ occupancy }) => occupancy.open > 0);
         this.order = listeners.map(({ name }) => name);
       },
     };
   }
 
-  private async add(config: ListenerConfig, maxPacketBytes: number): Promise<void> {
+  /** The clients of a listener's predecessor count against its limit: the one of its name, or else at its address. */
+  private inherit({ name, host, port, path }: ListenerConfig, all: readonly ListenerConfig[]): Occupancy {
+    const isRenamed = ({ config: old }: Open): boolean =>
+      old.host === host && old.port === port && old.path === path && !all.some((one) => one.name === old.name);
+    const predecessor = this.closed.find((old) => old.config.name === name) ?? this.closed.find(isRenamed);
+    this.closed = this.closed.filter((old) => old !== predecessor);
+    return predecessor?.occupancy ?? { open: 0 };
+  }
+
+  private async add(config: ListenerConfig, maxPacketBytes: number, occupancy: Occupancy): Promise<void> {
     const { log, metrics, addresses } = this.parts;
     const [broker, access] = [this.parts.broker(), this.parts.access()];
     const { name } = config;
@@ -91,18 +104,20 @@ export class Listeners implements Part {
       log('info', reason === 'full' ? 'LSN-FULL' : 'CON-REFUSED', withHint({ listener: name, reason, remote }));
     };
     const accept: Accept = (connection) => broker.accept(connection, context);
-    const handlers = { accept, reject, ports: addresses.ports };
+    const handlers = { accept, reject, ports: addresses.ports, occupancy };
     const listener = mqttListener(config, handlers, maxPacketBytes);
     const bound = await listener.start();
-    this.open.set(name, { config, listener, bound, maxPacketBytes });
+    this.open.set(name, { config, listener, bound, maxPacketBytes, occupancy });
     for (const { kind, address } of bound) log('info', 'LSN-UP', { listener: name, kind, address });
     if (config.allowAnonymous && !isLocal(config)) log('warn', 'LSN-ANONYMOUS', { listener: name, bind: config.bind });
   }
 
   private async remove(name: string): Promise<void> {
     const open = this.open.get(name);
+    if (open === undefined) return;
     this.open.delete(name);
-    await open?.listener.stop();
+    this.closed = [...this.closed, open];
+    await open.listener.stop();
   }
 
   /** Records a shortage; returns true if it is the first in a minute. */

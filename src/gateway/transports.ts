@@ -92,7 +92,7 @@ function spListener(
 /** The listener of one configured MQTT address. `maxMessageBytes` bounds a WebSocket message before it is read. */
 export function mqttListener(
   config: ListenerConfig,
-  handlers: Pick<ListenerOptions, 'accept' | 'reject' | 'ports'>,
+  handlers: Pick<ListenerOptions, 'accept' | 'reject' | 'ports' | 'occupancy'>,
   maxMessageBytes: number,
 ): Listener {
   // Address and TLS settings are passed per kind below; the limits apply to all.

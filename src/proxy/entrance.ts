@@ -3,7 +3,7 @@
 // Counts survive both.
 import { type Timer, within } from '../base/clock.ts';
 import { hintFor } from '../mqtt/codec/hint.ts';
-import type { Bound, Connection, Listener } from '../transport/transport.ts';
+import type { Bound, Connection, Listener, Occupancy } from '../transport/transport.ts';
 import { type AccessEntry, type AccessLog, clientFields, FAULTS } from './access-log.ts';
 import { addressFacts } from './connect/facts.ts';
 import type { ProxyCells, ProxyHome } from './home.ts';
@@ -36,6 +36,7 @@ export class Entrance implements ProxyHome {
   readonly byUsername = new ConnectionCount();
   readonly exchanges = new ProxyExchanges();
   readonly cells: ProxyCells;
+  private readonly occupancy: Occupancy = { open: 0 };
   private readonly byAddress = new ConnectionCount();
   private readonly ratesOfAddresses = new KeyedRate();
   private readonly name: string;
@@ -92,6 +93,7 @@ export class Entrance implements ProxyHome {
   /** Applies new rules to future clients. Throws if a new address cannot be bound; the old one is already closed. */
   async update(options: ProxyOptions): Promise<void> {
     const before = this.rules.options;
+    this.onEmpty = null;
     this.rules = makeRules(options, this.parts.env);
     if (this.listeners.length === 0 || doorDiffers(before, options)) {
       await this.close();
@@ -196,6 +198,7 @@ export class Entrance implements ProxyHome {
         reject: (reason, remote) => this.rejected(reason, remote),
         admit: (remoteAddress, handshake) => this.admit(remoteAddress, handshake),
         maxConnections: options.maxConnections,
+        occupancy: this.occupancy,
         handshakeTimeoutMs: options.prereadTimeoutMs,
         proxyProtocol: options.proxyProtocol,
         proxyProtocolFrom: options.proxyProtocolFrom,
@@ -215,15 +218,8 @@ export class Entrance implements ProxyHome {
 
   /** Why this address is refused right now; null if it is not. */
   private refusal(remoteAddress: string): string | null {
-    if (this.full()) return 'full';
     if (this.byAddress.full(remoteAddress, this.rules.options.limitConn.perIp)) return TOO_MANY;
     return this.ratesOfAddresses.banned(remoteAddress, this.parts.clock.mono()) ? TOO_OFTEN : null;
-  }
-
-  /** Each listener limits its own connections; with several, this checks their total. */
-  private full(): boolean {
-    const { maxConnections, otherBinds } = this.rules.options;
-    return otherBinds.length > 0 && maxConnections > 0 && this.relays.size >= maxConnections;
   }
 
   private accept(connection: Connection): void {
@@ -233,10 +229,9 @@ export class Entrance implements ProxyHome {
     const { burst, banMs, perIpPerSecond: perSecond } = limitRate;
     const { remoteAddress } = connection;
     const fits = this.ratesOfAddresses.take(remoteAddress, { perSecond, burst, banMs }, this.parts.clock.mono());
-    const refusal = this.full() ? 'full' : fits ? null : TOO_OFTEN;
-    if (refusal !== null || !this.byAddress.enter(remoteAddress, limitConn.perIp)) {
+    if (!fits || !this.byAddress.enter(remoteAddress, limitConn.perIp)) {
       connection.destroy();
-      this.refusedAtDoor(connection.remote, 503, refusal ?? TOO_MANY);
+      this.refusedAtDoor(connection.remote, 503, fits ? TOO_MANY : TOO_OFTEN);
       return;
     }
     const relay: Relay = new Relay(this, rules, connection, (entry) => this.over(relay, rules, entry));

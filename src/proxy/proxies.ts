@@ -91,7 +91,7 @@ export class Proxies implements Service {
     this.openLogs([...wanted.values(), ...this.retired.values()], false);
     for (const proxy of wanted.values()) {
       try {
-        const entrance = this.entrances.get(proxy.name);
+        const entrance = this.entrances.get(proxy.name) ?? this.recall(proxy);
         if (entrance === undefined) await this.addEntrance(proxy);
         else await entrance.update(proxy);
       } catch (error) {
@@ -117,6 +117,17 @@ export class Proxies implements Service {
       const name = options?.name ?? '';
       if (!this.entrances.has(name)) this.parts.metrics.drop({ proxy: name });
     });
+  }
+
+  /** A proxy that returns while its old clients are connected counts them against its limits. */
+  private recall({ name, protocol }: ProxyOptions): Entrance | undefined {
+    for (const [entrance, options] of this.retired) {
+      if (options.name !== name || protocol === 'udp' || !(entrance instanceof Entrance)) continue;
+      this.retired.delete(entrance);
+      this.entrances.set(name, entrance);
+      return entrance;
+    }
+    return undefined;
   }
 
   upstreams(): UpstreamView[] {

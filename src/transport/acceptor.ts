@@ -9,7 +9,7 @@ import { Handshake } from './handshake.ts';
 import { type Port, type PortAddress, Ports, type PortUser } from './ports.ts';
 import type { PeerAddress } from './stream.ts';
 import { errorName, peerOf } from './stream.ts';
-import type { ListenerOptions } from './transport.ts';
+import type { ListenerOptions, Occupancy } from './transport.ts';
 
 export interface AcceptorOptions extends Omit<ListenerOptions, 'accept'> {
   readonly ipv6Only?: boolean;
@@ -32,13 +32,14 @@ export class Acceptor {
   /** Whether a peer's PROXY header is trusted; null = all are. */
   private readonly trusts: AddressTest | null;
   private readonly descriptors = new Descriptors();
-  private open = 0;
+  private readonly occupancy: Occupancy;
   private readonly left = (): void => {
-    this.open--;
+    this.occupancy.open--;
   };
 
   constructor(options: AcceptorOptions) {
     this.options = options;
+    this.occupancy = options.occupancy ?? { open: 0 };
     this.trusts = trustOf(options);
   }
 
@@ -82,7 +83,7 @@ export class Acceptor {
       reject('proxy-untrusted', peer.remote);
       return;
     }
-    if (maxConnections > 0 && this.open >= maxConnections) {
+    if (maxConnections > 0 && this.occupancy.open >= maxConnections) {
       socket.on('error', ignore);
       socket.destroy();
       reject('full', peer.remote);
@@ -94,7 +95,7 @@ export class Acceptor {
       reject('descriptors', peer.remote);
       return;
     }
-    this.open++;
+    this.occupancy.open++;
     socket.on('close', this.left);
     if (this.options.onHandshake === undefined && !this.options.proxyProtocol) onSocket(socket, peer);
     else this.shakeHands(socket, peer);

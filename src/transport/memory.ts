@@ -7,7 +7,7 @@ import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import type { WriteDone } from '../base/writer.ts';
 import { GRACE_MS, LINGER_MS, WRITE_LOST } from './stream.ts';
-import type { Bound, CloseReason, Connection, Listener, ListenerOptions } from './transport.ts';
+import type { Bound, CloseReason, Connection, Listener, ListenerOptions, Occupancy } from './transport.ts';
 
 export interface MemoryOptions {
   /** Maximum chunk size, for testing fragmented packets; 0 = as written. */
@@ -239,7 +239,7 @@ export function memoryPair(options: MemoryOptions = {}): [Connection, Connection
 
 interface Place {
   readonly options: ListenerOptions;
-  open: number;
+  readonly occupancy: Occupancy;
 }
 
 /** The named endpoints of one process or test, for listening and dialing. */
@@ -250,7 +250,7 @@ export class MemoryNetwork {
   /** Claims the name; false if it is in use. */
   open(name: string, options: ListenerOptions): boolean {
     if (this.places.has(name)) return false;
-    this.places.set(name, { options, open: 0 });
+    this.places.set(name, { options, occupancy: options.occupancy ?? { open: 0 } });
     return true;
   }
 
@@ -273,14 +273,14 @@ export class MemoryNetwork {
 
 function enter(place: Place, connection: MemoryConnection): void {
   const { maxConnections, reject, accept } = place.options;
-  if (maxConnections > 0 && place.open >= maxConnections) {
+  if (maxConnections > 0 && place.occupancy.open >= maxConnections) {
     connection.destroy(true);
     reject('full', connection.remote);
     return;
   }
-  place.open++;
+  place.occupancy.open++;
   connection.onGone = () => {
-    place.open--;
+    place.occupancy.open--;
   };
   accept(connection);
 }

@@ -182,12 +182,19 @@ export type Accept = (connection: Connection) => void;
  */
 export type Reject = (reason: string, remote: string) => void;
 
+/** Accepted connections that are still open. */
+export interface Occupancy {
+  open: number;
+}
+
 /** Limits enforced before a peer reaches the listener's user. */
 export interface ListenerOptions {
   readonly accept: Accept;
   readonly reject: Reject;
   /** Maximum concurrent connections, 0 = no limit. Further ones are closed and rejected with "full". */
   readonly maxConnections: number;
+  /** What `maxConnections` is compared with, if the count is shared with other listeners or outlives this one. */
+  readonly occupancy?: Occupancy;
   /** For TLS, WebSocket and PROXY protocol handshakes. */
   readonly handshakeTimeoutMs: number;
   /** A PROXY protocol header (v1 or v2) is required and read first. */
