@@ -60,9 +60,9 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   sparkplug: { within: 'addons', values: ['base', 'mqtt'], seams: [...STAGES, 'config'] },
   webhook: { within: 'addons', values: ['base', 'outbound', 'mqtt', 'queue'], seams: BELOW },
   tracing: { within: 'addons', values: ['base', 'outbound', 'mqtt'], seams: BELOW },
-  console: { values: ['base', 'mqtt'], seams: [...BELOW, 'console'] },
-  gateway: { values: [...BELOW, 'webhook', 'tracing', 'console'], seams: [] },
-  cli: { values: [...BELOW, 'console', 'gateway'], seams: [] },
+  admin: { values: ['base', 'mqtt'], seams: BELOW },
+  gateway: { values: [...BELOW, 'webhook', 'tracing', 'admin'], seams: [] },
+  cli: { values: [...BELOW, 'admin', 'gateway'], seams: [] },
   library: { values: [...BELOW, 'gateway'], seams: [] },
   /** src/main.ts. */
   '': { values: ['base', 'cli'], seams: [] },

@@ -74,7 +74,7 @@ export function withMap(seam: string, files: ReadonlyMap<string, string>): strin
 function sourcesBelow(folder: string): string[] {
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .map((name) => name.split(path.sep).join('/'))
-    .filter((name) => /(?<!\.d)\.tsx?$/.test(name) && !name.startsWith('web/'))
+    .filter((name) => /(?<!\.d)\.tsx?$/.test(name))
     .sort();
 }
 

@@ -4,7 +4,7 @@
 export const LONG: readonly string[] = [
   'test/churn/churn.test.ts',
   'test/config/import-safe.test.ts',
-  'test/console/openapi/openapi.test.ts',
+  'test/admin/openapi/openapi.test.ts',
   'test/docs/tours.test.ts',
   'test/e2e/{chaos,kill,nng-kill,nng-loss,nng-work-kill,local-analytics,proxy-topics,tls-scanner}.test.ts',
   'test/e2e/console{,-admin,-changes,-drops,-operator,-past,-queues,-sparkplug}.test.ts',

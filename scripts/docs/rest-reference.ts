@@ -5,7 +5,7 @@ import { anchorOf } from '../site/markdown.ts';
 import { withGateway } from './sample-gateway.ts';
 import { cell, table } from './table.ts';
 
-/** The part of JSON Schema that console/openapi/shape.ts and gateway/key-schema.ts use. */
+/** The part of JSON Schema that admin/openapi/shape.ts and gateway/key-schema.ts use. */
 interface Schema {
   readonly $ref?: string;
   readonly type?: string | readonly string[];

@@ -1,6 +1,8 @@
 // Wires run-time users, groups and roles into the gateway. Accepts commands over MQTT ($CONTROL/dynamic-security/v1)
 // and REST, and enforces revocations immediately. The logic is in auth/accounts/. Source: the interface of
 // mosquitto's dynamic security plugin.
+
+import type { AccountsControl, AccountsOutcome, ClusterControl, JsonObject } from '../admin/admin.ts';
 import type { Accounts, AccountsChange, Changer, CommandsOutcome } from '../auth/accounts/accounts.ts';
 import { MOST_COMMANDS, MOST_REQUEST_BYTES } from '../auth/accounts/accounts.ts';
 import { members } from '../auth/accounts/commands.ts';
@@ -12,7 +14,6 @@ import { BookError } from '../base/accounts-file.ts';
 import { errorText } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
 import type { Engine, LocalClient } from '../broker/broker.ts';
-import type { AccountsControl, AccountsOutcome, ClusterControl, JsonObject } from '../console/console.ts';
 import type { Publication } from '../mqtt/message.ts';
 import { QUOTA_EXCEEDED, UNSPECIFIED_ERROR } from '../mqtt/reason.ts';
 import { type Common, type Part, type Prepared, started } from './lifecycle.ts';

@@ -7,13 +7,13 @@ import { Recorder } from '../addons/archive/recorder.ts';
 import { Replay } from '../addons/archive/replay.ts';
 import { FigureSampler, type FigureSource } from '../addons/archive/sampler.ts';
 import { ArchiveThread } from '../addons/archive/thread.ts';
+import type { PastControl } from '../admin/admin.ts';
 import { type Clock, within } from '../base/clock.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, RecordConfig } from '../config/config.ts';
-import type { PastControl } from '../console/console.ts';
 import { archivePath } from './options.ts';
 
 /** Limits on concurrent and on listed replays. */

@@ -1,17 +1,7 @@
 // Bridge management for REST, console and `ctl`: validates documents, returns masked views. A change becomes an edit of
 // the running configuration (running.ts), and has no effect if it is invalid or cannot be applied. A change to be kept
 // is written to tidegate.d (kept.ts) before it takes effect.
-import { snakeKeys } from '../base/snake-keys.ts';
-import type { BridgeOptions, BridgeStatus, BridgeType } from '../bridge/bridge.ts';
-import { publishOf } from '../bridge/nng/incoming.ts';
-import { buildFrame } from '../bridge/nng/outgoing.ts';
-import { FALLBACK_TOPIC } from '../bridge/nng/rules.ts';
-import type { Supervisor } from '../bridge/supervisor.ts';
-import type { MqttBridgeConfig, NngBridgeConfig, NngCompat } from '../config/bridges.ts';
-import type { Config, Loaded, Tree } from '../config/config.ts';
-import { documentOf, type Read, readForward, readMqttBridge, readNng, readSubscription } from '../config/documents.ts';
-import { difference, flagNode, isTree, same, valueAt, withNode, withoutNode } from '../config/keep.ts';
-import { type BlockNode, blockNode } from '../config/text/node.ts';
+
 import type {
   BridgeControl,
   BridgeRef,
@@ -24,7 +14,18 @@ import type {
   ProbeStep,
   Trial,
   TrialResult,
-} from '../console/console.ts';
+} from '../admin/admin.ts';
+import { snakeKeys } from '../base/snake-keys.ts';
+import type { BridgeOptions, BridgeStatus, BridgeType } from '../bridge/bridge.ts';
+import { publishOf } from '../bridge/nng/incoming.ts';
+import { buildFrame } from '../bridge/nng/outgoing.ts';
+import { FALLBACK_TOPIC } from '../bridge/nng/rules.ts';
+import type { Supervisor } from '../bridge/supervisor.ts';
+import type { MqttBridgeConfig, NngBridgeConfig, NngCompat } from '../config/bridges.ts';
+import type { Config, Loaded, Tree } from '../config/config.ts';
+import { documentOf, type Read, readForward, readMqttBridge, readNng, readSubscription } from '../config/documents.ts';
+import { difference, flagNode, isTree, same, valueAt, withNode, withoutNode } from '../config/keep.ts';
+import { type BlockNode, blockNode } from '../config/text/node.ts';
 import { matches } from '../mqtt/topic.ts';
 import { bridgePath } from './bridging.ts';
 import { type Edit, type EditedBlock, type Editor, type EditPlan, withNamed } from './edits.ts';

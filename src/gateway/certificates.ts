@@ -4,6 +4,7 @@
 import { X509Certificate } from 'node:crypto';
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import type { CertificateView } from '../admin/admin.ts';
 import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
@@ -16,7 +17,6 @@ import { decodeText } from '../base/user-text.ts';
 import type { Config, Tree, TreeValue } from '../config/config.ts';
 import type { TlsClientConfig, TlsNameConfig } from '../config/listeners.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
-import type { CertificateView } from '../console/console.ts';
 import { certificateFacts } from '../transport/tls/examine.ts';
 import type { TlsServerOptions } from '../transport/transport.ts';
 import type { Degradation, Part, Prepared, Transition } from './lifecycle.ts';

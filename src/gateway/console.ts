@@ -1,7 +1,18 @@
 // Wires up the HTTP servers: console and REST API (http_server), Prometheus (metrics). Loaded by parts.ts when one is
-// configured at the start. Adapts the running gateway to the seam of console/, which makes all authorization decisions.
+// configured at the start. Adapts the running gateway to the seam of admin/, which makes all authorization decisions.
 import { hostname } from 'node:os';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
+import type {
+  BridgeControl,
+  CertificateView,
+  JsonObject,
+  LogTailView,
+  QueueControl,
+  RuleControl,
+} from '../admin/admin.ts';
+import type { HttpServer } from '../admin/http/server.ts';
+import type { ProcessMetrics } from '../admin/metrics/process.ts';
+import type { MetricsServer } from '../admin/metrics/server.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { errorText } from '../base/errors.ts';
 import type { LogTail } from '../base/log-tail.ts';
@@ -10,17 +21,6 @@ import { snakeKeys } from '../base/snake-keys.ts';
 import { version } from '../base/version.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
-import type {
-  BridgeControl,
-  CertificateView,
-  JsonObject,
-  LogTailView,
-  QueueControl,
-  RuleControl,
-} from '../console/console.ts';
-import type { HttpServer } from '../console/http/server.ts';
-import type { ProcessMetrics } from '../console/metrics/process.ts';
-import type { MetricsServer } from '../console/metrics/server.ts';
 import type { Proxies } from '../proxy/proxies.ts';
 import { isAbsent } from '../transport/ports.ts';
 import type { AccountsService } from './accounts.ts';
@@ -108,7 +108,7 @@ export class Web {
     await requireHashes(next.config.httpServer);
     // With a key that cannot be read, nobody could log in to correct it.
     const keyFile = this.first.httpServer?.authType === 'jwt' ? next.config.httpServer?.jwtPublicKeyfile : null;
-    if (keyFile) (await import('../console/access/jwt.ts')).readKey(keyFile);
+    if (keyFile) (await import('../admin/access/jwt.ts')).readKey(keyFile);
     if (!dryRun) await this.open();
     return {
       commit: () => {
@@ -158,8 +158,8 @@ export class Web {
 
   private async measure(): Promise<ProcessMetrics> {
     const { clock, metrics, turn } = this.parts;
-    const { ProcessMetrics } = await import('../console/metrics/process.ts');
-    const { latencyHistogram } = await import('../console/metrics/latency.ts');
+    const { ProcessMetrics } = await import('../admin/metrics/process.ts');
+    const { latencyHistogram } = await import('../admin/metrics/latency.ts');
     turn.measure(clock, latencyHistogram(metrics));
     const process = new ProcessMetrics(metrics, clock, version);
     await process.start();
@@ -168,7 +168,7 @@ export class Web {
 
   private async prometheus(first: MetricsConfig): Promise<MetricsServer> {
     const { clock, log, metrics, current } = this.parts;
-    const { MetricsServer } = await import('../console/metrics/server.ts');
+    const { MetricsServer } = await import('../admin/metrics/server.ts');
     const { matchesHash } = await import('./web-hash.ts');
     const settings = () => metricsSettings(first, current.config.httpServer);
     return new MetricsServer({ clock, log, metrics, settings, matchesHash });
@@ -176,8 +176,8 @@ export class Web {
 
   private async console(first: HttpServerConfig, processMetrics: ProcessMetrics): Promise<HttpServer> {
     const { clock, log, metrics, current, ready, broker, bridges, rules, access, accounts, listening } = this.parts;
-    const { HttpServer } = await import('../console/http/server.ts');
-    const { loadPages } = await import('../console/http/pages.ts');
+    const { HttpServer } = await import('../admin/http/server.ts');
+    const { loadPages } = await import('../admin/http/pages.ts');
     const { configKeys } = await import('./keys.ts');
     const { documentSchemas } = await import('./key-schema.ts');
     const { storeView } = await import('./store-view.ts');

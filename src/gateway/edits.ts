@@ -1,9 +1,10 @@
 // Edits of the running configuration: a bridge or rule that REST, the console or `ctl` has added, replaced or removed.
 // They lie on top of the files until the next reload. Made by bridges.ts and rules.ts, applied by running.ts. Pure.
+
+import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { Config, Loaded, Tree } from '../config/config.ts';
 import { withValue } from '../config/keep.ts';
 import type { BlockNode } from '../config/text/node.ts';
-import type { Caution, ChangeResult } from '../console/console.ts';
 import type { LoadKept, Plan } from './kept.ts';
 
 /** One block in each of its forms. */

@@ -38,7 +38,7 @@
 //   tracing.ts            The part that sends traces and metrics to an OpenTelemetry collector
 //   transports.ts         Adapts the transports for the listeners, sp/, bridge/ and proxy/
 //   watched-files.ts      Server list files of the proxy: change detection, reading and parsing
-//   web-hash.ts           Verifies hashed http_server passwords for console/, which knows no hash formats
+//   web-hash.ts           Verifies hashed http_server passwords for admin/, which knows no hash formats
 //   webhook.ts            The part that runs the webhook
 // cluster/
 //   files.ts      The files that move with the owner: kept changes, run-time accounts
@@ -58,6 +58,7 @@
 //   probe.ts  "Test connection" for a bridge: name lookup, connect, TLS and the remote's responses
 //   texts.ts  Texts for connection test results: certificate errors, CONNACK, SUBACK and PUBACK codes
 import { Happenings } from '../addons/archive/happenings.ts';
+import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { type Clock, ResumedClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
@@ -73,7 +74,6 @@ import { BlockPool } from '../base/writer.ts';
 import type { Supervisor } from '../bridge/supervisor.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, Loaded, LogConfig } from '../config/config.ts';
-import type { Caution, ChangeResult } from '../console/console.ts';
 import { nativeDriver } from '../sp/native.ts';
 import type { SpDriver } from '../sp/sp.ts';
 import { MemoryNetwork } from '../transport/memory.ts';

@@ -3,6 +3,7 @@
 // verifying the intended effect.
 import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
 import path from 'node:path';
+import type { ChangeResult } from '../admin/admin.ts';
 import { errorText } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { decodeText } from '../base/user-text.ts';
@@ -11,7 +12,6 @@ import { FOLDER, KEPT_NAME } from '../config/drop-ins.ts';
 import { keptText, readKept } from '../config/keep.ts';
 import { ConfigError, formatProblem } from '../config/problem.ts';
 import type { BlockNode } from '../config/text/node.ts';
-import type { ChangeResult } from '../console/console.ts';
 
 /** A planned write, and how to verify and apply it. */
 export interface Plan {

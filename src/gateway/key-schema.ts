@@ -1,9 +1,10 @@
 // JSON Schemas of bridge and rule documents, for the OpenAPI description. Generated from the same keys that validate
 // files and documents, so they always agree. Called by console.ts on request. Pure.
+
+import type { Json, JsonObject } from '../admin/admin.ts';
 import { BRIDGE_KEYS } from '../config/documents.ts';
 import type { BlockKeys, Key } from '../config/schema/key.ts';
 import { RULE } from '../config/schema/rules.ts';
-import type { Json, JsonObject } from '../console/console.ts';
 
 const MASKED = 'secret: reads "***" and keeps its value when that is sent back';
 

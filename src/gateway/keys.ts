@@ -1,9 +1,10 @@
-// The configuration schema as a flat list of keys, for the console. Passed to console/ by console.ts; computed on
+// The configuration schema as a flat list of keys, for the console. Passed to admin/ by console.ts; computed on
 // request. Defaults are formatted as in `check --print`, so the two can be compared.
+
+import type { ConfigKey, Json } from '../admin/admin.ts';
 import type { BlockKeys, Key } from '../config/schema/key.ts';
 import { SECTIONS } from '../config/schema/schema.ts';
 import { DEFAULTS, Sink } from '../config/sink.ts';
-import type { ConfigKey, Json } from '../console/console.ts';
 
 function shownDefault(key: Key<unknown>): Json | undefined {
   const sink = new Sink();

@@ -3,6 +3,7 @@
 import { totalmem } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
+import type { HttpSettings, MetricsSettings, WebUser } from '../admin/admin.ts';
 import type { AuthOptions, ListenerAuthOptions } from '../auth/options.ts';
 import { GatewayError } from '../base/errors.ts';
 import { looksHashed } from '../base/password-hash.ts';
@@ -13,7 +14,6 @@ import type { MqttBridgeConfig } from '../config/bridges.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
-import type { HttpSettings, MetricsSettings, WebUser } from '../console/console.ts';
 import type { ProxiesOptions } from '../proxy/proxies.ts';
 
 /**

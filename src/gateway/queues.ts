@@ -1,11 +1,12 @@
 // The part that watches and operates the queues: their metrics, what is logged and reported of full and unclaimed ones,
 // and purge, retry and hand-over for REST. It comes after the bridges and the webhook, which open their queues.
+
+import type { QueueControl, QueueMove, QueueView } from '../admin/admin.ts';
 import { type Timer, within } from '../base/clock.ts';
 import type { MetricSpec } from '../base/metrics.ts';
 import type { Engine } from '../broker/broker.ts';
 import { ENDED } from '../broker/delivery/leftovers.ts';
 import type { Config } from '../config/config.ts';
-import type { QueueControl, QueueMove, QueueView } from '../console/console.ts';
 import { Forecaster, oldestAgeMs } from '../queue/forecast.ts';
 import type { Queue, QueueBound } from '../queue/queue.ts';
 import type { Common, Degradation, Part, Prepared, Transition } from './lifecycle.ts';

@@ -4,6 +4,14 @@ import type { RuleProblem } from '../addons/rules/compiler.ts';
 import type { Rules } from '../addons/rules/engine.ts';
 import type { PayloadDecoder, RuleOptions } from '../addons/rules/rules.ts';
 import type { Webhook } from '../addons/webhook/webhook.ts';
+import type {
+  Caution,
+  ChangeResult,
+  JsonObject,
+  RuleControl,
+  RuleSampleTrial,
+  RunningRuleView,
+} from '../admin/admin.ts';
 import type { Taps } from '../bridge/nng/taps.ts';
 import type { Supervisor } from '../bridge/supervisor.ts';
 import type { Broker } from '../broker/broker.ts';
@@ -13,14 +21,6 @@ import { isTree, same, valueAt, withNode, withoutNode } from '../config/keep.ts'
 import { ConfigError, type Problem } from '../config/problem.ts';
 import type { RuleConfig } from '../config/rules.ts';
 import type { Tree } from '../config/tree.ts';
-import type {
-  Caution,
-  ChangeResult,
-  JsonObject,
-  RuleControl,
-  RuleSampleTrial,
-  RunningRuleView,
-} from '../console/console.ts';
 import { type Edit, type EditedBlock, type Editor, withNamed } from './edits.ts';
 import type { Common, Part, Prepared, Transition } from './lifecycle.ts';
 

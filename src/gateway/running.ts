@@ -3,6 +3,7 @@
 // through lifecycle.ts, so it is applied as a whole or not at all. A change may be put on probation: unless it is
 // confirmed in time, the configuration from before it returns, and stays until the files change or an admin reloads.
 import { dirname } from 'node:path';
+import type { Caution, ChangeResult, ConfigControl, JsonObject } from '../admin/admin.ts';
 import type { Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import type { Cell } from '../base/metrics.ts';
@@ -12,7 +13,6 @@ import { ConfigError, formatProblem } from '../config/problem.ts';
 import { type Change, diffConfig } from '../config/reload.ts';
 import { type BlockNode, textNode } from '../config/text/node.ts';
 import { parseDuration } from '../config/values.ts';
-import type { Caution, ChangeResult, ConfigControl, JsonObject } from '../console/console.ts';
 import { type Edit, type Editor, type EditRequester, edited } from './edits.ts';
 import { KeptFile, keptPath, type LoadKept, type Plan } from './kept.ts';
 import {

@@ -1,11 +1,11 @@
-// Store status for REST and the console: size, free disk space, whether it accepts writes. Passed to console/ by
+// Store status for REST and the console: size, free disk space, whether it accepts writes. Passed to admin/ by
 // console.ts; computed on request. Reads the store's metrics, never its files.
 import { dirname } from 'node:path';
+import type { Json, JsonObject } from '../admin/admin.ts';
 import { roomIn } from '../base/disk-room.ts';
 import type { Metrics } from '../base/metrics.ts';
 import { maskUrl } from '../base/url.ts';
 import type { PersistenceConfig } from '../config/config.ts';
-import type { Json, JsonObject } from '../console/console.ts';
 
 /** Free bytes on a file's disk; null if unknown. */
 function freeBytes(file: string): number | null {

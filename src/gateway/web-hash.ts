@@ -1,4 +1,4 @@
-// Verifies hashed http_server passwords for console/, which knows no hash formats. Loaded by console.ts with the
+// Verifies hashed http_server passwords for admin/, which knows no hash formats. Loaded by console.ts with the
 // console or the metrics server. Never reveals a password or hash.
 
 import { GatewayError } from '../base/errors.ts';

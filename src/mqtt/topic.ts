@@ -1,5 +1,5 @@
 // Topic Names and Topic Filters: validation, levels, shared subscriptions and matching. See MQTT 5.0 sections 4.7 and
-// 4.8.2, 3.1.1 section 4.7. Called by codec/, auth/, session/, broker/, bridge/, proxy/, console/ and cli/. Pure; works
+// 4.8.2, 3.1.1 section 4.7. Called by codec/, auth/, session/, broker/, bridge/, proxy/, admin/ and cli/. Pure; works
 // on strings, never throws. U+0000 and unpaired surrogates are refused. Other control characters are accepted
 // ([MQTT-1.5.4-2] forbids only U+0000), because a client that resends the message on every reconnect would otherwise
 // fail forever.

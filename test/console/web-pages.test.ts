@@ -3,9 +3,9 @@
 import { request } from 'node:http';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
-import type { PageFile } from '../../src/console/console.ts';
-import { ask } from './request.ts';
-import { ConsoleStage } from './stand-ins.ts';
+import type { PageFile } from '../../src/admin/admin.ts';
+import { ask } from '../admin/request.ts';
+import { ConsoleStage } from '../admin/stand-ins.ts';
 
 let stage: ConsoleStage;
 afterEach(() => stage.stop());

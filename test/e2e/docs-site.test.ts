@@ -5,9 +5,9 @@ import { existsSync, readFileSync } from 'node:fs';
 import path from 'node:path';
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { loadPages } from '../../src/console/http/pages.ts';
-import { ask } from '../console/request.ts';
-import { ConsoleStage } from '../console/stand-ins.ts';
+import { loadPages } from '../../src/admin/http/pages.ts';
+import { ask } from '../admin/request.ts';
+import { ConsoleStage } from '../admin/stand-ins.ts';
 import { launch, missing, type Opened, open } from '../harness/browser.ts';
 
 const ROOT = path.join(import.meta.dirname, '../..');

@@ -6,7 +6,7 @@ import os from 'node:os';
 import path from 'node:path';
 import { connectAsync } from 'mqtt';
 import { afterAll, expect, test } from 'vitest';
-import { renderMetrics } from '../../src/console/metrics/prometheus.ts';
+import { renderMetrics } from '../../src/admin/metrics/prometheus.ts';
 import { CERTIFICATE_METRICS } from '../../src/gateway/certificates.ts';
 import { CLUSTER_METRICS } from '../../src/gateway/cluster/metrics.ts';
 import { testGateway } from '../harness/gateway.ts';

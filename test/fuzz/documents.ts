@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { numberIn } from '../../src/addons/archive/number.ts';
 import { PayloadFieldReader } from '../../src/addons/rules/fields.ts';
+import { parseJson as parseBody } from '../../src/admin/http/body.ts';
 import { answerAll } from '../../src/auth/accounts/commands.ts';
 import { BookDraft } from '../../src/auth/accounts/draft.ts';
 import { BookError, bookText, parseBook } from '../../src/base/accounts-file.ts';
@@ -11,7 +12,6 @@ import { decodePayload } from '../../src/bridge/nng/transform.ts';
 import { compileSchema } from '../../src/broker/policy/json-schema.ts';
 import { finishImport, tellLine } from '../../src/cli/store/lines.ts';
 import { readMqttBridge, readNng, readRule } from '../../src/config/documents.ts';
-import { parseJson as parseBody } from '../../src/console/http/body.ts';
 import { fillFromJson, parseTemplate } from '../../src/mqtt/template.ts';
 import { isRecord } from '../../src/proxy/discovery/found.ts';
 import { listedServers } from '../../src/proxy/discovery/listed.ts';

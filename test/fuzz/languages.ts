@@ -4,6 +4,8 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { Expressions } from '../../src/addons/rules/expression.ts';
+import { readMoment } from '../../src/admin/api/time-range.ts';
+import { readQuery, readTarget } from '../../src/admin/http/target.ts';
 import { parseBrokerUrl } from '../../src/base/broker-url.ts';
 import { pskBytes } from '../../src/base/ciphers.ts';
 import { GatewayError } from '../../src/base/errors.ts';
@@ -24,8 +26,6 @@ import { Sink } from '../../src/config/sink.ts';
 import { readSql } from '../../src/config/text/rule-sql.ts';
 import { writeHocon } from '../../src/config/text/write.ts';
 import * as values from '../../src/config/values.ts';
-import { readMoment } from '../../src/console/api/time-range.ts';
-import { readQuery, readTarget } from '../../src/console/http/target.ts';
 import { fillTemplate, parseTemplate } from '../../src/mqtt/template.ts';
 import { isTopicFilter, isTopicName } from '../../src/mqtt/topic.ts';
 import { parseTraceparent } from '../../src/mqtt/traceparent.ts';

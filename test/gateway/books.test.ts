@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
-import type { BooksJson } from '../../src/console/api/books.ts';
+import type { BooksJson } from '../../src/admin/api/books.ts';
 import { testGateway } from '../harness/gateway.ts';
 import { peerOf } from '../harness/nng-gateway.ts';
 import { freePort } from '../harness/port.ts';

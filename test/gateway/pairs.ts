@@ -1,7 +1,8 @@
 // Random pairs of configurations A and B, and what clients see of a gateway that goes from one to the other. Used by
 // pairs.test.ts. Single values are drawn from the schema, so a new key of these sections takes part by itself.
+
+import type { ConfigKey } from '../../src/admin/admin.ts';
 import { loadConfig } from '../../src/config/load.ts';
-import type { ConfigKey } from '../../src/console/console.ts';
 import { configKeys } from '../../src/gateway/keys.ts';
 import { Random } from '../harness/random.ts';
 import { HELLO, RawSp } from '../harness/raw-sp.ts';

@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
+import type { Caution, ChangeResult } from '../../src/admin/admin.ts';
 import { type Clock, systemClock } from '../../src/base/clock.ts';
 import type { Fields } from '../../src/base/log.ts';
 import { loadConfig } from '../../src/config/load.ts';
-import type { Caution, ChangeResult } from '../../src/console/console.ts';
 import { Gateway } from '../../src/gateway/gateway.ts';
 import { Wire } from './wire.ts';
 

@@ -6,7 +6,7 @@ import path from 'node:path';
 import { connect } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
 import { ARGON2ID, PBKDF2 } from '../../src/base/hash-formats.ts';
-import { ask, type Reply } from '../console/request.ts';
+import { ask, type Reply } from '../admin/request.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';
 

@@ -6,7 +6,7 @@ import { createRequire } from 'node:module';
 import os from 'node:os';
 import path from 'node:path';
 import { type Browser, type BrowserContextOptions, chromium, type Page } from 'playwright-core';
-import { loadPages } from '../../src/console/http/pages.ts';
+import { loadPages } from '../../src/admin/http/pages.ts';
 
 const PROGRAM = '/usr/bin/chromium';
 

@@ -1,5 +1,5 @@
 // SEAM of archive/: the gateway's history in its own file: messages, metrics and events. Implemented by thread.ts;
-// serves console/. Best effort: what cannot be written is counted and logged, and never delays a message.
+// serves admin/. Best effort: what cannot be written is counted and logged, and never delays a message.
 //
 // Map (made by `make docs`):
 //   blocks.ts       Finds recorded messages by topic

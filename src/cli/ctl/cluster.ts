@@ -1,8 +1,8 @@
 // `tidegate ctl cluster`: who owns the broker, and the hand-over. Called by ctl.ts. Uses the REST API.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Command } from 'commander';
+import type { ClusterJson } from '../../admin/api/cluster.ts';
 import { GatewayError } from '../../base/errors.ts';
-import type { ClusterJson } from '../../console/api/cluster.ts';
 import { facts } from './table.ts';
 import { type Adder, query, rowOf, say } from './work.ts';
 

@@ -1,12 +1,12 @@
 // `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions` and `access`. Called by ctl.ts. Each uses the REST API,
 // which enforces permissions.
 import type { Command } from 'commander';
+import type { AuditEntry } from '../../admin/access/audit.ts';
+import type { SubscriptionJson } from '../../admin/api/clients.ts';
+import type { ReloadReportJson } from '../../admin/api/configuration.ts';
+import type { LogLineJson } from '../../admin/api/inspect.ts';
+import type { ListenerJson } from '../../admin/api/security.ts';
 import { GatewayError } from '../../base/errors.ts';
-import type { AuditEntry } from '../../console/access/audit.ts';
-import type { LogLineJson } from '../../console/api/admin.ts';
-import type { SubscriptionJson } from '../../console/api/clients.ts';
-import type { ReloadReportJson } from '../../console/api/configuration.ts';
-import type { ListenerJson } from '../../console/api/security.ts';
 import { reloadText } from './reload.ts';
 import { type Column, column, facts, fieldsText } from './table.ts';
 import {

@@ -2,15 +2,15 @@
 // JSON with --json. Exit codes: 0 success, 1 refused or unreachable, 64 usage error, 78 invalid configuration.
 
 import { type Command, Option } from 'commander';
+import type { BridgeStatusJson } from '../../admin/api/bridges.ts';
+import type { ClientJson } from '../../admin/api/clients.ts';
+import type { DelayedJson } from '../../admin/api/delayed.ts';
+import type { ExplainedJson } from '../../admin/api/inspect.ts';
+import type { UpstreamJson, UpstreamServerJson } from '../../admin/api/proxy.ts';
+import type { QuotaJson } from '../../admin/api/quotas.ts';
+import type { RetainedJson } from '../../admin/api/retained.ts';
+import type { NodeJson } from '../../admin/api/status.ts';
 import { GatewayError } from '../../base/errors.ts';
-import type { ExplainedJson } from '../../console/api/admin.ts';
-import type { BridgeStatusJson } from '../../console/api/bridges.ts';
-import type { ClientJson } from '../../console/api/clients.ts';
-import type { DelayedJson } from '../../console/api/delayed.ts';
-import type { UpstreamJson, UpstreamServerJson } from '../../console/api/proxy.ts';
-import type { QuotaJson } from '../../console/api/quotas.ts';
-import type { RetainedJson } from '../../console/api/retained.ts';
-import type { NodeJson } from '../../console/api/status.ts';
 import type { Context } from '../command.ts';
 import { addAccountCommands } from './account.ts';
 import { addBridgeCommands } from './bridge.ts';

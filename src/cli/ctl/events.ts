@@ -1,7 +1,7 @@
 // `tidegate ctl events`: a gateway's event history across restarts. Called by ctl.ts. Rows and kinds are those of GET
 // /api/v4/happenings.
 import type { Command } from 'commander';
-import type { HappeningJson } from '../../console/api/history.ts';
+import type { HappeningJson } from '../../admin/api/history.ts';
 import { type Column, column, fieldsText } from './table.ts';
 import { type Adder, query, rowsOf, show, type Work, wholeNumber } from './work.ts';
 

@@ -1,8 +1,8 @@
 // `tidegate ctl follow`, `drops` and `books`: where messages go, and why some do not arrive. Called by ctl.ts.
 import type { Command } from 'commander';
-import type { BooksJson, ReceiverBookJson } from '../../console/api/books.ts';
-import type { DropJson } from '../../console/api/drops.ts';
-import type { PathJson, PathStepJson } from '../../console/api/follow.ts';
+import type { BooksJson, ReceiverBookJson } from '../../admin/api/books.ts';
+import type { DropJson } from '../../admin/api/drops.ts';
+import type { PathJson, PathStepJson } from '../../admin/api/follow.ts';
 import { sentEvents } from './event-stream.ts';
 import { type Column, column, facts, printable, table } from './table.ts';
 import { type Adder, query, rowOf, say, showList, type Work, wholeNumber } from './work.ts';

@@ -1,8 +1,9 @@
 // `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document. Called by bridge.ts. Exit code 1
 // if a step fails. Changes nothing.
+
+import type { BridgeStatusJson } from '../../admin/api/bridges.ts';
+import type { ProbeStepJson } from '../../admin/api/probe.ts';
 import { GatewayError } from '../../base/errors.ts';
-import type { BridgeStatusJson } from '../../console/api/bridges.ts';
-import type { ProbeStepJson } from '../../console/api/probe.ts';
 import type { Context } from '../command.ts';
 import { column } from './table.ts';
 import { documentOf, fetchRows, rowOf, rowsOf, show, type Work } from './work.ts';

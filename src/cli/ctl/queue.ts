@@ -1,8 +1,8 @@
 // `tidegate ctl queue`: lists queues; shows, exports, purges, retries and moves their messages. Called by ctl.ts.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Command } from 'commander';
+import type { QueuedMessageJson, QueueJson, QueueMovedJson, QueuePurgedJson } from '../../admin/api/queues.ts';
 import { GatewayError } from '../../base/errors.ts';
-import type { QueuedMessageJson, QueueJson, QueueMovedJson, QueuePurgedJson } from '../../console/api/queues.ts';
 import { type Column, column, durationText, sizeColumn } from './table.ts';
 import {
   type Adder,

@@ -1,8 +1,8 @@
 // `tidegate ctl recording`: shows status; lists, exports and replays recorded messages. Called by ctl.ts. The gateway
 // validates filters, times and speeds.
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import type { RecordedMessageJson, RecordedTopicJson, RecordingJson } from '../../console/api/recordings.ts';
-import type { ReplayJson } from '../../console/api/replays.ts';
+import type { RecordedMessageJson, RecordedTopicJson, RecordingJson } from '../../admin/api/recordings.ts';
+import type { ReplayJson } from '../../admin/api/replays.ts';
 import { type Column, column, durationText, facts, sizeColumn, sizeText } from './table.ts';
 import { type Adder, printExport, query, rowOf, rowsOf, say, show, showList, type Work, wholeNumber } from './work.ts';
 

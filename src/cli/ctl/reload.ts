@@ -1,7 +1,7 @@
 // `tidegate ctl reload`, `confirm` and `revert`, and the report that `ctl set` shares with them. Called by
 // ctl.ts and config.ts. Each uses the REST API, which enforces permissions.
 import type { Command } from 'commander';
-import type { ReloadReportJson } from '../../console/api/configuration.ts';
+import type { ReloadReportJson } from '../../admin/api/configuration.ts';
 import { facts } from './table.ts';
 import { type Adder, type CautionOptions, cautionOptions, confirmFacts, keepQuery, rowOf, say } from './work.ts';
 

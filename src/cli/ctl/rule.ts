@@ -1,8 +1,8 @@
 // `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time. Called by ctl.ts. The gateway validates
 // rule documents and reports each error with its location.
 import type { Command } from 'commander';
+import type { RuleStatusJson } from '../../admin/api/rules.ts';
 import { GatewayError } from '../../base/errors.ts';
-import type { RuleStatusJson } from '../../console/api/rules.ts';
 import { type Column, column, facts } from './table.ts';
 import {
   type Adder,

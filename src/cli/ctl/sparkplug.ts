@@ -2,8 +2,8 @@
 // /api/v4/sparkplug.
 import type { Command } from 'commander';
 import type { HostRow, NodeRow } from '../../addons/sparkplug/sparkplug.ts';
+import type { LatestMetricJson, SparkplugStatusJson } from '../../admin/api/sparkplug.ts';
 import { GatewayError } from '../../base/errors.ts';
-import type { LatestMetricJson, SparkplugStatusJson } from '../../console/api/sparkplug.ts';
 import { type Column, column } from './table.ts';
 import { type Adder, rowOf, say, show, showPages, type Work } from './work.ts';
 

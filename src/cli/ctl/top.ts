@@ -1,7 +1,7 @@
 // `tidegate ctl top`: live counters from the gateway's event stream. Called by ctl.ts. On a terminal it redraws every
 // two seconds; otherwise it prints one line (or JSON document) per sample.
 
-import type { StatsJson } from '../../console/api/events.ts';
+import type { StatsJson } from '../../admin/api/events.ts';
 import type { Io } from '../command.ts';
 import type { CtlClient } from './client.ts';
 import { sentEvents } from './event-stream.ts';

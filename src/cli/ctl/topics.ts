@@ -1,8 +1,8 @@
 // `tidegate ctl topics` and the busiest topics in `ctl top`: per-topic rates and totals. Called by ctl.ts and top.ts.
 // The gateway computes the rates over the last few seconds.
 import type { Command } from 'commander';
+import type { TopicMetaJson, TopicValueJson, TotalsJson, TrafficJson } from '../../admin/api/topics.ts';
 import { GatewayError } from '../../base/errors.ts';
-import type { TopicMetaJson, TopicValueJson, TotalsJson, TrafficJson } from '../../console/api/topics.ts';
 import type { CtlClient } from './client.ts';
 import { type Column, column, sizeColumn, sizeText, table } from './table.ts';
 import { type Adder, query, rowOf, rowsOf, say, wholeNumber } from './work.ts';

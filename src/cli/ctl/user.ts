@@ -1,7 +1,7 @@
 // `tidegate ctl users` and `ctl user`: console and REST API users and their roles. Called by ctl.ts. Passwords come
 // from a prompt or standard input, never from the command line, where others could see them.
 import { type Command, Option } from 'commander';
-import type { WebUserJson } from '../../console/api/users.ts';
+import type { WebUserJson } from '../../admin/api/users.ts';
 import { askPassword } from '../secret.ts';
 import { type Column, column } from './table.ts';
 import { type Adder, KEEP_OPTION, type KeepOptions, keepQuery, sayChanged, showList } from './work.ts';

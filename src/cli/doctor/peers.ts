@@ -1,7 +1,8 @@
 // `tidegate doctor`, peers and certificates: bridge connectivity and certificate expiry. Runs the same test as the
 // console's "test connection". Called by doctor.ts. Sends no message.
+
+import type { ProbeStep } from '../../admin/admin.ts';
 import type { Config, Loaded } from '../../config/config.ts';
-import type { ProbeStep } from '../../console/console.ts';
 import { certificatesOf, daysLeft, SOON_MS } from '../../gateway/certificates.ts';
 import { bridgeOptions } from '../../gateway/options.ts';
 import { probeNngBridge } from '../../gateway/probe/nng.ts';

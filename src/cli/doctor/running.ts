@@ -1,8 +1,9 @@
 // `tidegate doctor`, gateway: asks the gateways that run on this machine what is degraded, and whether they run the
 // files as they are now. Called by doctor.ts. Changes nothing: the reload is a dry run.
+
+import type { ReloadReportJson } from '../../admin/api/configuration.ts';
+import type { NodeJson } from '../../admin/api/status.ts';
 import { errorText } from '../../base/errors.ts';
-import type { ReloadReportJson } from '../../console/api/configuration.ts';
-import type { NodeJson } from '../../console/api/status.ts';
 import { CtlClient } from '../ctl/client.ts';
 import type { LocalGateway } from '../ctl/local.ts';
 import { rowOf, rowsOf } from '../ctl/work.ts';

@@ -1,5 +1,5 @@
 // The keys of http_server (console and REST API), with type, default and description. Data for schema.ts; to add a key,
-// add a row here and its code name to HttpSettings of console/, then run `make docs`. Keys shared with NanoMQ keep its
+// add a row here and its code name to HttpSettings of admin/, then run `make docs`. Keys shared with NanoMQ keep its
 // names, units and meanings.
 import { block, named, needRestart, optional } from './blocks.ts';
 import { flag, int, size, text, word } from './keys.ts';

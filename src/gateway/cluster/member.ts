@@ -4,6 +4,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
 import { dirname } from 'node:path';
+import type { ClusterView } from '../../admin/admin.ts';
 import { sleep, within } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
@@ -11,7 +12,6 @@ import type { Metrics } from '../../base/metrics.ts';
 import type { Service } from '../../base/service.ts';
 import { maskUrl } from '../../base/url.ts';
 import type { Config, Loaded } from '../../config/config.ts';
-import type { ClusterView } from '../../console/console.ts';
 import { memoryJournal } from '../../store/memory.ts';
 import { PostgresConnection, PostgresError } from '../../store/postgres/connection.ts';
 import { type BrokerStatus, Lease } from '../../store/postgres/lease.ts';

@@ -1,7 +1,8 @@
 // What a gateway needs to know of its place in a cluster. Types only; member.ts makes a new gateway for each role.
+
+import type { ClusterControl } from '../../admin/admin.ts';
 import type { Accounts } from '../../auth/accounts/accounts.ts';
 import type { Loaded } from '../../config/config.ts';
-import type { ClusterControl } from '../../console/console.ts';
 import type { SqliteOptions } from '../../store/options.ts';
 import type { Journal } from '../../store/store.ts';
 

@@ -2,12 +2,12 @@
 // bind. Called by bridges.ts and `tidegate doctor`. Sends no greeting itself, so the other side does not treat it as a
 // peer and send it work. Sources: sp-tcp-mapping-01, sp-ipc-mapping-01.
 import { connect, createServer, isIP, type Socket } from 'node:net';
+import type { ProbeStep } from '../../admin/admin.ts';
 import { errorText } from '../../base/errors.ts';
 import { parseSpUrl, type SpUrl } from '../../base/sp-url.ts';
 import { listenErrorText, systemErrorText } from '../../base/system-error.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
 import type { BridgeStatus, NngBridgeOptions } from '../../bridge/bridge.ts';
-import type { ProbeStep } from '../../console/console.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import type { Destination } from '../../outbound/outbound.ts';
 import { openSocket } from '../../outbound/socket.ts';

@@ -3,13 +3,13 @@
 // by `tidegate doctor`. Aborts the MQTT exchange after PROBE_MS. Connects only where the bridge would and sends what it
 // would, but publishes only on request.
 import { isIP, type Socket } from 'node:net';
+import type { ProbeStep } from '../../admin/admin.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { hostOf, portOf } from '../../base/url.ts';
 import type { MqttBridgeOptions } from '../../bridge/bridge.ts';
 import { remoteTarget } from '../../bridge/mqtt/connect.ts';
 import { askBroker, type MqttAnswers } from '../../bridge/mqtt/probe.ts';
-import type { ProbeStep } from '../../console/console.ts';
 import { Attempt } from '../../outbound/attempt.ts';
 import { lookupHost } from '../../outbound/lookup.ts';
 import type { Destination } from '../../outbound/outbound.ts';

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import path from 'node:path';
 import { Command } from 'commander';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { ProxyControl } from '../../../src/admin/admin.ts';
 import type { Env } from '../../../src/cli/ctl/client.ts';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
 import { durationText, mqttVersion, printable, sizeText, table, uptimeText } from '../../../src/cli/ctl/table.ts';
-import type { ProxyControl } from '../../../src/console/console.ts';
-import { ADMIN, ConsoleStage } from '../../console/stand-ins.ts';
+import { ADMIN, ConsoleStage } from '../../admin/stand-ins.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { type FakeIo, fakeIo } from '../../harness/io.ts';
 

@@ -1,9 +1,9 @@
 // `tidegate ctl events` against a console server: paging, queries, output.
 import { Command } from 'commander';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { PastControl } from '../../../src/admin/admin.ts';
 import { registerCtl } from '../../../src/cli/ctl/ctl.ts';
-import type { PastControl } from '../../../src/console/console.ts';
-import { ADMIN, ConsoleStage } from '../../console/stand-ins.ts';
+import { ADMIN, ConsoleStage } from '../../admin/stand-ins.ts';
 import { fakeIo } from '../../harness/io.ts';
 
 type Asked = Parameters<PastControl['events']>[0];

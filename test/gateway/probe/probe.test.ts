@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { ProbeStep } from '../../../src/admin/admin.ts';
 import { readMqttBridge, readNng } from '../../../src/config/documents.ts';
-import type { ProbeStep } from '../../../src/console/console.ts';
 import { mqttBridgeOptions } from '../../../src/gateway/options.ts';
 import { probeNngBridge } from '../../../src/gateway/probe/nng.ts';
 import { probeMqttBridge } from '../../../src/gateway/probe/probe.ts';

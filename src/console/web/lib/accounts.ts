@@ -1,6 +1,6 @@
 // MQTT users, groups and roles: conversion to and from name lists in forms. Pure; used by
 // pages/security/mqtt-users.tsx and its dialogs.
-import type { AssignmentJson } from '../../api/accounts.ts';
+import type { AssignmentJson } from '../../../admin/api/accounts.ts';
 
 export const ACL_TYPES = [
   'publishClientSend',

@@ -1,9 +1,9 @@
 // REST API client and login state. Used by every page. The browser holds the cookie; the CSRF token for writes is kept
 // here. Any call without a valid session leads to the login page.
 
-import type { MeJson } from '../../api/session.ts';
-import type { Role } from '../../console.ts';
-import type { FailureJson, ProblemJson } from '../../http/answer.ts';
+import type { Role } from '../../../admin/admin.ts';
+import type { MeJson } from '../../../admin/api/session.ts';
+import type { FailureJson, ProblemJson } from '../../../admin/http/answer.ts';
 import { createStore } from './store.ts';
 import { answerText } from './words.ts';
 

@@ -1,8 +1,8 @@
 // Converts between a bridge's document and form state, and maps problems to fields. Pure; used by the bridge form and
 // its tests.
 
-import type { NngDirection } from '../../console.ts';
-import type { ProblemJson } from '../../http/answer.ts';
+import type { NngDirection } from '../../../admin/admin.ts';
+import type { ProblemJson } from '../../../admin/http/answer.ts';
 import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './form-doc.ts';
 import { waysOf } from './tracks.ts';
 import type { Bridge, Rule } from './types.ts';

@@ -1,6 +1,6 @@
 // Helpers shared by both bridge forms: other keys as JSON, and problems by field. Used by bridge-doc.ts and
 // remote-doc.ts.
-import type { ProblemJson } from '../../http/answer.ts';
+import type { ProblemJson } from '../../../admin/http/answer.ts';
 
 /** Parses the keys that have no form field, or returns the problem. */
 export function otherKeys(text: string): { more: Record<string, unknown> } | { problem: ProblemJson } {

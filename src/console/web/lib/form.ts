@@ -1,6 +1,6 @@
 // The state of a form: its values, the problems shown at its fields, and the props that bind an input to one key.
 import { useState } from 'preact/hooks';
-import type { ProblemJson } from '../../http/answer.ts';
+import type { ProblemJson } from '../../../admin/http/answer.ts';
 import { ApiError, textOf } from './api.ts';
 
 /** Messages by the path of their field, e.g. "forwards/0/qos"; "" is the form as a whole. */

@@ -1,6 +1,6 @@
 // Metric history and past events, prepared for the charts. Used by pages/overview.tsx and pages/events.tsx.
 
-import type { HappeningJson, HistoryJson } from '../../api/history.ts';
+import type { HappeningJson, HistoryJson } from '../../../admin/api/history.ts';
 import type { Mark } from '../ui/chart.tsx';
 import { call, fetchData, query } from './api.ts';
 import type { CursorPage } from './delayed.ts';

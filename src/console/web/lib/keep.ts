@@ -1,7 +1,7 @@
 // Whether console changes are written to tidegate.d, so that they survive a restart. One setting for all pages, on by
 // default if the gateway supports it and the user is allowed to.
 
-import type { KeptFileJson } from '../../api/settings.ts';
+import type { KeptFileJson } from '../../../admin/api/settings.ts';
 import { can, fetchData } from './api.ts';
 import { createStore } from './store.ts';
 

@@ -2,7 +2,7 @@
 // open only while their page is shown. Streams are closed while the tab is hidden, because a browser allows only six
 // connections per host.
 import { useEffect, useState } from 'preact/hooks';
-import type { StatsJson } from '../../api/events.ts';
+import type { StatsJson } from '../../../admin/api/events.ts';
 import { SampleSeries } from './rates.ts';
 import { createStore } from './store.ts';
 import { tracksOf } from './tracks.ts';

@@ -1,6 +1,6 @@
 // Converts between an MQTT bridge's document and form state, and maps problems to fields. Pure; used by the form.
 
-import type { ProblemJson } from '../../http/answer.ts';
+import type { ProblemJson } from '../../../admin/http/answer.ts';
 import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './form-doc.ts';
 import { emptyTls, isSecure, TLS_FIELDS, type TlsForm, tlsBlock, tlsForm } from './tls-doc.ts';
 import type { Bridge, Rule } from './types.ts';

@@ -1,7 +1,7 @@
 // Converts between a rule's document and form state, and maps problems to fields. Pure; used by the rule form and its
 // tests.
 
-import type { ProblemJson } from '../../http/answer.ts';
+import type { ProblemJson } from '../../../admin/http/answer.ts';
 import { firstByField } from './form-doc.ts';
 import type { RuleRow } from './types.ts';
 

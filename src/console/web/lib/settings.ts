@@ -1,6 +1,6 @@
 // Compares the effective configuration with its defaults, key by key. Pure; used by the configuration page and its
 // tests.
-import type { KeyInfo } from '../../api/settings.ts';
+import type { KeyInfo } from '../../../admin/api/settings.ts';
 
 export interface Setting {
   /** The path used to set it: "mqtt.max_packet_size". */

@@ -1,6 +1,6 @@
 // The rules and counters of any kind of bridge, by direction. Pure; used by the bridge diagrams.
 
-import type { RuleCountersJson } from '../../api/bridges.ts';
+import type { RuleCountersJson } from '../../../admin/api/bridges.ts';
 import type { BridgeActivity } from './types.ts';
 
 /** out: from local MQTT to the peer or remote broker; in: the reverse. */

@@ -1,10 +1,10 @@
 // REST documents as the pages combine them: the keys of a configuration block, which the REST shapes leave open, with
 // the status of its bridge or rule. All other REST types come from the route files in console/api.
 
-import type { BridgeStatusJson } from '../../api/bridges.ts';
-import type { RuleStatusJson } from '../../api/rules.ts';
-import type { TopicValueJson, TotalsJson, TrafficJson } from '../../api/topics.ts';
-import type { NngDirection } from '../../console.ts';
+import type { NngDirection } from '../../../admin/admin.ts';
+import type { BridgeStatusJson } from '../../../admin/api/bridges.ts';
+import type { RuleStatusJson } from '../../../admin/api/rules.ts';
+import type { TopicValueJson, TotalsJson, TrafficJson } from '../../../admin/api/topics.ts';
 
 export interface Rule {
   readonly enable?: boolean;

@@ -1,8 +1,8 @@
 // Clients page: search, sorting, paging, details and disconnect. Details show subscriptions, in-flight and queued
 // messages, and the last error.
 import { useEffect, useState } from 'preact/hooks';
-import type { ClientJson, ClientSortKey, SubscriptionJson } from '../../api/clients.ts';
-import type { MetaJson, PageJson } from '../../api/paging.ts';
+import type { ClientJson, ClientSortKey, SubscriptionJson } from '../../../admin/api/clients.ts';
+import type { MetaJson, PageJson } from '../../../admin/api/paging.ts';
 import { call, can, escaped, fetchData, query } from '../lib/api.ts';
 import { bytes, count, date, duration } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

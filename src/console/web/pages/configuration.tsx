@@ -2,7 +2,7 @@
 // together, if wanted on probation. A search also finds the keys that are not set.
 
 import { useMemo, useState } from 'preact/hooks';
-import type { KeyInfo } from '../../api/settings.ts';
+import type { KeyInfo } from '../../../admin/api/settings.ts';
 import { call, can, fetchData } from '../lib/api.ts';
 import { bytes, duration } from '../lib/format.ts';
 import { keeping, kept } from '../lib/keep.ts';

@@ -1,7 +1,7 @@
 // Drops page: the latest dropped messages with their reasons, and the books of each receiver.
 import { useState } from 'preact/hooks';
-import type { BooksJson } from '../../api/books.ts';
-import type { DropJson, DropReasonJson } from '../../api/drops.ts';
+import type { BooksJson } from '../../../admin/api/books.ts';
+import type { DropJson, DropReasonJson } from '../../../admin/api/drops.ts';
 import { fetchData, query } from '../lib/api.ts';
 import { clock, count, date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

@@ -1,7 +1,7 @@
 // Events page: the event history across restarts, with filters, paging and export. Covers starts, changes and their
 // authors, bridges, alarms and client totals; filters by kind and text.
 import { useState } from 'preact/hooks';
-import type { HappeningJson } from '../../api/history.ts';
+import type { HappeningJson } from '../../../admin/api/history.ts';
 import { query } from '../lib/api.ts';
 import { usePages } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';

@@ -1,6 +1,6 @@
 // Follow page: the path of each live message, from its source through rights, checks and rules to every receiver.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { PathJson, PathStepJson } from '../../api/follow.ts';
+import type { PathJson, PathStepJson } from '../../../admin/api/follow.ts';
 import { query } from '../lib/api.ts';
 import { fromBase64, hexByte } from '../lib/bytes.ts';
 import { bytes, clock, count, short } from '../lib/format.ts';

@@ -1,6 +1,6 @@
 // Log page: recent and live lines, filtered by level and text. The stream closes with the page.
 import { useEffect, useState } from 'preact/hooks';
-import type { LogLineJson } from '../../api/admin.ts';
+import type { LogLineJson } from '../../../admin/api/inspect.ts';
 import { fetchData } from '../lib/api.ts';
 import { clock, short } from '../lib/format.ts';
 import { Stream } from '../lib/live.ts';

@@ -1,7 +1,7 @@
 // Messages page: a live view of topic filters, with export. Shows payloads as text, JSON, hex, CBOR or MessagePack.
 // Publishing: publish.tsx.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { LiveMessage } from '../../api/messages.ts';
+import type { LiveMessage } from '../../../admin/api/messages.ts';
 import { can } from '../lib/api.ts';
 import { asText, fromBase64 } from '../lib/bytes.ts';
 import { bytes, clock, count, short } from '../lib/format.ts';

@@ -1,8 +1,8 @@
 // Overview page: current and recent traffic, gateway health, bridges and recent events.
 
 import { useState } from 'preact/hooks';
-import type { StatsJson } from '../../api/events.ts';
-import type { NodeJson } from '../../api/status.ts';
+import type { StatsJson } from '../../../admin/api/events.ts';
+import type { NodeJson } from '../../../admin/api/status.ts';
 import { fetchData } from '../lib/api.ts';
 import { bytes, clock, count, duration, percent } from '../lib/format.ts';
 import { type History, linesOf, loadHistory, loadMarks, RANGES, type Range, refreshMs } from '../lib/history.ts';

@@ -1,6 +1,6 @@
 // Proxy page: pools with server health, routes, and draining servers.
 
-import type { UpstreamJson } from '../../api/proxy.ts';
+import type { UpstreamJson } from '../../../admin/api/proxy.ts';
 import { call, can, escaped, fetchData } from '../lib/api.ts';
 import { count } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

@@ -1,7 +1,7 @@
 // Queues page: depth, age and forecast of each queue; its first messages and dead letters, and what to do with them.
 import { useState } from 'preact/hooks';
-import type { PageJson } from '../../api/paging.ts';
-import type { QueuedMessageJson, QueueJson, QueueMovedJson, QueuePurgedJson } from '../../api/queues.ts';
+import type { PageJson } from '../../../admin/api/paging.ts';
+import type { QueuedMessageJson, QueueJson, QueueMovedJson, QueuePurgedJson } from '../../../admin/api/queues.ts';
 import { call, can, escaped, fetchData, query, textOf } from '../lib/api.ts';
 import { bytes, count, date, duration, short } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

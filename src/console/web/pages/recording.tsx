@@ -1,7 +1,7 @@
 // Recording: what is recorded, messages of the past by topic filter and time, a field of them as a chart, all of them
 // as a file. Publishing them again: replays.tsx.
 import { useEffect, useState } from 'preact/hooks';
-import type { RecordedMessageJson, RecordedSeriesJson, RecordingJson } from '../../api/recordings.ts';
+import type { RecordedMessageJson, RecordedSeriesJson, RecordingJson } from '../../../admin/api/recordings.ts';
 import { ApiError, call, can, fetchData, query } from '../lib/api.ts';
 import { type CursorPage, usePages } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';

@@ -1,6 +1,6 @@
 // Starts a replay of the recording page's selection and lists running and finished replays. Part of recording.tsx.
 import { useState } from 'preact/hooks';
-import type { ReplayJson } from '../../api/replays.ts';
+import type { ReplayJson } from '../../../admin/api/replays.ts';
 import { call, fetchData } from '../lib/api.ts';
 import { count, date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

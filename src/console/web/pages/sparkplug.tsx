@@ -1,8 +1,8 @@
 // Sparkplug: edge nodes and devices with their state, the metrics of the chosen one by name, host applications.
 import { useState } from 'preact/hooks';
 import type { NodeRow } from '../../../addons/sparkplug/sparkplug.ts';
-import type { PageJson } from '../../api/paging.ts';
-import type { SparkplugStatusJson } from '../../api/sparkplug.ts';
+import type { PageJson } from '../../../admin/api/paging.ts';
+import type { SparkplugStatusJson } from '../../../admin/api/sparkplug.ts';
 import { call, can, escaped, fetchData, query } from '../lib/api.ts';
 import { count, date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

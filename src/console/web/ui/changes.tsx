@@ -2,8 +2,8 @@
 // and the alarms for what is degraded or waits for a confirmation.
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import type { ReloadReportJson } from '../../api/configuration.ts';
-import type { NodeJson } from '../../api/status.ts';
+import type { ReloadReportJson } from '../../../admin/api/configuration.ts';
+import type { NodeJson } from '../../../admin/api/status.ts';
 import { ApiError, call, can, fetchData, textOf } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
 import { kept } from '../lib/keep.ts';

@@ -1,7 +1,7 @@
 // Parts that the console's forms share: saving, removing, the dialog footer, and fields that recur.
 import type { ComponentChildren, ComponentProps } from 'preact';
 import { useState } from 'preact/hooks';
-import type { KeptJson } from '../../api/keeping.ts';
+import type { KeptJson } from '../../../admin/api/keeping.ts';
 import { call } from '../lib/api.ts';
 import { type Binding, literalOptions } from '../lib/form.ts';
 import { t } from '../lib/words.ts';

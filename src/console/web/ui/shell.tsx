@@ -2,9 +2,9 @@
 
 import type { ComponentType } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { UpstreamJson } from '../../api/proxy.ts';
-import type { MeJson } from '../../api/session.ts';
-import type { SparkplugStatusJson } from '../../api/sparkplug.ts';
+import type { UpstreamJson } from '../../../admin/api/proxy.ts';
+import type { MeJson } from '../../../admin/api/session.ts';
+import type { SparkplugStatusJson } from '../../../admin/api/sparkplug.ts';
 import { fetchData, left, logout, me, reachable, textOf } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
 import { heardAt, Live, link, useLoaded } from '../lib/live.ts';

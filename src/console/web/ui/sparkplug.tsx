@@ -1,7 +1,7 @@
 // Sparkplug B metrics as a table, and one message decoded. The gateway decodes it, because only the gateway knows the
 // names that a birth gave its aliases.
 import type { MetricRow } from '../../../addons/sparkplug/sparkplug.ts';
-import type { DecodedJson } from '../../api/sparkplug.ts';
+import type { DecodedJson } from '../../../admin/api/sparkplug.ts';
 import { call } from '../lib/api.ts';
 import { date } from '../lib/format.ts';
 import { useLoaded } from '../lib/live.ts';

@@ -1,8 +1,8 @@
 // Test connection: step-by-step results of connecting to a bridge's peer. Used in the bridge forms and cards. The form
 // receives the failed steps and shows each at its field.
 import { useEffect, useState } from 'preact/hooks';
-import type { ProbeStepJson } from '../../../api/probe.ts';
-import type { ProblemJson } from '../../../http/answer.ts';
+import type { ProbeStepJson } from '../../../../admin/api/probe.ts';
+import type { ProblemJson } from '../../../../admin/http/answer.ts';
 import { call } from '../../lib/api.ts';
 import { date } from '../../lib/format.ts';
 import { answerText, t } from '../../lib/words.ts';

@@ -1,6 +1,6 @@
 // The dialog for adding or editing a bridge: NNG (nng-form.tsx) or MQTT (mqtt-form.tsx).
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { NngDirection } from '../../../console.ts';
+import type { NngDirection } from '../../../../admin/admin.ts';
 import type { BridgeForm } from '../../lib/bridge-doc.ts';
 import type { RemoteForm } from '../../lib/remote-doc.ts';
 import { t } from '../../lib/words.ts';

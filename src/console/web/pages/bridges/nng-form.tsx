@@ -1,7 +1,7 @@
 // The form for an NNG bridge: addresses and rules, each rule with a tester. Errors from the gateway are shown at their
 // field.
 import { useState } from 'preact/hooks';
-import type { NngDirection } from '../../../console.ts';
+import type { NngDirection } from '../../../../admin/admin.ts';
 import { escaped } from '../../lib/api.ts';
 import {
   type BridgeForm,

@@ -1,8 +1,8 @@
 // Dry run of a bridge rule on one message or frame, shown byte by byte. The gateway evaluates it (POST /nng/test);
 // nothing is sent.
 import { useEffect, useState } from 'preact/hooks';
-import type { NngOutcomeJson } from '../../../api/nng-bridges.ts';
-import type { ProblemJson } from '../../../http/answer.ts';
+import type { NngOutcomeJson } from '../../../../admin/api/nng-bridges.ts';
+import type { ProblemJson } from '../../../../admin/http/answer.ts';
 import { ApiError, call, textOf } from '../../lib/api.ts';
 import { DEFAULT_DELIMITER, type Direction, type RuleForm, ruleDocument } from '../../lib/bridge-doc.ts';
 import { asText, encodeText, fromBase64, fromHex, toBase64 } from '../../lib/bytes.ts';

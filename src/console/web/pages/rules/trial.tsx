@@ -1,7 +1,7 @@
 // Dry run of a rule on a sample or on a few seconds of live messages. The gateway evaluates it with the production code
 // (POST /rules/test); nothing is published.
 import { useEffect, useState } from 'preact/hooks';
-import type { LiveOutcomeJson, RuleOutcomeJson } from '../../../api/rules.ts';
+import type { LiveOutcomeJson, RuleOutcomeJson } from '../../../../admin/api/rules.ts';
 import { ApiError, call, textOf } from '../../lib/api.ts';
 import { asText, encodeText, fromBase64, toBase64 } from '../../lib/bytes.ts';
 import { delayed } from '../../lib/delayed.ts';

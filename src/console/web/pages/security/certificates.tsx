@@ -1,7 +1,7 @@
 // Overview alerts for certificates that are expired, expire within 30 days or are unreadable. Renders nothing if there
 // are none.
 
-import type { CertificateJson } from '../../../api/admin.ts';
+import type { CertificateJson } from '../../../../admin/api/inspect.ts';
 import { fetchData } from '../../lib/api.ts';
 import { date } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';

@@ -2,7 +2,7 @@
 // below the fields.
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../api/accounts.ts';
+import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../../admin/api/accounts.ts';
 import { ACL_TYPES, namesOf, usesOf } from '../../lib/accounts.ts';
 import { ApiError, call, escaped } from '../../lib/api.ts';
 import { bindForm } from '../../lib/form.ts';

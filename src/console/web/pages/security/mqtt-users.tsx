@@ -7,7 +7,7 @@ import type {
   MqttGroupJson,
   MqttRoleJson,
   MqttUserJson,
-} from '../../../api/accounts.ts';
+} from '../../../../admin/api/accounts.ts';
 import { namesOf } from '../../lib/accounts.ts';
 import { ApiError, call, escaped, fetchData, query } from '../../lib/api.ts';
 import { useLoaded } from '../../lib/live.ts';

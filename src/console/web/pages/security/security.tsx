@@ -1,8 +1,8 @@
 // Security page: authentication and authorization per listener, permission check, audit log.
 import { useState } from 'preact/hooks';
-import type { AuditEntry } from '../../../access/audit.ts';
-import type { ExplainedJson } from '../../../api/admin.ts';
-import type { ListenerJson } from '../../../api/security.ts';
+import type { AuditEntry } from '../../../../admin/access/audit.ts';
+import type { ExplainedJson } from '../../../../admin/api/inspect.ts';
+import type { ListenerJson } from '../../../../admin/api/security.ts';
 import { fetchData, query, textOf } from '../../lib/api.ts';
 import { useForm } from '../../lib/form.ts';
 import { date } from '../../lib/format.ts';

@@ -1,7 +1,7 @@
 // Security page: listing, adding, editing and removing console and API users. Admins only.
 import { useState } from 'preact/hooks';
-import type { WebUserJson, WebUsersJson } from '../../../api/users.ts';
-import type { Role } from '../../../console.ts';
+import type { Role } from '../../../../admin/admin.ts';
+import type { WebUserJson, WebUsersJson } from '../../../../admin/api/users.ts';
 import { ApiError, call, escaped, me, textOf } from '../../lib/api.ts';
 import { kept } from '../../lib/keep.ts';
 import { useLoaded } from '../../lib/live.ts';

@@ -1,8 +1,8 @@
 // Details of one topic: traffic, retained value and subscribers. For a topic filter, only its subscribers.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { SubscriptionJson } from '../../../api/clients.ts';
-import type { PageJson } from '../../../api/paging.ts';
-import type { RetainedJson } from '../../../api/retained.ts';
+import type { SubscriptionJson } from '../../../../admin/api/clients.ts';
+import type { PageJson } from '../../../../admin/api/paging.ts';
+import type { RetainedJson } from '../../../../admin/api/retained.ts';
 import { call, can, escaped, fetchData, query } from '../../lib/api.ts';
 import { bytes, count, date } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';

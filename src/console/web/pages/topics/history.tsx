@@ -1,7 +1,7 @@
 // A topic's recorded messages, and a chart of one numeric field. Part of detail.tsx; renders nothing if the topic
 // has no recording.
 import { useState } from 'preact/hooks';
-import type { RecordedMessageJson, RecordedTopicJson } from '../../../api/recordings.ts';
+import type { RecordedMessageJson, RecordedTopicJson } from '../../../../admin/api/recordings.ts';
 import { call, fetchData, query } from '../../lib/api.ts';
 import { literalOptions } from '../../lib/form.ts';
 import { leavesOf } from '../../lib/json-leaves.ts';

@@ -1,7 +1,7 @@
 // A topic's last message: payload, changed JSON values and a chart of one number. Part of detail.tsx. Starts with
 // the message cached by the gateway, then follows live ones.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { LastMessageJson } from '../../../api/topics.ts';
+import type { LastMessageJson } from '../../../../admin/api/topics.ts';
 import { escaped, fetchData } from '../../lib/api.ts';
 import { asText, fromBase64 } from '../../lib/bytes.ts';
 import { bytes, count, date } from '../../lib/format.ts';

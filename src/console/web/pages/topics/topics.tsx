@@ -1,9 +1,9 @@
 // Topics page: traffic, retained messages and subscriptions in one tree, with branch rates.
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { SubscriptionJson } from '../../../api/clients.ts';
-import type { PageJson } from '../../../api/paging.ts';
-import type { RetainedJson } from '../../../api/retained.ts';
-import type { TopicMetaJson } from '../../../api/topics.ts';
+import type { SubscriptionJson } from '../../../../admin/api/clients.ts';
+import type { PageJson } from '../../../../admin/api/paging.ts';
+import type { RetainedJson } from '../../../../admin/api/retained.ts';
+import type { TopicMetaJson } from '../../../../admin/api/topics.ts';
 import { ApiError, call, can, query } from '../../lib/api.ts';
 import { bytes, count } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';

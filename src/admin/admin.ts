@@ -1,0 +1,414 @@
+// SEAM of admin/: everything the HTTP side needs, handed in by gateway/console.ts; admin/ reaches for nothing
+// itself. Built by gateway/console.ts, used by http/server.ts (http_server) and metrics/server.ts (metrics). Tests
+// build it from stand-ins. What comes back from here is shown to people: no secret may be in it, masked values read
+// "***". The web pages that use the API are in console/web/.
+//
+// Map (made by `make docs`):
+//   bridge-control.ts  Run-time bridge control for REST and console: views, documents, trials, connection tests
+//   document.ts        JSON documents of the REST API, and the result of applying one
+//   past-control.ts    History as REST and console query it: figures, events, recorded messages, replay
+//   queue-control.ts   Queues as REST and console see and operate them
+// access/
+//   access.ts         Authenticates and authorizes HTTP callers
+//   audit.ts          Audit trail of the HTTP API: one log line per action, plus recent entries for the console
+//   jwt.ts            Verifies externally issued bearer tokens for http_server.auth_type = jwt with a public key
+//   limiter.ts        Locks out an address temporarily after repeated failed logins
+//   login.ts          Console login sessions: a random token in an HttpOnly cookie, stored here only as a hash
+//   passwords.ts      Verifies submitted passwords against the configured ones, plain or hashed
+//   stored-logins.ts  Persists console sessions across restarts: token hashes in a 0600 file next to the store
+// api/
+//   accounts.ts         REST: managing MQTT users, groups and roles at run time (auth.dynamic_security)
+//   books.ts            The books of the whole gateway: for each receiver, offered = delivered + queued + dropped
+//   bridge-document.ts  Cleans up an incoming bridge document, so that GET output can be edited and sent back
+//   bridges.ts          REST: bridges of one kind at run time: list, create, read, change, remove, enable, disable
+//   clients.ts          REST: clients and subscriptions in NanoMQ's shapes, plus search, paging and kick
+//   cluster.ts          The owner and standbys of a broker in PostgreSQL: their status
+//   configuration.ts    REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading
+//   delayed.ts          REST: listing and cancelling delayed messages ($delayed/<seconds>/<topic>)
+//   download.ts         Streams large results as JSON Lines or CSV downloads, page by page with back-pressure
+//   drops.ts            REST: why messages were dropped: the count of each reason, and the latest cases
+//   events.ts           Live gateway events for the console and `ctl top`, as server-sent events
+//   follow.ts           REST: the paths of live messages, as server-sent events
+//   health.ts           /healthz and /readyz: liveness and readiness
+//   history.ts          REST: metric history and past events
+//   inspect.ts          REST calls for operators, beyond NanoMQ's: permissions, store, certificates, log, audit
+//   keeping.ts          The query of a change
+//   messages.ts         Streams published messages to the console's message page as server-sent events
+//   mqtt-bridges.ts     REST: bridges to remote brokers: /mqtt/bridges as for NNG bridges
+//   nng-bridges.ts      REST: NNG bridges at run time (bridges.ts), by type, and rule dry runs
+//   paging.ts           Pagination: parses `page` and `limit`, and scans long lists without blocking the event loop
+//   probe.ts            REST: tests a bridge's connection, before or after it is added
+//   proxy.ts            REST: the proxy's upstream pools, and taking a server out of its pool for maintenance
+//   publish.ts          REST: POST /mqtt/publish and /mqtt/publish_batch, with NanoMQ's fields
+//   queues.ts           REST: the queues of bridges, the webhook and sessions: list, peek, export, purge, retry
+//   quotas.ts           REST: quotas with their limits, violation counts and usage per scope
+//   recordings.ts       REST: querying, downsampling and exporting recorded messages
+//   replays.ts          REST: publishing recorded messages again: start, list and stop replays
+//   retained.ts         REST: retained messages: list, read, clear
+//   routes.ts           The single list of all HTTP routes
+//   rules.ts            REST: rules at run time: list, put, remove, and test on a sample or on live messages
+//   security.ts         REST: the authentication and authorization sources of each listener
+//   session.ts          REST: console login and logout
+//   settings.ts         REST: lists configuration keys with description and default; validates and sets keys
+//   sparkplug.ts        REST: Sparkplug B edge nodes, devices, metrics, host applications and message decoding
+//   status.ts           REST: NanoMQ's status calls: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus
+//   text.ts             Formats bytes and times for responses
+//   time-range.ts       Parses the `from` and `to` query parameters of history calls
+//   topics.ts           REST: per-topic traffic and rates
+//   users.ts            REST: listing, adding, changing and removing console and API users
+// http/
+//   answer.ts          Handler results and error codes
+//   app.ts             The HTTP request pipeline: target, route, caller, query, body, handler, headers
+//   body.ts            Request bodies: bounded reading, JSON parsing, and time-limited draining of refused ones
+//   control-socket.ts  The control socket: the REST API over a Unix socket, for a local `tidegate ctl`
+//   held-body.ts       Accounts for a request body's memory, from its first chunk to the response
+//   listening.ts       A bound node:http or node:https server: common limits, binding and shutdown
+//   open-streams.ts    Ends long-lived responses (event streams) whose reader is no longer authorized
+//   pages.ts           The built console (dist/web) and documentation (dist/docs) as a PageSource
+//   pipelining.ts      Pipelined HTTP requests (RFC 9112 section 9.3.2)
+//   route.ts           A route: method, path, required role, shapes of request and response, and handler
+//   server.ts          The HTTP server of `http_server`: REST API, events, console pages
+//   slots.ts           Concurrency slots for HTTP requests
+//   target.ts          Validates the request target before routing
+// metrics/
+//   latency.ts     Gateway latency: the histogram of turn durations and its recent percentiles
+//   process.ts     Process metrics: memory, CPU time, event-loop lag, file descriptors, uptime
+//   prometheus.ts  The registry of base/metrics.ts as Prometheus text
+//   server.ts      The `metrics` server: one Prometheus page on its own address, using plain node:http
+// openapi/
+//   openapi.ts  The OpenAPI 3.1 description, generated from the route list so that the two always agree
+//   shape.ts    Builders for REST body shapes: each yields a JSON Schema and the matching TypeScript type
+
+import type { RuleSample, RuleStatus, RuleTrial } from '../addons/rules/rules.ts';
+import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';
+import type { RealmView } from '../auth/auth.ts';
+import type { Clock } from '../base/clock.ts';
+import type { Ledger } from '../base/ledger.ts';
+import type { Level, Log } from '../base/log.ts';
+import type { Metrics } from '../base/metrics.ts';
+import type { Broker } from '../broker/broker.ts';
+import type { AuthConfig, HttpServerConfig, ListenerConfig, MqttConfig, PersistenceConfig } from '../config/config.ts';
+import type { StoreBackup } from '../store/store.ts';
+import type { CertificateFacts, HttpsContext, TlsServerOptions } from '../transport/transport.ts';
+import type { BridgeControl } from './bridge-control.ts';
+import type { ApiProblem, Caution, ChangeResult, Json, JsonObject } from './document.ts';
+import type { PastControl } from './past-control.ts';
+import type { QueueControl } from './queue-control.ts';
+
+export type {
+  BridgeControl,
+  BridgeRef,
+  BridgeView,
+  NngDirection,
+  ProbeRequest,
+  ProbeResult,
+  ProbeStep,
+  Trial,
+  TrialResult,
+} from './bridge-control.ts';
+export type { ApiProblem, Caution, ChangeResult, Json, JsonObject } from './document.ts';
+export type { PastControl, RecordingControl } from './past-control.ts';
+export type { QueueControl, QueueMove, QueueView } from './queue-control.ts';
+
+/** viewer reads; operator also acts on clients, messages and switches; admin also changes bridges and configuration. */
+export const ROLES = ['viewer', 'operator', 'admin'] as const;
+export type Role = (typeof ROLES)[number];
+
+export interface WebUser {
+  readonly username: string;
+  readonly password: string;
+  readonly role: Role;
+  /** The password is a hash, verified by ConsoleOptions.matchesHash. */
+  readonly hashed?: boolean;
+}
+
+/**
+ * Verifies a password against a hash. Never throws; a malformed hash matches nothing. Takes milliseconds, off-thread.
+ */
+export type MatchesHash = (hash: string, password: string) => Promise<boolean>;
+
+export interface JwtSettings {
+  /** PEM file with the public key; only asymmetric signatures are accepted. */
+  readonly publicKeyFile: string;
+  /** Required claims; null = not checked. */
+  readonly issuer: string | null;
+  readonly audience: string | null;
+}
+
+/** `http_server`; settings that a reload can change are reread for each request. */
+export interface HttpSettings {
+  readonly host: string;
+  /** 0 = any free port. */
+  readonly port: number;
+  readonly tls: TlsServerOptions | null;
+  /** 0 = only the hard limit of 256 MB. */
+  readonly maxBodyBytes: number;
+  /** Maximum concurrent requests, excluding event streams; further ones get 503. 0 = no limit. */
+  readonly maxRequests: number;
+  readonly authType: 'basic' | 'jwt' | 'no_auth';
+  /** If empty with authType basic, only loopback may be bound and every caller is admin. */
+  readonly users: readonly WebUser[];
+  readonly jwt: JwtSettings | null;
+}
+
+/** `metrics`. */
+export interface MetricsSettings {
+  readonly host: string;
+  readonly port: number;
+  readonly auth: 'none' | 'basic';
+  readonly users: readonly WebUser[];
+}
+
+/** One certificate key of the configuration: the certificate's details, or the read error. */
+export interface CertificateView extends Partial<CertificateFacts> {
+  readonly key: string;
+  /** "" for inline PEM text. */
+  readonly file: string;
+  /** true = this gateway's certificate; false = a CA. */
+  readonly own: boolean;
+  readonly error?: string;
+}
+
+/** A running rule. */
+export interface RunningRuleView extends RuleStatus {
+  /** Its block, with the keys of the file. */
+  readonly config: JsonObject;
+}
+/** A rule, by its name or as a document, and a message to try it on. */
+export interface RuleSampleTrial {
+  readonly rule: string | JsonObject;
+  readonly sample: RuleSample;
+}
+/** Rules at run time; analogous to BridgeControl. */
+export interface RuleControl {
+  list(): RunningRuleView[];
+  /** Adds or replaces a rule. */
+  put(name: string, document: JsonObject, keep?: boolean, caution?: Caution): Promise<ChangeResult>;
+  remove(name: string, keep?: boolean, caution?: Caution): Promise<ChangeResult>;
+  test(
+    trial: RuleSampleTrial,
+  ): Promise<
+    { readonly ok: true; readonly result: RuleTrial } | { readonly ok: false; readonly problems: readonly ApiProblem[] }
+  >;
+  /** Tries a rule on up to `most` messages that arrive within `ms`. */
+  watch(
+    rule: string | JsonObject,
+    ms: number,
+    most: number,
+  ): Promise<
+    | { readonly ok: true; readonly results: readonly { readonly sample: RuleSample; readonly result: RuleTrial }[] }
+    | { readonly ok: false; readonly problems: readonly ApiProblem[] }
+  >;
+}
+
+/** The subset of Config that NanoMQ's calls show in their own shape. */
+export interface ShownConfig {
+  readonly listeners: readonly Pick<ListenerConfig, 'name' | 'kind' | 'bind' | 'tls'>[];
+  readonly mqtt: Pick<MqttConfig, 'maxPacketSize' | 'maxMqueueLen' | 'keepaliveMultiplier'>;
+  readonly auth: Pick<AuthConfig, 'allowAnonymous' | 'users' | 'httpAuth'>;
+  readonly httpServer: Pick<HttpServerConfig, 'ipAddr' | 'port' | 'username' | 'password' | 'authType'> | null;
+  readonly persistence: Pick<PersistenceConfig, 'enable' | 'path' | 'sync'>;
+}
+
+export interface ConfigControl {
+  /** The running configuration; the caller must mask its secrets. */
+  current(): ShownConfig;
+  /**
+   * The effective configuration as `check --print` shows it: defaults included, bytes and milliseconds, secrets masked.
+   */
+  view(): JsonObject;
+  /** Rereads and applies the file; an invalid file changes nothing. */
+  reload(caution?: Caution): Promise<ChangeResult>;
+  /**
+   * Sets single keys ("mqtt.max_packet_size") until the next restart, or with `keep` in tidegate.d too; all or nothing.
+   */
+  set(values: ReadonlyMap<string, string | number | boolean>, keep?: boolean, caution?: Caution): Promise<ChangeResult>;
+  /** Keeps, or takes back, the changes that wait for a confirmation; absent if unsupported. */
+  confirm?(): Promise<ChangeResult>;
+  revert?(): Promise<ChangeResult>;
+  /** The time left to confirm them; null if none are waiting. */
+  confirmInMs?(): number | null;
+  /** The file that kept changes are written to; null or absent where nothing can be kept. */
+  keptFile?(): string | null;
+  /** Validates values like set() without applying them; absent if unsupported. */
+  check?(values: ReadonlyMap<string, string | number | boolean>): ChangeResult | Promise<ChangeResult>;
+  /** All keys; absent if the schema is not available. */
+  keys?(): readonly ConfigKey[];
+}
+
+/** Describes one configuration key for display and editing. */
+export interface ConfigKey {
+  /** "mqtt.max_packet_size"; `*` stands for a name that the user chose, `[]` for an entry of a list. */
+  readonly key: string;
+  /** The accepted values. */
+  readonly type: string;
+  readonly text: string;
+  /** As ConfigControl.view() shows it; absent for required keys. */
+  readonly default?: Json;
+  readonly unit: string | null;
+  /** A change requires a restart. */
+  readonly restart: boolean;
+  readonly secret: boolean;
+}
+
+export interface LogLine {
+  /** Wall-clock milliseconds. */
+  readonly time: number;
+  readonly level: Level;
+  readonly msgid: string;
+  readonly text: string;
+  readonly fields: JsonObject;
+}
+/** A bounded in-memory buffer of recent log lines. */
+export interface LogTailView {
+  /** Newest last. */
+  recent(limit: number): readonly LogLine[];
+  /** Calls `handler` for each new line until the returned function is called. */
+  follow(handler: (line: LogLine) => void): () => void;
+}
+
+export interface ExplainQuery {
+  readonly clientId: string;
+  readonly username: string | null;
+  readonly remoteAddress: string;
+  readonly listener: string;
+  /** connect: whether the client id is free for the user. */
+  readonly action: 'publish' | 'subscribe' | 'deliver' | 'connect';
+  /** Empty for connect. */
+  readonly topic: string;
+}
+/** The result of commands: one response each, in order, with `error` set if it was refused. */
+export type AccountsOutcome =
+  | { readonly ok: true; readonly responses: readonly JsonObject[] }
+  | { readonly ok: false; readonly why: 'busy' | 'unwritable' | 'invalid'; readonly message: string };
+export interface AccountsCaller {
+  readonly user: string;
+  readonly remote: string;
+}
+/** MQTT users, groups and roles at run time, in mosquitto's dynamic security format. Only text() has hashes. */
+export interface AccountsControl {
+  /** The file that stores them. */
+  readonly path: string;
+  users(): Iterable<string>;
+  user(name: string): JsonObject | undefined;
+  groups(): Iterable<string>;
+  group(name: string): JsonObject | undefined;
+  roles(): Iterable<string>;
+  role(name: string): JsonObject | undefined;
+  /** Default access when no role matches, and the group of anonymous clients. */
+  defaults(): JsonObject;
+  /** `whole`: if one command is refused, all are rolled back. */
+  run(commands: readonly JsonObject[], by: AccountsCaller, whole: boolean): Promise<AccountsOutcome>;
+  /** The whole file, with its hashes. */
+  text(): string;
+  replace(text: string, by: AccountsCaller): Promise<AccountsOutcome>;
+}
+
+/** Which rule of the ACL decides. */
+export type Explain = (query: ExplainQuery) => { readonly allowed: boolean; readonly rule: string };
+
+/** The state of the proxy's upstream pools. */
+export interface ProxyControl {
+  upstreams(): JsonObject[];
+  /** Takes a server out of its pool (existing connections continue) or puts it back; absent if unsupported. */
+  drain?(upstream: string, server: string, on: boolean): ChangeResult;
+}
+
+/** One file of the console pages, held in memory. */
+export interface PageFile {
+  readonly body: Uint8Array;
+  readonly contentType: string;
+  /** Quoted, as in the ETag header. */
+  readonly etag: string;
+  /** Whether its name changes with its content, so that browsers may cache it. */
+  readonly immutable: boolean;
+  /** The gzipped body, for clients that accept it; absent if not smaller. */
+  readonly gzip?: Uint8Array;
+}
+/** A page that has moved; `location` is relative to its former address. */
+export interface MovedPage {
+  readonly location: string;
+}
+/** The console pages by exact path ("/", "/assets/app.js"); file paths are never derived from a request. */
+export interface PageSource {
+  page(path: string): PageFile | MovedPage | undefined | Promise<PageFile | undefined>;
+}
+
+/** A broker's owner and standbys, as the database last reported them. */
+export interface ClusterView {
+  readonly broker: string;
+  /** This gateway. */
+  readonly node: string;
+  readonly owner: string | null;
+  readonly epoch: number;
+  readonly leaseLeftMs: number;
+  readonly successor: string | null;
+  readonly nodes: readonly { readonly name: string; readonly version: string; readonly digest: string }[];
+  readonly problem: string | null;
+}
+
+export interface ClusterControl {
+  readonly role: 'owner' | 'standby';
+  holdsLease(): boolean;
+  /** Whether a successor would find the accounts and kept changes as they are now. Never rejects. */
+  settle(): Promise<boolean>;
+  view(): ClusterView;
+  /** Asks the owner to make way; null = for any standby. */
+  handOver(to: string | null): Promise<{ readonly successor: string } | { readonly refused: string }>;
+}
+
+export interface ConsoleOptions {
+  readonly version: string;
+  readonly nodeName: string;
+  readonly clock: Clock;
+  readonly log: Log;
+  readonly metrics: Metrics;
+  /** Accounts for the memory of bodies and event readers; absent = not counted. */
+  readonly ledger?: Pick<Ledger, 'add' | 'watch' | 'isFull'>;
+  readonly broker: Broker;
+  readonly bridges: BridgeControl;
+  /** Absent where there are none. */
+  readonly rules?: RuleControl;
+  readonly queues?: QueueControl;
+  /** Begins a backup of the store; absent without one. Rejects with the reason if there can be none now. */
+  readonly backup?: () => Promise<StoreBackup>;
+  /** Returns null if none are currently configured; absent if the gateway has none. */
+  readonly accounts?: () => AccountsControl | null;
+  /** Schemas of bridge and rule documents, for the API description. */
+  readonly documents?: () => Readonly<Record<string, JsonObject>>;
+  /** File that persists console logins across restarts; absent or null = not persisted. */
+  readonly loginsFile?: string | null;
+  /** Stored history; absent or null = none. */
+  readonly past?: () => PastControl | null;
+  readonly sparkplug?: SparkplugAccess;
+  /** Reads the files of http_server.tls. Rejects with TRANSPORT-TLS. */
+  httpsContext(tls: TlsServerOptions): Promise<HttpsContext>;
+  /** The certificates named in the configuration; absent = not inspected. */
+  readonly certificates?: () => readonly CertificateView[];
+  /** Folder of the control socket; absent or null = no socket. */
+  readonly controlFolder?: string | null;
+  /** Calls back for each account change made over MQTT; absent if there can be none. */
+  readonly followAccounts?: (note: (by: AccountsCaller, done: string) => void) => () => void;
+  readonly config: ConfigControl;
+  readonly explain: Explain;
+  /** Access settings per listener; absent if unknown. */
+  readonly security?: () => readonly RealmView[];
+  /** null: this gateway has no proxy, keeps no log lines, persists nothing, has no pages. */
+  readonly proxy: ProxyControl | null;
+  readonly logTail: LogTailView | null;
+  readonly store: (() => JsonObject) | null;
+  readonly pages: PageSource | null;
+  /** True from GW-READY until shutdown begins; the first condition of /readyz. */
+  ready(): boolean;
+  /** Whether every configured listener is open; absent where that is not known. */
+  readonly listening?: () => boolean;
+  /** What does not work although the gateway runs, by its key in the configuration; absent = not known. */
+  readonly degraded?: () => readonly { readonly part: string; readonly problem: string }[];
+  /** Absent unless the broker is shared through PostgreSQL. */
+  readonly cluster?: ClusterControl;
+  settings(): HttpSettings;
+  /** If absent, users with hashed passwords cannot log in. */
+  readonly matchesHash?: MatchesHash;
+  /** Creates a hash for matchesHash; if absent, users cannot be added at run time. */
+  readonly makeHash?: (password: string) => Promise<string>;
+}

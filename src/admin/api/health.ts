@@ -1,0 +1,56 @@
+// /healthz and /readyz: liveness and readiness. Called by routes.ts. Public, so they reveal no names: use the API to
+// find the failing bridge, listener or file. Cheap: reads only existing flags.
+
+import type { BridgeView, ConsoleOptions } from '../admin.ts';
+import { type Answer, json } from '../http/answer.ts';
+import { type ApiRoute, type Call, route } from '../http/route.ts';
+import { object, TEXT } from '../openapi/shape.ts';
+
+type Part = 'gateway' | 'listeners' | 'store' | 'bridges';
+
+function isUp({ enabled, state }: BridgeView): boolean {
+  return !enabled || state === 'listening' || state === 'connected';
+}
+
+function bridgesUp({ bridges }: ConsoleOptions): boolean {
+  for (const view of bridges.list()) if (!isUp(view)) return false;
+  return true;
+}
+
+/** Ready = started and not stopping, all listeners open, store writable, all enabled bridges listening or connected. */
+function readiness(options: ConsoleOptions, call: Call): Answer {
+  const { metrics, ready, listening, cluster } = options;
+  const parts: Record<Part, boolean> = {
+    gateway: ready(),
+    listeners: listening?.() ?? true,
+    store: metrics.value('tidegate_store_ok') !== 0,
+    bridges: call.query.get('bridges') === 'false' || bridgesUp(options),
+  };
+  const holdsLease = cluster?.holdsLease() ?? true;
+  const isReady = holdsLease && Object.values(parts).every((up) => up);
+  const words = Object.fromEntries(Object.entries(parts).map(([part, up]) => [part, up ? 'ok' : 'down']));
+  // The kinds of fault that are not named above. They do not keep the gateway from serving.
+  const kinds = new Set((options.degraded?.() ?? []).map(({ part }) => part.split('.', 1)[0]));
+  const degraded = [...kinds].filter((kind) => words[kind] !== 'down').join(' ');
+  const more: Record<string, string> = degraded === '' ? {} : { degraded };
+  if (cluster !== undefined) Object.assign(words, { role: cluster.role, lease: holdsLease ? 'ok' : 'none' });
+  return json({ status: isReady ? 'ok' : 'unavailable', ...words, ...more }, isReady ? 200 : 503);
+}
+
+export function healthRoutes(options: ConsoleOptions): ApiRoute[] {
+  return [
+    route('GET', '/healthz', {
+      text: 'the process answers',
+      role: 'public',
+      whole: object({ status: TEXT }),
+      handle: () => json({ status: 'ok' }),
+    }),
+    route('GET', '/readyz', {
+      text: 'readiness: started, listeners open, store accepting messages, bridges up',
+      role: 'public',
+      query: [{ name: 'bridges', text: 'false: ignore the state of bridges', type: 'boolean' }],
+      whole: object({ status: TEXT }, { additionalProperties: TEXT.schema }),
+      handle: (call) => readiness(options, call),
+    }),
+  ];
+}

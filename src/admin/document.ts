@@ -1,0 +1,30 @@
+// JSON documents of the REST API, and the result of applying one. Types only; exported by admin.ts.
+
+export type Json = null | boolean | number | string | readonly Json[] | JsonObject;
+
+export interface JsonObject {
+  readonly [key: string]: Json;
+}
+
+/** An error in a document: a JSON pointer (RFC 6901) and a message that names the key. */
+export interface ApiProblem {
+  readonly pointer: string;
+  readonly message: string;
+}
+
+/** How to go about a change of the configuration. */
+export interface Caution {
+  /** Only report what it would do. */
+  readonly dryRun?: boolean;
+  /** A duration such as "2m": the previous configuration returns after it, unless the change is confirmed. */
+  readonly confirmWithin?: string;
+}
+
+export type ChangeResult =
+  /** `report`: a readable summary of a reload. */
+  | { readonly ok: true; readonly report?: JsonObject }
+  | { readonly ok: false; readonly why: 'missing' }
+  | { readonly ok: false; readonly why: 'exists' }
+  /** The request was valid but could not be carried out, e.g. because of a disk error. */
+  | { readonly ok: false; readonly why: 'unavailable'; readonly message: string }
+  | { readonly ok: false; readonly why: 'invalid'; readonly problems: readonly ApiProblem[] };

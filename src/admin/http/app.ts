@@ -1,0 +1,330 @@
+// The HTTP request pipeline: target, route, caller, query, body, handler, headers. Called by server.ts. Routing uses
+// hono, which is loaded only here; this file writes the response itself, to control every header byte. Every failure is
+// sent as {code, message, pointer}; details of internal errors are never shown to the caller.
+import type { IncomingHttpHeaders, IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+import { TLSSocket } from 'node:tls';
+import { errorText } from '../../base/errors.ts';
+import { hasMoreValues, MOST_VALUES } from '../../base/json.ts';
+import { ownerOf } from '../../base/networks.ts';
+import type { ConsoleOptions, Json } from '../admin.ts';
+import type { RouteParts } from '../api/routes.ts';
+import { type Answer, fail } from './answer.ts';
+import { type BodyFault, bodyLimit, discardBody, parseJson, readBody } from './body.ts';
+import { HeldBody } from './held-body.ts';
+import { OpenStreams } from './open-streams.ts';
+import type { ApiRoute, Call, Caller, RequestHead } from './route.ts';
+import { Rooms } from './slots.ts';
+import { type RequestTarget, readQuery, readTarget } from './target.ts';
+
+/** Sent with every response. The pages share one origin and have no inline scripts. */
+const SECURITY_HEADERS: Readonly<Record<string, string>> = {
+  'content-security-policy':
+    "default-src 'none'; script-src 'self'; style-src 'self'; " +
+    "img-src 'self' data:; font-src 'self'; connect-src 'self'; " +
+    "manifest-src 'self'; base-uri 'none'; form-action 'self'; frame-ancestors 'none'",
+  'x-content-type-options': 'nosniff',
+  'x-frame-options': 'DENY',
+  'referrer-policy': 'no-referrer',
+  'cross-origin-opener-policy': 'same-origin',
+  'cross-origin-resource-policy': 'same-origin',
+  'permissions-policy': 'camera=(), geolocation=(), microphone=()',
+};
+
+/** Served at / if the build has no pages. */
+const NO_PAGES: Answer = {
+  status: 404,
+  contentType: 'text/plain; charset=utf-8',
+  body: 'The pages of the console are not built: run `make build`. The REST API is at /api/v4.\n',
+};
+
+/** Links between pages of the documentation are relative to its folder. */
+const movedTo = (location: string): Answer => ({
+  status: 308,
+  contentType: 'text/plain; charset=utf-8',
+  body: '',
+  headers: { location },
+});
+
+/** Whether an Accept-Encoding names gzip and does not refuse it (RFC 9110 section 12.5.3). */
+function takesGzip(header: string | string[] | undefined): boolean {
+  if (typeof header !== 'string' || header.length > 512) return false;
+  return header.split(',').some((part) => {
+    const [coding, weight] = part.split(';', 2);
+    return coding.trim().toLowerCase() === 'gzip' && !/^\s*q=0(\.0*)?\s*$/i.test(weight ?? '');
+  });
+}
+
+/** Size and time limits for unauthenticated bodies: credentials are short and sent at once. */
+const PUBLIC_BODY_BYTES = 16 * 1024;
+const PUBLIC_BODY_MS = 5000;
+
+const BUSY = fail('unavailable', 'too many requests at once', '', { 'retry-after': '1' });
+
+/** A route with the set of its query parameter names. */
+interface Served {
+  readonly route: ApiRoute;
+  readonly known: ReadonlySet<string>;
+}
+
+function askingOf({ socket, headers }: IncomingMessage, locals: WeakSet<Socket>): RequestHead {
+  const secure = socket instanceof TLSSocket;
+  if (locals.has(socket)) return { headers, remote: 'local', secure, local: true };
+  const address = socket.remoteAddress ?? '';
+  return { headers, remote: address.startsWith('::ffff:') ? address.slice(7) : address, secure };
+}
+
+/** Writes a response. HEAD gets only the headers (Node omits the body). */
+export function send(response: ServerResponse, answer: Answer<unknown>, lastEventId: string | null): void {
+  if (response.headersSent || response.destroyed) return;
+  const headers: Record<string, string | number> = {
+    ...SECURITY_HEADERS,
+    'cache-control': 'no-store',
+    'content-type': answer.contentType,
+    ...answer.headers,
+  };
+  if (answer.stream !== undefined) {
+    response.writeHead(answer.status, headers);
+    response.flushHeaders();
+    answer.stream(response, lastEventId);
+    return;
+  }
+  if (answer.status === 304) response.writeHead(304, headers).end();
+  else {
+    headers['content-length'] = Buffer.byteLength(answer.body);
+    response.writeHead(answer.status, headers).end(answer.body);
+  }
+}
+
+export class App {
+  private readonly parts: RouteParts;
+  private readonly options: ConsoleOptions;
+  /** Bounds the requests with a pending response, and thus their memory. Excludes event streams. */
+  private readonly rooms = new Rooms();
+  private readonly counted = new WeakMap<ServerResponse, () => void>();
+  private readonly streams: OpenStreams;
+  /** Connections accepted on the control socket. */
+  readonly locals = new WeakSet<Socket>();
+
+  constructor(parts: RouteParts) {
+    this.parts = parts;
+    this.options = parts.options;
+    this.streams = new OpenStreams(parts.options.clock);
+    parts.options.metrics.read(
+      { name: 'tidegate_http_requests_running', text: 'Requests in progress.', type: 'gauge', unit: 'items' },
+      () => this.rooms.running,
+    );
+  }
+
+  /** Loads the router and returns the request listener for a node:http server. */
+  async listener(routes: readonly ApiRoute[]): Promise<RequestListener> {
+    const { Hono } = await import('hono');
+    const { getRequestListener } = await import('@hono/node-server');
+    const { RESPONSE_ALREADY_SENT } = await import('@hono/node-server/utils/response');
+    type Bindings = { Bindings: { incoming: IncomingMessage; outgoing: ServerResponse } };
+    const app = new Hono<Bindings>({ strict: false });
+    const methods = new Map<string, string[]>();
+    for (const route of routes) {
+      const served = { route, known: new Set(route.query.map(({ name }) => name)) };
+      const path = route.path.replaceAll('{', ':').replaceAll('}', '');
+      methods.set(path, [...(methods.get(path) ?? []), route.method]);
+      app.on(route.method, path, async (c) => {
+        const params = new Map<string, string>(Object.entries(c.req.param()));
+        await this.serve(served, params, c.env.incoming, c.env.outgoing);
+        return RESPONSE_ALREADY_SENT;
+      });
+    }
+    for (const [path, allowed] of methods) {
+      const answer = fail('method', undefined, '', { allow: allowed.join(', ') });
+      app.all(path, async (c) => {
+        await this.turnAway(answer, c.env.incoming, c.env.outgoing);
+        return RESPONSE_ALREADY_SENT;
+      });
+    }
+    app.notFound(async (c) => {
+      await this.serveOther(c.env.incoming, c.env.outgoing);
+      return RESPONSE_ALREADY_SENT;
+    });
+    const toApp = getRequestListener((request, env) => app.fetch(request, env as Bindings['Bindings']), {
+      hostname: 'localhost',
+      overrideGlobalObjects: false,
+      autoCleanupIncoming: false,
+      errorHandler: () => undefined,
+    });
+    return (incoming, outgoing) => this.receive(toApp, incoming, outgoing);
+  }
+
+  /** Runs before the router: rejects malformed targets and limits concurrency. */
+  private receive(toApp: RequestListener, incoming: IncomingMessage, outgoing: ServerResponse): void {
+    // The connection may have ended while the router was loading: no 'close' would release the slot.
+    if (outgoing.destroyed) return;
+    outgoing.on('error', () => {});
+    const target = readTarget(incoming.url ?? '');
+    if (target === null) {
+      this.finish(fail('escape'), incoming, outgoing);
+      return;
+    }
+    const leave = this.rooms.enter(target.path, this.options.settings().maxRequests);
+    if (leave === null) {
+      this.finish(BUSY, incoming, outgoing);
+      return;
+    }
+    this.counted.set(outgoing, leave);
+    outgoing.once('close', () => this.release(outgoing));
+    Promise.resolve(toApp(incoming, outgoing))
+      .catch((error: unknown) => this.finish(this.internal(error), incoming, outgoing))
+      .finally(() => {
+        // No response was sent: the router could not build a request (invalid Host header).
+        if (!outgoing.headersSent) this.finish(fail('escape'), incoming, outgoing);
+      });
+  }
+
+  private release(outgoing: ServerResponse): void {
+    const leave = this.counted.get(outgoing);
+    if (leave !== undefined && this.counted.delete(outgoing)) leave();
+  }
+
+  private async serve(
+    { route, known }: Served,
+    params: ReadonlyMap<string, string>,
+    incoming: IncomingMessage,
+    outgoing: ServerResponse,
+  ): Promise<void> {
+    const asking = askingOf(incoming, this.locals);
+    let caller: Caller = { username: '', role: 'viewer', via: 'open' };
+    let answer: Answer<unknown>;
+    const body = new HeldBody(this.options.ledger);
+    try {
+      const admitted = await this.admit(asking, route);
+      if ('status' in admitted) {
+        this.finish(admitted, incoming, outgoing);
+        return;
+      }
+      caller = admitted;
+      answer = await this.answer(route, known, params, asking, caller, incoming, body);
+    } catch (error) {
+      answer = this.internal(error);
+    } finally {
+      body.letGo();
+    }
+    if (route.method !== 'GET' && route.quiet !== true) {
+      const path = readTarget(incoming.url ?? '')?.path ?? route.path;
+      const kind = route.role === 'admin' ? 'setup' : 'use';
+      this.parts.audit.note(kind, caller.username, asking.remote, route.method, path, answer.status);
+    }
+    if (answer.stream !== undefined) this.streams.watch(outgoing, this.parts.access.ticket(asking, caller));
+    this.finish(answer, incoming, outgoing);
+  }
+
+  private async admit(asking: RequestHead, route: ApiRoute): Promise<Caller | Answer> {
+    if (route.role !== 'public') return this.parts.access.admit(asking, route.role, route.method !== 'GET');
+    // Logging in is a write too: a cross-origin page must not do it for the user.
+    if (route.method !== 'GET') return this.parts.access.admitPublic(asking);
+    return { username: '', role: 'viewer', via: 'open' };
+  }
+
+  private async answer(
+    route: ApiRoute,
+    known: ReadonlySet<string>,
+    params: ReadonlyMap<string, string>,
+    asking: RequestHead,
+    caller: Caller,
+    incoming: IncomingMessage,
+    held: HeldBody,
+  ): Promise<Answer<unknown>> {
+    const query = readQuery(readTarget(incoming.url ?? '')?.query ?? '', known);
+    if (typeof query === 'string') return fail('query', query);
+    let body: Json = null;
+    if (route.body !== undefined) {
+      const bytes = await this.bodyOf(route, asking, incoming, held);
+      if (bytes === 'busy' || bytes === 'no-memory') return BUSY;
+      if (bytes === 'too-large') return fail('tooLarge');
+      if (bytes === 'slow') return fail('slow');
+      if (bytes === 'gone') return fail('json', 'the connection ended before the body did');
+      if (bytes.length > 0 || route.bodyOptional !== true) {
+        if (caller.role === 'viewer' && hasMoreValues(bytes))
+          return fail('tooLarge', `more than ${MOST_VALUES} JSON values`);
+        const parsed = parseJson(bytes);
+        if ('problem' in parsed) return fail('json', parsed.problem);
+        body = parsed.value;
+      }
+    }
+    const call: Call = { params, query, body, caller, asking };
+    return route.handle(call);
+  }
+
+  /** Unauthenticated callers get a small body limit, a short timeout and a share of the slots. */
+  private async bodyOf(
+    { role }: ApiRoute,
+    { remote }: RequestHead,
+    incoming: IncomingMessage,
+    held: HeldBody,
+  ): Promise<Buffer | BodyFault | 'busy'> {
+    const { clock, settings } = this.options;
+    const limit = bodyLimit(settings());
+    if (role !== 'public') return readBody(incoming, limit, { clock, ms: 0 }, held.room);
+    const leave = this.rooms.enterUnknown(ownerOf(remote), settings().maxRequests);
+    if (leave === null) return 'busy';
+    try {
+      const time = { clock, ms: PUBLIC_BODY_MS };
+      return await readBody(incoming, Math.min(limit, PUBLIC_BODY_BYTES), time, held.room);
+    } finally {
+      leave();
+    }
+  }
+
+  /** Sends a wrong-method or unknown-path error, but only to callers who may see the API. */
+  private async turnAway(answer: Answer<unknown>, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+    const admitted = await this.parts.access.admit(askingOf(incoming, this.locals), 'viewer', false);
+    this.finish('status' in admitted ? admitted : answer, incoming, outgoing);
+  }
+
+  /**
+   * Console and documentation pages are public, as they contain no data. Any other path is reported as unknown, after
+   * authentication.
+   */
+  private async serveOther(incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+    const target = readTarget(incoming.url ?? '');
+    if (target !== null && (incoming.method === 'GET' || incoming.method === 'HEAD')) {
+      const page = await this.page(target, incoming.headers);
+      if (page !== null) {
+        this.finish(page, incoming, outgoing);
+        return;
+      }
+    }
+    await this.turnAway(fail('path'), incoming, outgoing);
+  }
+
+  private async page({ decoded }: RequestTarget, asked: IncomingHttpHeaders): Promise<Answer | null> {
+    const { pages } = this.options;
+    if (pages === null && decoded === '/') return NO_PAGES;
+    if (decoded === '/docs' && (await pages?.page('/docs/')) !== undefined) return movedTo('docs/');
+    const page = await pages?.page(decoded);
+    if (page === undefined) return null;
+    if ('location' in page) return movedTo(page.location);
+    const packed = page.gzip !== undefined && takesGzip(asked['accept-encoding']) ? page.gzip : null;
+    const headers: Record<string, string> = {
+      etag: page.etag,
+      'cache-control': page.immutable ? 'public, max-age=31536000, immutable' : 'no-cache',
+    };
+    if (page.gzip !== undefined) headers.vary = 'accept-encoding';
+    if (packed !== null) headers['content-encoding'] = 'gzip';
+    const same = asked['if-none-match'] === page.etag;
+    return { status: same ? 304 : 200, contentType: page.contentType, body: packed ?? page.body, headers };
+  }
+
+  private finish(answer: Answer<unknown>, incoming: IncomingMessage, outgoing: ServerResponse): void {
+    if (answer.stream !== undefined) this.release(outgoing);
+    const { method, headers } = incoming;
+    const lastEventId = headers['last-event-id'];
+    // HEAD on a stream returns only the headers.
+    const sent = method === 'HEAD' ? { ...answer, stream: undefined } : answer;
+    send(outgoing, sent, typeof lastEventId === 'string' ? lastEventId : null);
+    discardBody(incoming, this.options.clock);
+  }
+
+  private internal(error: unknown): Answer {
+    this.options.log('error', 'WEB-FAILED', { error: errorText(error) });
+    return fail('internal');
+  }
+}

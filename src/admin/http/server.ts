@@ -1,0 +1,198 @@
+// The HTTP server of `http_server`: REST API, events, console pages. Built and started by gateway/console.ts only when
+// the block is present. hono is loaded on the first request. Limits: header and body size, connections, concurrent
+// requests, time for each phase of a request. Without credentials it binds only to loopback, regardless of the
+// configuration.
+import { createServer, type RequestListener } from 'node:http';
+import { createServer as createTlsServer, type Server as TlsServer } from 'node:https';
+import type { Timer } from '../../base/clock.ts';
+import { errorText, GatewayError } from '../../base/errors.ts';
+import type { Service } from '../../base/service.ts';
+import type { HttpsContext, TlsServerOptions } from '../../transport/transport.ts';
+import { isLoopback, isOpen, WebAccess } from '../access/access.ts';
+import { Audit } from '../access/audit.ts';
+import { LoginFile } from '../access/stored-logins.ts';
+import type { ConsoleOptions, HttpSettings } from '../admin.ts';
+import { EventFeed } from '../api/events.ts';
+import { allRoutes } from '../api/routes.ts';
+import type { ProcessMetrics } from '../metrics/process.ts';
+import { fail } from './answer.ts';
+import { App, send } from './app.ts';
+import { announcesMore, bodyLimit } from './body.ts';
+import { ControlSocket } from './control-socket.ts';
+import { addressText, Listening, SERVER_OPTIONS } from './listening.ts';
+import { oneAtATime } from './pipelining.ts';
+import type { ApiRoute } from './route.ts';
+
+/** Maximum connections, about 20 KB each; at the limit the oldest idle one is closed. */
+const MAX_CONNECTIONS = 512;
+/** Idle timeout of a connection (event streams have a heartbeat). */
+const SILENT_MS = 60_000;
+/** Interval for persisting logins; a crash loses newer ones. */
+const KEEP_LOGINS_MS = 5000;
+
+export class HttpServer implements Service {
+  /** All routes; openapi/openapi.ts and tests read them. */
+  readonly routes: readonly ApiRoute[];
+  private readonly options: ConsoleOptions;
+  private readonly access: WebAccess;
+  private readonly feed: EventFeed;
+  private readonly app: App;
+  private https: HttpsContext | null = null;
+  private listening: Listening | null = null;
+  private control: ControlSocket | null = null;
+  private readonly logins: LoginFile | null;
+  private keeping: Timer | null = null;
+
+  constructor(options: ConsoleOptions, process: ProcessMetrics) {
+    this.options = options;
+    const { settings, clock, log, metrics, matchesHash } = options;
+    this.access = new WebAccess(settings, clock, log, metrics, matchesHash);
+    this.feed = new EventFeed(options, process);
+    const { loginsFile = null } = options;
+    this.logins = loginsFile === null ? null : new LoginFile(loginsFile, log);
+    const audit = new Audit(clock, log);
+    const parts = { options, access: this.access, audit, feed: this.feed, process };
+    this.routes = allRoutes(parts);
+    this.app = new App(parts);
+    options.followAccounts?.((by, done) => audit.keep('setup', by.user, by.remote, 'MQTT', done, 200));
+  }
+
+  /** "127.0.0.1:8081" once started, with the real port. */
+  get address(): string {
+    return addressText(this.options.settings().host, this.port);
+  }
+
+  /** 0 while not started. */
+  get port(): number {
+    return this.listening?.port ?? 0;
+  }
+
+  /** The current values of the console's statistics. */
+  figures(): Readonly<Record<string, number>> {
+    return this.feed.figures();
+  }
+
+  async start(): Promise<void> {
+    const settings = this.options.settings();
+    this.refuseOpenServer(settings);
+    if (settings.authType === 'jwt' && settings.jwt !== null) this.access.tokens.prepare(settings.jwt);
+    await this.takeUpLogins();
+    const listener = oneAtATime(this.whenAsked(() => this.app.listener(this.routes)));
+    const server =
+      settings.tls === null ? createServer(SERVER_OPTIONS, listener) : await this.tlsServer(settings.tls, listener);
+    server.timeout = SILENT_MS;
+    server.on('checkContinue', this.onContinue(listener));
+    this.listening = await Listening.open(server, settings.host, settings.port, 'http_server', MAX_CONNECTIONS);
+    await this.openControl(listener);
+    this.feed.start();
+    this.options.log('info', 'WEB-UP', {
+      address: this.address,
+      tls: settings.tls !== null,
+      auth: isOpen(settings) ? 'none' : settings.authType,
+    });
+  }
+
+  /** Has the key of tokens read again. Certificates follow their files by themselves. */
+  reload(): void {
+    this.access.tokens.reload();
+  }
+
+  private async readTls(tls: TlsServerOptions): Promise<HttpsContext> {
+    try {
+      this.https = await this.options.httpsContext(tls);
+      return this.https;
+    } catch (error) {
+      throw new GatewayError('TRANSPORT-TLS', `http_server.tls: ${errorText(error)}`, error);
+    }
+  }
+
+  private async tlsServer(tls: TlsServerOptions, listener: RequestListener): Promise<TlsServer> {
+    const context = await this.readTls(tls);
+    const server = createTlsServer({ ...SERVER_OPTIONS, ...context.options }, listener);
+    server.prependListener('connection', () => {
+      const before = this.https;
+      this.https = context.renewed();
+      if (this.https !== before) server.setSecureContext(this.https.options);
+    });
+    context.paceHandshakes(server);
+    server.on('secureConnection', (socket) => this.https?.admits(socket) || socket.destroy());
+    return server.on('OCSPRequest', (certificate, issuer, done) =>
+      this.https?.staple(certificate, issuer, done as Parameters<HttpsContext['staple']>[2]),
+    );
+  }
+
+  async stop(deadlineMs: number): Promise<void> {
+    const { listening } = this;
+    this.listening = null;
+    this.keeping?.cancel();
+    await this.logins?.write(this.access.keptLogins());
+    await this.control?.stop();
+    if (listening === null) return;
+    this.feed.stop();
+    await listening.close(deadlineMs);
+  }
+
+  /** Restores the logins from before a restart. */
+  private async takeUpLogins(): Promise<void> {
+    const { logins, access } = this;
+    if (logins === null) return;
+    const kept = await logins.read();
+    if (kept !== null) access.restoreLogins(kept);
+    const keep = (): void => void logins.write(access.keptLogins());
+    this.keeping = this.options.clock.every(KEEP_LOGINS_MS, keep);
+    access.sessions.onClosed = keep;
+  }
+
+  /** Failure is harmless: `ctl` then needs an address and password. */
+  private async openControl(listener: RequestListener): Promise<void> {
+    const { controlFolder = null, log } = this.options;
+    if (controlFolder === null) return;
+    const control = new ControlSocket(controlFolder, this.app.locals);
+    try {
+      await control.start(listener);
+      this.control = control;
+    } catch (error) {
+      log('info', 'WEB-CONTROL', { error: errorText(error) });
+    }
+  }
+
+  /** Loads the router lazily, saving 40 ms and 9 MB if the console is never opened. */
+  private whenAsked(load: () => Promise<RequestListener>): RequestListener {
+    let loading: Promise<RequestListener> | null = null;
+    return (incoming, outgoing) => {
+      if (loading === null) {
+        loading = load();
+        loading.catch((error: unknown) => this.options.log('error', 'WEB-FAILED', { error: errorText(error) }));
+      }
+      loading.then(
+        (listener) => listener(incoming, outgoing),
+        () => send(outgoing, fail('internal'), null),
+      );
+    };
+  }
+
+  private refuseOpenServer(settings: HttpSettings): void {
+    if (isOpen(settings) && !isLoopback(settings.host)) {
+      throw new GatewayError(
+        'CFG-INVALID',
+        `http_server: ${settings.host} is reachable from other machines, so username and password are required`,
+      );
+    }
+    if (settings.authType === 'jwt' && settings.jwt === null) {
+      throw new GatewayError('CFG-INVALID', 'http_server: auth_type jwt needs jwt.public.keyfile');
+    }
+  }
+
+  /** "Expect: 100-continue": a body that is too large is refused before it is sent. */
+  private onContinue(listener: RequestListener): RequestListener {
+    return (incoming, outgoing) => {
+      if (announcesMore(incoming, bodyLimit(this.options.settings()))) {
+        outgoing.shouldKeepAlive = false;
+        send(outgoing, fail('tooLarge'), null);
+        return;
+      }
+      outgoing.writeContinue();
+      listener(incoming, outgoing);
+    };
+  }
+}

@@ -1,0 +1,15 @@
+// Fields of a CSV export: numbers stay numbers, and formulas stay text.
+import { expect, it } from 'vitest';
+import { csvField } from '../../../src/admin/api/download.ts';
+
+it.each(['-18.5', '+3', '-.5', '-1e-7', '-9223372036854775808', 'a-b', -18.5])('%j is written as it is', (value) => {
+  expect(csvField(value)).toBe(String(value));
+});
+
+it.each(['=1+1', '-1+1', '-1e', '+A1', '@SUM(A1)', '-', '\t1', ' =1', '-Infinity'])('%j becomes text', (value) => {
+  expect(csvField(value)).toBe(`'${value}`);
+});
+
+it('a formula on a further line does not pass as a number', () => {
+  expect(csvField('-1\n=1')).toBe(`"'-1\n=1"`);
+});
