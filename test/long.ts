@@ -20,6 +20,6 @@ export const LONG: readonly string[] = [
   'test/model/{model,mosquitto}.test.ts',
   'test/proxy/crowd.test.ts',
   'test/scripts/reproduce.test.ts',
-  'test/upgrade/stored.test.ts',
+  'test/upgrade/{backlog,stored}.test.ts',
   'test/store/postgres.test.ts',
 ];

@@ -95,6 +95,13 @@ export class TestPostgres {
     }
   }
 
+  /** A schema with its rows, as statements for sql(). */
+  dump(schema: string): string {
+    const args = ['-d', this.url, '-n', schema, '--inserts', '--no-owner'];
+    // Without the commands that only psql knows.
+    return execFileSync(program('pg_dump') ?? '', args, { encoding: 'utf8' }).replace(/^\\.*$/gm, '');
+  }
+
   /** Changes a setting, and waits until new sessions have it. */
   async set(name: string, value: string): Promise<void> {
     await this.sql(`ALTER SYSTEM SET ${name} = '${value}'`);

@@ -6,10 +6,12 @@ import os from 'node:os';
 import path from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
+import { TestPostgres } from '../harness/postgres.ts';
 import { startRedis } from '../harness/redis.ts';
+import { recordBacklog } from './backlog.ts';
 import { dump, leaveInRedis, openRedis, redisConf } from './redis.ts';
 import { dataOf, vector } from './scene.ts';
-import { KINDS, openServices, RELEASES, type Recorded, Site } from './stored.ts';
+import { KINDS, openServices, RELEASES, type Recorded, Site, WITH_BACKLOG } from './stored.ts';
 import { declaredSurface, SURFACE_FILE, servedSurface } from './surface.ts';
 
 const ROOT = path.resolve(import.meta.dirname, '../..');
@@ -39,6 +41,12 @@ try {
     }
   }
   writeFileSync(vector(`stored-${release}`), gzipSync(JSON.stringify(recorded), { level: 9 }));
+
+  if (WITH_BACKLOG.includes(release)) {
+    const database = await TestPostgres.start();
+    const backlog = await recordBacklog(program, database).finally(() => database.stop());
+    writeFileSync(vector(`backlog-${release}`), gzipSync(JSON.stringify(backlog), { level: 9 }));
+  }
 
   const server = await startRedis();
   const [gateway, redis] = [new KillGateway(program, redisConf(server.url)), openRedis(server.url)];

@@ -14,7 +14,9 @@ import { freePort } from '../harness/port.ts';
 import { hasSlapd, Slapd } from '../harness/slapd.ts';
 
 /** Oldest first. After a release: add its commit, then `npx tsx test/upgrade/record-release.ts COMMIT`. */
-export const RELEASES = ['83c7bade', 'bb421e6f'] as const;
+export const RELEASES = ['83c7bade', 'bb421e6f', '082e5403'] as const;
+/** Those that have priorities, dead letters, acknowledged work and PostgreSQL (backlog.ts). */
+export const WITH_BACKLOG = RELEASES.slice(2);
 
 /** The files of a data folder, one character for each byte, by the name of its kind. */
 export type Recorded = Record<string, Record<string, string>>;
