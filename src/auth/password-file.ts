@@ -2,8 +2,9 @@
 // it replaces anything. As strict as mosquitto 2.1: an invalid line aborts the load and is reported by file and line,
 // never by content. Comments start with # in the first column. As in mosquitto, lines without a colon, including blank
 // ones, are skipped.
-import { missingPackage, type PasswordHash, parseHash } from '../base/password-hash.ts';
+
 import { asItLooks } from '../base/user-text.ts';
+import { missingPackage, type PasswordHash, parseHash } from '../formats/password-hash.ts';
 import { lineError, readTextFile, type TextFile, trim } from './text-file.ts';
 
 export interface PasswordEntry {

@@ -1,12 +1,13 @@
 // Reads every file that the options name and builds the realms of all listeners from them. Called by chain.ts at start
 // and reload. Everything is read before anything is built; the first error, in the order of the keys, is thrown as
 // AUTH-SOURCE. Changes nothing but the remote sources in Tools, which chain.ts puts back unless it commits.
-import type { Book } from '../base/accounts.ts';
+
 import type { Clock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
 import type { Metrics } from '../base/metrics.ts';
+import type { Book } from '../formats/accounts.ts';
 import { Accounts, type Reading } from './accounts/accounts.ts';
 import { AccountUsers, withoutAccounts } from './accounts/users.ts';
 import { type AclFile, loadAclFile } from './acl/file.ts';

@@ -2,7 +2,7 @@
 // reload, queried at CONNECT. No timing leak: unknown names cost as much as known ones, and comparisons are
 // constant-time. Slow hashes run off the event loop, a few at a time; when their queue is full, the client is refused.
 import { createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
-import { type PasswordHash, verifyHash } from '../base/password-hash.ts';
+import { type PasswordHash, verifyHash } from '../formats/password-hash.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../mqtt/reason.ts';
 import type { Asker, Gate } from './gate.ts';
 import type { PasswordFile } from './password-file.ts';

@@ -2,8 +2,6 @@
 // folder. Each file stands for itself; import from where a thing is made.
 //
 // Map (made by `make docs`):
-//   accounts-file.ts   Reads and writes users, groups and roles in mosquitto's dynamic security JSON format
-//   accounts.ts        Data model of the users, groups and roles managed at run time
 //   backoff.ts         Exponential backoff: delays that double with each failure in a row, up to a limit
 //   base64.ts          Base64 decoding that refuses what Buffer.from() would silently skip
 //   brief.ts           Truncates untrusted text that is only stored or displayed
@@ -13,20 +11,17 @@
 //   disk-room.ts       The room on the file system of a folder
 //   drops.ts           The one table of reasons why a message was not delivered, and the one call that reports it
 //   errors.ts          The table of errors: stable code, exit code and message
-//   hash-formats.ts    The table of password hash formats: how each is parsed, verified and created
 //   http-abort.ts      Ends the connection of an HTTP request together with the requests that were pipelined behind it
 //   in-order.ts        Releases responses in request order, each once it has settled
 //   json.ts            JSON with exact integers
 //   ledger.ts          Central accounting of the memory that peers make the gateway hold, by kind
 //   line-writer.ts     Writes lines to a file descriptor without blocking
 //   linear-pattern.ts  A linear-engine regex with bounded run time
-//   log-tail.ts        Keeps recent log lines in memory for the console and the event stream
 //   log.ts             The logging interface: level, stable id, fields
 //   logger.ts          The pino-based Log: one JSON line per call, or coloured output on a terminal
 //   messages.ts        All log messages, by stable id
 //   metrics.ts         The metrics registry behind /metrics, REST, the console and $SYS
 //   networks.ts        Matches peer addresses against configured addresses and networks
-//   password-hash.ts   A password hash in any format of hash-formats.ts
 //   pem.ts             Keys and certificates in the configuration: a path or inline PEM
 //   postgres-url.ts    Parses the URL of a PostgreSQL database
 //   queue.ts           A FIFO queue on a ring buffer: push and shift are O(1) and create no garbage
@@ -44,10 +39,8 @@
 //   thread.ts          Starts a worker thread from its bundle, or from its TypeScript source in development and tests
 //   tls-files.ts       Reads and checks certificates, keys and CA folders, and builds the TLS context of a client
 //   tls-source.ts      The source of TLS material for every client and server: what was built from a tls block
-//   tls-variables.ts   Names of the TLS variables in templates, route conditions and access logs
 //   turn.ts            Batches output into one write per peer per turn
 //   url.ts             The parts of URLs that outgoing connections need, and URLs without their secrets
-//   user-lines.ts      Decodes a user's file that is too large for memory, line by line, by the rules of user-text.ts
 //   user-text.ts       Decodes the text files that users write: configurations, users, rights, keys, secrets, JSON
 //   version.ts         The version of this build, inlined from package.json by the bundler
 //   words.ts           Fast copies of short pieces between reused buffers, eight bytes at a time

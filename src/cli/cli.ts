@@ -80,6 +80,7 @@
 //   mosquitto-db.ts  Reads a mosquitto 2.0 or 2.1 database (format 6) into a StoreDump
 //   postgres.ts      `tidegate store` for a broker in PostgreSQL
 //   store.ts         `tidegate store`: checks a stopped gateway's database, exports and imports JSON lines
+//   user-lines.ts    Decodes a user's file that is too large for memory, line by line
 import { PassThrough } from 'node:stream';
 import { Command, CommanderError, Help } from 'commander';
 import { ERRORS, errorText, GatewayError } from '../base/errors.ts';

@@ -173,7 +173,7 @@ export type PersistenceConfig = Omit<Effective<ValueOf<typeof PERSISTENCE>>, 'en
 };
 
 type HttpKeys = NonNullable<Effective<ValueOf<typeof HTTP_SERVER>>>;
-/** A user of the console and REST API. The password is plain text, or a hash in a format of base/hash-formats.ts. */
+/** A user of the console and REST API. The password is plain text, or a hash in a format of formats/hash-formats.ts. */
 export type WebUserConfig = Omit<Effective<ValueOf<typeof WEB_USER>>, 'enable'> & { readonly username: string };
 
 /** ipAddr is loopback when there are no credentials. */

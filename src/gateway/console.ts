@@ -15,7 +15,6 @@ import type { ProcessMetrics } from '../admin/metrics/process.ts';
 import type { MetricsServer } from '../admin/metrics/server.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { errorText } from '../base/errors.ts';
-import type { LogTail } from '../base/log-tail.ts';
 import type { Service } from '../base/service.ts';
 import { snakeKeys } from '../base/snake-keys.ts';
 import { version } from '../base/version.ts';
@@ -27,6 +26,7 @@ import type { AccountsService } from './accounts.ts';
 import type { ArchiveWiring } from './archive.ts';
 import { explainer } from './explain.ts';
 import type { Common, Degradation, Prepared, Transition } from './lifecycle.ts';
+import type { LogTail } from './log-tail.ts';
 import { httpSettings, loginsPath, metricsSettings, sessionLimits } from './options.ts';
 import type { RunningConfig } from './running.ts';
 

@@ -22,6 +22,7 @@
 //   keys.ts               The configuration schema as a flat list of keys, for the console
 //   lifecycle.ts          The one way in which a gateway changes: a transaction over an ordered list of parts
 //   listeners.ts          The part that runs the MQTT listeners and counts their rejections
+//   log-tail.ts           Keeps recent log lines in memory for the console and the event stream
 //   options.ts            Maps the configuration to each stage's options; the only place that knows both
 //   packages.ts           Finds the optional npm packages that a configuration needs and this installation lacks
 //   parts.ts              The parts of a gateway, wired to each other
@@ -64,7 +65,6 @@ import { type Clock, ResumedClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { Ledger } from '../base/ledger.ts';
 import { budgetLog, type Log } from '../base/log.ts';
-import { LogTail } from '../base/log-tail.ts';
 import { STRANGERS } from '../base/messages.ts';
 import { Metrics } from '../base/metrics.ts';
 import type { Service } from '../base/service.ts';
@@ -83,6 +83,7 @@ import { Addresses } from './addresses.ts';
 import { namesByType } from './bridging.ts';
 import type { ClusterRole, MovingState } from './cluster/role.ts';
 import { type Common, type Degradation, faultOf, Lifecycle, type Part, started } from './lifecycle.ts';
+import { LogTail } from './log-tail.ts';
 import { sessionLimits } from './options.ts';
 import { PartList } from './parts.ts';
 import { Extensions } from './plugins/extensions.ts';

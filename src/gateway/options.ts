@@ -6,7 +6,6 @@ import { getHeapStatistics } from 'node:v8';
 import type { HttpSettings, MetricsSettings, WebUser } from '../admin/admin.ts';
 import type { AuthOptions, ListenerAuthOptions } from '../auth/options.ts';
 import { GatewayError } from '../base/errors.ts';
-import { looksHashed } from '../base/password-hash.ts';
 import type { BridgeOptions, MqttBridgeOptions } from '../bridge/bridge.ts';
 import type { Preset } from '../broker/broker.ts';
 import type { SessionLimits } from '../broker/session/session.ts';
@@ -14,6 +13,7 @@ import type { MqttBridgeConfig } from '../config/bridges.ts';
 import type { Config, HttpServerConfig, MetricsConfig } from '../config/config.ts';
 import type { ListenerConfig } from '../config/listeners.ts';
 import { nngBridges } from '../config/nng-bridges.ts';
+import { looksHashed } from '../formats/password-hash.ts';
 import type { ProxiesOptions } from '../proxy/proxies.ts';
 
 /**

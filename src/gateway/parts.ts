@@ -3,7 +3,6 @@
 // that any of them can be made later than the others.
 import type { Happenings } from '../addons/archive/happenings.ts';
 import type { AccessControl } from '../auth/chain.ts';
-import type { LogTail } from '../base/log-tail.ts';
 import { Taps } from '../bridge/nng/taps.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { Config, LogConfig } from '../config/config.ts';
@@ -19,6 +18,7 @@ import { EnginePart } from './engine.ts';
 import { HistoryPart } from './history.ts';
 import { type Common, type Degradation, faultOf, type Part } from './lifecycle.ts';
 import { Listeners } from './listeners.ts';
+import type { LogTail } from './log-tail.ts';
 import type { Extensions } from './plugins/extensions.ts';
 import type { ProgramHooks } from './plugins/hooks.ts';
 import { ProxiesPart } from './proxies.ts';

@@ -2,9 +2,9 @@
 // console or the metrics server. Never reveals a password or hash.
 
 import { GatewayError } from '../base/errors.ts';
-import { PBKDF2 } from '../base/hash-formats.ts';
-import { hashFormatOf, missingPackage, parseHash, verifyHash } from '../base/password-hash.ts';
 import type { HttpServerConfig } from '../config/config.ts';
+import { PBKDF2 } from '../formats/hash-formats.ts';
+import { hashFormatOf, missingPackage, parseHash, verifyHash } from '../formats/password-hash.ts';
 
 /** Whether a password matches a hash; a malformed hash matches nothing. */
 export async function matchesHash(encoded: string, password: string): Promise<boolean> {

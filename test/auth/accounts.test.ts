@@ -5,9 +5,9 @@ import { BookDraft } from '../../src/auth/accounts/draft.ts';
 import { Judge } from '../../src/auth/accounts/judge.ts';
 import { KeptText } from '../../src/auth/accounts/kept-text.ts';
 import type { AccessControl } from '../../src/auth/chain.ts';
-import type { Right } from '../../src/base/accounts.ts';
-import { EMPTY_BOOK } from '../../src/base/accounts.ts';
-import { bookText, parseBook } from '../../src/base/accounts-file.ts';
+import type { Right } from '../../src/formats/accounts.ts';
+import { EMPTY_BOOK } from '../../src/formats/accounts.ts';
+import { bookText, parseBook } from '../../src/formats/accounts-file.ts';
 import { INITIAL } from '../harness/dynsec.ts';
 import { build, credentials, Folder, identity, line7, OFF, word } from './support.ts';
 

@@ -5,7 +5,7 @@ import { SignJWT } from 'jose';
 import type { AclRuleOptions } from '../../src/auth/acl/rules.ts';
 import type { HttpAuthOptions } from '../../src/auth/http/http.ts';
 import { makeScram } from '../../src/auth/scram/scram.ts';
-import { ARGON2ID, PBKDF2 } from '../../src/base/hash-formats.ts';
+import { ARGON2ID, PBKDF2 } from '../../src/formats/hash-formats.ts';
 import { authenticatorContract } from '../contract/authenticator.ts';
 import { authorizerContract } from '../contract/authorizer.ts';
 import { JWT_DEFAULTS } from '../harness/jwt-defaults.ts';

@@ -2,10 +2,10 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { AccessControl } from '../../src/auth/chain.ts';
-import { BookError } from '../../src/base/accounts-file.ts';
-import { HASH_FORMATS } from '../../src/base/hash-formats.ts';
 import { runCli } from '../../src/cli/cli.ts';
 import { loadConfig } from '../../src/config/load.ts';
+import { BookError } from '../../src/formats/accounts-file.ts';
+import { HASH_FORMATS } from '../../src/formats/hash-formats.ts';
 import { matchesHash, requireHashes } from '../../src/gateway/web-hash.ts';
 import { fakeIo } from '../harness/io.ts';
 import { build, credentials, Folder, word } from './support.ts';

@@ -5,7 +5,7 @@ import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { connect } from 'node:tls';
 import { afterEach, describe, expect, test } from 'vitest';
-import { ARGON2ID, PBKDF2 } from '../../src/base/hash-formats.ts';
+import { ARGON2ID, PBKDF2 } from '../../src/formats/hash-formats.ts';
 import { ask, type Reply } from '../admin/request.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { type TestGateway, testGateway } from '../harness/gateway.ts';

@@ -8,7 +8,7 @@ import { setImmediate as nextRound } from 'node:timers/promises';
 import { connect as connectTls, type TLSSocket } from 'node:tls';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { createWebSocketStream, WebSocket } from 'ws';
-import { PBKDF2 } from '../../src/base/hash-formats.ts';
+import { PBKDF2 } from '../../src/formats/hash-formats.ts';
 import { BINARY, encodeFrame, PING, PONG } from '../../src/transport/ws/frames.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { freePort } from '../harness/port.ts';

@@ -3,7 +3,7 @@
 // security; auth/ validates them, and each is applied atomically. Passwords arrive in plain text and are never
 // returned.
 
-import { RIGHTS } from '../../base/accounts.ts';
+import { RIGHTS } from '../../formats/accounts.ts';
 import type { AccountsCaller, AccountsControl, AccountsOutcome, ConsoleOptions, Json, JsonObject } from '../admin.ts';
 import { type Answer, data, done, fail, isObject } from '../http/answer.ts';
 import { type ApiRoute, type Call, param, type RouteHandler, route } from '../http/route.ts';

@@ -3,12 +3,12 @@
 // change it, one request at a time. A change is persisted before it takes effect and is answered; if the write fails,
 // nothing changes.
 
-import { type Account, type Book, EMPTY_BOOK, objectOf } from '../../base/accounts.ts';
-import { BookError, bookText, parseBook, type ReadBook } from '../../base/accounts-file.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
-import { PBKDF2 } from '../../base/hash-formats.ts';
 import type { Log } from '../../base/log.ts';
-import { missingPackage, type PasswordHash, parseHash } from '../../base/password-hash.ts';
+import { type Account, type Book, EMPTY_BOOK, objectOf } from '../../formats/accounts.ts';
+import { BookError, bookText, parseBook, type ReadBook } from '../../formats/accounts-file.ts';
+import { PBKDF2 } from '../../formats/hash-formats.ts';
+import { missingPackage, type PasswordHash, parseHash } from '../../formats/password-hash.ts';
 import type { Explanation } from '../acl/file.ts';
 import type { Subject } from '../acl/placeholder.ts';
 import type { Gate } from '../gate.ts';

@@ -12,8 +12,8 @@ import {
   objectOf,
   readRight,
   type Use,
-} from '../../base/accounts.ts';
-import type { PasswordHash } from '../../base/password-hash.ts';
+} from '../../formats/accounts.ts';
+import type { PasswordHash } from '../../formats/password-hash.ts';
 import { type BookDraft, Refused, refuse } from './draft.ts';
 import { accountOf, clientId, described, name, priority, roleOf, uses } from './request.ts';
 import { shownAccount, shownGroup, shownRole } from './shown.ts';

@@ -12,7 +12,7 @@ import {
   MOST_RIGHTS,
   type Use,
   wrongName,
-} from '../../base/accounts.ts';
+} from '../../formats/accounts.ts';
 
 /** A refused command. The message becomes the error in the response. */
 export class Refused extends Error {}

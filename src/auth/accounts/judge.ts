@@ -1,7 +1,7 @@
 // Evaluates the roles of one book: an account's first matching entry decides. Made by accounts.ts for each book; serves
 // authorizer.ts. Pure except for its cache. Order as in mosquitto 2.0 and 2.1: the account's roles before those of its
 // groups, higher priority first; within a role, literal filters before patterns.
-import type { Account, AccountRole, Book, DefaultKind, RightKind, Use } from '../../base/accounts.ts';
+import type { Account, AccountRole, Book, DefaultKind, RightKind, Use } from '../../formats/accounts.ts';
 import { levels } from '../../mqtt/topic.ts';
 import type { Explanation } from '../acl/file.ts';
 import { covers, sharedFilter } from '../acl/filter.ts';

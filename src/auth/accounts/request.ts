@@ -9,8 +9,8 @@ import {
   type Right,
   readRight,
   type Use,
-} from '../../base/accounts.ts';
-import type { PasswordHash } from '../../base/password-hash.ts';
+} from '../../formats/accounts.ts';
+import type { PasswordHash } from '../../formats/password-hash.ts';
 import { refuse } from './draft.ts';
 
 export function name(request: JsonRecord, key: 'username' | 'groupname' | 'rolename'): string {

@@ -10,7 +10,7 @@ import {
   shownUse,
   trimmed,
   type Use,
-} from '../../base/accounts.ts';
+} from '../../formats/accounts.ts';
 
 export function shownAccount(username: string, account: Account): JsonRecord {
   const groups = account.groups.map((use) => shownUse('groupname', use));

@@ -5,7 +5,7 @@
 import { createHash, createHmac, pbkdf2, randomBytes, timingSafeEqual } from 'node:crypto';
 import { promisify } from 'node:util';
 import { strictBase64 } from '../../base/base64.ts';
-import { MOST_ITERATIONS } from '../../base/hash-formats.ts';
+import { MOST_ITERATIONS } from '../../formats/hash-formats.ts';
 import { lineError, readTextFile, type TextFile } from '../text-file.ts';
 
 /** The stored form of a password: enough to verify it, not enough to log in. */

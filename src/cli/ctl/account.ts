@@ -3,8 +3,8 @@
 // does the validation.
 import { type Command, Option } from 'commander';
 import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../admin/api/accounts.ts';
-import { RIGHTS } from '../../base/accounts.ts';
 import { GatewayError } from '../../base/errors.ts';
+import { RIGHTS } from '../../formats/accounts.ts';
 import { askPassword } from '../secret.ts';
 import { type Column, column, facts, type TableRow } from './table.ts';
 import { type Adder, collect, documentOf, rowOf, rowsOf, say, show, showPages, type Work } from './work.ts';

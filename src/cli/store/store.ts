@@ -15,7 +15,6 @@ import { Metrics } from '../../base/metrics.ts';
 import { isPostgresUrl } from '../../base/postgres-url.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { maskUrl } from '../../base/url.ts';
-import { decodeLines } from '../../base/user-lines.ts';
 import { NOT_UTF8, undecodableAt } from '../../base/user-text.ts';
 import { Hold } from '../../mqtt/message.ts';
 import { PageDecoder } from '../../store/block.ts';
@@ -32,6 +31,7 @@ import type { Context } from '../command.ts';
 import { finishImport, type ImportState, linesOf, type StoreDump, tellLine } from './lines.ts';
 import { MAGIC, readMosquittoDb } from './mosquitto-db.ts';
 import type { PostgresPlace } from './postgres.ts';
+import { decodeLines } from './user-lines.ts';
 
 /** Lines, or their bytes, imported before waiting for a commit. */
 const IMPORT_STEP = 1000;

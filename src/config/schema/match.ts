@@ -2,7 +2,7 @@
 // Messages must not echo a value: it may be a person's name. Sources: NGINX's map (~ and ~* before patterns),
 // docs/guides/proxy.md (the text form).
 import { type AddressTest, networkTest } from '../../base/networks.ts';
-import { TLS_VARIABLES, type TlsVariable } from '../../base/tls-variables.ts';
+import { TLS_VARIABLES, type TlsVariable } from '../../formats/tls-variables.ts';
 import { compilePattern } from '../pattern.ts';
 import { isNull, joinPath, type Node } from '../text/node.ts';
 import type { TreeValue } from '../tree.ts';

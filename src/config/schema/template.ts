@@ -1,5 +1,5 @@
 // The variables allowed in proxy templates. Values are filled in by proxy/. Pure.
-import { isCertificateVariable, TLS_VARIABLES } from '../../base/tls-variables.ts';
+import { isCertificateVariable, TLS_VARIABLES } from '../../formats/tls-variables.ts';
 
 export const VARIABLE = /\$\{([^}]*)\}/g;
 /** Variables that describe a client. */

@@ -1,6 +1,6 @@
 // Templates such as "ng-${clientid}": parsed once, filled in for each client. Used for `set` and hash_key. Substituted
 // values are never expanded again, so a client id of "${username}" stays literal.
-import { isCertificateVariable } from '../../base/tls-variables.ts';
+import { isCertificateVariable } from '../../formats/tls-variables.ts';
 import { type Facts, variable } from './facts.ts';
 
 const VARIABLE = /\$\{([^}]*)\}/;

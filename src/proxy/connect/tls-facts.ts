@@ -4,7 +4,7 @@
 // fields are then null. Sources: NGINX, ngx_stream_ssl_module (value formats), RFC 2253 (names), Node's X509Certificate
 // (subjectAltName).
 import { X509Certificate } from 'node:crypto';
-import { type CertificateVariable, isCertificateVariable, type TlsVariable } from '../../base/tls-variables.ts';
+import { type CertificateVariable, isCertificateVariable, type TlsVariable } from '../../formats/tls-variables.ts';
 import type { TlsInfo } from '../../transport/transport.ts';
 
 /** A subjectAltName entry in Node's format: a value with a comma, quote or control character is a JSON string. */

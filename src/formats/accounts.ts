@@ -1,6 +1,5 @@
-// Data model of the users, groups and roles managed at run time. Follows mosquitto's dynamic security. Used by
-// auth/accounts/; accounts-file.ts reads and writes the file. Pure. Sources: the plugin's documentation; mosquitto
-// 2.0.11 and 2.1.
+// Data model of the users, groups and roles managed at run time. Follows mosquitto's dynamic security. Sources: the
+// plugin's documentation; mosquitto 2.0.11 and 2.1.
 import type { PasswordHash } from './password-hash.ts';
 
 /** Kinds of rights, in the order in which the file lists them. */

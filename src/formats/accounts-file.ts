@@ -1,6 +1,7 @@
-// Reads and writes users, groups and roles in mosquitto's dynamic security JSON format. Used by auth/accounts/ and by
-// config/mosquitto/dynsec.ts, which imports such a file. Pure. Sources: files of mosquitto 2.0.11 and 2.1. Errors never
-// include a hash.
+// Reads and writes users, groups and roles in mosquitto's dynamic security JSON format. Errors never include a hash.
+// Sources: files of mosquitto 2.0.11 and 2.1.
+
+import { JsonTextError, parseJsonText } from '../base/user-text.ts';
 import {
   type Account,
   type AccountRole,
@@ -28,7 +29,6 @@ import {
 } from './accounts.ts';
 import { PBKDF2 } from './hash-formats.ts';
 import { parseHash } from './password-hash.ts';
-import { JsonTextError, parseJsonText } from './user-text.ts';
 
 /** An error with its location; the message never contains a value that may be secret. */
 export class BookError extends Error {

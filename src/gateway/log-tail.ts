@@ -1,8 +1,8 @@
 // Keeps recent log lines in memory for the console and the event stream. Bounded, and filtered by the log's level.
-// Wraps the Log that every stage gets. Built by gateway/gateway.ts when http_server is configured.
-import { brief } from './brief.ts';
-import type { Fields, Level, Log } from './log.ts';
-import { ALWAYS, MESSAGES, type MsgId } from './messages.ts';
+// Wraps the Log that every stage gets.
+import { brief } from '../base/brief.ts';
+import type { Fields, Level, Log } from '../base/log.ts';
+import { ALWAYS, MESSAGES, type MsgId } from '../base/messages.ts';
 
 export interface TailLine {
   /** Wall-clock milliseconds. */
