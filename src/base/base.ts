@@ -39,6 +39,7 @@
 //   thread.ts          Starts a worker thread from its bundle, or from its TypeScript source in development and tests
 //   tls-files.ts       Reads and checks certificates, keys and CA folders, and builds the TLS context of a client
 //   tls-source.ts      The source of TLS material for every client and server: what was built from a tls block
+//   token-bucket.ts    A token bucket: an average rate with a burst
 //   turn.ts            Batches output into one write per peer per turn
 //   url.ts             The parts of URLs that outgoing connections need, and URLs without their secrets
 //   user-text.ts       Decodes the text files that users write: configurations, users, rights, keys, secrets, JSON

@@ -5,7 +5,6 @@
 //
 // Map (made by `make docs`):
 //   counters.ts    Bridge metric declarations and per-rule counters
-//   rate.ts        Token bucket: an average rate of messages or bytes, with a burst
 //   supervisor.ts  Owns all NNG and MQTT bridges: starts, stops, adds, changes and removes them at run time
 //   trace.ts       Adds and strips the trace header that eKuiper and Neuron put before a payload
 // mqtt/
@@ -48,7 +47,6 @@
 //   throttle.ts   Back-pressure on a socket whose peers publish
 //   transform.ts  Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS
 //   work.ts       Acknowledged work: feeds the queue of a req bridge to rep0 workers and publishes their replies
-
 import type * as keys from '../config/config.ts';
 import type { PipeView } from '../sp/sp.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';

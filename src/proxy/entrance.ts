@@ -7,7 +7,7 @@ import type { Bound, Connection, Listener, Occupancy } from '../transport/transp
 import { type AccessEntry, type AccessLog, clientFields, FAULTS } from './access-log.ts';
 import { addressFacts } from './connect/facts.ts';
 import type { ProxyCells, ProxyHome } from './home.ts';
-import { ConnectionCount, KeyedRate, Rate } from './limits.ts';
+import { ConnectionCount, KeyedRate } from './limits.ts';
 import { PROXY_METRICS as M } from './metrics.ts';
 import type { ProxyOptions, ProxyParts } from './proxy.ts';
 import { Relay } from './relay.ts';
@@ -30,7 +30,7 @@ export interface EntranceContext {
 
 export class Entrance implements ProxyHome {
   readonly parts: ProxyParts;
-  readonly connects = new Rate();
+  readonly connects = new KeyedRate();
   readonly ratesOfIds = new KeyedRate();
   readonly byClientId = new ConnectionCount();
   readonly byUsername = new ConnectionCount();

@@ -1,7 +1,7 @@
-// Proxy limits: concurrent connections per key, and event rates overall and per key. entrance.ts keeps them across
-// reloads and checks them before accepting a client. Bounded: a key uses memory only while it has an open connection or
-// is among the most recently seen.
+// Proxy limits: concurrent connections and event rates per key, kept across reloads. Bounded: a key uses memory only
+// while it has an open connection or is among the most recently seen.
 import { boundedKey } from '../base/brief.ts';
+import { TokenBucket } from '../base/token-bucket.ts';
 
 /** Open connections by key (an address, a client id). */
 export class ConnectionCount {
@@ -32,35 +32,6 @@ export class ConnectionCount {
   }
 }
 
-/** A token bucket. The burst is one second's worth of tokens, at least one. */
-export class Rate {
-  private tokens = Number.POSITIVE_INFINITY;
-  private lastMs = 0;
-
-  /** Takes a token if available; `perSecond` 0 = no limit. `most` is the burst, if larger than `perSecond`. */
-  take(perSecond: number, nowMs: number, most = 1): boolean {
-    if (perSecond === 0) return true;
-    this.refill(perSecond, nowMs, most);
-    if (this.tokens < 1) return false;
-    this.tokens--;
-    return true;
-  }
-
-  /** Takes `count` tokens unconditionally. Returns the milliseconds until any debt is repaid, or 0. */
-  owe(count: number, perSecond: number, nowMs: number): number {
-    if (perSecond === 0 || count === 0) return 0;
-    this.refill(perSecond, nowMs);
-    this.tokens -= count;
-    return this.tokens >= 0 ? 0 : Math.ceil((-this.tokens / perSecond) * 1000);
-  }
-
-  private refill(perSecond: number, nowMs: number, most = 1): void {
-    // The bucket starts full.
-    this.tokens = Math.min(Math.max(most, perSecond), this.tokens + ((nowMs - this.lastMs) / 1000) * perSecond);
-    this.lastMs = nowMs;
-  }
-}
-
 /** Maximum keys tracked; the least recently seen is evicted first. */
 const KEYS = 100_000;
 
@@ -75,19 +46,21 @@ export interface KeyedRateOptions {
 
 /** Rate limit per key (an address, a client id), with bans for keys that exceed it. */
 export class KeyedRate {
-  private readonly keys = new Map<string, { readonly rate: Rate; bannedUntilMs: number }>();
+  private readonly keys = new Map<string, { readonly bucket: TokenBucket; bannedUntilMs: number }>();
 
   /** Counts an event for this key. Returns false if the key is over its rate or banned. */
   take(name: string, { perSecond, burst, banMs }: KeyedRateOptions, nowMs: number): boolean {
     if (perSecond === 0) return true;
     const key = boundedKey(name);
-    const known = this.keys.get(key) ?? { rate: new Rate(), bannedUntilMs: 0 };
+    const size = Math.max(burst, perSecond);
+    const known = this.keys.get(key) ?? { bucket: new TokenBucket(perSecond, nowMs, size), bannedUntilMs: 0 };
+    known.bucket.setRate(perSecond, size);
     this.keys.delete(key);
     this.keys.set(key, known);
     const oldest = this.keys.size > KEYS ? this.keys.keys().next().value : undefined;
     if (oldest !== undefined) this.keys.delete(oldest);
     if (nowMs < known.bannedUntilMs) return false;
-    if (known.rate.take(perSecond, nowMs, burst)) return true;
+    if (known.bucket.tryTake(nowMs)) return true;
     known.bannedUntilMs = nowMs + banMs;
     return false;
   }

@@ -9,7 +9,7 @@
 //   datagrams.ts       UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle
 //   entrance.ts        One configured proxy: its listener, rules, limits and connected clients
 //   home.ts            What the relays and sessions of a proxy need from it: pools, counters and shared state
-//   limits.ts          Proxy limits: concurrent connections per key, and event rates overall and per key
+//   limits.ts          Proxy limits: concurrent connections and event rates per key, kept across reloads
 //   log-format.ts      Access log formats: text, json, a template, or a JSON object with selected keys
 //   metrics.ts         Definitions of the proxy's metrics: name, text, type, unit
 //   proxies.ts         All proxies and pools of a gateway: started, changed on reload and stopped together

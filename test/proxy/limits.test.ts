@@ -1,7 +1,7 @@
 // Counts and rates.
 import { serialize } from 'node:v8';
 import { describe, expect, it } from 'vitest';
-import { ConnectionCount, KeyedRate, Rate } from '../../src/proxy/limits.ts';
+import { ConnectionCount, KeyedRate } from '../../src/proxy/limits.ts';
 import { StickyTable } from '../../src/proxy/upstream/sticky.ts';
 
 describe('a connection count', () => {
@@ -33,40 +33,19 @@ describe('a per-key rate', () => {
     expect([rate.banned('a', 11_500), take('a', 11_500)]).toEqual([false, true]);
   });
 
+  it('is unlimited at 0, and follows a new rate', () => {
+    const rate = new KeyedRate();
+    const passed = (perSecond: number, nowMs: number): number =>
+      Array.from({ length: 100 }).filter(() => rate.take('a', { perSecond, burst: 1, banMs: 0 }, nowMs)).length;
+    expect([passed(0, 0), passed(3, 0), passed(20, 1000)]).toEqual([100, 3, 20]);
+  });
+
   it('evicts the oldest key at its size limit', () => {
     const rate = new KeyedRate();
     const options = { perSecond: 0.001, burst: 1, banMs: 0 };
     expect([rate.take('a', options, 0), rate.take('a', options, 0)]).toEqual([true, false]);
     for (let i = 0; i < 100_000; i++) rate.take(`k${i}`, options, 0);
     expect([rate.take('a', options, 0), rate.take('k99999', options, 0)]).toEqual([true, false]);
-  });
-});
-
-describe('a rate', () => {
-  it('allows a burst of one second, then the configured rate', () => {
-    const rate = new Rate();
-    expect([1, 2, 3, 4].map(() => rate.take(3, 1000))).toEqual([true, true, true, false]);
-    expect(rate.take(3, 1300)).toBe(false);
-    expect(rate.take(3, 1400)).toBe(true);
-    expect([1, 2, 3, 4].map(() => rate.take(3, 60_000))).toEqual([true, true, true, false]);
-  });
-
-  it('below one a second lets one through', () => {
-    const rate = new Rate();
-    expect([0, 1000, 9000, 10_000].map((at) => rate.take(0.1, at))).toEqual([true, false, false, true]);
-  });
-
-  it('of 0 is unlimited', () => {
-    const rate = new Rate();
-    for (let i = 0; i < 1000; i++) expect(rate.take(0, 0)).toBe(true);
-  });
-
-  it('reports the time needed to clear a debt', () => {
-    const rate = new Rate();
-    expect(rate.owe(10, 10, 0)).toBe(0);
-    expect(rate.owe(5, 10, 0)).toBe(500);
-    expect(rate.owe(0, 10, 0)).toBe(0);
-    expect(rate.owe(1, 10, 600)).toBe(0);
   });
 });
 

@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto';
 import type { Clock } from '../../base/clock.ts';
 import type { Cell } from '../../base/metrics.ts';
+import { TokenBucket } from '../../base/token-bucket.ts';
 import type { Receiver } from '../../broker/delivery/delivery.ts';
 import type { RouteTracer, TracedMessage } from '../../broker/router/router.ts';
 import type { Origin, Publication } from '../../mqtt/message.ts';
@@ -58,9 +59,7 @@ export class Sampler implements RouteTracer {
   private readonly skipped: Cell;
   /** Messages without a traceparent to skip before the next sample. */
   private passing: number;
-  /** Messages that may still be traced, as of `filledMs`. */
-  private tokens: number;
-  private filledMs: number;
+  private readonly bucket: TokenBucket;
   /** Keyed by a traced message's properties object, which stays with it in every queue. */
   private readonly entered = new WeakMap<Properties, Entered>();
 
@@ -75,8 +74,7 @@ export class Sampler implements RouteTracer {
     this.messages = parts.metrics.cell(TRACING_METRICS.messages);
     this.skipped = parts.metrics.cell(TRACING_METRICS.skipped);
     this.passing = this.gap();
-    this.tokens = settings.maxRate;
-    this.filledMs = this.time.now();
+    this.bucket = new TokenBucket(settings.maxRate, this.time.now());
   }
 
   begin(publication: Publication): TracedMessage | null {
@@ -137,7 +135,7 @@ export class Sampler implements RouteTracer {
   private make(publication: Publication, parent: TraceParent | null): TracedMessage | null {
     // Do not trace the gateway's own $ topics.
     if (publication.topic.charCodeAt(0) === DOLLAR) return null;
-    if (!this.allowed()) {
+    if (!this.bucket.tryTake(this.time.now())) {
       this.skipped.value++;
       return null;
     }
@@ -149,18 +147,6 @@ export class Sampler implements RouteTracer {
     const startMs = this.time.now();
     if (publication.properties !== null) this.entered.set(publication.properties, { traceId, spanId, startMs });
     return new Trace(this.spans, this.time, publication, { traceId, spanId, startMs }, parent?.spanId ?? null);
-  }
-
-  /** Token bucket: maxRate messages per second, with a burst of one second's worth. */
-  private allowed(): boolean {
-    const { maxRate } = this.settings;
-    const now = this.time.now();
-    const passedMs = now - this.filledMs;
-    this.filledMs = now;
-    if (passedMs > 0) this.tokens = Math.min(maxRate, this.tokens + (passedMs * maxRate) / 1000);
-    if (this.tokens < 1) return false;
-    this.tokens--;
-    return true;
   }
 
   /** Messages to skip before the next sample; equivalent to sampling each with probability `ratio`. */

@@ -7,6 +7,7 @@ import type { JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import { type Log, limitLog } from '../../base/log.ts';
+import { TokenBucket } from '../../base/token-bucket.ts';
 import type { RemoteKeysConfig } from '../../config/config.ts';
 
 export type RemoteKeyOptions = RemoteKeysConfig;
@@ -58,8 +59,7 @@ export class RemoteKeys {
   private failedAtMs = -RETRY_MS;
   private down = false;
   private pending: Promise<boolean> | null = null;
-  private credit = UNKNOWN_BURST;
-  private creditAtMs = 0;
+  private readonly refetches = new TokenBucket(1000 / UNKNOWN_PERIOD_MS, 0, UNKNOWN_BURST);
 
   constructor(options: RemoteKeyOptions, deps: RemoteKeyDeps, jose: Jose) {
     this.options = options;
@@ -86,7 +86,7 @@ export class RemoteKeys {
    * too often lately. Rejects with KeysUnavailable.
    */
   async renew(): Promise<boolean> {
-    if (this.pending === null && !this.mayAskAgain()) return false;
+    if (this.pending === null && !this.refetches.tryTake(this.deps.clock.mono())) return false;
     if (await this.refresh()) return true;
     throw new KeysUnavailable('the key is not known and keys cannot be fetched');
   }
@@ -120,18 +120,6 @@ export class RemoteKeys {
       void this.refresh();
     }
     return this.keys;
-  }
-
-  private mayAskAgain(): boolean {
-    const now = this.deps.clock.mono();
-    const regained = Math.floor((now - this.creditAtMs) / UNKNOWN_PERIOD_MS);
-    if (regained > 0) {
-      this.credit = Math.min(UNKNOWN_BURST, this.credit + regained);
-      this.creditAtMs = now;
-    }
-    if (this.credit === 0) return false;
-    this.credit -= 1;
-    return true;
   }
 
   private took(keys: JWTVerifyGetKey): boolean {

@@ -10,8 +10,8 @@
 // remote closes the connection amid QoS 2 exchanges, the window is halved, and the QoS 1 acknowledgements of the last
 // second do not count.
 import type { Clock } from '../../base/clock.ts';
+import { TokenBucket } from '../../base/token-bucket.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { RateLimit } from '../rate.ts';
 
 /** Without a known limit: the first window on a short line, and the largest around QoS 2. Below mosquitto's limit. */
 const INITIAL_SIZE = 19;
@@ -96,8 +96,8 @@ export class SendWindow {
   private acknowledged = 0;
   private openedMs = 0;
   private exchangeMs = Number.NEGATIVE_INFINITY;
-  private messages: RateLimit | null = null;
-  private bytes: RateLimit | null = null;
+  private messages: TokenBucket | null = null;
+  private bytes: TokenBucket | null = null;
   /** The rate found after losses; 0 = none. */
   private pace = 0;
   /** Acknowledgements in the current second, and in the last one that had any. */
@@ -223,12 +223,13 @@ export class SendWindow {
 
   /** How long the next message must wait for the rate limits. */
   delayMs(): number {
-    return Math.max(this.messages?.delayMs() ?? 0, this.bytes?.delayMs() ?? 0);
+    const nowMs = this.clock.mono();
+    return Math.max(this.messages?.waitMs(nowMs) ?? 0, this.bytes?.waitMs(nowMs) ?? 0);
   }
 
   spend(packetBytes: number): void {
-    this.messages?.spend(1);
-    this.bytes?.spend(packetBytes);
+    this.messages?.take(1);
+    this.bytes?.take(packetBytes);
   }
 
   /** Called periodically while connected. @param backlog messages not yet acknowledged */
@@ -287,9 +288,9 @@ export class SendWindow {
   }
 
   /** The burst is taken out of the rate, so that no single second exceeds it. */
-  private bucket(perSecond: number): RateLimit | null {
+  private bucket(perSecond: number): TokenBucket | null {
     if (perSecond === 0) return null;
     const burst = perSecond * BURST_PART;
-    return new RateLimit(perSecond - burst, () => this.clock.mono(), Math.max(1, burst));
+    return new TokenBucket(perSecond - burst, this.clock.mono(), burst);
   }
 }

@@ -1,6 +1,7 @@
 // The rules of a bridge that send MQTT messages to NNG, as receivers of the broker: each decides by loop, rate, retain
 // flag and origin whether a message is sent. Used by out.ts and work.ts, which send or queue what the rules pass on.
 import type { DropCause } from '../../base/drops.ts';
+import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
@@ -8,7 +9,6 @@ import { matches } from '../../mqtt/topic.ts';
 import { type Entry, type Envelope, newEnvelope, type QueueDrop } from '../../queue/queue.ts';
 import type { ForwardOptions, NngBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
-import { RateLimit } from '../rate.ts';
 import type { BridgeParts } from './link.ts';
 import { labelOf, Outgoing } from './outgoing.ts';
 
@@ -37,7 +37,7 @@ export class ForwardRule implements LocalReceiver {
   readonly envelope: Envelope;
   private readonly out: Forwarding;
   private readonly parts: BridgeParts;
-  private readonly rate: RateLimit | null;
+  private readonly rate: TokenBucket | null;
   private readonly bridge: string;
   private readonly mqttOnly: boolean;
   private readonly liveOnly: boolean;
@@ -52,7 +52,7 @@ export class ForwardRule implements LocalReceiver {
     const tag = index < 0 ? NO_RULE : Math.min(index, NO_RULE);
     this.envelope = newEnvelope(1, { priority: options.priority ?? 0, tag, label: labelOf(options, compat) });
     this.outgoing = new Outgoing(options, compat);
-    this.rate = (options.rateLimit ?? 0) > 0 ? new RateLimit(options.rateLimit ?? 0, () => parts.clock.mono()) : null;
+    this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
     this.mqttOnly = options.from === 'mqtt';
     this.liveOnly = options.retain === 'live';
@@ -106,7 +106,7 @@ export class ForwardRule implements LocalReceiver {
     }
     if (this.liveOnly && publication.retain) return;
     counters.matched.value++;
-    if (this.rate !== null && !this.rate.allow()) {
+    if (this.rate !== null && !this.rate.tryTake(this.parts.clock.mono())) {
       this.drop('rate', publication);
       return;
     }

@@ -1,11 +1,11 @@
 // The receiving half of an NNG bridge: parses frames and publishes them to MQTT. Applies the `subscription` rules. Used
 // by bridge.ts for sub, pull and pair. A frame yields at most one publish; drops are counted by reason.
 // While the broker cannot take a message yet, it waits, those behind it too, and the socket is not read.
-
 import type { Timer } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell } from '../../base/metrics.ts';
 import { Fifo } from '../../base/queue.ts';
+import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient } from '../../broker/broker.ts';
 import type { Hold, Taker } from '../../mqtt/message.ts';
 import { type Deferred, failureLabel, type Rejected } from '../../mqtt/outcome.ts';
@@ -14,7 +14,6 @@ import type { Properties } from '../../mqtt/property.ts';
 import type { PipeView, SpSocket } from '../../sp/sp.ts';
 import type { ReceivingBridgeOptions, RuleView, SubscriptionOptions } from '../bridge.ts';
 import { BRIDGE_METRICS, DROPS, type DropReason, RuleCounters } from '../counters.ts';
-import { RateLimit } from '../rate.ts';
 import { Incoming, needsWork } from './incoming.ts';
 import type { BridgeParts } from './link.ts';
 import { Extractor } from './rules.ts';
@@ -30,7 +29,7 @@ interface SubRule {
   readonly counters: RuleCounters;
   /** Whether its frames go through incoming.ts. */
   readonly works: boolean;
-  readonly rate: RateLimit | null;
+  readonly rate: TokenBucket | null;
 }
 
 type Flags = Pick<SubscriptionOptions, 'qos' | 'retain'>;
@@ -127,7 +126,7 @@ export class NngIn {
     this.rules = options.subscription.map((rule, index) => ({
       counters: this.countersOf(type === 'pair' ? `subscription.${index}` : String(index)),
       works: needsWork(rule),
-      rate: (rule.rateLimit ?? 0) > 0 ? new RateLimit(rule.rateLimit ?? 0, () => parts.clock.mono()) : null,
+      rate: (rule.rateLimit ?? 0) > 0 ? new TokenBucket(rule.rateLimit ?? 0, parts.clock.mono()) : null,
     }));
   }
 
@@ -196,7 +195,7 @@ export class NngIn {
   private publish(rule: SubRule, options: SubscriptionOptions, bytes: Uint8Array, start: number, end: number): void {
     const { counters } = rule;
     counters.matched.value++;
-    if (rule.rate !== null && !rule.rate.allow()) {
+    if (rule.rate !== null && !rule.rate.tryTake(this.parts.clock.mono())) {
       this.drop(counters, 'rate', this.extractor.topic);
       return;
     }

@@ -4,7 +4,6 @@
 // cannot bypass them.
 //
 // Map (made by `make docs`):
-//   bucket.ts         A token bucket with a rate per second and a burst size
 //   delayed-topic.ts  Parses delayed-publish topics: $delayed/<seconds>/<topic>
 //   json-schema.ts    JSON Schema validation (2020-12, 2019-09 and draft-07) for payload.ts
 //   naming.ts         Substitutes %c (client id) and %u (username) in configured topics

@@ -4,8 +4,8 @@
 import { boundedKey, brief } from '../../base/brief.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import { ownerOf } from '../../base/networks.ts';
+import { TokenBucket } from '../../base/token-bucket.ts';
 import type { Given, QuotaConfig } from '../../config/config.ts';
-import { Bucket } from './bucket.ts';
 import type { QuotaAction, Quotas, QuotaView, QuotaWhat, Usage, Whose } from './policy.ts';
 
 export type QuotaOptions = Given<QuotaConfig, 'enable'>;
@@ -34,14 +34,14 @@ class Scope implements Usage {
   waiting = 0;
   readonly members = new Set<() => number>();
   readonly key: string;
-  readonly connects: Bucket | null;
-  readonly publishes: Bucket | null;
-  readonly bytes: Bucket | null;
+  readonly connects: TokenBucket | null;
+  readonly publishes: TokenBucket | null;
+  readonly bytes: TokenBucket | null;
   private readonly quota: Quota;
 
   constructor(quota: Quota, key: string, nowMs: number) {
     const { connects, publishes, bytes, burst } = quota.options;
-    const bucket = (rate: number): Bucket | null => (rate > 0 ? new Bucket(rate, rate * burst, nowMs) : null);
+    const bucket = (rate: number): TokenBucket | null => (rate > 0 ? new TokenBucket(rate, nowMs, rate * burst) : null);
     this.quota = quota;
     this.key = key;
     this.connects = bucket(connects);
@@ -70,7 +70,7 @@ class Scope implements Usage {
 
   connectMs(nowMs: number): number {
     if (this.connects === null) return 0;
-    const waitMs = this.connects.waitMs(nowMs);
+    const waitMs = Math.ceil(this.connects.waitMs(nowMs));
     this.connects.take(1);
     return waitMs;
   }
@@ -81,7 +81,7 @@ class Scope implements Usage {
 
   publishMs(nowMs: number): number {
     const { publishes, bytes } = this;
-    return Math.max(publishes?.waitMs(nowMs) ?? 0, bytes?.waitMs(nowMs) ?? 0);
+    return Math.ceil(Math.max(publishes?.waitMs(nowMs) ?? 0, bytes?.waitMs(nowMs) ?? 0));
   }
 
   inflightFull(): boolean {

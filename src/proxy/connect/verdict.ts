@@ -17,7 +17,7 @@ import {
 } from '../../mqtt/reason.ts';
 import type { Status } from '../access-log.ts';
 import { ClientFilter } from '../inspect/filter.ts';
-import type { ConnectionCount, KeyedRate, Rate } from '../limits.ts';
+import type { ConnectionCount, KeyedRate } from '../limits.ts';
 import type { ProxyRules } from '../rules.ts';
 import type { Facts } from './facts.ts';
 import type { ConnectLayout } from './layout.ts';
@@ -46,7 +46,8 @@ export interface Passage {
 
 /** The limits of a proxy, shared by all of its clients. */
 export interface Limits {
-  readonly connects: Rate;
+  /** Has one key, for all clients. */
+  readonly connects: KeyedRate;
   readonly ratesOfIds: KeyedRate;
   readonly byClientId: ConnectionCount;
   readonly byUsername: ConnectionCount;
@@ -148,7 +149,7 @@ function admit(
     facts.username = facts.certCn;
   }
   if (!isAllowed(rules, facts)) return NOT_ALLOWED;
-  if (!limits.connects.take(limitRate.connectsPerSecond, nowMs))
+  if (!limits.connects.take('', { perSecond: limitRate.connectsPerSecond, burst: 1, banMs: 0 }, nowMs))
     return refuse(503, 'too many connects per second', CONNECTION_RATE_EXCEEDED);
   const perId = { perSecond: limitRate.perClientIdPerSecond, burst: limitRate.burst, banMs: limitRate.banMs };
   if (facts.clientId !== '' && !limits.ratesOfIds.take(facts.clientId, perId, nowMs))

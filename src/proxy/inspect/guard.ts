@@ -6,12 +6,12 @@
 // PINGRESP reaches the client, so neither side times out. Pauses begin between packets, where a PINGREQ can be sent.
 import type { Clock, Timer } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
+import { TokenBucket } from '../../base/token-bucket.ts';
 import type { ByteSink } from '../../base/writer.ts';
 import { encodePing } from '../../mqtt/codec/session.ts';
 import type { Version } from '../../mqtt/packet.ts';
 import { PINGREQ } from '../../mqtt/packet-type.ts';
 import { ConnackWatch } from '../connect/connack.ts';
-import { Rate } from '../limits.ts';
 import { UnreadAnswers } from '../unread-answers.ts';
 import type { ClientFilter } from './filter.ts';
 import { type InspectCells, Inspector } from './inspect.ts';
@@ -44,7 +44,7 @@ export class FilterGuard {
   private readonly inspector: Inspector;
   private readonly unread: UnreadAnswers;
   private onReleased: (() => void) | null = null;
-  private readonly rate = new Rate();
+  private bucket: TokenBucket | null = null;
   private timer: Timer | null = null;
   private pause: Timer | null = null;
   private pinger: Timer | null = null;
@@ -154,9 +154,18 @@ export class FilterGuard {
       this.unread.check();
       fromClient.push(now);
     });
-    const waitMs = this.rate.owe(fromClient.messages - before, filter.options.messagesPerSecond, clock.mono());
+    const waitMs = this.owe(fromClient.messages - before, filter.options.messagesPerSecond, clock.mono());
     if (waitMs > 0 && this.state === 'open') this.beginPause(waitMs);
     if (this.pause !== null && !fromClient.withinPacket) hold(true);
+  }
+
+  /** Counts messages against the rate, if there is one. Returns the milliseconds until any debt is repaid. */
+  private owe(count: number, perSecond: number, nowMs: number): number {
+    if (perSecond === 0 || count === 0) return 0;
+    this.bucket ??= new TokenBucket(perSecond, nowMs);
+    this.bucket.available(nowMs);
+    this.bucket.take(count);
+    return Math.ceil(this.bucket.waitMs(nowMs, 0));
   }
 
   private beginPause(waitMs: number): void {
