@@ -41,7 +41,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   mqtt: { values: ['base'], seams: [] },
   codec: { within: 'mqtt', values: ['base', 'mqtt'], seams: [] },
   formats: { values: ['base'], seams: [] },
-  config: { values: ['base', 'formats'], seams: [] },
+  config: { values: ['base', 'formats', 'mqtt'], seams: [] },
   outbound: { values: ['base'], seams: [] },
   transport: { values: ['base', 'outbound', 'mqtt'], seams: [] },
   store: { values: ['base', 'mqtt', 'codec'], seams: [] },

@@ -31,13 +31,12 @@
 //   commands.ts   The commands of mosquitto's dynamic security
 //   draft.ts      A working copy of the book of accounts
 //   judge.ts      Evaluates the roles of one book: an account's first matching entry decides
-//   kept-text.ts  A small text file that is replaced atomically, even across a power failure
+//   kept-text.ts  A small text file that is replaced atomically, and never over changes made by another process
 //   request.ts    Reads the keys of a dynamic security request
 //   shown.ts      Formats accounts, groups and roles for responses: names and rights, never a hash
 //   users.ts      The users of a listener with dynamic security: accounts first, then users from files
 // acl/
 //   file.ts         The mosquitto ACL file: grammar and evaluation as in mosquitto 2.1
-//   filter.ts       Topic filters as sets of topics: containment and intersection
 //   placeholder.ts  The placeholders of access rules: each stands for a name of the client
 //   rules.ts        NanoMQ's acl.rules: the first matching rule decides, otherwise no_match
 //   tree.ts         Access rules as a tree of topic levels: one walk finds all rules that match a topic

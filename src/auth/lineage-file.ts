@@ -1,10 +1,11 @@
-// The history of realms and listeners (lineage.ts) as a JSON file next to the store. Made by chain.ts. It holds paths
-// and short digests, no hashes or keys. Without it, stored identities are judged by the names that they record.
-import { closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+// The history of realms and listeners (lineage.ts) as a JSON file next to the store. It holds paths and short digests,
+// no hashes or keys. Without it, stored identities are judged by the names that they record.
+import { existsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { errorText } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { readRegularFile } from '../base/regular-file.ts';
+import { replaceFileSync } from '../base/replace-file.ts';
 
 const VERSION = 1;
 
@@ -103,15 +104,7 @@ export class LineageFile {
     if (pending === null || path === null || !existsSync(dirname(path))) return;
     this.pending = null;
     try {
-      rmSync(`${path}.new`, { force: true });
-      const file = openSync(`${path}.new`, 'wx', 0o600);
-      try {
-        writeFileSync(file, pending);
-        fsyncSync(file);
-      } finally {
-        closeSync(file);
-      }
-      renameSync(`${path}.new`, path);
+      replaceFileSync(path, pending);
       this.written = pending;
     } catch (error) {
       this.warn(path, error);

@@ -6,6 +6,7 @@
 //   base64.ts          Base64 decoding that refuses what Buffer.from() would silently skip
 //   brief.ts           Truncates untrusted text that is only stored or displayed
 //   broker-url.ts      Parses MQTT broker URLs for configuration, REST and dialling
+//   byte-cache.ts      A cache keyed by bytes that lie in a larger buffer, such as a topic in a packet
 //   ciphers.ts         Default cipher suites of the gateway's servers
 //   clock.ts           An injectable clock, so that tests control time
 //   disk-room.ts       The room on the file system of a folder
@@ -17,6 +18,7 @@
 //   ledger.ts          Central accounting of the memory that peers make the gateway hold, by kind
 //   line-writer.ts     Writes lines to a file descriptor without blocking
 //   linear-pattern.ts  A linear-engine regex with bounded run time
+//   log-file.ts        A log file that is rotated by size, or by another program followed by reopen()
 //   log.ts             The logging interface: level, stable id, fields
 //   logger.ts          The pino-based Log: one JSON line per call, or coloured output on a terminal
 //   messages.ts        All log messages, by stable id
@@ -27,6 +29,7 @@
 //   queue.ts           A FIFO queue on a ring buffer: push and shift are O(1) and create no garbage
 //   refusals.ts        Names the key that would admit a client which a security default has refused
 //   regular-file.ts    Safely reads a whole file named in the configuration
+//   replace-file.ts    Replaces a file atomically, even across a power failure: write a new file beside it, sync
 //   run-folder.ts      Locates the folders that hold the control sockets of local gateways
 //   service.ts         The lifecycle of long-lived objects
 //   shared-bytes.ts    Read-only bytes that several writers send without copying

@@ -1,8 +1,12 @@
 // Writes lines to a file descriptor without blocking. One write is in flight at a time; lines that arrive meanwhile
-// form the next. Called by logger.ts. If the descriptor fails or stalls, lines are dropped and this is reported once. A
-// full disk never hangs the process, even in flush(). Source: write(2) on EAGAIN and partial writes.
+// form the next. If the descriptor fails or stalls, lines are dropped and this is reported once. A full disk never
+// hangs the process, even in flush(). Source: write(2) on EAGAIN and partial writes.
 import { closeSync, write, writeSync } from 'node:fs';
 import { errorText } from './errors.ts';
+import type { Cell } from './metrics.ts';
+
+/** What a log may buffer for a slow disk or pipe. */
+export const MAX_WAITING_CHARS = 4 * 1024 * 1024;
 
 /** Retry delay for a full pipe. */
 const AGAIN_MS = 50;
@@ -17,6 +21,10 @@ function isBusy(error: unknown): boolean {
   return error instanceof Error && 'code' in error && (error.code === 'EAGAIN' || error.code === 'EBUSY');
 }
 
+function linesIn(bytes: Buffer, from: number): number {
+  return bytes.toString('latin1', from).split('\n').length - 1;
+}
+
 /** Blocks the thread. Only for flush(), before exiting or switching files. */
 function sleep(ms: number): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
@@ -29,6 +37,8 @@ export class LineWriter {
   private readonly mostChars: number;
   /** Called for the first of consecutive failures. */
   private readonly report: (text: string) => void;
+  private readonly lost: Cell;
+  private onIdle: (() => void) | null = null;
   private lines: string[] = [];
   /** Characters not yet written, including those in flight. */
   private waitingChars = 0;
@@ -36,9 +46,10 @@ export class LineWriter {
   private writesSinceMs = 0;
   private state: 'idle' | 'writing' | 'ending' | 'closed' = 'idle';
 
-  /** @param mostChars limit on pending characters; further lines are dropped */
-  constructor(fd: number, mostChars: number, report: (text: string) => void) {
+  /** @param mostChars limit on pending characters; further lines are dropped. @param lost counts them */
+  constructor(fd: number, mostChars: number, report: (text: string) => void, lost: Cell = { value: 0 }) {
     this.fd = fd;
+    this.lost = lost;
     this.mostChars = mostChars;
     this.report = report;
   }
@@ -46,7 +57,7 @@ export class LineWriter {
   write(line: string): void {
     if (this.state === 'ending' || this.state === 'closed') return;
     if (this.waitingChars + line.length > this.mostChars) {
-      this.fail('too slow, lines are lost');
+      this.fail('too slow, lines are lost', 1);
       return;
     }
     this.lines.push(line);
@@ -69,14 +80,19 @@ export class LineWriter {
         tries = 0;
       } catch (error) {
         if (!isBusy(error)) {
-          this.fail(errorText(error));
+          this.fail(errorText(error), linesIn(bytes, at));
           return;
         }
         tries++;
         sleep(AGAIN_MS);
       }
     }
-    if (at < bytes.length) this.fail('too slow, lines are lost');
+    if (at < bytes.length) this.fail('too slow, lines are lost', linesIn(bytes, at));
+  }
+
+  /** Resolves when no write is in flight. For one caller at a time. */
+  async idle(): Promise<void> {
+    if (this.state === 'writing') await new Promise<void>((resolve) => (this.onIdle = resolve));
   }
 
   /** Flushes, then closes the descriptor once no write is in flight. */
@@ -113,7 +129,7 @@ export class LineWriter {
         return;
       }
       if (error === null) this.problem = null;
-      else this.fail(errorText(error));
+      else this.fail(errorText(error), linesIn(bytes, at));
       this.waitingChars -= chars;
       const pauseMs = this.pauseMs();
       if (pauseMs > 0) setTimeout(() => this.goOn(), pauseMs);
@@ -124,6 +140,7 @@ export class LineWriter {
   private goOn(): void {
     if (this.state === 'ending') this.close();
     else this.next();
+    if (this.state !== 'writing') this.onIdle?.();
   }
 
   /** Counts a write, and returns how long the next one should wait. */
@@ -136,7 +153,8 @@ export class LineWriter {
     return ++this.writes < PROMPT_WRITES ? 0 : this.writesSinceMs + GATHER_MS - nowMs;
   }
 
-  private fail(text: string): void {
+  private fail(text: string, lines: number): void {
+    this.lost.value += lines;
     if (this.problem === null) this.report(text);
     this.problem = text;
   }
@@ -147,7 +165,7 @@ export class LineWriter {
     try {
       closeSync(this.fd);
     } catch (error) {
-      this.fail(errorText(error));
+      this.fail(errorText(error), 0);
     }
   }
 }

@@ -1,14 +1,11 @@
-// The pino-based Log: one JSON line per call, or coloured output on a terminal. Made by cli/ at start-up; other stages
-// see only the Log of log.ts. Lines are written asynchronously and flushed at exit. Untrusted data appears only in
-// fields, where it is truncated and its control characters are escaped. Source: ECMA-48 (C0, C1), Unicode TR 9
-// (bidirectional controls).
-import { existsSync, fstatSync, mkdirSync, openSync, renameSync } from 'node:fs';
-import path from 'node:path';
+// The pino-based Log: one JSON line per call, or coloured output on a terminal. Other stages see only the Log of
+// log.ts. Lines are written asynchronously and flushed at exit. Untrusted data appears only in fields, where it is
+// truncated and its control characters are escaped. Source: ECMA-48 (C0, C1), Unicode TR 9 (bidirectional controls).
 import pino from 'pino';
-import { errorText } from './errors.ts';
 import { escapeControls } from './json.ts';
-import { LineWriter } from './line-writer.ts';
+import { LineWriter, MAX_WAITING_CHARS } from './line-writer.ts';
 import type { Fields, Level, Log } from './log.ts';
+import { LogFile } from './log-file.ts';
 import { ALWAYS, MESSAGES, type MsgId } from './messages.ts';
 
 export type LogFormat = 'json' | 'pretty' | 'auto';
@@ -54,11 +51,6 @@ const RESERVED: ReadonlySet<string> = new Set(['level', 'time', 'msgid', 'msg'])
 const MAX_TEXT = 2048;
 const MAX_ITEMS = 64;
 const MAX_DEPTH = 5;
-/** Characters buffered for a slow disk or pipe; beyond this, lines are dropped and onError is called. */
-const MAX_WAITING = 4 * 1024 * 1024;
-
-/** Group-readable but not world-readable: the log contains addresses and client ids. */
-const FILE_MODE = 0o640;
 
 function cut(text: string): string {
   return text.length <= MAX_TEXT ? text : `${text.slice(0, MAX_TEXT)}... (${text.length} characters)`;
@@ -121,102 +113,6 @@ function plainFields(id: MsgId, fields: Fields | undefined): Record<string, unkn
   return out;
 }
 
-interface Output {
-  readonly destination: LineWriter;
-  write(line: string): void;
-  reopen(): void;
-  flush(): void;
-}
-
-class ConsoleOutput implements Output {
-  readonly destination: LineWriter;
-  private readonly paint: ((line: string) => string) | null;
-
-  constructor(fd: number, paint: ((line: string) => string) | null, onError: (text: string) => void) {
-    this.destination = new LineWriter(fd, MAX_WAITING, (text) => onError(`log console: ${text}`));
-    this.paint = paint;
-  }
-
-  write(line: string): void {
-    this.destination.write(this.paint === null ? line : escapeControls(this.paint(line)));
-  }
-
-  reopen(): void {}
-
-  flush(): void {
-    this.destination.flush();
-  }
-}
-
-class FileOutput implements Output {
-  destination: LineWriter;
-  private readonly file: string;
-  private readonly rotateBytes: number;
-  private readonly rotateCount: number;
-  private readonly onError: (text: string) => void;
-  private sizeBytes = 0;
-
-  constructor(file: string, options: LoggerOptions) {
-    this.file = path.resolve(file);
-    this.rotateBytes = options.rotateBytes;
-    this.rotateCount = Math.max(1, options.rotateCount);
-    this.onError = options.onError;
-    mkdirSync(path.dirname(this.file), { recursive: true });
-    this.destination = this.open();
-  }
-
-  write(line: string): void {
-    const bytes = Buffer.byteLength(line);
-    if (this.rotateBytes > 0 && this.sizeBytes > 0 && this.sizeBytes + bytes > this.rotateBytes) this.rotate();
-    this.sizeBytes += bytes;
-    this.destination.write(line);
-  }
-
-  /** Switches to a new file; keeps the old one if opening fails. */
-  reopen(): void {
-    const old = this.destination;
-    try {
-      this.destination = this.open();
-    } catch (error) {
-      this.onError(`log ${this.file}: cannot open: ${errorText(error)}`);
-      return;
-    }
-    old.end();
-  }
-
-  flush(): void {
-    this.destination.flush();
-  }
-
-  /** Opens synchronously, so that an unwritable file fails startup instead of going unnoticed. */
-  private open(): LineWriter {
-    const fd = openSync(this.file, 'a', FILE_MODE);
-    this.sizeBytes = fstatSync(fd).size;
-    return new LineWriter(fd, MAX_WAITING, (text) => this.onError(`log ${this.file}: ${text}`));
-  }
-
-  private rotate(): void {
-    // A deleted file leaves nothing to rotate, and takes up disk space until it is closed.
-    if (!existsSync(this.file)) {
-      this.sizeBytes = 0;
-      this.reopen();
-      return;
-    }
-    try {
-      for (let n = this.rotateCount - 1; n >= 1; n--) {
-        if (existsSync(`${this.file}.${n}`)) renameSync(`${this.file}.${n}`, `${this.file}.${n + 1}`);
-      }
-      renameSync(this.file, `${this.file}.1`);
-    } catch (error) {
-      this.onError(`log ${this.file}: cannot rotate: ${errorText(error)}`);
-      // Retry after another rotateBytes, not on every line.
-      this.sizeBytes = 0;
-      return;
-    }
-    this.reopen();
-  }
-}
-
 /** Loads pino-pretty only for human-readable output; escape sequences are only for terminals. */
 async function painter(colours: boolean): Promise<(line: string) => string> {
   const { prettyFactory } = (await import('pino-pretty')).default;
@@ -232,18 +128,15 @@ async function painter(colours: boolean): Promise<(line: string) => string> {
 
 /** Opens the outputs. Throws when the log file cannot be opened at all. */
 export async function createLogger(options: LoggerOptions): Promise<Logger> {
-  const outputs: Output[] = [];
-  if (options.console) {
-    const pretty = options.format === 'pretty' || (options.format === 'auto' && options.tty);
-    outputs.push(
-      new ConsoleOutput(
-        options.consoleFd ?? 1,
-        pretty ? await painter(options.colours ?? options.tty) : null,
-        options.onError,
-      ),
-    );
-  }
-  if (options.file !== null) outputs.push(new FileOutput(options.file, options));
+  const { onError } = options;
+  const pretty = options.format === 'pretty' || (options.format === 'auto' && options.tty);
+  const paint = options.console && pretty ? await painter(options.colours ?? options.tty) : null;
+  const terminal = options.console
+    ? new LineWriter(options.consoleFd ?? 1, MAX_WAITING_CHARS, (text) => onError(`log console: ${text}`))
+    : null;
+  const rotation = { size: options.rotateBytes, count: options.rotateCount };
+  const file = options.file === null ? null : new LogFile(options.file, rotation, (text) => onError(`log ${text}`));
+  file?.open();
   const now = options.now ?? Date.now;
   const lines = pino(
     {
@@ -255,7 +148,8 @@ export async function createLogger(options: LoggerOptions): Promise<Logger> {
     {
       write: (line: string): void => {
         const safe = escapeControls(line);
-        for (const output of outputs) output.write(safe);
+        terminal?.write(paint === null ? safe : escapeControls(paint(safe)));
+        file?.write(safe);
       },
     },
   );
@@ -267,12 +161,11 @@ export async function createLogger(options: LoggerOptions): Promise<Logger> {
     setLevel: (level) => {
       threshold = RANK[level];
     },
-    reopen: () => {
-      for (const output of outputs) output.reopen();
-    },
+    reopen: () => file?.reopen(),
     flush: () => {
-      for (const output of outputs) output.flush();
+      terminal?.flush();
+      file?.flush();
     },
-    problem: () => outputs.find(({ destination }) => destination.problem !== null)?.destination.problem ?? null,
+    problem: () => terminal?.problem ?? file?.problem ?? null,
   };
 }

@@ -1,14 +1,13 @@
-// `tidegate passwd`: edits a mosquitto-format password file or a SCRAM key file. Called through cli.ts. Preserves
-// everything it does not edit: comments, blank lines, order, line endings, mode and owner. The file is replaced
-// atomically by rename. $7$ entries get a 12-byte salt, which mosquitto 1.6, 2.0 and 2.1 all read. Never prints a
-// password or hash.
-import { randomBytes } from 'node:crypto';
-import { type FileHandle, open, realpath, rename, stat, unlink } from 'node:fs/promises';
+// `tidegate passwd`: edits a mosquitto-format password file or a SCRAM key file. Preserves everything it does not edit:
+// comments, blank lines, order, line endings, mode and owner. The file is replaced atomically. $7$ entries get a
+// 12-byte salt, which mosquitto 1.6, 2.0 and 2.1 all read. Never prints a password or hash.
+import { type FileHandle, open, realpath, stat } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { DEFAULT_SCRAM_ITERATIONS, METHOD, makeScram } from '../auth/scram/scram.ts';
 import { trim } from '../auth/text-file.ts';
 import { GatewayError } from '../base/errors.ts';
+import { replaceFile } from '../base/replace-file.ts';
 import { systemErrorText } from '../base/system-error.ts';
 import { decodeText, utf16Order } from '../base/user-text.ts';
 import { HASH_FORMATS, type HashFormat, MOST_ITERATIONS, PBKDF2 } from '../formats/hash-formats.ts';
@@ -128,44 +127,26 @@ async function unchanged(content: Content, options: PasswdOptions): Promise<bool
   return now.text === content.text && now.path === content.path;
 }
 
-/** Replaces the file atomically: write, sync, rename. */
 async function writeContent(content: Content, text: string, options: PasswdOptions): Promise<void> {
-  const temporary = `${content.path}.${randomBytes(6).toString('hex')}.new`;
-  const handle = await open(temporary, 'wx', NEW_MODE).catch((error: unknown) => {
-    throw failed(`${dirname(content.path)}: ${systemErrorText(error)}`, error);
-  });
-  try {
-    try {
-      await handle.writeFile(Buffer.from(text, 'latin1'));
-      await keepOwner(handle, content);
-      await handle.chmod(content.mode);
-      await handle.sync();
-    } finally {
-      await handle.close();
-    }
+  const beforeRename = async (handle: FileHandle): Promise<void> => {
+    await keepOwner(handle, content);
+    await handle.chmod(content.mode);
+    await handle.sync();
     if (!(await unchanged(content, options))) throw failed(`${options.file}: modified by another process`);
-    await rename(temporary, content.path);
+  };
+  try {
+    await replaceFile(content.path, Buffer.from(text, 'latin1'), { shared: true, beforeRename });
   } catch (error) {
-    await unlink(temporary).catch(() => {});
-    throw error instanceof GatewayError ? error : failed(`${content.path}: ${systemErrorText(error)}`, error);
+    if (error instanceof GatewayError) throw error;
+    const place = (error as NodeJS.ErrnoException).syscall === 'open' ? dirname(content.path) : content.path;
+    throw failed(`${place}: ${systemErrorText(error)}`, error);
   }
-  await syncFolder(dirname(content.path));
 }
 
 async function keepOwner(handle: FileHandle, content: Content): Promise<void> {
   if (content.owner === null) return;
   const { uid, gid } = await handle.stat();
   if (uid !== content.owner.uid || gid !== content.owner.gid) await handle.chown(content.owner.uid, content.owner.gid);
-}
-
-/** Makes the rename durable, if the file system can sync a folder. */
-async function syncFolder(path: string): Promise<void> {
-  try {
-    const handle = await open(path, 'r');
-    await handle.sync().finally(() => handle.close());
-  } catch {
-    // The file itself is synced.
-  }
 }
 
 /** A line split so that one field can be replaced, preserving colons, whitespace, extra fields and CR. */

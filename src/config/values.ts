@@ -4,6 +4,7 @@
 // minutes).
 import { networkTest } from '../base/networks.ts';
 import { parseSpUrl, spScheme } from '../base/sp-url.ts';
+import { intersect } from '../mqtt/topic-sets.ts';
 
 const SIZE = /^(\d{1,15}(?:\.\d{1,6})?)\s*(b|kb?|kib|mb?|mib|gb?|gib)?$/i;
 const DURATION = /^(\d{1,15}(?:\.\d{1,6})?)\s*(ms|s|m|h|d)?$/;
@@ -165,15 +166,7 @@ function checkTopicText(topic: string): string | null {
 
 /** Whether some topic matches both filters. O(levels of the shorter one). */
 export function filtersMeet(a: string, b: string): boolean {
-  const x = a.split('/');
-  const y = b.split('/');
-  if (x[0].startsWith('$') !== y[0].startsWith('$')) return false;
-  for (let i = 0; i < Math.max(x.length, y.length); i++) {
-    if (x[i] === '#' || y[i] === '#') return true;
-    if (x[i] === undefined || y[i] === undefined) return (x[i] ?? y[i]) === '#';
-    if (x[i] !== '+' && y[i] !== '+' && x[i] !== y[i]) return false;
-  }
-  return true;
+  return intersect(a.split('/'), b.split('/')) !== null;
 }
 
 /** The closest of `words`, if it is close enough to suggest. */

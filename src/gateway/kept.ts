@@ -1,11 +1,12 @@
 // Persists run-time changes atomically to tidegate.d/50-console.conf, next to the main file. Made by running.ts, which
 // serializes the changes. Writes no other file, and only after loading the whole configuration with the new text and
 // verifying the intended effect.
-import { mkdir, open, readFile, rename, rm } from 'node:fs/promises';
+import { mkdir, readFile, rm } from 'node:fs/promises';
 import path from 'node:path';
 import type { ChangeResult } from '../admin/admin.ts';
 import { errorText } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
+import { replaceFile } from '../base/replace-file.ts';
 import { decodeText } from '../base/user-text.ts';
 import type { Loaded } from '../config/config.ts';
 import { FOLDER, KEPT_NAME } from '../config/drop-ins.ts';
@@ -128,33 +129,8 @@ export async function readIfThere(file: string): Promise<string | null> {
   }
 }
 
-/** Replaces the file atomically, even on power loss: write, sync, rename. Readable by its owner only. */
+/** Replaces the file atomically, and creates its folder if needed. */
 export async function replace(file: string, text: string): Promise<void> {
-  const folder = path.dirname(file);
-  await mkdir(folder, { mode: 0o700, recursive: true });
-  // Hidden files in this folder are not loaded as configuration.
-  const beside = path.join(folder, `.${path.basename(file)}.new`);
-  await rm(beside, { force: true });
-  try {
-    await synced(beside, 'wx', async (handle) => {
-      await handle.writeFile(text);
-    });
-    await rename(beside, file);
-  } catch (error) {
-    await rm(beside, { force: true });
-    throw error;
-  }
-  await synced(folder, 'r', async () => {});
-}
-
-type Handle = Awaited<ReturnType<typeof open>>;
-
-async function synced(target: string, flags: string, work: (handle: Handle) => Promise<void>): Promise<void> {
-  const handle = await open(target, flags, 0o600);
-  try {
-    await work(handle);
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
+  await mkdir(path.dirname(file), { mode: 0o700, recursive: true });
+  await replaceFile(file, text);
 }

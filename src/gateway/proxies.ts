@@ -2,6 +2,7 @@
 // are made sure of by addresses.ts, their certificates by certificates.ts.
 import type { AccessControl } from '../auth/chain.ts';
 import { errorText, GatewayError } from '../base/errors.ts';
+import { LogFile } from '../base/log-file.ts';
 import type { Engine } from '../broker/broker.ts';
 import type { ProxyConfig } from '../config/config.ts';
 import type { Proxies } from '../proxy/proxies.ts';
@@ -33,7 +34,7 @@ export class ProxiesPart implements Part {
     if (this.proxies === null && enabled.length === 0) return {};
     // A change that rereads the files also reopens the access logs.
     const isSame = !reread && before?.config.proxy === config.proxy;
-    if (!isSame && !dryRun) await tryAccessLogs(config.proxy);
+    if (!isSame && !dryRun) tryAccessLogs(config.proxy);
     const proxies = this.proxies ?? (await this.make());
     return {
       commit: async () => {
@@ -79,11 +80,10 @@ export class ProxiesPart implements Part {
 }
 
 /** Throws CFG-INVALID for an access log that cannot be opened. */
-async function tryAccessLogs(proxies: readonly ProxyConfig[]): Promise<void> {
-  const { AccessLog } = await import('../proxy/access-log.ts');
+function tryAccessLogs(proxies: readonly ProxyConfig[]): void {
   for (const { enable, accessLog } of proxies) {
     if (!enable || accessLog === null) continue;
-    const log = new AccessLog(accessLog.file, accessLog.rotation, { value: 0 }, () => {});
+    const log = new LogFile(accessLog.file, accessLog.rotation, () => {});
     try {
       log.open();
     } catch (error) {

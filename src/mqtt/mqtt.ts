@@ -14,6 +14,7 @@
 //   queued.ts            What queue/ and store/ agree on about queued messages: the keys of queues
 //   reason.ts            MQTT 5.0 reason codes (section 2.4) and their equivalents for older clients
 //   template.ts          Fills parts of a message into a topic template
+//   topic-sets.ts        Topic Filters as sets of topics: containment and intersection
 //   topic.ts             Topic Names and Topic Filters: validation, levels, shared subscriptions and matching
 //   traceparent.ts       A message's W3C Trace Context, carried in the MQTT 5.0 User Property traceparent
 //   varint.ts            The Variable Byte Integer (MQTT 5.0 section 1.5.5)

@@ -1,8 +1,7 @@
 // Topic Names and Topic Filters: validation, levels, shared subscriptions and matching. See MQTT 5.0 sections 4.7 and
-// 4.8.2, 3.1.1 section 4.7. Called by codec/, auth/, session/, broker/, bridge/, proxy/, admin/ and cli/. Pure; works
-// on strings, never throws. U+0000 and unpaired surrogates are refused. Other control characters are accepted
-// ([MQTT-1.5.4-2] forbids only U+0000), because a client that resends the message on every reconnect would otherwise
-// fail forever.
+// 4.8.2, 3.1.1 section 4.7. Works on strings, never throws. U+0000 and unpaired surrogates are refused. Other control
+// characters are accepted ([MQTT-1.5.4-2] forbids only U+0000), because a client that resends the message on every
+// reconnect would otherwise fail forever.
 
 /** Longest Topic Name or Topic Filter in UTF-8 bytes [MQTT-4.7.3-3]. */
 export const TOPIC_MAX_BYTES = 65_535;
@@ -106,6 +105,11 @@ export function parseShare(filter: string): Share | null {
   const topicFilter = filter.slice(slash + 1);
   if (!isTopicName(shareName) || !isTopicFilter(topicFilter)) return null;
   return { shareName, topicFilter };
+}
+
+/** The filter after `$share/<name>/`, or the filter itself (section 4.8.2). */
+export function sharedFilter(filter: string): string {
+  return parseShare(filter)?.topicFilter ?? filter;
 }
 
 /**

@@ -2,9 +2,10 @@
 // rules for new clients only; the listener is reopened only if its own settings (address, TLS files, etc.) change.
 // Counts survive both.
 import { type Timer, within } from '../base/clock.ts';
+import type { LogFile } from '../base/log-file.ts';
 import { hintFor } from '../mqtt/codec/hint.ts';
 import type { Bound, Connection, Listener, Occupancy } from '../transport/transport.ts';
-import { type AccessEntry, type AccessLog, clientFields, FAULTS } from './access-log.ts';
+import { type AccessEntry, clientFields, FAULTS } from './access-log.ts';
 import { addressFacts } from './connect/facts.ts';
 import type { ProxyCells, ProxyHome } from './home.ts';
 import { ConnectionCount, KeyedRate } from './limits.ts';
@@ -25,7 +26,7 @@ const TOO_OFTEN = 'too many connects from this address';
 export interface EntranceContext {
   readonly parts: ProxyParts;
   pool(name: string): Pool | undefined;
-  accessLog(file: string): AccessLog | undefined;
+  accessLog(file: string): LogFile | undefined;
 }
 
 export class Entrance implements ProxyHome {

@@ -1,9 +1,9 @@
 // All proxies and pools of a gateway: started, changed on reload and stopped together. Built by gateway/proxies.ts.
 // A proxy finds its pool by name at every connection, so a reload of one does not touch the other.
 import { errorText, GatewayError } from '../base/errors.ts';
+import { LogFile } from '../base/log-file.ts';
 import type { Service } from '../base/service.ts';
 import type { Bound } from '../transport/transport.ts';
-import { AccessLog } from './access-log.ts';
 import { DatagramEntrance } from './datagrams.ts';
 import { Entrance, type EntranceContext } from './entrance.ts';
 import { PROXY_METRICS } from './metrics.ts';
@@ -22,7 +22,7 @@ export class Proxies implements Service {
   private readonly entrances = new Map<string, Entrance | DatagramEntrance>();
   /** Removed proxies that still have sessions, with their last options. */
   private readonly retired = new Map<Entrance | DatagramEntrance, ProxyOptions>();
-  private readonly logs = new Map<string, AccessLog>();
+  private readonly logs = new Map<string, LogFile>();
 
   constructor(parts: ProxyParts, options: ProxiesOptions) {
     this.parts = parts;
@@ -181,9 +181,11 @@ export class Proxies implements Service {
     const lost = this.parts.metrics.cell(PROXY_METRICS.logLost);
     for (const [file, { rotation }] of wanted) {
       const known = this.logs.get(file);
-      known?.setRotation(rotation);
-      if (known !== undefined) continue;
-      const log = new AccessLog(file, rotation, lost, (error) => this.parts.log('error', 'PXY-LOG', { error }));
+      if (known !== undefined) {
+        known.rotation = rotation;
+        continue;
+      }
+      const log = new LogFile(file, rotation, (error) => this.parts.log('error', 'PXY-LOG', { error }), lost);
       try {
         log.open();
       } catch (error) {

@@ -5,7 +5,7 @@
 // for balancing.
 //
 // Map (made by `make docs`):
-//   access-log.ts      The proxy's access log: one line per connection, NGINX-escaped or JSON
+//   access-log.ts      The lines of the proxy's access log: one per connection, NGINX-escaped or JSON
 //   datagrams.ts       UDP proxy (`protocol = udp`): one session per client address and port, until it goes idle
 //   entrance.ts        One configured proxy: its listener, rules, limits and connected clients
 //   home.ts            What the relays and sessions of a proxy need from it: pools, counters and shared state
@@ -69,7 +69,6 @@
 //   loan.ts            Tracks the reusable read buffers lent to an exchange
 //   opening.ts         Opens an exchange: connects the initial sessions and merges their CONNACKs
 //   outlet.ts          Ordered output with back-pressure for a connection that has several writers
-//   owners.ts          Caches each topic's upstream by its bytes, to skip decoding and rule matching
 //   pings.ts           Decides when to ping a server, since the client's packets may all go to other servers
 //   publishes.ts       Routes a client's PUBLISH packets to the server that owns the topic, and tracks their acks
 //   requests.ts        Fans a client's SUBSCRIBE, UNSUBSCRIBE and PUBREL out to its servers and answers once

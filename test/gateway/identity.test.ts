@@ -196,7 +196,10 @@ it("a session follows its users from the global file to the listener's own, thro
 it.each([
   ['damaged', (file: string) => writeFileSync(file, '{"version":1,"realms":[7]')],
   ['of a later version', (file: string) => writeFileSync(file, '{"version":2}')],
-  ['not writable', (file: string) => mkdirSync(`${file}.new/x`, { recursive: true })],
+  [
+    'not writable',
+    (file: string) => mkdirSync(path.join(path.dirname(file), `.${path.basename(file)}.new/x`), { recursive: true }),
+  ],
 ])('a history that is %s costs a warning and no session', async (name, spoil) => {
   const file = folder.put('a', line7('ann', 'p'));
   await apply('start', tcp('a', 0, users(file)));

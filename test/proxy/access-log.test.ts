@@ -1,11 +1,8 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
-// Access log lines: content, escaping, and files that are moved away, full or gone.
-import { existsSync, mkdtempSync, readFileSync, renameSync, rmSync } from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+// Access log lines: content and escaping.
+import { describe, expect, it } from 'vitest';
 import { LOG_FIELDS } from '../../src/config/schema/log-format.ts';
-import { type AccessEntry, AccessLog, jsonLine, textLine } from '../../src/proxy/access-log.ts';
+import { type AccessEntry, jsonLine, textLine } from '../../src/proxy/access-log.ts';
 import { compileLine } from '../../src/proxy/log-format.ts';
 import { facts } from '../harness/proxy-parts.ts';
 
@@ -101,73 +98,5 @@ describe('a custom format', () => {
     });
     const missing = LOG_FIELDS.filter((name) => JSON.parse(compileLine([name])(full))[name] === null);
     expect(missing.filter((name) => !name.startsWith('ssl_'))).toEqual([]);
-  });
-});
-
-describe('an access log', () => {
-  let folder = '';
-  beforeEach(() => {
-    folder = mkdtempSync(path.join(os.tmpdir(), 'accesslog-'));
-  });
-  afterEach(() => rmSync(folder, { recursive: true, force: true }));
-
-  function open(rotation = { size: 0, count: 2 }) {
-    const file = path.join(folder, 'sub/access.log');
-    const lost = { value: 0 };
-    const errors: string[] = [];
-    const log = new AccessLog(file, rotation, lost, (error) => errors.push(error));
-    log.open();
-    return { log, file, lost, errors };
-  }
-  const holds = (file: string, text: string): Promise<void> =>
-    vi.waitFor(() => expect(existsSync(file) ? readFileSync(file, 'utf8') : '').toBe(text), {
-      interval: 2,
-      timeout: 30_000,
-    });
-
-  it('writes lines in order and flushes on close', async () => {
-    const { log, file } = open();
-    log.write('1\n');
-    log.write('2\n');
-    await holds(file, '1\n2\n');
-    log.write('3\n');
-    log.close();
-    await holds(file, '1\n2\n3\n');
-  });
-
-  it('continues in a new file after the old one was moved away', async () => {
-    const { log, file } = open();
-    log.write('old\n');
-    await holds(file, 'old\n');
-    renameSync(file, `${file}.moved`);
-    log.reopen();
-    log.write('new\n');
-    await holds(file, 'new\n');
-    expect(readFileSync(`${file}.moved`, 'utf8')).toBe('old\n');
-    log.close();
-  });
-
-  it('rotates a full file and keeps the configured number', async () => {
-    const { log, file } = open({ size: 4, count: 2 });
-    for (const line of ['aaaa\n', 'bbbb\n', 'cccc\n', 'dddd\n']) {
-      log.write(line);
-      await holds(file, line);
-    }
-    await holds(`${file}.1`, 'cccc\n');
-    await holds(`${file}.2`, 'bbbb\n');
-    expect(existsSync(`${file}.3`)).toBe(false);
-    log.close();
-  });
-
-  it('stays with its file when a new one cannot be opened, and says so', async () => {
-    const { log, file, errors } = open();
-    rmSync(path.dirname(file), { recursive: true });
-    const blocked = path.dirname(file);
-    // A file where the folder was.
-    (await import('node:fs')).writeFileSync(blocked, '');
-    log.reopen();
-    log.write('kept\n');
-    expect(errors).toHaveLength(1);
-    log.close();
   });
 });

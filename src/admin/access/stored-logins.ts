@@ -1,8 +1,9 @@
-// Persists console sessions across restarts: token hashes in a 0600 file next to the store. Used by http/server.ts if
-// there is a store. A read or write failure only means that users must log in again.
-import { readFile, rename, rm, writeFile } from 'node:fs/promises';
+// Persists console sessions across restarts: token hashes in a 0600 file next to the store. A read or write failure
+// only means that users must log in again.
+import { readFile } from 'node:fs/promises';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 import type { KeptLogins } from './login.ts';
 
 /** Of the file's format. A file without it is of version 1. */
@@ -38,10 +39,7 @@ export class LoginFile {
     this.writing = this.writing.then(async () => {
       if (text === this.written) return;
       try {
-        // A file left by a crash may be readable by others.
-        await rm(`${this.file}.new`, { force: true });
-        await writeFile(`${this.file}.new`, text, { mode: 0o600, flag: 'wx' });
-        await rename(`${this.file}.new`, this.file);
+        await replaceFile(this.file, text);
         this.written = text;
       } catch (error) {
         this.failed(error);

@@ -2,9 +2,9 @@
 // authorizer.ts. Pure except for its cache. Order as in mosquitto 2.0 and 2.1: the account's roles before those of its
 // groups, higher priority first; within a role, literal filters before patterns.
 import type { Account, AccountRole, Book, DefaultKind, RightKind, Use } from '../../formats/accounts.ts';
-import { levels } from '../../mqtt/topic.ts';
+import { levels, sharedFilter } from '../../mqtt/topic.ts';
+import { covers } from '../../mqtt/topic-sets.ts';
 import type { Explanation } from '../acl/file.ts';
-import { covers, sharedFilter } from '../acl/filter.ts';
 import { isWildName, placeholderAt, type Subject } from '../acl/placeholder.ts';
 
 export type AccountAction = 'publish' | 'deliver' | 'subscribe' | 'unsubscribe';

@@ -1,8 +1,8 @@
-// A small text file that is replaced atomically, even across a power failure. Made by accounts.ts. Never overwrites
-// changes made by another process.
-import { constants } from 'node:fs';
-import { mkdir, open, rename, rm, stat } from 'node:fs/promises';
+// A small text file that is replaced atomically, and never over changes made by another process.
+import { constants, type Stats } from 'node:fs';
+import { type FileHandle, mkdir, open, stat } from 'node:fs/promises';
 import path from 'node:path';
+import { replaceFile } from '../../base/replace-file.ts';
 import { decodeText } from '../../base/user-text.ts';
 
 /** Enough for 50,000 users with their roles. */
@@ -28,7 +28,7 @@ export class KeptText {
 
   /** Throws on file system errors, and if the file is not a regular file or is too large. */
   async read(): Promise<ReadText> {
-    let handle: Awaited<ReturnType<typeof open>>;
+    let handle: FileHandle;
     try {
       handle = await open(this.path, constants.O_RDONLY | constants.O_NONBLOCK);
     } catch (error) {
@@ -55,51 +55,30 @@ export class KeptText {
   async write(text: string): Promise<void> {
     // The next start would refuse it.
     if (Buffer.byteLength(text) > LARGEST_BYTES) throw new Error(`it would be larger than ${LARGEST_BYTES} bytes`);
-    const now = await stat(this.path).then(markOf, (error: NodeJS.ErrnoException) => {
+    if ((await this.markOnDisk()) !== this.mark)
+      throw new Error('the file was modified by another process; reload the configuration first');
+    await mkdir(path.dirname(this.path), { mode: 0o700, recursive: true });
+    let written = this.mark;
+    const beforeRename = async (handle: FileHandle): Promise<void> => {
+      written = markOf(await handle.stat());
+    };
+    try {
+      await replaceFile(this.path, text, { beforeRename });
+    } catch (error) {
+      if ((await this.markOnDisk()) === written) this.mark = written;
+      throw error;
+    }
+    this.mark = written;
+  }
+
+  private markOnDisk(): Promise<string> {
+    return stat(this.path).then(markOf, (error: NodeJS.ErrnoException) => {
       if (error.code === 'ENOENT') return '';
       throw error;
     });
-    if (now !== this.mark) throw new Error('the file was modified by another process; reload the configuration first');
-    const folder = path.dirname(this.path);
-    await mkdir(folder, { mode: 0o700, recursive: true });
-    const beside = path.join(folder, `.${path.basename(this.path)}.new`);
-    await rm(beside, { force: true });
-    try {
-      const handle = await open(beside, 'wx', 0o600);
-      try {
-        await handle.writeFile(text);
-        await handle.sync();
-        this.mark = markOf(await handle.stat());
-      } finally {
-        await handle.close();
-      }
-      await rename(beside, this.path);
-    } catch (error) {
-      this.mark = now;
-      await rm(beside, { force: true });
-      throw error;
-    }
-    await syncFolder(folder);
   }
 }
 
-function markOf({
-  ino,
-  size,
-  mtimeMs,
-}: {
-  readonly ino: number;
-  readonly size: number;
-  readonly mtimeMs: number;
-}): string {
+function markOf({ ino, size, mtimeMs }: Stats): string {
   return `${ino} ${size} ${mtimeMs}`;
-}
-
-async function syncFolder(folder: string): Promise<void> {
-  const handle = await open(folder, 'r');
-  try {
-    await handle.sync();
-  } finally {
-    await handle.close();
-  }
 }

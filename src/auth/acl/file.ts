@@ -2,12 +2,12 @@
 // queried for each verdict. An invalid line aborts the load and is reported with file and line. User rules take
 // precedence over pattern rules; within each list a deny wins regardless of order; anything not granted is denied. In
 // pattern lines, %c and %u are substituted only as a whole level.
-
 import { asItLooks, betweenQuotes, oddCharacter } from '../../base/user-text.ts';
+import { sharedFilter } from '../../mqtt/topic.ts';
+import { covers, intersect } from '../../mqtt/topic-sets.ts';
 import { lineError, readTextFile, type TextFile, trim, trimEnd } from '../text-file.ts';
-import { covers, intersect, isRuleFilter, sharedFilter } from './filter.ts';
 import { isWildName, PLACEHOLDERS, placeholderAt, type Subject } from './placeholder.ts';
-import { DENY, READ, RuleTree, WRITE } from './tree.ts';
+import { DENY, isRuleFilter, READ, RuleTree, WRITE } from './tree.ts';
 
 interface Rule {
   readonly bits: number;

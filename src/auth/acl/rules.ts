@@ -4,10 +4,12 @@
 // NanoMQ's acl.md.
 import { GatewayError } from '../../base/errors.ts';
 import type { Arrival } from '../../mqtt/message.ts';
+import { sharedFilter } from '../../mqtt/topic.ts';
+import { covers } from '../../mqtt/topic-sets.ts';
 import { addressTest } from '../address.ts';
 import type { Explanation } from './file.ts';
-import { covers, isRuleFilter, sharedFilter } from './filter.ts';
 import { isWildName, PLACEHOLDERS, type Placeholder, type Subject } from './placeholder.ts';
+import { isRuleFilter } from './tree.ts';
 
 /** The clients a rule applies to: every field that is set must match. "#" matches anyone. */
 export interface WhoOptions {

@@ -1,6 +1,7 @@
 // Access rules as a tree of topic levels: one walk finds all rules that match a topic. Built by file.ts at load;
 // queried for each verdict that session/ has not cached. A node stores its rules as bits; a level may be a placeholder
 // (placeholder.ts). O(levels) for any number of rules, branching only where rules do.
+import { exceedsLevels, isTopicFilter } from '../../mqtt/topic.ts';
 import { type Placeholder, placeholderAt, type Subject } from './placeholder.ts';
 
 /** Bits of a rule. */
@@ -94,4 +95,12 @@ export class RuleTree {
     const slash = topic.indexOf('/', start);
     return node.below | this.step(node, topic, start, slash < 0 ? topic.length : slash, subject);
   }
+}
+
+/** mosquitto's limit of 200 slashes, plus one. */
+const MOST_LEVELS = 201;
+
+/** Whether the filter is valid in a rule. */
+export function isRuleFilter(filter: string): boolean {
+  return isTopicFilter(filter) && !exceedsLevels(filter, MOST_LEVELS);
 }

@@ -173,7 +173,7 @@ export class Extractor {
 
   private takeHead(head: FrameHead<CompiledRule>, start: number): Extraction {
     this.head = head;
-    this.take(head.rule, head.topic ?? '', start + head.length);
+    this.take(head.scope, head.topic ?? '', start + head.bytes);
     return head.topic === null ? 'invalid-topic' : 'match';
   }
 

@@ -1,15 +1,13 @@
-// A cache of Topic Names, keyed by their bytes. A hit skips decoding, validation, authorization and route lookup. Made
-// by routes.ts; session/ calls it for every PUBLISH. Bounded in entry count and size, and holds only validated names.
-// It is four-way set associative. A full set admits few of the topics that miss it: with more topics than entries, most
-// would be evicted before their next use, and each would be garbage for the old generation.
-import { hasBytes, hasWords, WordView, wordsOf } from '../../base/words.ts';
+// A cache of Topic Names, keyed by their bytes. A hit skips decoding, validation, authorization and route lookup. Holds
+// only validated names. A full set admits few of the topics that miss it: with more topics than entries, most would be
+// evicted before their next use, and each would be garbage for the old generation.
+import { ByteCache, MAX_KEY_BYTES } from '../../base/byte-cache.ts';
+import { wordsOf } from '../../base/words.ts';
 import type { KnownTopic, KnownTopics, Route } from './router.ts';
 
 /** Power of two; four entries each: 16,384 topics in all. */
 const SETS = 4096;
 const WAYS = 4;
-/** Longer topics are not cached: 16,384 topics of 64 KB would exhaust memory. */
-const LONG_BYTES = 256;
 /** Memory of an entry with a typical name, as text and as words. */
 const ENTRY_BYTES = 300;
 /** A full set admits one in this many misses, so a busy topic gets in after a moment. */
@@ -34,17 +32,12 @@ class Known implements KnownTopic {
     this.raw = raw;
     this.levels = levels;
     this.serial = serial;
-    this.transient = raw.length <= LONG_BYTES;
+    this.transient = raw.length <= MAX_KEY_BYTES;
   }
 }
 
 export class TopicTable implements KnownTopics {
-  private readonly entries: (Known | null)[] = new Array(SETS * WAYS).fill(null);
-  /** The way of each set that is replaced next. */
-  private readonly turns = new Uint8Array(SETS);
-  /** Random, so that attackers cannot predict collisions. */
-  private readonly seed = Math.floor(Math.random() * 0x7fff_ffff);
-  private readonly source = new WordView();
+  private readonly cache = new ByteCache<Known>(SETS, WAYS);
   private nextSerial = 1;
   private sweptVersion = 0;
   private kept = 0;
@@ -55,18 +48,11 @@ export class TopicTable implements KnownTopics {
     const last = before as Known | null;
     if (last !== null) {
       const next = last.next;
-      if (next !== null && next.bytes === bytes && this.isAt(next, buffer, start)) return next;
+      if (next !== null && next.bytes === bytes && this.cache.isAt(next, buffer, start)) return next;
     }
-    if (bytes > LONG_BYTES) return null;
-    const at = this.setOf(buffer, start, end) * WAYS;
-    for (let i = at; i < at + WAYS; i++) {
-      const entry = this.entries[i];
-      if (entry === null) return null;
-      if (entry.bytes !== bytes || !this.isAt(entry, buffer, start)) continue;
-      if (last !== null && last.bytes >= 0) last.next = entry;
-      return entry;
-    }
-    return null;
+    const entry = this.cache.find(buffer, start, end);
+    if (entry !== null && last !== null && last.bytes >= 0) last.next = entry;
+    return entry;
   }
 
   add(name: string, buffer: Uint8Array, start: number, end: number): KnownTopic {
@@ -78,9 +64,9 @@ export class TopicTable implements KnownTopics {
   meet(name: string, buffer: Uint8Array, start: number, end: number): KnownTopic {
     const entry = this.entryOf(name, buffer, start, end);
     if (!entry.transient) return entry;
-    const hasRoom = this.entries[this.setOf(buffer, start, end) * WAYS + WAYS - 1] === null;
     // At random: a counter could fall into step with a cycle of topics and never admit some of them.
-    if (hasRoom || Math.random() * ADMITTED < 1) this.insert(entry, buffer.subarray(start, end));
+    if (this.cache.hasRoom(buffer, start, end) || Math.random() * ADMITTED < 1)
+      this.insert(entry, buffer.subarray(start, end));
     return entry;
   }
 
@@ -97,18 +83,13 @@ export class TopicTable implements KnownTopics {
     return new Known(name, raw, levels, this.nextSerial++);
   }
 
-  /** Takes the set's first free way, or that of its oldest entry. */
   private insert(entry: Known, utf8: Uint8Array): void {
     entry.transient = false;
     entry.bytes = utf8.length;
     entry.words = wordsOf(utf8);
-    const set = this.setOf(utf8, 0, utf8.length);
-    const way = this.turns[set];
-    this.turns[set] = (way + 1) % WAYS;
-    const evicted = this.entries[set * WAYS + way];
+    const evicted = this.cache.insert(entry, utf8);
     if (evicted === null) this.kept++;
     else this.forget(evicted);
-    this.entries[set * WAYS + way] = entry;
   }
 
   /** Memory of the cached entries, excluding their routes. */
@@ -118,7 +99,7 @@ export class TopicTable implements KnownTopics {
 
   /** Drops all cached routes to free memory. */
   forgetRoutes(): void {
-    for (const entry of this.entries) if (entry !== null) entry.route = null;
+    for (const entry of this.cache.entries) if (entry !== null) entry.route = null;
   }
 
   nameAt(buffer: Uint8Array, start: number, end: number): string {
@@ -131,18 +112,11 @@ export class TopicTable implements KnownTopics {
 
   /** Drops stale routes. O(topics) after a change. */
   sweep(version: number): void {
-    this.source.clear();
+    this.cache.releaseBuffer();
     if (this.sweptVersion === version) return;
     this.sweptVersion = version;
     if (this.kept === 0) return;
-    for (const entry of this.entries) if (entry?.route && entry.route.version !== version) entry.route = null;
-  }
-
-  /** Whether the buffer contains this entry's bytes at `start`. */
-  private isAt(entry: Known, buffer: Uint8Array, start: number): boolean {
-    const { words, bytes } = entry;
-    const view = words.length === 0 ? null : this.source.of(buffer);
-    return view === null ? hasBytes(entry.raw, buffer, start) : hasWords(view, start, bytes, words);
+    for (const entry of this.cache.entries) if (entry?.route && entry.route.version !== version) entry.route = null;
   }
 
   /** Clears an evicted entry's references, since callers may still hold the entry. */
@@ -150,13 +124,6 @@ export class TopicTable implements KnownTopics {
     entry.bytes = -1;
     entry.next = null;
     entry.route = null;
-  }
-
-  /** Seeded FNV-1a, with the upper half folded in. */
-  private setOf(buffer: Uint8Array, start: number, end: number): number {
-    let hash = this.seed;
-    for (let i = start; i < end; i++) hash = Math.imul(hash ^ buffer[i], 0x0100_0193);
-    return (hash ^ (hash >>> 15)) & (SETS - 1);
   }
 }
 

@@ -1,17 +1,11 @@
 // `tidegate ctl store`: the state of the store, and a backup of it while the gateway runs. Called by ctl.ts.
 import { existsSync } from 'node:fs';
-import { open, rename, rm, writeFile } from 'node:fs/promises';
-import { dirname } from 'node:path';
 import type { Command } from 'commander';
 import { GatewayError } from '../../base/errors.ts';
+import { replaceFile } from '../../base/replace-file.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { facts, sizeText } from './table.ts';
 import { type Adder, rowOf, say, type Work } from './work.ts';
-
-async function sync(path: string): Promise<void> {
-  const handle = await open(path, 'r');
-  await handle.sync().finally(() => handle.close());
-}
 
 /** The file appears only once it is complete and on disk. */
 async function backup(work: Work, file: string, force: boolean): Promise<void> {
@@ -19,20 +13,15 @@ async function backup(work: Work, file: string, force: boolean): Promise<void> {
   if (existsSync(`${file}-wal`)) throw new GatewayError('CLI-FAILED', `${file}-wal exists: ${file} is a store in use`);
   if (existsSync(file) && !force) throw new GatewayError('CLI-FAILED', `${file} exists; --force replaces it`);
   const response = await work.client.download('POST', '/store/backup');
-  const partial = `${file}.${process.pid}.part`;
   let broken = false;
   response.once('error', () => {
     broken = true;
   });
   try {
-    await writeFile(partial, response, { flag: 'wx', mode: 0o600 });
-    await sync(partial);
-    await rename(partial, file);
-    await sync(dirname(file));
+    await replaceFile(file, response, { shared: true });
   } catch (error) {
     const cut = broken && (error as NodeJS.ErrnoException).syscall === undefined;
     response.destroy();
-    await rm(partial, { force: true });
     const text = cut
       ? "the backup ended early; STO-BACKUP in the gateway's log says why"
       : `${file}: ${systemErrorText(error)}`;

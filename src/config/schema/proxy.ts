@@ -1,6 +1,7 @@
 // The keys of proxy, with type, default and description. Data for schema.ts; to add a key, add a row here and its code
 // name to proxy/proxy.ts, then run `make docs`. Sources: NGINX's stream modules (mqtt_preread, limit_conn), whose
 // defaults are kept where they suit MQTT.
+import { isTopicFilter } from '../../mqtt/topic.ts';
 import { isNull, type ScalarNode } from '../text/node.ts';
 import { block, list, named, optional, pairs } from './blocks.ts';
 import type { Key, Quantity } from './key.ts';
@@ -102,11 +103,7 @@ const TOPICS = (what: string) =>
   list(text({ text: 'A topic filter.', check: checkFilter }), { single: true, text: what, example: ['dev/#'] });
 
 function checkFilter(value: string): string | null {
-  const levels = value.split('/');
-  const fits = levels.every(
-    (level, i) => level === '+' || (level === '#' && i === levels.length - 1) || !/[+#]/.test(level),
-  );
-  return value !== '' && fits ? null : 'not a topic filter';
+  return isTopicFilter(value) ? null : 'not a topic filter';
 }
 
 const FILTER = block(

@@ -1,8 +1,8 @@
-// Topic permissions and topic prefix for clients of a proxy with `inspect`. Compiled by rules.ts, used by inspect.ts
-// for every PUBLISH and SUBSCRIBE, and by connect/verdict.ts for the will. Pure. Topics here are as the client writes
-// them, without the prefix. Source: MQTT 5.0 sections 4.7, 4.8.2 (docs/guides/proxy.md states the guarantees).
+// Topic permissions and topic prefix for clients of a proxy with `inspect`. Topics here are as the client writes them,
+// without the prefix. Source: MQTT 5.0 sections 4.7, 4.8.2 (docs/guides/proxy.md states the guarantees).
 import type { Will } from '../../mqtt/packet.ts';
-import { matches } from '../../mqtt/topic.ts';
+import { levels, matches } from '../../mqtt/topic.ts';
+import { covers, intersect } from '../../mqtt/topic-sets.ts';
 import type { Facts } from '../connect/facts.ts';
 import { compileTemplate, type FactTemplate } from '../connect/template.ts';
 import type { FilterOptions } from '../proxy.ts';
@@ -69,7 +69,7 @@ export class ClientFilter {
     const { allow, deny } = this.options.subscribe;
     const { filter } = shareOf(topicFilter);
     if (denies(deny, filter)) return false;
-    return allow.length === 0 || allow.some((allowed) => covers(allowed, filter));
+    return allow.length === 0 || allow.some((allowed) => covers(levels(allowed), levels(filter)));
   }
 
   /** The Topic Filter as the server gets it; the group of a shared subscription stays in front. */
@@ -104,37 +104,13 @@ function denies(deny: readonly string[], written: string): boolean {
   return deny.some((denied) => overlaps(denied, written) || (meant !== written && overlaps(denied, meant)));
 }
 
+function overlaps(denied: string, filter: string): boolean {
+  return intersect(levels(denied), levels(filter), true) !== null;
+}
+
 function shareOf(topicFilter: string): { share: string; filter: string } {
   if (!topicFilter.startsWith(SHARE)) return { share: '', filter: topicFilter };
   const slash = topicFilter.indexOf('/', SHARE.length);
   if (slash < 0) return { share: '', filter: topicFilter };
   return { share: topicFilter.slice(0, slash + 1), filter: topicFilter.slice(slash + 1) };
-}
-
-/** Whether everything that `narrow` matches is matched by `wide`. O(levels). */
-export function covers(wide: string, narrow: string): boolean {
-  const [a, b] = [wide.split('/'), narrow.split('/')];
-  // A leading wildcard does not match topics that begin with $ [MQTT-4.7.2-1].
-  if (b[0].startsWith('$') && (a[0] === '#' || a[0] === '+')) return false;
-  for (let i = 0; i < a.length; i++) {
-    if (a[i] === '#') return true;
-    // "a/#" matches "a" as well.
-    if (i >= b.length) return false;
-    if (b[i] === '#') return false;
-    if (a[i] !== '+' && a[i] !== b[i]) return false;
-  }
-  return a.length === b.length;
-}
-
-/** Whether some topic matches both filters; errs toward true. O(levels). */
-export function overlaps(one: string, other: string): boolean {
-  const [a, b] = [one.split('/'), other.split('/')];
-  const shorter = Math.min(a.length, b.length);
-  for (let i = 0; i < shorter; i++) {
-    if (a[i] === '#' || b[i] === '#') return true;
-    if (a[i] !== '+' && b[i] !== '+' && a[i] !== b[i]) return false;
-  }
-  if (a.length === b.length) return true;
-  const longer = a.length > b.length ? a : b;
-  return longer.length === shorter + 1 && longer[shorter] === '#';
 }

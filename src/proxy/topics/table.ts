@@ -1,24 +1,29 @@
 // Maps a topic to its upstream, and a Topic Filter to all upstreams it may match. Applies the `topics` rules for the
 // clients routed to one upstream. Made by rules.ts; queried for every PUBLISH and SUBSCRIBE. Pure except for a bounded
-// cache (owners.ts). Topics are compared bytewise: strings here are latin1, taken from packets without decoding.
+// cache. Topics are compared bytewise: strings here are latin1, taken from packets without decoding.
 // Source: MQTT 5.0 section 4.7; docs/guides/proxy.md states the guarantees.
-import { matches, parseShare } from '../../mqtt/topic.ts';
+import { ByteCache, type ByteKeyed, MAX_KEY_BYTES } from '../../base/byte-cache.ts';
+import { levels, matches, sharedFilter } from '../../mqtt/topic.ts';
+import { covers, intersect } from '../../mqtt/topic-sets.ts';
 import type { Facts } from '../connect/facts.ts';
 import { compileTemplate, type FactTemplate } from '../connect/template.ts';
-import { covers, overlaps } from '../inspect/filter.ts';
 import type { TopicRuleOptions } from '../proxy.ts';
-import { Owners } from './owners.ts';
 
 interface Row {
   readonly filter: string;
   readonly upstream: number;
 }
 
+interface Owned extends ByteKeyed {
+  readonly owner: number;
+}
+
 export class UpstreamTable {
   /** The first is the route's upstream, which gets every topic that no rule matches. */
   readonly upstreams: readonly string[];
   private readonly rows: readonly Row[];
-  private readonly owners = new Owners();
+  private readonly owners = new ByteCache<Owned>(2048, 2);
+  private last: Owned | null = null;
 
   constructor(rules: readonly TopicRuleOptions[], home: string) {
     this.upstreams = [...new Set([home, ...rules.map((rule) => rule.upstream)])];
@@ -30,31 +35,29 @@ export class UpstreamTable {
 
   /** Index of the upstream that owns the topic in bytes[start, end). The first matching rule wins. */
   owner(bytes: Buffer, start = 0, end = bytes.length): number {
-    const known = this.owners.find(bytes, start, end);
-    if (known >= 0) return known;
+    const { owners, last } = this;
+    if (last !== null && last.bytes === end - start && owners.isAt(last, bytes, start)) return last.owner;
+    this.last = owners.find(bytes, start, end);
+    if (this.last !== null) return this.last.owner;
     const topic = bytes.toString('latin1', start, end);
     const owner = this.rows.find((row) => matches(row.filter, topic))?.upstream ?? 0;
-    this.owners.add(bytes, start, end, owner);
+    // Without words: they would keep the last chunk of input alive.
+    if (topic.length <= MAX_KEY_BYTES)
+      owners.insert({ raw: topic, bytes: topic.length, words: [], owner }, bytes.subarray(start, end));
     return owner;
   }
 
   /** Indexes of all upstreams that may have messages for a filter (the inner one, if shared). Never empty. */
   reach(topicFilter: string): number[] {
-    const filter = bytesOf(parseShare(topicFilter)?.topicFilter ?? topicFilter);
+    const filter = levels(bytesOf(sharedFilter(topicFilter)));
     const found = new Set<number>();
     for (const row of this.rows) {
-      if (!meets(row.filter, filter)) continue;
+      if (intersect(levels(row.filter), filter) === null) continue;
       found.add(row.upstream);
-      if (covers(row.filter, filter)) return [...found];
+      if (covers(levels(row.filter), filter)) return [...found];
     }
     return [...found.add(0)];
   }
-}
-
-/** A wildcard in the first level and a level that begins with $ have no topic in common [MQTT-4.7.2-1]. */
-function meets(one: string, other: string): boolean {
-  const apart = (a: string, b: string): boolean => a.startsWith('$') && (b.startsWith('+') || b.startsWith('#'));
-  return !apart(one, other) && !apart(other, one) && overlaps(one, other);
 }
 
 function bytesOf(text: string): string {

@@ -55,7 +55,7 @@ test('closing a session is reported immediately', () => {
 
 test('the file is private to its user, even after a crash, and contains no token', async () => {
   const file = path.join(folder, 'logins.json');
-  writeFileSync(`${file}.new`, 'left over', { mode: 0o644 });
+  writeFileSync(path.join(path.dirname(file), `.${path.basename(file)}.new`), 'left over', { mode: 0o644 });
   const sessions = new LoginSessions(new FakeClock());
   const { token } = sessions.open('alice', 'admin', 'hash');
   const logins = { pepper: Buffer.alloc(32, 1).toString('base64'), sessions: sessions.dump() };

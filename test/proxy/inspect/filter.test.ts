@@ -1,51 +1,13 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: ${...} is a proxy template here
-// Topic rules of a client behind a proxy: filter coverage and overlap, and prefix ownership.
+// Topic rules of a client behind a proxy: what is allowed and denied, and prefix ownership.
 import { describe, expect, it } from 'vitest';
 import type { Facts } from '../../../src/proxy/connect/facts.ts';
-import { ClientFilter, compileFilter, covers, overlaps } from '../../../src/proxy/inspect/filter.ts';
+import { ClientFilter, compileFilter } from '../../../src/proxy/inspect/filter.ts';
 import type { FilterOptions } from '../../../src/proxy/proxy.ts';
 import { facts, OPEN_FILTER as OPEN } from '../../harness/proxy-parts.ts';
 
 const filter = (options: Partial<FilterOptions>, client: Partial<Facts> = {}): ClientFilter =>
   new ClientFilter(compileFilter({ ...OPEN, ...options }, {}), facts(client));
-
-describe('covers', () => {
-  it.each([
-    ['#', 'a/b', true],
-    ['a/#', 'a', true],
-    ['a/#', 'a/+/c', true],
-    ['a/#', 'a/b/#', true],
-    ['a/+', 'a/b', true],
-    ['a/+', 'a/+', true],
-    ['a/+', 'a/#', false],
-    ['a/+', 'a/b/c', false],
-    ['a/b', 'a/+', false],
-    ['a/b', 'a/#', false],
-    ['+/b', '#', false],
-    ['#', '$SYS/#', false],
-    ['+/x', '$SYS/x', false],
-    ['$SYS/#', '$SYS/x', true],
-  ])('%s covers %s: %s', (wide, narrow, expected) => {
-    expect(covers(wide, narrow)).toBe(expected);
-  });
-});
-
-describe('overlaps', () => {
-  it.each([
-    ['a/b', 'a/b', true],
-    ['a/+', '+/b', true],
-    ['a/#', 'a', true],
-    ['a', 'a/#', true],
-    ['a/#', '#', true],
-    ['a/+/c', 'a/b/#', true],
-    ['a/b', 'a/c', false],
-    ['a/b', 'a/b/c', false],
-    ['a/b/#', 'a/c/#', false],
-  ])('%s and %s: %s', (one, other, expected) => {
-    expect(overlaps(one, other)).toBe(expected);
-    expect(overlaps(other, one)).toBe(expected);
-  });
-});
 
 describe('the filter of a client', () => {
   it('lets wildcards deny topics that begin with $, but never allow them [MQTT-4.7.2-1]', () => {

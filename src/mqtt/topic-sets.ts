@@ -1,16 +1,5 @@
-// Topic filters as sets of topics: containment and intersection. Called by file.ts and rules.ts to check a
-// SUBSCRIBE; tree.ts matches topics against rules. Pure. Sources: MQTT 5.0 section 4.7. Filters are passed as
-// arrays of levels. A leading wildcard never matches topics that begin with $ [MQTT-4.7.2-1].
-
-import { exceedsLevels, isTopicFilter, parseShare } from '../../mqtt/topic.ts';
-
-/** mosquitto's limit of 200 slashes, plus one. */
-const MOST_LEVELS = 201;
-
-/** Whether the filter is valid in a rule. */
-export function isRuleFilter(filter: string): boolean {
-  return isTopicFilter(filter) && !exceedsLevels(filter, MOST_LEVELS);
-}
+// Topic Filters as sets of topics: containment and intersection. Filters are passed as arrays of levels. A leading
+// wildcard does not match topics that begin with $ [MQTT-4.7.2-1]. Source: MQTT 5.0 section 4.7.
 
 function isWild(level: string): boolean {
   return level === '+' || level === '#';
@@ -35,9 +24,12 @@ export function covers(outer: readonly string[], inner: readonly string[], dolla
   return inner.length === outer.length;
 }
 
-/** The filter of all topics that both match, or null when there is none. */
-export function intersect(a: readonly string[], b: readonly string[]): string[] | null {
-  if (dollarKept(a[0], b[0]) || dollarKept(b[0], a[0])) return null;
+/**
+ * The filter of all topics that both match, or null when there is none.
+ * @param dollar as for covers()
+ */
+export function intersect(a: readonly string[], b: readonly string[], dollar = false): string[] | null {
+  if (!dollar && (dollarKept(a[0], b[0]) || dollarKept(b[0], a[0]))) return null;
   const common: string[] = [];
   for (let i = 0; ; i++) {
     if (i === a.length && i === b.length) return common;
@@ -49,9 +41,4 @@ export function intersect(a: readonly string[], b: readonly string[]): string[] 
     else if (b[i] === '+' || a[i] === b[i]) common.push(a[i]);
     else return null;
   }
-}
-
-/** The filter after `$share/<name>/`, or the filter itself (MQTT 5.0 section 4.8.2). */
-export function sharedFilter(topicFilter: string): string {
-  return parseShare(topicFilter)?.topicFilter ?? topicFilter;
 }
