@@ -9,6 +9,7 @@
 //   byte-cache.ts      A cache keyed by bytes that lie in a larger buffer, such as a topic in a packet
 //   ciphers.ts         Default cipher suites of the gateway's servers
 //   clock.ts           An injectable clock, so that tests control time
+//   coalescer.ts       broker.coalesce: pauses the event loop between rounds of reads
 //   disk-room.ts       The room on the file system of a folder
 //   drops.ts           The one table of reasons why a message was not delivered, and the one call that reports it
 //   errors.ts          The table of errors: stable code, exit code and message

@@ -3,6 +3,7 @@
 // from many sockets share one flush (leaveRead).
 
 import type { Clock } from './clock.ts';
+import type { Coalescer, Requester } from './coalescer.ts';
 import type { Histogram } from './metrics.ts';
 import { WordView } from './words.ts';
 
@@ -28,6 +29,10 @@ export class Turn {
   number = 0;
   /** Set for a gateway that holds a lease. Once it returns true, no output leaves any more. */
   fenced: (() => boolean) | null = null;
+  /** Null where the event loop is not ours to pause. */
+  coalescer: Coalescer | null = null;
+  /** This round of the event loop ends with a pause. */
+  private pauses = false;
   private readonly waiting: Flushable[] = [];
   private depth = 0;
   private scheduled = false;
@@ -49,6 +54,8 @@ export class Turn {
   private readonly later = (): void => {
     this.scheduled = false;
     this.settle();
+    if (this.pauses) this.coalescer?.pause();
+    this.pauses = false;
   };
 
   /** From now on every 64th turn is measured, from the outermost enter() to the end of its flush. */
@@ -77,6 +84,12 @@ export class Turn {
     this.settle();
   }
 
+  /** Within a turn: reports its read, with the arguments of Coalescer.read(). */
+  noteRead(peer: Requester, bytes: number, beganMs: number, requests: number): void {
+    if (this.coalescer === null) return;
+    this.pauses = this.coalescer.read(peer, bytes, beganMs, requests);
+  }
+
   /** Allocates an id that identifies a socket in leaveRead(). */
   newSource(): number {
     this.sources = (this.sources + 1) & 0x3fff_ffff;
@@ -99,7 +112,7 @@ export class Turn {
     const writes = this.waiting.length;
     const alone = writes <= FEW_WRITES && beganMs - this.outputMs >= JOIN_MS;
     if (writes > 0) this.outputMs = beganMs;
-    if (joins && writes > 0 && !alone) {
+    if ((joins && writes > 0 && !alone) || (this.pauses && this.joinedBytes < JOIN_BYTES)) {
       this.depth--;
       this.schedule();
     } else this.leave();

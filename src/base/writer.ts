@@ -1,6 +1,7 @@
 // The output buffer of one peer, sent in a few large writes at the end of a turn. Called by delivery/ (MQTT) and sp/
 // (pipes). Holds no memory while idle: blocks come from a pool and return once written. It never drops or refuses data;
 // callers check `queuedBytes` before appending and apply their own policy.
+import type { Requester } from './coalescer.ts';
 import type { SharedBytes } from './shared-bytes.ts';
 import type { Flushable, Turn } from './turn.ts';
 import { copyWords, WordView } from './words.ts';
@@ -82,8 +83,10 @@ interface Piece {
   readonly shared: SharedBytes | null;
 }
 
-export class Writer implements Flushable {
+export class Writer implements Flushable, Requester {
   dirty = false;
+  requestedMs = Number.NEGATIVE_INFINITY;
+  answered = false;
   /** Bytes appended and not yet confirmed by the sink. */
   queuedBytes = 0;
   /** The block being filled, valid after reserve(); write at `at`, then call advance(). */
@@ -156,6 +159,7 @@ export class Writer implements Flushable {
   flush(): void {
     const sink = this.sink;
     if (sink === null || this.turn.fenced?.() === true) return;
+    this.answered = true;
     if (sink.offers === true) {
       if (this.full.length > 0) this.offerAll(sink);
       else if (this.at > 0) this.offerBlock(sink);

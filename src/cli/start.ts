@@ -7,6 +7,7 @@ import { statSync } from 'node:fs';
 import path from 'node:path';
 import type { Command } from 'commander';
 import { systemClock } from '../base/clock.ts';
+import { processLoop } from '../base/coalescer.ts';
 import { GatewayError } from '../base/errors.ts';
 import type { Log } from '../base/log.ts';
 import { createLogger, type Logger, type LoggerOptions } from '../base/logger.ts';
@@ -220,6 +221,7 @@ async function run(loaded: Loaded, options: StartOptions, parts: StartParts, run
   const gateway = make(loaded, {
     log: logger.log,
     clock: systemClock,
+    loop: processLoop(),
     load: (set = [], kept) => readConfig({ ...options, set: [...(options.set ?? []), ...set] }, parts, kept),
     relog: (log) => logger.setLevel(log.level),
     logProblem: () => logger.problem?.() ?? null,

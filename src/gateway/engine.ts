@@ -12,7 +12,7 @@ import type { Config } from '../config/config.ts';
 import { memoryJournal } from '../store/memory.ts';
 import type { Journal } from '../store/store.ts';
 import { type Common, type Effects, type Part, type Prepared, started, type Transition, touches } from './lifecycle.ts';
-import { presets, sessionLimits } from './options.ts';
+import { coalesceMs, presets, sessionLimits } from './options.ts';
 import type { ProgramHooks } from './plugins/hooks.ts';
 import { buildPolicies, buildQuotas } from './policies.ts';
 
@@ -29,7 +29,17 @@ export class EnginePart implements Part {
   readonly name = 'broker';
   /** The store's last commit is worth waiting for. `tidegate start` gives up sooner, and then exits with 1. */
   readonly graceMs = 30_000;
-  readonly reads = ['mqtt', 'auth', 'listeners', 'topics', 'validation', 'quotas', 'presets', 'httpServer'] as const;
+  readonly reads = [
+    'broker',
+    'mqtt',
+    'auth',
+    'listeners',
+    'topics',
+    'validation',
+    'quotas',
+    'presets',
+    'httpServer',
+  ] as const;
   private readonly parts: EngineParts;
   private made: Engine | null = null;
   private policies: Policies | null = null;
@@ -44,7 +54,7 @@ export class EnginePart implements Part {
 
   async prepare(transition: Transition): Promise<Prepared> {
     const { config } = transition.next;
-    const { metrics } = this.parts;
+    const { metrics, turn } = this.parts;
     const policies = await buildPolicies(config, metrics, (identity) =>
       this.parts.access().absentees.current(identity),
     );
@@ -61,6 +71,7 @@ export class EnginePart implements Part {
         if (!isNew && quotas !== undefined) broker.setQuotas?.(quotas);
         broker.setLimits(sessionLimits(config));
         if (!isNew) broker.setSysInterval(config.mqtt.sysIntervalMs);
+        if (turn.coalescer !== null) turn.coalescer.latencyMs = coalesceMs(config);
         broker.preset(presets(config));
       },
     };

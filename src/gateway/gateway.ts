@@ -62,6 +62,7 @@ import { Happenings } from '../addons/archive/happenings.ts';
 import type { Caution, ChangeResult } from '../admin/admin.ts';
 import type { AccessControl } from '../auth/chain.ts';
 import { type Clock, ResumedClock } from '../base/clock.ts';
+import { Coalescer, type PausableLoop } from '../base/coalescer.ts';
 import { GatewayError } from '../base/errors.ts';
 import { Ledger } from '../base/ledger.ts';
 import { budgetLog, type Log } from '../base/log.ts';
@@ -111,6 +112,8 @@ export interface GatewayParts {
   readonly transports?: ProgramTransports;
   /** Folder of the control socket for `tidegate ctl`; absent or null = no socket. */
   readonly controlFolder?: string | null;
+  /** For broker.coalesce; absent in an embedding program, whose event loop is never paused. */
+  readonly loop?: PausableLoop;
   /** Set by cluster/member.ts. */
   readonly cluster?: ClusterRole;
 }
@@ -142,6 +145,7 @@ export class Gateway implements Service {
     const { metrics, ledger, turn } = this;
     const common = { clock, log, metrics, ledger, turn, pool: new BlockPool(), cluster: parts.cluster };
     turn.fenced = parts.cluster?.fenced ?? null;
+    if (parts.loop !== undefined) turn.coalescer = new Coalescer(parts.loop, () => clock.mono());
     const ready = (): boolean => this.state === 'ready';
     const budgetBytes = (): number => this.budgetBytes();
     const addresses = new Addresses(log);

@@ -27,6 +27,11 @@ const MB = 1024 * 1024;
 const SMALL_WRITE_BUFFER = MB / 2;
 const SMALL_QUEUE_BYTES = 2 * MB;
 
+/** broker.coalesce, or its default for the profile. */
+export function coalesceMs({ broker }: Config): number {
+  return broker.coalesceMs ?? (broker.profile === 'small' ? 2 : 0);
+}
+
 /** Caps a limit (0 = none) at `most` in the small profile. */
 function bounded(limit: number, most: number, small: boolean): number {
   return small ? Math.min(limit === 0 ? most : limit, most) : limit;

@@ -4,7 +4,7 @@
 // https://nodejs.org/docs/latest-v20.x/api/v8.html (setFlagsFromString, getHeapStatistics).
 import { performance } from 'node:perf_hooks';
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
-import type { Clock, Timer } from '../base/clock.ts';
+import { type Clock, processCpuMs, type Timer } from '../base/clock.ts';
 
 const LOOK_MS = 5000;
 /** CPU thresholds, as fractions of one core: light load and idle. */
@@ -110,6 +110,7 @@ export function thrift(): void {
 export function fullSpeed(small: boolean): void {
   setFlagsFromString('--opt');
   let before = performance.eventLoopUtilization();
+  let cpuMs = processCpuMs();
   let grows = false;
   const apply = (): void => setFlagsFromString(`--semi-space-growth-factor=${grows ? 2 : 1}`);
   apply();
@@ -117,7 +118,10 @@ export function fullSpeed(small: boolean): void {
   process.on('worker', (worker) => worker.once('online', apply));
   if (small) return;
   setInterval(() => {
-    const isSaturated = performance.eventLoopUtilization(before).utilization > SATURATED;
+    // The pauses of broker.coalesce count as utilisation, but take no processor time.
+    const works = processCpuMs() - cpuMs > LOOK_MS / 2;
+    const isSaturated = works && performance.eventLoopUtilization(before).utilization > SATURATED;
+    cpuMs = processCpuMs();
     before = performance.eventLoopUtilization();
     if (isSaturated === grows) return;
     grows = isSaturated;

@@ -337,7 +337,9 @@ export class RemoteConnection {
 
   private data(chunk: Buffer): void {
     if (this.state === 'closed') return;
-    const { turn } = this.parts;
+    const { turn, clock } = this.parts;
+    const { queuedBytes } = this.writer;
+    const beganMs = clock.mono();
     this.keepAlive.heard = true;
     this.readBytes += chunk.length;
     turn.enter();
@@ -348,6 +350,7 @@ export class RemoteConnection {
       this.fail({ kind: 'protocol', reason: errorText(error), reasonCode: 0 }, code);
     }
     if (this.open) this.events.writable();
+    turn.noteRead(this.writer, chunk.length, beganMs, Number(this.writer.queuedBytes > queuedBytes));
     turn.leave();
   }
 

@@ -3,6 +3,7 @@
 // sessions and sends nothing; exceptions go to the client's fail().
 import { ProtocolError } from '../../base/errors.ts';
 import { SHARE_BYTES, type SharedBytes } from '../../base/shared-bytes.ts';
+import type { Writer } from '../../base/writer.ts';
 import { isShortAck } from '../../mqtt/codec/ack.ts';
 import { Assembler } from '../../mqtt/codec/assembler.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';
@@ -20,6 +21,7 @@ import { inputLimit } from './weight.ts';
 
 /** The reader's callbacks to its client. */
 export interface PacketHandler {
+  readonly writer: Writer;
   /** The current maximum packet size. */
   maxBytes(): number;
   /** Handles the whole packet in `frame`. Throws ProtocolError. */
@@ -124,6 +126,9 @@ export class Reader implements Intake {
     this.heardMs = core.clock.mono(); // Any packet, whole or not, is a sign of life [MQTT-3.1.2-22].
     core.pace.watch(this.heardMs);
     core.stats.bytesIn += bytes;
+    const { writer } = this.handler;
+    const { queuedBytes } = writer;
+    const { received } = core.stats;
     const outside = core.turn.enter();
     try {
       if (this.state === 'suspended') {
@@ -137,7 +142,11 @@ export class Reader implements Intake {
       this.handler.fail(error);
     } finally {
       if (this.connection.kind === 'memory') core.turn.leave();
-      else core.turn.leaveRead(this.source, bytes, this.heardMs);
+      else {
+        const requests = core.stats.received - received || Number(writer.queuedBytes > queuedBytes);
+        core.turn.noteRead(writer, bytes, this.heardMs, requests);
+        core.turn.leaveRead(this.source, bytes, this.heardMs);
+      }
       this.look(this.heardMs);
     }
   }

@@ -2,7 +2,7 @@
 // uses them: gateway/engine.ts, gateway/options.ts.
 import { maskUrl } from '../../base/url.ts';
 import { block } from './blocks.ts';
-import { masked, text, word } from './keys.ts';
+import { duration, masked, text, word } from './keys.ts';
 
 export const BROKER = block(
   {
@@ -20,6 +20,16 @@ export const BROKER = block(
         'Memory profile. small: for machines with 512MB or less. The heap grows in smaller steps, ' +
         'the store caches less, mqtt.memory_budget = 0 means an eighth of the memory (16MB to 64MB), ' +
         'max_client_write_buffer is at most 512KB, and a queue that is not stored at most 2MB. Throughput is lower.',
+    }),
+    coalesce: duration({
+      default: null,
+      unit: 'ms',
+      max: 100,
+      text:
+        'Latency that may be spent on serving many devices with one wake-up, which saves processor time. ' +
+        'Not spent at low rates, while a client waits for each answer, with engine = aedes, ' +
+        'or in an embedding program. Absent = 0, or 2ms with profile = small.',
+      example: '2ms',
     }),
     redis: masked(
       maskUrl,
