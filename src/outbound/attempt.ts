@@ -2,7 +2,6 @@
 import { systemClock } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { systemErrorText } from '../base/system-error.ts';
-import type { LookupOptions } from './lookup.ts';
 
 export interface AttemptOptions {
   /** Total for name lookup, connecting, tunnel and handshakes. Default 10,000. */
@@ -11,8 +10,6 @@ export interface AttemptOptions {
   readonly signal?: AbortSignal;
   /** Idle time before TCP keep-alive probes; default 60,000. */
   readonly keepAliveDelayMs?: number;
-  /** Where names are looked up; default: as the system does. */
-  readonly names?: Pick<LookupOptions, 'folder' | 'servers'>;
 }
 
 const TIMEOUT_MS = 10_000;

@@ -1,6 +1,6 @@
 // SEAM of outbound/: how this process reaches other machines. Every outgoing TCP connection is opened by socket.ts and
 // every HTTP request is sent by http.ts, so all of them resolve names, race addresses, use proxies and trust CAs alike.
-//  - A lookup occupies no thread and ends with its attempt: silent name servers delay nothing else.
+//  - Names mean what they mean to the system. Silent name servers delay only the attempts that need them.
 //  - One deadline and one abort signal cover lookup, connect, tunnel and TLS.
 //  - Errors are TRANSPORT-DIAL (the network; try again) or TRANSPORT-TLS (files, trust, TLS settings). They never
 //    contain a password or the query of a URL.
@@ -9,7 +9,7 @@
 // Map (made by `make docs`):
 //   attempt.ts  One attempt to connect
 //   http.ts     The HTTP client of webhooks, OTLP, HTTP authentication, token keys and discovery: Node's own
-//   lookup.ts   Resolves host names without getaddrinfo, which cannot be cancelled: while name servers are silent
+//   lookup.ts   Resolves host names with the system's resolver, in a helper process
 //   race.ts     Connects to the first address of a host that answers
 //   retry.ts    The retry policy for HTTP
 //   socket.ts   Opens the socket of every outgoing connection: TCP, directly or through a proxy, or a Unix socket

@@ -12,20 +12,21 @@ const HEAD_START_MS = 250;
 const KEEP_ALIVE_DELAY_MS = 60_000;
 /** This machine cannot use the address at all, which explains less than the failure of any other address. */
 const UNUSABLE: readonly string[] = ['ENETUNREACH', 'EADDRNOTAVAIL', 'EAFNOSUPPORT'];
+/** Known without a lookup (RFC 6761 section 6.3), so local services never wait for one. */
+const LOOPBACK: readonly string[] = ['127.0.0.1', '::1'];
 
 /** Connects without a proxy. The socket allows half-open and ignores errors until its user listens for them. */
 export function connectDirect(destination: Destination, attempt: Attempt): Promise<Socket> {
   const race = new Race(destination, attempt);
-  return attempt.within(race, race.run(), () => (race.hasAddress ? '' : ' from the name servers'));
+  return attempt.within(race, race.run(), () => (race.state === 'resolving' ? ' from the name servers' : ''));
 }
 
 class Race {
-  hasAddress = false;
+  state: 'resolving' | 'connecting' | 'over' = 'resolving';
   private readonly destination: Destination;
   private readonly attempt: Attempt;
   private readonly untried: string[] = [];
   private readonly connecting = new Set<Socket>();
-  private state: 'resolving' | 'resolved' | 'over' = 'resolving';
   private lookup: AbortController | null = null;
   private headStart: Timer | null = null;
   private lastFamily = 0;
@@ -43,15 +44,12 @@ class Race {
       this.win = resolve;
       this.lose = reject;
       const { host } = this.destination;
-      if (isIP(host) !== 0) {
-        this.state = 'resolved';
-        this.add([host]);
-        return;
+      if (isIP(host) !== 0) this.start([host]);
+      else if (host === 'localhost') this.start(LOOPBACK);
+      else {
+        this.lookup = new AbortController();
+        lookupHost(host, { signal: this.lookup.signal }).then((addresses) => this.start(addresses), reject);
       }
-      this.lookup = new AbortController();
-      const found = (addresses: readonly string[]): void => this.add(addresses);
-      const options = { ...this.attempt.options.names, signal: this.lookup.signal, found };
-      lookupHost(host, options).then(() => this.resolved(), reject);
     });
   }
 
@@ -63,16 +61,11 @@ class Race {
     this.connecting.clear();
   }
 
-  private add(addresses: readonly string[]): void {
-    this.hasAddress = true;
-    this.untried.push(...addresses);
-    if (this.headStart === null) this.next();
-  }
-
-  private resolved(): void {
+  private start(addresses: readonly string[]): void {
     if (this.state === 'over') return;
-    this.state = 'resolved';
-    if (this.headStart === null) this.next();
+    this.state = 'connecting';
+    this.untried.push(...addresses);
+    this.next();
   }
 
   /** Starts the next address, of the other family if there is one. */
@@ -83,7 +76,7 @@ class Race {
     const other = this.untried.findIndex((address) => isIP(address) !== this.lastFamily);
     const [address] = this.untried.splice(Math.max(0, other), 1);
     if (address === undefined) {
-      if (this.state === 'resolved' && this.connecting.size === 0) this.lose(this.failure);
+      if (this.connecting.size === 0) this.lose(this.failure);
       return;
     }
     this.lastFamily = isIP(address);
@@ -116,8 +109,7 @@ class Race {
       this.destroy();
       this.win(socket);
     });
-    if (this.state === 'resolving' || this.untried.length > 0)
-      this.headStart = systemClock.after(HEAD_START_MS, () => this.next());
+    if (this.untried.length > 0) this.headStart = systemClock.after(HEAD_START_MS, () => this.next());
   }
 
   private failed(error: Error): void {

@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../base/clock.ts';
 import { errorText } from '../base/errors.ts';
 import { type SpUrl, withPort } from '../base/sp-url.ts';
 import { SYSTEM_TLS } from '../base/system-tls.ts';
-import { lookupFamily } from '../outbound/lookup.ts';
+import { lookupHost } from '../outbound/lookup.ts';
 import type { Connection, DialTarget, Listener } from '../transport/transport.ts';
 import type { ProtocolRow } from './pattern.ts';
 import type { EndpointState, EndpointView, SpOptions } from './sp.ts';
@@ -179,7 +179,7 @@ function needsLookup(url: SpUrl): url is NetworkUrl & { family: 4 | 6 } {
 }
 
 async function addressOf({ host, family }: NetworkUrl): Promise<string> {
-  return (await lookupFamily(host, family ?? 0))[0];
+  return (await lookupHost(host, { family }))[0];
 }
 
 function listenTarget(url: SpUrl, context: EndpointContext): ListenTarget {

@@ -10,7 +10,7 @@ import { errorText, GatewayError } from '../base/errors.ts';
 import { parseSpUrl, type SpUrl } from '../base/sp-url.ts';
 import type { Turn } from '../base/turn.ts';
 import { copyBytes } from '../base/writer.ts';
-import { lookupFamily } from '../outbound/lookup.ts';
+import { lookupHost } from '../outbound/lookup.ts';
 import { SocketHandlers } from './handlers.ts';
 import { hasProtocol, type Library, loadLibrary, protocolNumber } from './libnanomsg.ts';
 import { Prefixes } from './prefixes.ts';
@@ -322,7 +322,7 @@ async function addressesOf(endpoint: NanomsgEndpoint): Promise<string[]> {
   if (!('port' in parsed)) return [`${parsed.scheme}://${'path' in parsed ? parsed.path : parsed.name}`];
   const { scheme, host, family } = parsed;
   const asWritten = mode === 'dial' || host === '*' || isIP(host) !== 0;
-  const hosts = asWritten ? [host] : await lookupFamily(host, family ?? 0);
+  const hosts = asWritten ? [host] : await lookupHost(host, { family });
   const rest = `${parsed.port}${'path' in parsed ? parsed.path : ''}`;
   return [...new Set(hosts)].map((one) => `${scheme}://${one.includes(':') ? `[${one}]` : one}:${rest}`);
 }

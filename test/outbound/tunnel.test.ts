@@ -133,7 +133,8 @@ describe('proxy_url = env', () => {
     const proxy = createServer((socket) => socket.once('data', () => socket.end('HTTP/1.1 403 No\r\n\r\n')));
     vi.stubEnv('https_proxy', `127.0.0.1:${await onLoopback(proxy)}`).stubEnv('no_proxy', 'other');
     onTestFinished(() => void vi.unstubAllEnvs());
-    const target = { kind: 'tcp', host: 'a.invalid', port: 1 } as const;
+    // With its empty label, the name is refused without a query.
+    const target = { kind: 'tcp', host: 'a..invalid', port: 1 } as const;
     await expect(dial({ ...target, proxy: 'env' })).rejects.toThrow('refuses the tunnel (status 403)');
     await expect(dial(target)).rejects.toThrow('ENOTFOUND');
   });

@@ -194,6 +194,18 @@ describe('SRV records', () => {
     made.pool.stop();
   });
 
+  it('have their targets looked up at the same `resolver`, and by the system if it does not know them', async () => {
+    const made = make({ type: 'srv', name: 's', resolver: '10.0.0.53:53' });
+    const srv = (target: string): DnsRecord => ({ type: 'SRV', ttl: 60, priority: 0, weight: 1, port: 1883, target });
+    made.records.set('SRV s', [srv('inner.example.'), srv('outer.example.')]);
+    made.records.set('A inner.example', [a('10.0.0.2', 60)]);
+    made.names.set('inner.example', ['10.9.9.9']).set('outer.example', ['10.0.0.3']);
+    await made.pool.start();
+    await settled();
+    expect(made.pool.view().servers.map(({ address }) => address)).toEqual(['10.0.0.2:1883', '10.0.0.3:1883']);
+    made.pool.stop();
+  });
+
   it('whose only target is "." say that there is no service', async () => {
     const made = make({ type: 'srv', name: 's' });
     made.records.set('SRV s', [{ type: 'SRV', ttl: 60, priority: 0, weight: 0, port: 0, target: '.' }]);

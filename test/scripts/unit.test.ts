@@ -48,7 +48,7 @@ it('the unit waits for readiness, watches the gateway, and keeps /run/tidegate o
 
 const canTrace = hasSystemd && hasStrace && spawnSync('strace', ['-f', '-o', '/dev/null', 'true']).status === 0;
 describe.skipIf(!canTrace)(`the filter of system calls${canTrace ? '' : ' (needs strace and systemd-analyze)'}`, () => {
-  it('allows the calls of a gateway with store, console, TLS and bridges', async () => {
+  it('allows the calls of a gateway with store, console, TLS, bridges and a name to look up', async () => {
     const allowed = new Set(/^SystemCallFilter=(.*)$/m.exec(unit)?.[1].split(' ').flatMap(callsOf));
     const words = [
       'req',
@@ -64,7 +64,7 @@ describe.skipIf(!canTrace)(`the filter of system calls${canTrace ? '' : ' (needs
       '/CN=localhost',
     ];
     execFileSync('openssl', [...words, '-keyout', 'key.pem', '-out', 'cert.pem'], { cwd: folder, stdio: 'ignore' });
-    const conf = `listeners.tcp.bind = "127.0.0.1:0"
+    const conf = `listeners.tcp.bind = "localhost:0"
 listeners.ssl { bind = "127.0.0.1:0", keyfile = "key.pem", certfile = "cert.pem" }
 persistence.path = "a.db"
 http_server { ip_addr = "127.0.0.1", port = 0 }

@@ -47,7 +47,7 @@ describe('dial', () => {
   });
 
   it('fails for a name that does not exist', async () => {
-    await expect(dial({ kind: 'tcp', host: 'no-such-host.invalid', port: 1 })).rejects.toMatchObject({
+    await expect(dial({ kind: 'tcp', host: 'no-such-host..invalid', port: 1 })).rejects.toMatchObject({
       code: 'TRANSPORT-DIAL',
     });
   });

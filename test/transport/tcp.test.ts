@@ -92,7 +92,7 @@ describe('listenTcp', () => {
   });
 
   it('fails with TRANSPORT-BIND for foreign addresses and unknown names', async () => {
-    for (const host of ['192.0.2.1', 'no-such-host.invalid'])
+    for (const host of ['192.0.2.1', 'no-such-host..invalid'])
       await expect(listener(new Door(), { host }).start()).rejects.toMatchObject({ code: 'TRANSPORT-BIND' });
   });
 

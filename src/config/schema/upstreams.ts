@@ -93,7 +93,7 @@ export const UPSTREAMS = named(
           }),
           resolver: text({
             default: null,
-            text: 'Name server, host:port. Absent = those of the system.',
+            text: 'Name server, host:port, for the records and the names found. Absent = those of the system.',
             example: '127.0.0.1:53',
             check: checkBind,
           }),

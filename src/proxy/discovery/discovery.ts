@@ -7,7 +7,7 @@ import { errorText } from '../../base/errors.ts';
 import { UPSTREAM_METRICS as M } from '../metrics.ts';
 import type { DiscoveryOptions, DiscoveryView, ProxyParts } from '../proxy.ts';
 import { consulSource } from './consul.ts';
-import { dnsSource } from './dns.ts';
+import { dnsSource, resolveFound } from './dns.ts';
 import { fileSource } from './file.ts';
 import type { DiscoveredServer, DiscoverySource } from './found.ts';
 import { httpSource } from './http.ts';
@@ -65,6 +65,11 @@ export class Discovery {
   stop(): void {
     this.abort.abort();
     this.timer?.cancel();
+  }
+
+  /** The addresses of a server that was found by name. Rejects if it has none. */
+  resolve(host: string): Promise<string[]> {
+    return resolveFound(host, this.options, this.parts, this.abort.signal);
   }
 
   view(): DiscoveryView {

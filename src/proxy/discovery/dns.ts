@@ -11,9 +11,8 @@ const MIN_AGAIN_MS = 1000;
 const LONGEST_AGAIN_MS = 3_600_000;
 
 export function dnsSource(options: DiscoveryOptions, parts: ProxyParts): DiscoverySource {
-  const { type, name, resolver } = options;
-  const query = (host: string, kind: 'A' | 'AAAA' | 'SRV', signal: AbortSignal): Promise<readonly DnsRecord[]> =>
-    parts.transports.query(host, kind, { server: resolver, timeoutMs: options.timeoutMs, signal });
+  const { type, name } = options;
+  const query = queryOf(options, parts);
   const lookup = bothFamilies(name, query);
   return {
     where: `${type} ${name}`,
@@ -23,6 +22,24 @@ export function dnsSource(options: DiscoveryOptions, parts: ProxyParts): Discove
 }
 
 type Query = (host: string, kind: 'A' | 'AAAA' | 'SRV', signal: AbortSignal) => Promise<readonly DnsRecord[]>;
+
+function queryOf({ resolver, timeoutMs }: DiscoveryOptions, parts: ProxyParts): Query {
+  return (host, kind, signal) => parts.transports.query(host, kind, { server: resolver, timeoutMs, signal });
+}
+
+/** The addresses of a discovered name: those that `resolver` knows, or else those that the system knows. */
+export async function resolveFound(
+  host: string,
+  options: DiscoveryOptions,
+  parts: ProxyParts,
+  signal: AbortSignal,
+): Promise<string[]> {
+  if (options.resolver === null) return parts.transports.resolve(host);
+  const records = await bothFamilies(host, queryOf(options, parts))(signal).catch(() => []);
+  const found = records.flatMap((record) => (record.type === 'SRV' ? [] : [record.address]));
+  signal.throwIfAborted();
+  return found.length > 0 ? found : parts.transports.resolve(host);
+}
 
 function addresses(options: DiscoveryOptions, records: readonly DnsRecord[]): DiscoveryResult {
   const servers = records.flatMap((record) =>

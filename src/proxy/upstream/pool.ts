@@ -315,7 +315,8 @@ export class Pool {
     const { server } = place;
     let addresses: string[];
     try {
-      addresses = await this.parts.transports.resolve(server.host);
+      const source = place.from === 'config' ? null : this.discovery;
+      addresses = await (source ?? this.parts.transports).resolve(server.host);
     } catch (error) {
       this.parts.log('warn', 'PXY-LOOKUP', { upstream: this.options.name, host: server.host, error: errorText(error) });
       return 'failed';

@@ -126,7 +126,7 @@ describe('a bridge to a remote broker', () => {
       pointer: '/server',
       text: 'connection refused (ECONNREFUSED)',
     });
-    const unknown = await probe(document({ server: 'mqtt-tcp://no-such-host.invalid:1883' }));
+    const unknown = await probe(document({ server: 'mqtt-tcp://no-such-host..invalid:1883' }));
     expect(failed(unknown)).toMatchObject({ step: 'resolve', pointer: '/server' });
   });
 });

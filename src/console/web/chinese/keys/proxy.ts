@@ -111,7 +111,8 @@ export const PROXY_KEYS: Readonly<Record<string, string>> = {
     '主机名（dns）、SRV 记录名（srv）或服务名（consul）。',
   'Port of servers without a port in their address. Required with type dns.':
     '地址中没有端口的服务器的端口。type 为 dns 时必填。',
-  'Name server, host:port. Absent = those of the system.': '域名服务器，host:port。未设置 = 系统的域名服务器。',
+  'Name server, host:port, for the records and the names found. Absent = those of the system.':
+    '用于查询记录和解析所发现名称的域名服务器，host:port。未设置 = 系统的域名服务器。',
   'With type file: the file.': 'type 为 file 时：该文件。',
   'With type http: the document. With type consul: the address of its HTTP API.':
     'type 为 http 时：该文档。type 为 consul 时：其 HTTP API 的地址。',
