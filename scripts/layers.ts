@@ -77,6 +77,9 @@ const COMMENTED = /\.(?:tsx?|[cm]?js|c|py|sh)$/;
 /** Files that may depend on each other through types. */
 const TYPE_CYCLE_FILES = 3;
 
+/** May keep state that all gateways of a process share: the helper process for name lookups. */
+const PROCESS_WIDE: readonly string[] = ['outbound/lookup.ts'];
+
 /** Files that run at import time by design: the command, and worker threads. */
 function isEntry(file: string): boolean {
   return file === 'main.ts' || path.posix.basename(file) === 'worker.ts';
@@ -123,7 +126,8 @@ class Check {
       }
       this.layers(module);
       this.barrels(module);
-      if (!isEntry(module.file)) checkEffects(module, (at, message) => this.add(module, at, message));
+      if (!isEntry(module.file) && !PROCESS_WIDE.includes(module.file))
+        checkEffects(module, (at, message) => this.add(module, at, message));
     }
     this.cycles();
     this.typeCycles();
