@@ -119,13 +119,12 @@ export class Extractor {
 
   /** Parses body = bytes[start, end). O(rules with the same first byte) for a new topic, O(topic) if cached. */
   extract(bytes: Uint8Array, start: number, end: number): Extraction {
-    if (end <= start) return 'unmatched';
     const head = this.heads.predict(bytes, start, end);
     return head === null ? this.search(bytes, start, end) : this.takeHead(head, start);
   }
 
   private search(bytes: Uint8Array, start: number, end: number): Extraction {
-    const rules = this.byFirst[bytes[start]];
+    const rules = end > start ? this.byFirst[bytes[start]] : this.rules;
     for (let i = 0; i < rules.length; i++) {
       const rule = rules[i];
       const delimiterAt = delimiterOf(rule, bytes, start, end);
