@@ -88,7 +88,7 @@ export const MESSAGES = {
   'NNG-SPOOL': 'frames for an NNG bridge were found in the store',
   'MQB-RULES': 'rules of a bridge to a remote MQTT broker',
   'MQB-STATE': 'state of a bridge to a remote MQTT broker changed',
-  'MQB-REFUSED': 'the remote broker refuses a subscription of the bridge',
+  'MQB-REFUSED': 'the remote broker refuses a subscription, the will or the state of the bridge',
   'MQB-UNMATCHED': 'message from the remote broker matches no rule',
   'MQB-DROPPED': 'bridge to a remote MQTT broker drops messages',
   'MQB-LOOP-PAUSED': 'messages sent by a bridge rule come back from the remote MQTT broker (loop); the rule is paused',

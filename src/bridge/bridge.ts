@@ -24,7 +24,7 @@
 //   requests.ts       The packets of a bridge that expect an answer and are not queued messages: SUBSCRIBE
 //   retry.ts          The retry policy for messages that a remote broker does not take: what to send next
 //   sender.ts         Sends a bridge's queue to the remote broker and follows each message to PUBACK or PUBCOMP
-//   session.ts        Client-side state of a bridge's remote session: QoS 2 ids received but not yet released
+//   session.ts        Client-side state of a bridge's remote session
 //   subscriptions.ts  Remote to local
 //   topic.ts          Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix
 //   transparent.ts    transparent = true: mirrors local clients' subscriptions at the remote broker

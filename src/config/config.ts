@@ -58,6 +58,7 @@
 //   read.ts       Reads a mosquitto.conf and its included folders into a draft
 //   remote.ts     Converts the bridges of a mosquitto.conf to bridges.mqtt
 //   security.ts   Converts the authentication and authorization settings of a mosquitto.conf
+//   topics.ts     Converts the topic lines of a mosquitto bridge to the rules of `forwards` and `subscription`
 // nanomq/
 //   bridges.ts      Rewrites NanoMQ's bridges.aws and the cache of its bridges as keys of bridges.mqtt
 //   choices.ts      Intentional differences between NanoMQ and this gateway, regardless of configuration

@@ -313,9 +313,11 @@ sys_interval 0`;
       queueQos0: true,
       sysIntervalMs: 0,
     });
-    expect(told(text)).toBe(
+    expect(told(text).split('\n')).toEqual([
+      '9:1: queue_qos0_messages: QoS 0 messages count against the limits of a queue, and a restart loses them',
+      '6:1: max_queued_bytes: counts topics and overhead as well as payloads, so fewer messages fit',
       '8:1: memory_limit: is mqtt.memory_budget: it limits the data queued for clients, not the memory of the process',
-    );
+    ]);
   });
 
   test("persists in mosquitto's location, and reports the data it does not read", () => {

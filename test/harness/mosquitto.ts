@@ -21,7 +21,7 @@ const LOG_TEXT = 20_000;
 export class Mosquitto {
   readonly port: number;
   readonly folder: string;
-  /** The tail of its output since the start. */
+  /** The tail of its output. */
   log = '';
   private readonly child: ChildProcess;
 
@@ -41,13 +41,17 @@ export class Mosquitto {
     first: readonly string[] = [],
   ): Promise<Mosquitto> {
     const port = await freePort();
+    return Mosquitto.run([...first, `listener ${port} 127.0.0.1`, ...lines].join('\n'), files, port);
+  }
+
+  /** Starts it with a whole configuration. */
+  static async run(whole: string, files: Readonly<Record<string, string>> = {}, port = 0): Promise<Mosquitto> {
     const folder = mkdtempSync(join(tmpdir(), 'mosquitto-'));
     for (const [name, text] of Object.entries(files)) writeFileSync(join(folder, name), text);
     const conf = join(folder, 'conf');
     // If started as root, it would switch to a user that cannot read the folder.
     const user = process.getuid?.() === 0 ? 'user root\n' : '';
-    const all = [...first, `listener ${port} 127.0.0.1`, ...lines];
-    writeFileSync(conf, `${user}${all.join('\n').replaceAll('{dir}', folder)}\n`);
+    writeFileSync(conf, `${user}${whole.replaceAll('{dir}', folder)}\n`);
     const child = spawn(programPath('mosquitto') ?? 'mosquitto', ['-c', conf], { stdio: ['ignore', 'ignore', 'pipe'] });
     let text = '';
     const started: { broker: Mosquitto | null } = { broker: null };
@@ -65,6 +69,7 @@ export class Mosquitto {
       throw error;
     });
     started.broker = new Mosquitto(port, folder, child);
+    started.broker.log = text;
     return started.broker;
   }
 
@@ -74,12 +79,12 @@ export class Mosquitto {
     this.child.kill('SIGHUP');
   }
 
-  /** Kills it. Safe to call twice, or after it has exited. */
-  async stop(): Promise<void> {
+  /** Safe to call twice, or after it has exited. Only after SIGTERM does it save its database. */
+  async stop(signal: 'SIGKILL' | 'SIGTERM' = 'SIGKILL'): Promise<void> {
     // A process killed by a signal never gets an exit code.
     if (this.child.exitCode === null && this.child.signalCode === null) {
       const gone = new Promise((resolve) => this.child.once('exit', resolve));
-      this.child.kill('SIGKILL');
+      this.child.kill(signal);
       await gone;
     }
     rmSync(this.folder, { recursive: true, force: true });

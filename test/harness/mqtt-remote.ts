@@ -263,6 +263,10 @@ export class StoreStub implements QueueStore {
     this.inbound.clear();
   }
 
+  subscriptionPut(): void {}
+
+  subscriptionDelete(): void {}
+
   inboundPut(_clientId: string, packetId: number): void {
     this.inbound.add(packetId);
     this.together.push(`identifier ${packetId}`);

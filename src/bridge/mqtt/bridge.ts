@@ -48,7 +48,7 @@ import { Forwards, type ForwardsHost } from './forwards.ts';
 import { BridgeTrail } from './loops.ts';
 import { localNotification, remoteNotification } from './notifications.ts';
 import type { MqttForward, MqttParts, MqttSubscription } from './options.ts';
-import { credentialsOf } from './presets.ts';
+import { credentialsOf, dialectOf } from './presets.ts';
 import { RemoteReceiver } from './receiver.ts';
 import { type DialEvents, Reconnector } from './reconnect.ts';
 import { outcomeText, Requests } from './requests.ts';
@@ -145,7 +145,7 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
     this.reconnector = new Reconnector(options, parts, this);
     this.requests = new Requests(options.ackTimeoutMs, () => clock.mono());
     const forwards = new Forwards(options, parts, warn, queue, trail, this);
-    const subscriptions = new Subscriptions(options, parts, warn, this.requests, trail);
+    const subscriptions = new Subscriptions(options, parts, warn, this.requests, trail, session);
     this.forwards = forwards;
     this.subscriptions = subscriptions;
     this.sender = new RemoteSender(options, queue, parts, this.requests, {
@@ -186,6 +186,11 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
   async start(): Promise<void> {
     // A run that was killed has left its 1 behind.
     this.announce(false);
+    const { will, notifications } = this.options;
+    for (const topic of [will?.topic, notifications?.localOnly === false ? notifications.topic : null]) {
+      const reason = dialectOf(this.options).objection(topic ?? '');
+      if (reason !== null) this.parts.log('warn', 'MQB-REFUSED', { ...this.labels, topic, reason });
+    }
     this.reconnector.dial();
   }
 
@@ -351,7 +356,7 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
     // mosquitto takes the bridge bit, so a remote that does not is another broker.
     this.sender.attach(connection, resumed, bridgeBit || (!options.noLocalV4 && options.preset === 'none'));
     this.announce(true, connection);
-    if (this.client !== null) this.forwards.takeRetained(this.client);
+    if (this.client !== null) this.forwards.takeRetained(this.client, !resumed && !options.cleanStart);
   }
 
   message(publication: Publication, flaw: Flaw | null): void {

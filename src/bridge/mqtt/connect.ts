@@ -17,8 +17,8 @@ import type { Properties } from '../../mqtt/property.ts';
 import { UNSUPPORTED_PROTOCOL_VERSION } from '../../mqtt/reason.ts';
 import type { DialTarget } from '../../transport/transport.ts';
 import { notificationWill } from './notifications.ts';
-import type { MqttBridgeOptions, MqttWillOptions, UserProperties } from './options.ts';
-import { dialectOf } from './presets.ts';
+import type { MqttBridgeOptions, UserProperties } from './options.ts';
+import { dialectOf, serviceTopic } from './presets.ts';
 
 /** MQTT's maximum packet size, used if no other limit is set. */
 const MAX_PACKET = 268_435_460;
@@ -71,7 +71,11 @@ function connectProperties(options: MqttBridgeOptions, maxPacketBytes: number): 
   });
 }
 
-function willOf(will: MqttWillOptions, five: boolean): Will {
+function willOf(options: MqttBridgeOptions, clientId: string): Will | null {
+  const { will } = options;
+  const topicName = will === null ? null : serviceTopic(options, will.topic, clientId);
+  if (will === null || topicName === null) return notificationWill(options, clientId);
+  const five = options.protoVer === 5;
   const properties = present({
     payloadFormatIndicator: orAbsent(will.payloadFormatIndicator),
     messageExpiryInterval: orAbsent(will.messageExpiryIntervalSeconds),
@@ -81,7 +85,7 @@ function willOf(will: MqttWillOptions, five: boolean): Will {
     userProperties: pairs(will.userProperty),
   });
   return {
-    topicName: will.topic,
+    topicName,
     payload: Buffer.from(will.payload),
     qos: will.qos,
     retain: will.retain,
@@ -108,7 +112,7 @@ export function connectPacket(
   bridge: boolean,
 ): ConnectPacket {
   const { protoVer: version, username, password, maxQos, retainAvailable } = options;
-  const will = options.will === null ? notificationWill(options, clientId) : willOf(options.will, version === 5);
+  const will = willOf(options, clientId);
   return {
     type: CONNECT,
     version,
@@ -187,8 +191,8 @@ export function willAdvice({ will }: ConnectPacket): string {
 }
 
 const LIVE_KEYS = [
-  ...['source', 'forwards', 'subscription', 'dropTopics'],
-  ...['maxSendQueueLen', 'queue', 'maxMessageRate', 'maxByteRate'],
+  ...['source', 'forwards', 'subscription', 'firstMatch', 'dropTopics'],
+  ...['maxSendQueueLen', 'queue', 'queueOffline', 'maxMessageRate', 'maxByteRate'],
 ];
 
 /** True if only the rules, the rates or the limits of the queue differ, so no reconnect is needed. */

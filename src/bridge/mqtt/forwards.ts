@@ -161,6 +161,7 @@ export class Forwards implements GuardUser {
   private readonly earlier = new Map<string | null, Mapping>();
   /** For the messages of removed rules; created when there is one. */
   private orphans: RuleCounters | null = null;
+  private restoring = false;
   /** Reused for every QoS 0 message that is not queued. */
   private readonly passing: RemoteMessage = {
     topic: '',
@@ -210,14 +211,19 @@ export class Forwards implements GuardUser {
     this.guard.end();
   }
 
-  /** Resubscribes the rules with `stored`, to fetch their retained messages. Within a turn, no message is missed. */
-  takeRetained(client: LocalClient): void {
+  /**
+   * Resubscribes the rules with `stored`, to fetch their retained messages. Within a turn, no message is missed.
+   * @param lost the remote has lost its state, so it also gets back what it sent; otherwise it may have newer values
+   */
+  takeRetained(client: LocalClient, lost: boolean): void {
+    this.restoring = lost;
     for (const rule of this.rules) {
       if (rule.options.stored !== true || rule.subscription.topicFilter === '') continue;
       client.unsubscribe(rule.subscription);
       rule.subscription = { ...rule.subscription, retainHandling: 0 };
       client.subscribe(rule.subscription);
     }
+    this.restoring = false;
   }
 
   // ---- into the queue
@@ -225,7 +231,9 @@ export class Forwards implements GuardUser {
   forward(rule: ForwardRule, publication: Publication): void {
     const { queue, guard, host } = this;
     const { topic, origin } = publication;
-    if (origin.bridge === queue.name || (this.options.loopGuard && this.trail.crossed(publication.properties))) {
+    if (this.options.firstMatch === true && this.shadowed(rule, topic)) return;
+    const returns = origin.bridge === queue.name && !this.restoring;
+    if (returns || (this.options.loopGuard && this.trail.crossed(publication.properties))) {
       this.drop(rule, 'loop', topic, origin);
       return;
     }
@@ -258,11 +266,23 @@ export class Forwards implements GuardUser {
     host.sender.pump();
   }
 
+  /** Whether an earlier rule matches the topic. */
+  private shadowed({ index }: ForwardRule, topic: string): boolean {
+    for (let i = 0; i < index; i++) if (this.rules[i].mapper.matches(topic)) return true;
+    return false;
+  }
+
+  /** Whether a message is dropped because the remote is unreachable. */
+  private away(qos: Qos): boolean {
+    const { queueOffline, retryQos0 } = this.options;
+    return this.host.link === null && (queueOffline === false || (qos === 0 && !retryQos0));
+  }
+
   /** Why a message is not worth queueing, or null. */
   private unwanted(rule: ForwardRule, publication: Publication, qos: Qos): DropReason | null {
     const { link } = this.host;
     if (qos === 0 && link !== null && !link.room) return 'slow';
-    if (qos === 0 && link === null && !this.options.retryQos0) return 'away';
+    if (this.away(qos)) return 'away';
     const { mapper, options } = rule;
     // If it is sent at once, its payload need not be parsed twice.
     if (mapper.json && link !== null && this.queue.length === 0) return null;
@@ -410,7 +430,7 @@ export class Forwards implements GuardUser {
     rule.counters.matched.value++;
     rule.envelope.qos = qos;
     parts.turn.enter();
-    const away = qos === 0 && host.link === null && !this.options.retryQos0;
+    const away = this.away(qos);
     if (away) this.drop(rule, 'away', message.topic, message.origin);
     const outcome = away ? 'dropped' : queue.append(message, rule.envelope, hold);
     host.sender.pump();

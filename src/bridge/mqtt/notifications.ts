@@ -4,11 +4,12 @@
 import type { Will } from '../../mqtt/packet.ts';
 import type { RemoteMessage } from './connection.ts';
 import type { MqttBridgeOptions } from './options.ts';
+import { serviceTopic } from './presets.ts';
 
 const UP = Buffer.from('1');
 const DOWN = Buffer.from('0');
 
-type NotifyOptions = Pick<MqttBridgeOptions, 'notifications'>;
+type NotifyOptions = Pick<MqttBridgeOptions, 'notifications' | 'preset'>;
 
 /** The message for local subscribers; null without notifications. */
 export function localNotification(
@@ -26,7 +27,8 @@ export function localNotification(
 export function remoteNotification(options: NotifyOptions, clientId: string, up: boolean): RemoteMessage | null {
   const local = localNotification(options, clientId, up);
   if (local === null || options.notifications?.localOnly === true) return null;
-  return { ...local, retain: options.notifications?.remoteRetain !== false };
+  const topic = serviceTopic(options, local.topic, clientId);
+  return topic === null ? null : { ...local, topic, retain: options.notifications?.remoteRetain !== false };
 }
 
 /** The will that reports the bridge as down; null without remote notifications. */

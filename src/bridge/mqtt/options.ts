@@ -17,13 +17,12 @@ export type UserProperties = readonly (readonly [string, string])[];
 /** One entry of `forwards`: local to remote. */
 export type MqttForward = Given<MqttForwardRule, 'maxQos' | 'stored' | 'fallbackTopic' | 'trace' | 'priority'>;
 /** One entry of `subscription`: remote to local. */
-export type MqttSubscription = Given<MqttSubscriptionRule, 'fallbackTopic' | 'trace'>;
-export type MqttWillOptions = NonNullable<MqttBridgeConfig['will']>;
+export type MqttSubscription = Given<MqttSubscriptionRule, 'stored' | 'fallbackTopic' | 'trace'>;
 
 export interface MqttBridgeOptions
   extends Given<
     Omit<MqttBridgeConfig, 'forwards' | 'subscription' | 'tls'>,
-    'notifications' | 'maxPacketSize' | 'alpn' | 'dropTopics' | 'queue' | 'proxyUrl'
+    'notifications' | 'maxPacketSize' | 'alpn' | 'dropTopics' | 'queue' | 'proxyUrl' | 'queueOffline' | 'firstMatch'
   > {
   readonly type: 'mqtt';
   /** null with a TLS server: verify against the system CAs. */

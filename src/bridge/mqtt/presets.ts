@@ -65,6 +65,16 @@ export function dialectOf({ preset }: Pick<MqttBridgeOptions, 'preset'>): Remote
   return DIALECTS[preset];
 }
 
+/** The topic under which the service takes a will or a notification; null if it would close the connection. */
+export function serviceTopic(
+  options: Pick<MqttBridgeOptions, 'preset'>,
+  topic: string,
+  clientId: string,
+): string | null {
+  const dialect = dialectOf(options);
+  return dialect.objection(topic) === null ? dialect.topic(topic, clientId) : null;
+}
+
 export interface RemoteCredentials {
   readonly username: string | null;
   readonly password: string | null;

@@ -1,5 +1,5 @@
-// Client-side state of a bridge's remote session: QoS 2 ids received but not yet released. Made by bridges.ts, one per
-// bridge; survives connections, workers and, through the journal, process restarts. Used by receiver.ts and bridge.ts.
+// Client-side state of a bridge's remote session: its topic filters, and QoS 2 ids received but not yet released. One
+// per bridge; survives connections, workers and, through the journal, process restarts.
 // An id is stored with its message before PUBREC and deleted before PUBCOMP, so after a crash a retransmission is
 // recognized and a reused id is not mistaken for one. Outgoing messages are in sender.ts. Sources: MQTT 5.0 and 3.1.1
 // sections 4.1 and 4.3.3.
@@ -8,7 +8,7 @@ import type { Journal, RestoredSession } from '../../store/store.ts';
 
 export type SessionJournal = Pick<
   Journal,
-  'durable' | 'sessionPut' | 'sessionDelete' | 'inboundPut' | 'inboundDelete' | 'gather' | 'barrier' | 'barrierAll'
+  'durable' | 'gather' | 'barrier' | 'barrierAll' | `${'session' | 'subscription' | 'inbound'}${'Put' | 'Delete'}`
 >;
 
 /** The rules that have published one QoS 2 message, by remote filter. A hold tells if it was refused after all. */
@@ -17,7 +17,18 @@ export type Takers = Map<string, Hold | null>;
 /** Never expires; ends only with its bridge. */
 const ENDLESS = { expiresAt: Number.POSITIVE_INFINITY, expiryInterval: 0xffff_ffff, version: 5 } as const;
 
+/** Only the filter of a stored subscription is read back. */
+const NO_OPTIONS = {
+  qos: 0,
+  noLocal: false,
+  retainAsPublished: false,
+  retainHandling: 0,
+  subscriptionIdentifier: 0,
+} as const;
+
 export class RemoteSession {
+  /** The filters that the remote may have: each from its SUBSCRIBE until its UNSUBACK. */
+  readonly filters: Set<string>;
   private readonly key: string;
   private readonly journal: SessionJournal;
   private readonly inbound: Set<number>;
@@ -33,6 +44,7 @@ export class RemoteSession {
   constructor(key: string, journal: SessionJournal, restored: RestoredSession | null) {
     this.key = key;
     this.journal = journal;
+    this.filters = new Set(restored?.subscriptions.map(({ topicFilter }) => topicFilter));
     this.inbound = new Set(restored?.inbound);
     this.identity = restored?.session.username ?? null;
   }
@@ -49,6 +61,17 @@ export class RemoteSession {
     this.identity = identity;
     if (journal.durable) journal.sessionPut({ ...ENDLESS, clientId: key, username: identity });
     return resumed;
+  }
+
+  subscribing(topicFilter: string): void {
+    if (this.filters.has(topicFilter)) return;
+    this.filters.add(topicFilter);
+    if (this.journal.durable) this.journal.subscriptionPut(this.key, { ...NO_OPTIONS, topicFilter });
+  }
+
+  unsubscribed(topicFilter: string): void {
+    if (this.filters.delete(topicFilter) && this.journal.durable)
+      this.journal.subscriptionDelete(this.key, topicFilter);
   }
 
   has(packetId: number): boolean {
@@ -102,6 +125,7 @@ export class RemoteSession {
 
   /** Called when the bridge is removed. */
   forget(): void {
+    this.filters.clear();
     this.inbound.clear();
     this.takers.clear();
     this.identity = null;

@@ -18,7 +18,7 @@ import { type BridgeTrail, EchoFilter } from './loops.ts';
 import type { MqttBridgeOptions, MqttParts, MqttSubscription } from './options.ts';
 import type { LocalSide } from './receiver.ts';
 import { outcomeText, type RequestOutcome, type Requests } from './requests.ts';
-import type { Takers } from './session.ts';
+import type { RemoteSession, Takers } from './session.ts';
 import { TopicMapper } from './topic.ts';
 import { Transparent } from './transparent.ts';
 
@@ -47,6 +47,7 @@ export class Subscriptions implements LocalSide {
   private readonly warn: Log;
   private readonly requests: Requests;
   private readonly trail: BridgeTrail;
+  private readonly session: RemoteSession;
   private readonly labels: { readonly bridge: string; readonly type: 'mqtt' };
   private readonly source: string;
   private readonly transparent: Transparent | null;
@@ -58,15 +59,23 @@ export class Subscriptions implements LocalSide {
   private readonly ungranted = new Map<string, SubscriptionRequest>();
   /** All rules have been sent to the session that the remote keeps. */
   private subscribed = false;
-  /** Removed filters that the remote session may still have; each stays here until its UNSUBACK. */
-  private readonly removed = new Set<string>();
+  /** The filters of the session that are no longer wanted. */
+  private removed = new Set<string>();
 
-  constructor(options: MqttBridgeOptions, parts: MqttParts, warn: Log, requests: Requests, trail: BridgeTrail) {
+  constructor(
+    options: MqttBridgeOptions,
+    parts: MqttParts,
+    warn: Log,
+    requests: Requests,
+    trail: BridgeTrail,
+    session: RemoteSession,
+  ) {
     this.options = options;
     this.parts = parts;
     this.warn = warn;
     this.requests = requests;
     this.trail = trail;
+    this.session = session;
     this.labels = { bridge: options.name, type: 'mqtt' };
     this.source = `mqtt:${options.name}`;
     this.unmatched = parts.metrics.cell(BRIDGE_METRICS.unmatched, this.labels);
@@ -89,7 +98,7 @@ export class Subscriptions implements LocalSide {
     this.take(options);
     const wanted = new Set(options.subscription.map((rule) => rule.remoteTopic));
     for (const { options: rule } of before) if (!wanted.has(rule.remoteTopic)) this.unsubscribe(rule.remoteTopic);
-    if (online) this.subscribeAll();
+    if (online) this.subscribeAll(false);
   }
 
   /**
@@ -100,10 +109,10 @@ export class Subscriptions implements LocalSide {
   attach(resumed: boolean, echoing: boolean): void {
     this.echoes = echoing ? (this.echoes ?? new EchoFilter()) : null;
     this.echoes?.opened(resumed, this.parts.clock.mono());
-    if (!resumed || !this.subscribed || this.ungranted.size > 0) this.subscribeAll();
-    for (const topicFilter of this.removed) this.unsubscribe(topicFilter);
+    this.subscribeAll(resumed && this.subscribed && this.ungranted.size === 0);
     // Filters that a rule already covers are skipped.
     const ruled = (topicFilter: string): boolean => this.rules.some((rule) => rule.options.remoteTopic === topicFilter);
+    this.removed = new Set([...this.session.filters].filter((topicFilter) => !ruled(topicFilter)));
     this.transparent?.attach({
       subscribe: (topicFilter: string, qos: Qos) => {
         if (ruled(topicFilter)) return;
@@ -115,6 +124,8 @@ export class Subscriptions implements LocalSide {
         this.requests.flush();
       },
     });
+    // Last, so that a filter and its successor leave no gap.
+    for (const topicFilter of this.removed) this.unsubscribe(topicFilter);
   }
 
   /** Without a CONNACK (`wasOpen` false) the remote may have begun an empty session; in 3.1 it never says so. */
@@ -184,7 +195,7 @@ export class Subscriptions implements LocalSide {
     identifiers: readonly number[],
     takers: Takers | null,
   ): number | Deferred | null {
-    if (this.options.subProperties.identifier !== null) return null;
+    if (this.options.subProperties.identifier !== null || this.options.firstMatch === true) return null;
     let code: number | null = null;
     for (const identifier of identifiers) {
       const rule: SubscriptionRule | undefined = this.rules[identifier - 1];
@@ -277,11 +288,14 @@ export class Subscriptions implements LocalSide {
     this.subscribed = false;
   }
 
-  private subscribeAll(): void {
+  /** @param kept the remote has all subscriptions, so only those that fetch retained messages are repeated */
+  private subscribeAll(kept: boolean): void {
     this.subscribed = true;
     const { identifier } = this.options.subProperties;
     for (const [index, { options }] of this.rules.entries()) {
       const { remoteTopic: topicFilter, qos, retainAsPublished, retainHandling } = options;
+      // A session keeps nothing at QoS 0: only the retained messages tell what has changed meanwhile.
+      if (kept && !(options.stored ?? qos === 0)) continue;
       const noLocal = options.noLocal && !isShared(topicFilter); // [MQTT-3.8.3-4]
       this.subscribe({ topicFilter, qos, noLocal, retainAsPublished, retainHandling }, identifier ?? index + 1);
     }
@@ -295,6 +309,7 @@ export class Subscriptions implements LocalSide {
       what: `the subscription to ${JSON.stringify(topicFilter)}`,
       publishes: false,
       send: (connection, packetId) => {
+        this.session.subscribing(topicFilter);
         const lowered = { ...request, qos: Math.min(request.qos, this.options.maxQos) as Qos };
         const told = connection.identifiersAvailable ? identifier : 0;
         connection.send(subscribePacket(this.options, packetId, lowered, told));
@@ -323,7 +338,7 @@ export class Subscriptions implements LocalSide {
         connection.send({ type: UNSUBSCRIBE, packetId, topicFilters: [topicFilter], properties: null }),
       wanted: () => this.removed.has(topicFilter),
       done: (outcome) => {
-        if (outcome !== 'silent') this.removed.delete(topicFilter);
+        if (outcome !== 'silent' && this.removed.delete(topicFilter)) this.session.unsubscribed(topicFilter);
       },
     });
   }

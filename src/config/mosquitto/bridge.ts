@@ -55,7 +55,7 @@ export const BRIDGE: readonly Option[] = [
   bridge.carried('cleansession', 'flag', 'absent = the session is kept', { to: 'clean_start' }),
   bridge.lost('idle_timeout', 'int', 'goes with start_type lazy'),
   bridge.carried('keepalive_interval', 'int', '', { to: 'keepalive', max: 65535 }),
-  bridge.lost('local_cleansession', 'flag', 'cleansession decides whether queued messages are kept'),
+  bridge.carried('local_cleansession', 'flag', 'absent = as cleansession', { to: 'queue_offline' }),
   bridge.lost('local_clientid', 'text', 'a bridge has no client id on its own broker'),
   bridge.lost('local_password', 'text', 'a bridge does not log in on its own broker'),
   bridge.lost(
@@ -64,7 +64,7 @@ export const BRIDGE: readonly Option[] = [
     'a bridge does not log in on its own broker; it has the rights of the user mqtt_bridge',
   ),
   bridge.carried('notification_topic', 'text', '', { to: 'notifications.topic' }),
-  bridge.carried('notifications', 'flag', 'at the remote broker with QoS 0', { to: 'notifications' }),
+  bridge.carried('notifications', 'flag', '', { to: 'notifications' }),
   bridge.carried('notifications_local_only', 'flag', '', { to: 'notifications.local_only' }),
   bridge.carried('remote_clientid', 'text', 'absent = hostname.connection', { to: 'clientid', aliases: ['clientid'] }),
   bridge.carried('remote_password', 'text', '', { to: 'password', aliases: ['password'] }),
@@ -72,7 +72,7 @@ export const BRIDGE: readonly Option[] = [
   bridge.changed('restart_timeout', 'words', 'the maximum reconnect delay; delays start short and have jitter', {
     to: 'backoff_max',
   }),
-  bridge.carried('round_robin', 'flag', 'false: no return to the first address while another is connected', {
+  bridge.carried('round_robin', 'flag', 'the first address is tried first, but only after a lost connection', {
     to: 'hybrid_servers',
   }),
   bridge.changed('start_type', 'words', 'lazy and once run as automatic', { harmless: 'automatic' }),

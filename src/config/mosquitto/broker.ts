@@ -9,8 +9,8 @@ import type { ConversionDraft, Settings } from './draft.ts';
 import { words } from './lines.ts';
 
 /** mosquitto's default for in-flight messages per client and for the 5.0 Receive Maximum. */
-const INFLIGHT = 20;
-const QUEUED = 1000;
+export const INFLIGHT = 20;
+export const QUEUED = 1000;
 
 export function placeBroker(draft: ConversionDraft, root: BlockNode, report: Report): void {
   const { global, at } = draft;
@@ -56,6 +56,7 @@ function placeLimits(global: Settings, root: BlockNode, at: Position, report: Re
   if (!global.has('max_packet_size')) put(root, 'mqtt.max_packet_size', 0, at);
   const prefix = global.text('clientid_prefixes');
   if (prefix !== null) put(root, 'mqtt.clientid_prefix', prefix, line('clientid_prefixes'));
+  tellQueues(global, report);
   placeMemory(global, root, report);
   const clients = global.number('global_max_clients');
   if (clients !== null && clients >= 0) {
@@ -63,6 +64,17 @@ function placeLimits(global: Settings, root: BlockNode, at: Position, report: Re
     const message = 'is mqtt.max_sessions, which counts clients and kept sessions; one more is refused, not closed';
     report.change(line('global_max_clients'), 'global_max_clients', message);
   }
+}
+
+function tellQueues(global: Settings, report: Report): void {
+  const tell = (key: string, message: string): void => {
+    const line = global.line(key);
+    if (line !== undefined) report.change(line.at, key, message);
+  };
+  if (global.flag('queue_qos0_messages') === true)
+    tell('queue_qos0_messages', 'QoS 0 messages count against the limits of a queue, and a restart loses them');
+  if ((global.number('max_queued_bytes') ?? 0) > 0)
+    tell('max_queued_bytes', 'counts topics and overhead as well as payloads, so fewer messages fit');
 }
 
 /** mosquitto's per-listener default. */

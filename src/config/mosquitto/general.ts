@@ -61,8 +61,11 @@ export const GENERAL: readonly Option[] = [
   }),
   global.carried('max_keepalive', 'int', '', { to: 'mqtt.max_keepalive', min: 0, max: 65535 }),
   global.carried('max_packet_size', 'int', '', { to: 'mqtt.max_packet_size', min: 20, max: 2 ** 31 - 1 }),
-  global.carried('max_queued_bytes', 'int', '', { to: 'mqtt.max_mqueue_bytes' }),
-  global.carried('max_queued_messages', 'int', '', { to: 'mqtt.max_mqueue_len' }),
+  global.changed('max_queued_bytes', 'int', 'counts topics and overhead too', {
+    to: 'mqtt.max_mqueue_bytes, queue.max_size of bridges',
+    harmless: '0',
+  }),
+  global.carried('max_queued_messages', 'int', '', { to: 'mqtt.max_mqueue_len, max_send_queue_len of bridges' }),
   global.changed('memory_limit', 'int', 'limits the data queued for clients, not the whole process', {
     to: 'mqtt.memory_budget',
     harmless: '0',
@@ -76,7 +79,10 @@ export const GENERAL: readonly Option[] = [
   global.carried('persistence_location', 'text', 'no effect by itself', { to: 'persistence.path' }),
   global.carried('persistent_client_expiration', 'words', '', { to: 'mqtt.max_session_expiry' }),
   global.cosmetic('pid_file', 'text', 'the service manager tracks the process'),
-  global.carried('queue_qos0_messages', 'flag', '', { to: 'mqtt.queue_qos0' }),
+  global.changed('queue_qos0_messages', 'flag', 'they count against the limits, and a restart loses them', {
+    to: 'mqtt.queue_qos0, retry_qos_0 of bridges',
+    harmless: 'false',
+  }),
   global.carried('retain_available', 'flag', '', { to: 'mqtt.retain_available' }),
   global.lost('retain_expiry_interval', 'int', 'retained messages stay until they are replaced or expire', {
     since: '2.1',

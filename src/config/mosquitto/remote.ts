@@ -1,17 +1,22 @@
-// Converts the bridges of a mosquitto.conf to bridges.mqtt. Called by mosquitto.ts with a draft; fills the tree and the
-// report. TLS is preserved, the same session is used on every start, and a topic line's QoS is a maximum. Sources:
-// mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
-import type { Position } from '../problem.ts';
+// Converts the bridges of a mosquitto.conf to bridges.mqtt. TLS is preserved, and the same session is used on every
+// start. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
 import type { Report } from '../report.ts';
-import { append, child, listOf, put } from '../text/grow.ts';
+import { child, listOf, put } from '../text/grow.ts';
 import { type BlockNode, blockNode, FORBIDDEN_KEY, MAX_KEY } from '../text/node.ts';
-import { checkTopicFilter } from '../values.ts';
+import { INFLIGHT, QUEUED } from './broker.ts';
 import type { BridgeDraft, ConversionDraft, Settings } from './draft.ts';
 import { type Line, words } from './lines.ts';
 import { placeCiphers, placeVersion, seconds } from './place.ts';
+import { placeTopics } from './topics.ts';
 
 /** mosquitto exempts its own bridges from the ACL file. */
 const NEEDS_RIGHTS = 'incoming messages need rights: add "user mqtt_bridge" and "topic write #" to the acl_file';
+
+/** Limits on which mosquitto closes the connection of its own bridge. */
+const RECONNECTS = [
+  ['retain_available', 'publishes an incoming retained message without RETAIN'],
+  ['max_packet_size', 'drops a larger incoming message'],
+];
 
 export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: string, report: Report): void {
   for (const bridge of draft.bridges) {
@@ -23,22 +28,34 @@ export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: 
     placeServers(bridge, block, report);
     placeClient(bridge, block, hostname, report);
     placeSession(bridge, block, draft.global, report);
-    placeTopics(bridge, block, report);
+    placeTopics(bridge, block, draft.global, report);
+    placeQueue(bridge, block, draft.global, report);
     placeNotices(bridge, block);
     placeStart(bridge.settings, report);
     tellMissing(bridge, report);
     const auth = root.fields.get('auth')?.value;
-    if (block.fields.has('subscription') && auth?.kind === 'block' && auth.fields.has('acl_file'))
-      report.change(bridge.at, 'connection', NEEDS_RIGHTS);
+    const source = draft.global.line('check_retain_source');
+    if (source !== undefined && draft.global.flag(source.key) === true)
+      report.change(source.at, source.key, `mosquitto may withhold what ${bridge.name} retains; here it is delivered`);
+    if (!block.fields.has('subscription')) continue;
+    if (auth?.kind === 'block' && auth.fields.has('acl_file')) report.change(bridge.at, 'connection', NEEDS_RIGHTS);
+    for (const [key, text] of RECONNECTS) {
+      const line = draft.global.line(key);
+      if (line !== undefined && draft.global.flag(key) !== true)
+        report.change(line.at, key, `${bridge.name} ${text}; mosquitto reconnects the bridge`);
+    }
   }
 }
 
 /** Reports default behaviour of mosquitto's bridges that ours lack. */
 function tellMissing({ settings, at }: BridgeDraft, report: Report): void {
   const several = words(settings.text('address') ?? '').length > 1;
-  if (!several || settings.flag('round_robin') === true) return;
-  const message = 'it stays with an address that works, and does not go back to the first one (round_robin false)';
-  report.change(at, 'connection', message);
+  if (!several) return;
+  const message =
+    settings.flag('round_robin') === true
+      ? 'after a lost connection the first address is tried first, not the next one'
+      : 'it stays with an address that works, and does not go back to the first one (round_robin false)';
+  report.change((settings.line('round_robin') ?? settings.line('address'))?.at ?? at, 'connection', message);
 }
 
 // ---- where to, and how
@@ -130,6 +147,11 @@ function placeClient({ settings, at, name }: BridgeDraft, block: BlockNode, host
     const number = VERSIONS.get(words(version.value)[0]);
     if (number === undefined) report.invalid(version.at, version.key, 'mqttv31, mqttv311 or mqttv50 expected');
     else put(block, 'proto_ver', number, version.at);
+    if (number === 5) {
+      // mosquitto adds no User Property to the messages that it forwards.
+      put(block, 'loop_guard', false, version.at);
+      report.change(version.at, version.key, 'does not fall back to 3.1.1 if the remote broker lacks MQTT 5');
+    }
   }
   const id = settings.line('remote_clientid');
   put(block, 'clientid', id?.value ?? `${hostname}.${name}`, id?.at ?? at);
@@ -147,7 +169,10 @@ function placeClient({ settings, at, name }: BridgeDraft, block: BlockNode, host
     if (line !== undefined) put(block, to, line.value, line.at);
   }
   const bind = settings.line('bridge_bind_address');
-  if (bind !== undefined) put(block, 'tcp.bind_interface', bind.value, bind.at);
+  if (bind !== undefined) {
+    put(block, 'tcp.bind_interface', bind.value, bind.at);
+    report.change(bind.at, bind.key, "applies here; Debian's build of mosquitto 2.0 ignores it");
+  }
   const marked = settings.line('try_private');
   if (marked !== undefined) put(block, 'no_local_v4', settings.flag('try_private') === true, marked.at);
 }
@@ -177,7 +202,6 @@ function placeStart(settings: Settings, report: Report): void {
 }
 
 const RESTART_SECONDS = 30;
-const QUEUED = 1000;
 
 function placeSession({ settings, at }: BridgeDraft, block: BlockNode, global: Settings, report: Report): void {
   const clean = settings.line('cleansession');
@@ -196,7 +220,9 @@ function placeSession({ settings, at }: BridgeDraft, block: BlockNode, global: S
   else put(block, 'backoff_max', text ?? `${RESTART_SECONDS}s`, restart?.at ?? at);
   if (restart !== undefined)
     report.change(restart.at, restart.key, `is backoff_max: pauses begin short and grow to ${text ?? restart.value}`);
-  put(block, 'max_send_queue_len', Math.max(0, global.number('max_queued_messages') ?? QUEUED), at);
+  // Only a window below the default is a deliberate limit; otherwise ours adapts to the remote.
+  const inflight = global.number('max_inflight_messages') ?? 0;
+  if (inflight > 0 && inflight < INFLIGHT) put(block, 'max_inflight', inflight, at);
   for (const [from, to] of [
     ['bridge_receive_maximum', 'conn_properties.receive_maximum'],
     ['bridge_session_expiry_interval', 'conn_properties.session_expiry_interval'],
@@ -206,77 +232,17 @@ function placeSession({ settings, at }: BridgeDraft, block: BlockNode, global: S
   }
 }
 
-// ---- topics
-
-interface BridgeTopic {
-  readonly at: Position;
-  readonly pattern: string;
-  readonly direction: string;
-  readonly qos: number;
-  readonly local: string;
-  readonly remote: string;
-}
-
-function placeTopics({ settings, at, name, topics }: BridgeDraft, block: BlockNode, report: Report): void {
-  if (topics.length === 0) report.invalid(at, 'connection', `${name} has no topic`);
-  for (const line of topics) {
-    const topic = parseTopic(line, report);
-    if (topic === null) continue;
-    if (topic.direction !== 'in') append(block, 'forwards', forwardOf(topic, settings), line.at);
-    if (topic.direction !== 'out') append(block, 'subscription', subscriptionOf(topic, settings), line.at);
-  }
-}
-
-/** `"a b"` is one word, `""` an empty one; any later word that starts with # begins a comment. */
-function topicWords(value: string): string[] {
-  const quoted = /^"([^"]+)"(.*)$/.exec(value);
-  const found = quoted === null ? words(value) : [quoted[1], ...words(quoted[2].trim())];
-  const end = found.findIndex((word, i) => i > 0 && word.startsWith('#'));
-  return (end < 0 ? found : found.slice(0, end)).map((word) => (word === '""' ? '' : word));
-}
-
-/** Null after a problem. */
-function parseTopic({ at, key, value }: Line, report: Report): BridgeTopic | null {
-  const wrong = (message: string): null => {
-    report.invalid(at, key, message);
-    return null;
-  };
-  const [pattern, way = 'out', level = '0', local = '', remote = ''] = topicWords(value);
-  const direction = way.toLowerCase();
-  if (!['out', 'in', 'both'].includes(direction)) return wrong(`${way} is not a direction: out, in or both`);
-  const qos = Number.parseInt(level, 10) || 0;
-  if (qos < 0 || qos > 2) return wrong('QoS 0, 1 or 2 expected');
-  if (pattern === '' && (local === '' || remote === '')) return wrong('an empty topic needs both prefixes');
-  for (const prefix of [local, remote]) if (/[#+]/.test(prefix)) return wrong('a prefix must not contain wildcards');
-  for (const prefix of [local, remote]) {
-    const bad = checkTopicFilter(prefix + pattern);
-    if (bad !== null) return wrong(bad);
-  }
-  return { at, pattern, direction, qos, local, remote };
-}
-
-function ruleOf(topic: BridgeTopic, from: 'local' | 'remote'): BlockNode {
-  const rule = blockNode(topic.at);
-  const { pattern } = topic;
-  const [here, there] = [topic.local + pattern, topic.remote + pattern];
-  const isSame = here === there;
-  put(rule, 'local_topic', from === 'remote' && isSame ? '' : here, topic.at);
-  put(rule, 'remote_topic', from === 'local' && isSame ? '' : there, topic.at);
-  return rule;
-}
-
-function forwardOf(topic: BridgeTopic, settings: Settings): BlockNode {
-  const rule = ruleOf(topic, 'local');
-  put(rule, 'max_qos', topic.qos, topic.at);
-  put(rule, 'stored', true, topic.at);
-  const retain = settings.line('bridge_outgoing_retain');
-  if (retain !== undefined && settings.flag('bridge_outgoing_retain') === false) put(rule, 'retain', false, retain.at);
-  return rule;
-}
-
-function subscriptionOf(topic: BridgeTopic, settings: Settings): BlockNode {
-  const rule = ruleOf(topic, 'remote');
-  put(rule, 'qos', topic.qos, topic.at);
-  if (settings.text('bridge_protocol_version')?.startsWith('mqttv50')) put(rule, 'retain_as_published', true, topic.at);
-  return rule;
+/** In mosquitto a bridge is also a local client, so the limits of sessions apply to its queue. */
+function placeQueue({ settings, at, name }: BridgeDraft, block: BlockNode, global: Settings, report: Report): void {
+  put(block, 'max_send_queue_len', Math.max(0, global.number('max_queued_messages') ?? QUEUED), at);
+  const bytes = global.number('max_queued_bytes') ?? 0;
+  if (bytes > 0) put(block, 'queue.max_size', bytes, at);
+  if (global.flag('queue_qos0_messages') === true) put(block, 'retry_qos_0', true, at);
+  if (settings.flag('local_cleansession') ?? settings.flag('cleansession')) put(block, 'queue_offline', false, at);
+  const limit = global.line('max_queued_messages');
+  if (limit === undefined || (global.number(limit.key) ?? 0) <= 0 || !block.fields.has('forwards')) return;
+  const message =
+    `when the queue of ${name} is full, publishers wait until the remote broker has been away for 5 s; ` +
+    'queue.overflow = drop_newest drops at once, as mosquitto does';
+  report.change(limit.at, limit.key, message);
 }

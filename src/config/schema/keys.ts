@@ -65,7 +65,7 @@ function given(node: ScalarNode, secret: boolean | undefined): string {
   return `, not ${node.quoted ? JSON.stringify(node.text) : node.text}`;
 }
 
-const TRUE = new Set(['true', 'yes', 'on', '1']);
+export const TRUE: ReadonlySet<string> = new Set(['true', 'yes', 'on', '1']);
 const FALSE = new Set(['false', 'no', 'off', '0']);
 
 export function flag(options: Common<boolean> & { readonly default: boolean }): Key<boolean>;

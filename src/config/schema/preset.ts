@@ -4,6 +4,7 @@
 import { type BlockNode, type Member, type Node, textNode } from '../text/node.ts';
 import { parseSize } from '../values.ts';
 import type { Key } from './key.ts';
+import { TRUE } from './keys.ts';
 
 interface Preset {
   /** The bridge types it supports; others are refused. */
@@ -97,27 +98,47 @@ export function withRemotePreset<T>(key: Key<T>): Key<T> {
     ...key,
     read(node, path, sink) {
       const name = presetOf(node, REMOTE_PRESETS);
-      return key.read(name === null ? node : withDefaults(node, REMOTE_PRESETS[name]), path, sink);
+      return key.read(name === null || node.kind !== 'block' ? node : remoteFilled(node, name), path, sink);
     },
   };
 }
 
+/** Seconds; the most that AWS IoT Core and Event Grid grant by default. */
+const SESSION_EXPIRY = '3600';
+const WITHOUT_SYS = ['aws-iot', 'azure-event-grid'];
+
+function remoteFilled(node: BlockNode, name: string): BlockNode {
+  let whole = withDefaults(node, REMOTE_PRESETS[name]);
+  // Commands must outlast an outage. Under a random client id, a kept session would never be resumed.
+  if (textOf(node, 'clientid') !== '' && !TRUE.has(textOf(node, 'clean_start'))) {
+    whole = withDefaults(whole, { clean_start: 'false' });
+    whole = withInner(whole, 'conn_properties', { session_expiry_interval: SESSION_EXPIRY });
+  }
+  const notifications = node.fields.get('notifications')?.value;
+  if (WITHOUT_SYS.includes(name) && notifications?.kind === 'block' && textOf(notifications, 'topic') === '')
+    whole = withInner(whole, 'notifications', { local_only: 'true' });
+  return whole;
+}
+
+/** In lower case; "" if the key is not set. */
+function textOf({ fields }: BlockNode, name: string): string {
+  const value = fields.get(name)?.value;
+  return value?.kind === 'scalar' && value.value !== null ? value.text.toLowerCase() : '';
+}
+
 function presetOf(node: Node, presets: object): string | null {
   if (node.kind !== 'block') return null;
-  const value = node.fields.get('preset')?.value;
-  const name = value?.kind === 'scalar' ? value.text.toLowerCase() : '';
+  const name = textOf(node, 'preset');
   return Object.hasOwn(presets, name) ? name : null;
 }
 
 function filled(node: BlockNode, preset: Preset, known: object): BlockNode {
   const bridge = Object.fromEntries(Object.entries(preset.bridge).filter(([name]) => Object.hasOwn(known, name)));
-  const whole = withDefaults(node, bridge);
+  let whole = withDefaults(node, bridge);
+  const spool = whole.fields.get('spool')?.value;
+  if (preset.queue !== undefined && !(spool?.kind === 'scalar' && parseSize(spool.text) === 0))
+    whole = withInner(whole, 'queue', preset.queue);
   const fields = new Map(whole.fields);
-  const spool = fields.get('spool')?.value;
-  if (preset.queue !== undefined && !(spool?.kind === 'scalar' && parseSize(spool.text) === 0)) {
-    const queue = fields.get('queue') ?? { at: node.at, value: { ...node, fields: new Map() } };
-    fields.set('queue', { ...queue, value: withDefaults(queue.value, preset.queue) });
-  }
   for (const rules of ['forwards', 'subscription'] as const) {
     const member = fields.get(rules);
     if (member?.value.kind !== 'list') continue;
@@ -125,6 +146,12 @@ function filled(node: BlockNode, preset: Preset, known: object): BlockNode {
     fields.set(rules, { ...member, value: { ...member.value, items } });
   }
   return { ...whole, fields };
+}
+
+/** Applies defaults to the block `name`, which is created if it is missing. */
+function withInner(node: BlockNode, name: string, defaults: Readonly<Record<string, string>>): BlockNode {
+  const inner = node.fields.get(name) ?? { at: node.at, value: { ...node, fields: new Map() } };
+  return { ...node, fields: new Map(node.fields).set(name, { ...inner, value: withDefaults(inner.value, defaults) }) };
 }
 
 function withDefaults<N extends Node>(node: N, defaults: Readonly<Record<string, string>>): N {

@@ -55,6 +55,11 @@ export const MQTT_SUBSCRIPTION = block(
     }),
     qos: QOS('QoS of the subscription.'),
     retain: flag({ default: null, text: 'RETAIN flag; absent = as received.', example: false }),
+    stored: flag({
+      default: null,
+      text: 'Subscribe again in a kept session too, to get the retained messages. Absent = only at QoS 0.',
+      example: true,
+    }),
     retain_as_published: flag({ default: false, text: 'Retain As Published (MQTT 5).' }),
     retain_handling: digit([0, 1, 2], { default: 0, text: 'Retain Handling (MQTT 5).' }),
     nolocal: flag({ default: true, text: 'No Local (MQTT 5): excludes messages sent by this bridge.' }),
@@ -127,6 +132,7 @@ const BRIDGE = block(
     backoff_max: duration({ default: '5s', min: 100, text: 'Longest delay between two attempts to connect.' }),
     clean_start: flag({ default: true, text: 'Start a clean session at the remote broker.' }),
     transparent: flag({ default: false, text: 'Also make the subscriptions of local clients at the remote broker.' }),
+    queue_offline: flag({ default: true, text: 'Queue messages while the remote broker is unreachable.' }),
     retry_qos_0: flag({ default: false, text: 'Keep QoS 0 messages while the remote broker is unreachable.' }),
     no_local_v4: flag({
       default: true,
@@ -260,6 +266,7 @@ const BRIDGE = block(
     ),
     forwards: list(MQTT_FORWARD, { text: 'Rules for messages sent to the remote broker.' }),
     subscription: list(MQTT_SUBSCRIPTION, { text: 'Rules for messages received from the remote broker.' }),
+    first_match: flag({ default: false, text: 'Apply only the first matching rule to a message.' }),
     sub_properties: block(
       {
         identifier: int({ default: null, min: 1, max: 268_435_455, text: 'Subscription Identifier.', example: 1 }),

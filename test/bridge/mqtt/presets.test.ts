@@ -1,5 +1,7 @@
 // The presets of MQTT bridges: their defaults, the topics they take, SAS tokens, and NanoMQ's blocks that map to them.
 import { describe, expect, test } from 'vitest';
+import { connectPacket } from '../../../src/bridge/mqtt/connect.ts';
+import { remoteNotification } from '../../../src/bridge/mqtt/notifications.ts';
 import { credentialsOf, dialectOf } from '../../../src/bridge/mqtt/presets.ts';
 import { readMqttBridge } from '../../../src/config/documents.ts';
 import { REMOTE_PRESET_NAMES } from '../../../src/config/schema/preset.ts';
@@ -26,6 +28,48 @@ test.each(REMOTE_PRESET_NAMES.slice(1))("the console's form for %s gives the pre
   const { protoVer, maxQos, backoffMaxMs, maxMessageRate } = own;
   const value = { preset, protoVer, maxQos, backoffMaxMs, maxMessageRate };
   expect(readMqttBridge('a', JSON.parse(JSON.stringify(document)), null)).toMatchObject({ ok: true, value });
+});
+
+function bridgeWith(keys: string) {
+  return { ...config(`bridges.mqtt.a { server = "mqtts://h", ${keys} }`).bridges.mqtt[0], type: 'mqtt' as const };
+}
+
+test.each([
+  ['clientid = d', false, 3600],
+  ['clientid = d, clean_start = false', false, 3600],
+  ['clientid = d, conn_properties { session_expiry_interval = 60 }', false, 60],
+  ['clientid = d, clean_start = on', true, undefined],
+  ['username = u', true, undefined],
+])('a preset with %s has clean start %s and the expiry %s', (keys, clean, expiry) => {
+  const { cleanStart, properties } = connectPacket(bridgeWith(`preset = aws-iot, ${keys}`), 'd', 1000, false);
+  expect([cleanStart, properties?.sessionExpiryInterval]).toEqual([clean, expiry]);
+});
+
+test.each([
+  ['azure-iot-hub', 'notifications {}', 'devices/d/messages/events/topic=%24SYS%2Fbroker%2Fconnection%2Fd%2Fstate'],
+  ['azure-iot-hub', 'notifications.topic = up', 'devices/d/messages/events/topic=up'],
+  ['aws-iot', 'notifications {}', undefined],
+  ['aws-iot', 'notifications.topic = "$state"', undefined],
+  ['aws-iot', 'notifications.topic = up', 'up'],
+  ['azure-event-grid', 'notifications {}', undefined],
+  ['nats', 'notifications.topic = "a b"', undefined],
+  ['rabbitmq', 'notifications {}', '$SYS/broker/connection/d/state'],
+])('%s with %s sends its state and its will to %s', (preset, keys, topic) => {
+  const options = bridgeWith(`preset = ${preset}, clientid = d, ${keys}`);
+  const { will } = connectPacket(options, 'd', 1000, false);
+  expect([remoteNotification(options, 'd', true)?.topic, will?.topicName]).toEqual([topic, topic]);
+});
+
+test.each([
+  ['azure-iot-hub', 'gone', { topicName: 'devices/d/messages/events/topic=gone', qos: 1 }, 0],
+  ['aws-iot', 'gone', { topicName: 'gone', qos: 1 }, 0],
+  ['aws-iot', '$gone', null, 1],
+])('%s adapts a will to %s, or leaves it out with a warning', async (preset, topic, will, warnings) => {
+  const b = new MqttBench(bridgeWith(`preset = ${preset}, clientid = d, will { topic = "${topic}", qos = 2 }`));
+  b.bridge.take();
+  await b.bridge.start();
+  expect((await b.call()).connect).toMatchObject({ will });
+  expect(b.lines.filter(({ id }) => id === 'MQB-REFUSED')).toHaveLength(warnings);
 });
 
 test.each([

@@ -22,7 +22,7 @@ test.each([
   const got: string[] = [];
   await near.on('message', (_topic, payload) => got.push(payload.toString())).subscribeAsync('raw');
   const { socket } = await peerOf(gateway, type, 'n', protocol);
-  onTestFinished(() => socket.close(0));
+  onTestFinished(() => socket.stop(0));
   const encoding = rule.includes('base64') ? 'base64' : 'utf8';
   await sendAll(socket, BODIES.length, (i) => Buffer.from(Buffer.from(BODIES[i]).toString(encoding)));
   await expect.poll(() => got).toEqual(BODIES);

@@ -115,6 +115,10 @@ export const BRIDGE_KEYS: Readonly<Record<string, string>> = {
   'Longest delay between two attempts to connect.': '两次连接尝试之间的最长延迟。',
   'Start a clean session at the remote broker.': '在远端代理以新会话开始。',
   'Also make the subscriptions of local clients at the remote broker.': '也在远端代理进行本地客户端的订阅。',
+  'Queue messages while the remote broker is unreachable.': '远端 Broker 不可达时将消息排队。',
+  'Apply only the first matching rule to a message.': '对一条消息只应用第一条匹配的规则。',
+  'Subscribe again in a kept session too, to get the retained messages. Absent = only at QoS 0.':
+    '在保留的会话中也重新订阅，以获取保留消息。未设置 = 仅在 QoS 0 时。',
   'Keep QoS 0 messages while the remote broker is unreachable.': '远端代理不可达时保留 QoS 0 消息。',
   'With MQTT 5: mark forwarded messages (User Property tidegate-via), and do not forward messages that carry this mark.':
     'MQTT 5：给转发的消息加标记（User Property tidegate-via），且不转发带有此标记的消息。',
