@@ -4,8 +4,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 CONF ?= etc/tidegate.conf
-# Seconds for each fuzz target, and options or names of targets, e.g. FUZZ="--keep packet".
-FUZZ_SECONDS ?= 30
+# Options or names of fuzz targets, e.g. FUZZ="--scale 20 --keep packet".
 FUZZ ?=
 # Minutes of `make churn`.
 MINUTES ?= 10
@@ -76,8 +75,8 @@ newcomer: ## a newcomer's first ten minutes: a fresh clone, make start, the sess
 	scripts/test/newcomer.sh
 
 ##@ Search for faults
-fuzz: setup ## coverage-guided fuzzing of every decoder, FUZZ_SECONDS=30 each
-	npx tsx test/fuzz/run.ts --seconds $(FUZZ_SECONDS) $(FUZZ)
+fuzz: setup ## coverage-guided fuzzing of every decoder: FUZZ="--scale 10 --seed N" searches longer
+	npx tsx test/fuzz/run.ts $(FUZZ)
 
 model: setup ## random client scripts against a model broker: MODEL="--scripts 2000 --seed N", or "--mosquitto"
 	npx tsx test/model/run.ts $(MODEL)

@@ -1,9 +1,14 @@
-// Lines to a descriptor: src/base/line-writer.ts. /dev/full is a full disk, a FIFO a reader that may be slow.
-import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs';
+// Lines to a descriptor: src/base/line-writer.ts. /dev/full is a full disk.
+import { existsSync, fstatSync, mkdtempSync, openSync, readFileSync, rmSync, write } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { LineWriter } from '../../src/base/line-writer.ts';
+
+vi.mock('node:fs', async (original) => {
+  const fs = await original<typeof import('node:fs')>();
+  return { ...fs, write: vi.fn(fs.write) };
+});
 
 const folder = mkdtempSync(path.join(os.tmpdir(), 'tidegate-lines-'));
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
@@ -19,8 +24,9 @@ describe('LineWriter', () => {
     }
     await vi.waitFor(() => expect(readFileSync(file, 'utf8').split('\n')).toHaveLength(1001), 30_000);
     expect(readFileSync(file, 'utf8')).toBe(Array.from({ length: 1000 }, (_, n) => `${n}\n`).join(''));
+    await writer.idle();
     writer.end();
-    await vi.waitFor(() => expect(() => closeSync(fd)).toThrow('EBADF'), 30_000);
+    expect(() => fstatSync(fd)).toThrow('EBADF');
   });
 
   it('loses lines beyond its bound and says so once', () => {
@@ -44,14 +50,20 @@ describe('LineWriter', () => {
     writer.end();
   });
 
-  it.skipIf(!existsSync('/dev/full'))('keeps writing after a failure', async () => {
-    const told: string[] = [];
-    const writer = new LineWriter(openSync('/dev/full', 'w'), 5, (text) => told.push(text));
+  it('keeps writing after a failure, which it counts and then forgets', async () => {
+    const file = path.join(folder, 'failing');
+    const lost = { value: 0 };
+    const writer = new LineWriter(openSync(file, 'w'), 5, () => {}, lost);
+    const full = (...args: unknown[]): void =>
+      void setImmediate(args.at(-1) as (error: Error) => void, new Error('ENOSPC'));
+    vi.mocked(write).mockImplementationOnce(full);
     writer.write('one\n');
-    await vi.waitFor(() => expect(told).toHaveLength(1), 30_000);
-    // The failed line is forgotten: there is room for the next one.
+    await writer.idle();
+    expect([writer.problem, lost.value]).toEqual(['ENOSPC', 1]);
+    // Only fits if the failed line no longer counts as waiting.
     writer.write('two\n');
-    expect(told).toHaveLength(1);
+    await writer.idle();
+    expect([writer.problem, lost.value, readFileSync(file, 'utf8')]).toEqual([null, 1, 'two\n']);
     writer.end();
   });
 });

@@ -2,19 +2,14 @@
 import { describe, expect, test } from 'vitest';
 import { LinearPattern, StepBudget, statesOf, TextTooLong } from '../../src/base/linear-pattern.ts';
 import { compilePattern } from '../../src/config/pattern.ts';
+import { benchLimit } from '../harness/timing.ts';
+
+const MOST_STEPS = 500_000;
 
 function compiled(source: string): LinearPattern {
   const pattern = compilePattern(source, false);
   if (!(pattern instanceof LinearPattern)) throw new Error(String(pattern));
   return pattern;
-}
-
-/** Processor time of this process in milliseconds. */
-function busyMs(work: () => void): number {
-  const from = process.cpuUsage();
-  work();
-  const { user, system } = process.cpuUsage(from);
-  return (user + system) / 1000;
 }
 
 describe('a pattern', () => {
@@ -25,19 +20,14 @@ describe('a pattern', () => {
     `^${'a?'.repeat(400)}$`,
     '(a|aa|aaa|aaaa){100}b',
     'a*a*a*a*a*a*a*a*b',
-  ])('%s takes bounded time on any text of 64 KB, or does not read it', (source) => {
+  ])('%s reads a text only if that takes a bounded number of steps', (source) => {
     const pattern = compiled(source);
-    const read = (text: string): void => {
-      try {
-        pattern.test(text);
-      } catch (error) {
-        if (!(error instanceof TextTooLong)) throw error;
-      }
-    };
-    read('x');
-    const longest = 'a'.repeat(Math.min(pattern.most, 65_535));
-    expect(busyMs(() => read(longest))).toBeLessThan(1000);
-    expect(busyMs(() => read('a'.repeat(65_535)))).toBeLessThan(1000);
+    // The engine takes a step for each state and character.
+    expect(pattern.most * statesOf(source)).toBeLessThanOrEqual(MOST_STEPS);
+    const before = performance.now();
+    pattern.test('a'.repeat(Math.min(pattern.most, 65_535)));
+    benchLimit(performance.now() - before, 1000);
+    expect(() => pattern.test('a'.repeat(pattern.most + 1))).toThrow(TextTooLong);
   });
 
   test.each(['^dev-[0-9]+$', '^(?:plant)-[a-z0-9]{4}$', '^sensor-', '^[A-Za-z0-9+/=]+$'])(

@@ -1,12 +1,14 @@
 // Fuzz target: an MQTT bridge against a remote broker that lies. It stops acknowledging, acknowledges twice, with the
 // wrong packet or for ids it never got, refuses, closes at any point, and comes back with other limits or a session
 // that it does not have. Invariants: the limits of each CONNACK are kept; once the remote behaves, every message has
-// been acknowledged by it or is counted as dropped, and the spool is empty. Only a connection with Maximum QoS 0 may
-// lose messages as it closes.
+// been acknowledged by it or is counted as dropped, and the spool is empty. The only exceptions are messages
+// that were written at QoS 0 to a connection that then closed.
 import assert from 'node:assert/strict';
+import { parser } from 'mqtt-packet';
 import type { AckPacket } from '../../src/mqtt/packet.ts';
 import { DISCONNECT, PINGREQ, PINGRESP, PUBACK, PUBCOMP, PUBREC, PUBREL, SUBACK } from '../../src/mqtt/packet-type.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
+import type { Connection } from '../../src/transport/transport.ts';
 import type { FuzzTarget } from '../harness/fuzz.ts';
 import { MqttBench, mqttForward, mqttSubscription, type Received, type RemoteCall } from '../harness/mqtt-remote.ts';
 import { encodeAny } from '../harness/packets.ts';
@@ -20,7 +22,7 @@ const LIMITS: Properties = { receiveMaximum: 2, maximumPacketSize: 150, retainAv
 /** The remote's records across all its connections. */
 interface Memory {
   readonly payloadsById: Map<number, string>;
-  /** Payloads that it has acknowledged, or received at QoS 0. */
+  /** Payloads that it has acknowledged, or that were written to it at QoS 0. */
   readonly taken: Set<string>;
 }
 
@@ -30,7 +32,7 @@ class Liar {
   /** Unanswered messages and PUBREL ids. */
   private open: Received[] = [];
   private readonly released: number[] = [];
-  readonly limits: Properties | null;
+  private readonly limits: Properties | null;
   private readonly memory: Memory;
 
   constructor(call: RemoteCall, limits: Properties | null, memory: Memory) {
@@ -52,8 +54,7 @@ class Liar {
       // Before 5.0, an overdue QoS 1 message may be sent again on the same connection.
       if (call.version < 5 && message.dup && message.qos === 1 && first?.payload === message.payload) continue;
       assert(first === undefined, 'a packet id is in use twice');
-      if (message.qos === 0) this.memory.taken.add(message.payload);
-      else {
+      if (message.qos > 0) {
         this.memory.payloadsById.set(message.packetId, message.payload);
         open.push(message);
       }
@@ -98,6 +99,18 @@ class Liar {
   }
 }
 
+/** Adds the payloads that the bridge writes at QoS 0, whether or not the connection lasts until they are read. */
+function noteQos0(connection: Connection, protocolVersion: 4 | 5, taken: Set<string>): void {
+  const written = parser({ protocolVersion }).on('packet', (packet) => {
+    if (packet.cmd === 'publish' && packet.qos === 0) taken.add(packet.payload.toString());
+  });
+  const write = connection.write.bind(connection);
+  connection.write = (bytes, done) => {
+    written.parse(Buffer.from(bytes));
+    write(bytes, done);
+  };
+}
+
 export const target: FuzzTarget = {
   async once(random) {
     const protoVer = random.pick([4, 5] as const);
@@ -109,6 +122,7 @@ export const target: FuzzTarget = {
     );
     const taken = new Set<string>();
     const memory = { taken, payloadsById: new Map<number, string>() };
+    bench.onDial = (connection) => noteQos0(connection, protoVer, taken);
     const answer = async (honest: boolean): Promise<Liar> => {
       await bench.clock.advanceAsync(1000);
       const limits = honest ? null : someOf(protoVer, random, { ...LIMITS, maximumQos: random.below(2) });
@@ -121,14 +135,8 @@ export const target: FuzzTarget = {
     void bench.bridge.start();
     let liar = await answer(false);
     let sent = 0;
-    /** The messages before this one may have been written at QoS 0 into a closing connection. */
-    let promised = 0;
-    const reconnect = (honest: boolean): Promise<Liar> => {
-      if (liar.limits?.maximumQos === 0) promised = sent;
-      return answer(honest);
-    };
     for (let step = 0, kind = 1; kind !== 0 && step < MOST_STEPS; step++, kind = random.below(40)) {
-      if (liar.call.closed) liar = await reconnect(false);
+      if (liar.call.closed) liar = await answer(false);
       else if (kind < 16)
         bench.publish('up/a', `${sent++}`.padEnd(random.pick([1, 1, 200])), random.pick([1, 2] as const), kind === 2);
       else if (kind < 32) liar.lie(random);
@@ -137,15 +145,14 @@ export const target: FuzzTarget = {
       await liar.listen();
     }
     for (let turn = 0; turn < 4 * MOST_STEPS && bench.spool.entries.length > 0; turn++) {
-      if (liar.call.closed) liar = await reconnect(true);
+      if (liar.call.closed) liar = await answer(true);
       liar.behave();
       await bench.clock.advanceAsync(500);
       await liar.listen();
     }
     assert.equal(bench.spool.entries.length, 0, 'messages are stuck');
     const dropped = bench.dropped('refused-by-remote') + bench.dropped('too-large');
-    const [owed, came] = [sent - promised, [...taken].filter((payload) => Number(payload) >= promised).length];
-    assert(came + dropped >= owed, `${owed} sent, ${came} acknowledged, ${dropped} counted as dropped`);
+    assert(taken.size + dropped >= sent, `${sent} sent, ${taken.size} acknowledged, ${dropped} counted as dropped`);
     await Promise.all([bench.bridge.stop(0, false), bench.clock.advanceAsync(10)]);
   },
 };

@@ -7,14 +7,14 @@ import path from 'node:path';
 import { parseArgs } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { processCpuMs } from '../../src/base/clock.ts';
+import { bundle } from '../harness/instrument.ts';
 import { feed, LONGEST_INPUT } from './engine/input.ts';
-import { bundle } from './engine/instrument.ts';
 import type { Outcome, Setup } from './engine/worker.ts';
 import { TARGETS } from './targets.ts';
 
 const USAGE = `usage: run.ts [options] [target ...]
-  --seconds N    of processor time for each target (30)
-  --seed N       of the mutations
+  --scale N      multiplies the number of inputs that targets.ts gives each target (1)
+  --seed N       of the mutations; the same seed and scale try the same inputs
   --part I/N     every Nth target from the Ith on, to use several processors
   --keep         write the corpora to test/fuzz/corpus
   --coverage     list the branches reached in each file
@@ -26,7 +26,7 @@ const HEAP_MB = 512;
 
 const { values, positionals } = parseArgs({
   options: {
-    seconds: { type: 'string', default: '30' },
+    scale: { type: 'string', default: '1' },
     seed: { type: 'string', default: String(Date.now() >>> 0) },
     part: { type: 'string', default: '1/1' },
     keep: { type: 'boolean', default: false },
@@ -35,13 +35,13 @@ const { values, positionals } = parseArgs({
   },
   allowPositionals: true,
 });
-const [seconds, seed] = [values.seconds, values.seed].map(Number);
+const [scale, seed] = [values.scale, values.seed].map(Number);
 const [part, parts] = values.part.split('/').map(Number);
 const names = (positionals.length > 0 ? positionals : Object.keys(TARGETS)).filter((_, i) => i % parts === part - 1);
 if (
   names.length === 0 ||
   names.some((name) => !Object.hasOwn(TARGETS, name)) ||
-  !(seconds >= 0) ||
+  !(scale >= 0) ||
   !Number.isInteger(seed)
 ) {
   console.error(USAGE);
@@ -74,14 +74,17 @@ function report(name: string, error: unknown, { present, progress }: Setup): voi
 }
 
 async function fuzzAll(folder: string): Promise<void> {
-  const files = await bundle(folder);
+  const files = await bundle(path.join(import.meta.dirname, 'engine/worker.ts'), path.join(folder, 'worker.mjs'), {
+    banner: "const $hits = (await import('node:worker_threads')).workerData.hits;",
+    hit: (n) => `$hits[${n}]++`,
+  });
   const setup: Setup = {
     hits: new Uint8Array(4 * Math.ceil(Math.max(...files.map(({ end }) => end)) / 4)),
     files,
     progress: new Uint32Array(new SharedArrayBuffer(8)),
     present: new Uint8Array(new SharedArrayBuffer(LONGEST_INPUT)),
     seed,
-    budgetMs: seconds * 1000,
+    scale,
     keep: values.keep,
   };
   const options = {
@@ -90,20 +93,21 @@ async function fuzzAll(folder: string): Promise<void> {
     resourceLimits: { maxOldGenerationSizeMb: HEAP_MB },
   };
   const all = new Uint8Array(setup.hits.length);
-  let worker: Worker | null = null;
   for (const name of names) {
-    worker ??= new Worker(path.join(folder, 'worker.mjs'), options);
+    // Its own thread: what an earlier target has left running would add to its coverage.
+    const worker = new Worker(path.join(folder, 'worker.mjs'), options);
     try {
-      const { inputCount, before, reached } = await ask(worker, name, setup);
+      const { inputCount, digest, before, reached } = await ask(worker, name, setup);
       for (const branch of reached) all[branch] = 1;
-      console.log(`${name}: ${inputCount} inputs, ${reached.length} branches (${reached.length - before} new)`);
+      console.log(
+        `${name}: ${inputCount} inputs (${digest}), ${reached.length} branches (${reached.length - before} new)`,
+      );
     } catch (error) {
       await worker.terminate();
-      worker = null;
       report(name, error, setup);
     }
+    await worker.terminate();
   }
-  await worker?.terminate();
   for (const { name, first, end } of values.coverage ? files : [])
     console.log(`${name}: ${all.subarray(first, end).filter(Boolean).length} of ${end - first}`);
   console.log(`fuzz: seed ${seed}, ${setup.progress[0]} inputs, ${all.filter(Boolean).length} branches`);

@@ -1,9 +1,9 @@
 // Every fuzz target on its stored corpus, and the fuzzer itself on a planted bug. `make fuzz` searches for new inputs.
 import { describe, expect, it } from 'vitest';
+import { instrument } from '../harness/instrument.ts';
 import { Random } from '../harness/random.ts';
 import { Fuzzer } from './engine/fuzzer.ts';
 import { feed, readCorpus, seedsOf } from './engine/input.ts';
-import { instrument } from './engine/instrument.ts';
 import { TARGETS } from './targets.ts';
 
 /** For targets that generate their own input; whole conversations are too slow and only run their corpus. */
@@ -29,6 +29,7 @@ it('the fuzzer finds four bytes and a word that random input would not', { timeo
       }
     }`,
     0,
+    (n) => `$hits[${n}]++`,
   );
   const hits = new Uint8Array(16);
   const decode = new Function('$hits', `return ${text}`)(hits);

@@ -1,4 +1,4 @@
-// Every fuzz target by name, loaded on demand. Read by run.ts, engine/worker.ts and targets.test.ts.
+// Every fuzz target by name, loaded on demand.
 import type { Target } from './engine/input.ts';
 
 export const TARGETS: Readonly<Record<string, () => Promise<Target>>> = {
@@ -38,3 +38,25 @@ export const TARGETS: Readonly<Record<string, () => Promise<Target>>> = {
   sparkplug: async () => (await import('./sparkplug.ts')).target,
   wsframe: async () => (await import('./ws-frame.ts')).target,
 };
+
+/** Inputs for the targets that are slow: each is about four seconds of a server core. */
+const RUNS: Readonly<Record<string, number>> = {
+  aclfile: 4000,
+  broker: 2000,
+  conversation: 1000,
+  documents: 6000,
+  foreign: 2000,
+  hocon: 5000,
+  inspect: 6000,
+  pattern: 6000,
+  remote: 2000,
+  routing: 600,
+  sparkplug: 6000,
+  spsocket: 3000,
+  wsframe: 6000,
+};
+
+/** How many mutations a target gets after its seeds and corpus. */
+export function runsOf(name: string): number {
+  return RUNS[name] ?? 25_000;
+}

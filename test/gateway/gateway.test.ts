@@ -89,10 +89,12 @@ test('max_connect_rate closes connections above it before they send anything', a
 test('max_pending_connections closes new connections while others are pending', async () => {
   gateway = await testGateway(`${TCP}mqtt.max_pending_connections = 1`);
   const silent = net.connect(gateway.port, '127.0.0.1');
-  await once(silent, 'connect');
+  await once(silent.resume(), 'connect');
   const second = net.connect(gateway.port, '127.0.0.1');
   second.on('error', () => {});
   await once(second, 'close');
+  // Had it been admitted, it would have outlasted the first, which came before it.
+  expect(silent.readyState).toBe('open');
   silent.destroy();
 });
 

@@ -14,6 +14,7 @@ import type {
 import { matches } from '../../src/mqtt/topic.ts';
 import { QueueRegistry } from '../../src/queue/queues.ts';
 import type { Protocol, SpOptions, SpSocket } from '../../src/sp/sp.ts';
+import { MemoryNetwork } from '../../src/transport/memory.ts';
 import { Conditions } from './conditions.ts';
 import { SP_DEFAULTS, testDriver, Watch } from './sp-sockets.ts';
 import { StubBroker } from './stub-broker.ts';
@@ -105,7 +106,8 @@ export class BridgeBench {
   queues: QueueRegistry;
   parts: ConstructorParameters<typeof TestSupervisor>[0];
   supervisor: TestSupervisor;
-  private readonly driver = testDriver();
+  readonly network = new MemoryNetwork();
+  private readonly driver = testDriver(this.network);
   private readonly sockets: SpSocket[] = [];
   private readonly conditions = new Conditions();
 

@@ -45,6 +45,7 @@ export class RedisChaos {
   private readonly everybody = [...this.publishers, ...this.receivers];
   /** The last number of each publisher that has been checked. */
   private readonly checked = new Map<KillClient, number>();
+  private dialled = 0;
   private settling = true;
 
   constructor(options: ChaosOptions<RedisFault>) {
@@ -97,7 +98,7 @@ log { level = warn, format = json }`;
     if (running.length === 0) return;
     for (const client of this.everybody)
       if (!client.connected && (this.settling || client !== this.away))
-        client.connect(running[Math.floor(Math.random() * running.length)].port);
+        client.connect(running[this.dialled++ % running.length].port);
   }
 
   /** Resolves when every publisher is being acknowledged, so that the fault hits open exchanges. */

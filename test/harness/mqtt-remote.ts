@@ -404,6 +404,8 @@ export class MqttBench {
   readonly statuses: [string, boolean][] = [];
   /** If set, it gets each new connection instead of call(). */
   onCall: ((call: RemoteCall) => void) | null = null;
+  /** If set, it sees the bridge's end of each new connection. */
+  onDial: ((connection: Connection) => void) | null = null;
   readonly clients: LocalClient[] = [];
   readonly queue: Queue;
   readonly bridge: MqttBridge;
@@ -509,6 +511,7 @@ export class MqttBench {
     if (refusal !== undefined) throw refusal;
     const [ours, theirs] = memoryPair();
     this.serve(theirs);
+    this.onDial?.(ours);
     return ours;
   }
 

@@ -1,32 +1,33 @@
-// The verdict of the time model: during an attack no round of the event loop takes more than 50 ms of processor time,
-// garbage collection aside, and a harmless client is answered. FULL=1 repeats each attack; FIGURES=1 prints the times.
+// The verdict of the time model: during an attack no round of the event loop takes more than 50 ms, and a harmless
+// client is answered. A test runs each attack once and counts work (work.ts). FULL=1 is the benchmark for a quiet
+// machine: it judges the median processor time of ten runs, garbage collection aside. FIGURES=1 prints the figures.
 import { expect } from 'vitest';
-import type { Delays, WatchedGateway } from './watch.ts';
+import { type Delays, WatchedGateway } from './watch.ts';
 
 const HELD_MS = 50;
 export const PING_MS = 200;
 const FULL = process.env.FULL === '1';
-const TIMES = FULL ? 10 : 1;
-/** Beside other tests the same work takes several times the processor time. `make limits` runs alone, without slack. */
+const RUNS = FULL ? 10 : 1;
+/** A step of a scan over bytes takes a fraction of the time of the router's, by which work is reckoned. */
 const SLACK = FULL ? 1 : 4;
-/** A real stall occurs every time; one caused by loading, compiling or a busy sibling core does not. */
-const TRIES = 5;
 
 /** Resolves, with its connections, when the gateway has handled all of it. */
 export type Attack = () => Promise<readonly { drop(): void }[]>;
+
+export function startTarget(conf: string): Promise<WatchedGateway> {
+  return WatchedGateway.start(conf, { countsWork: !FULL });
+}
 
 export async function withstands(gateway: WatchedGateway, attack: Attack): Promise<void> {
   const run = async (): Promise<void> => {
     for (const connection of await attack()) connection.drop();
   };
-  const passes = ({ heldMs, pingMs }: Delays): boolean => heldMs <= SLACK * HELD_MS && pingMs < SLACK * PING_MS;
-  const tries: Delays[] = [];
-  const figures = (): string => `round/ping in ms: ${tries.map((one) => `${one.heldMs}/${one.pingMs}`).join(' ')}`;
-  while (tries.filter(passes).length < TIMES) {
-    tries.push(await gateway.during(run));
-    if (tries.length < TRIES || tries.slice(-TRIES).some(passes)) continue;
-    const { stack } = await gateway.during(run, HELD_MS);
-    expect.fail(`the loop was held, ${figures()}\n  in ${stack.join('\n  in ')}`);
-  }
-  if (process.env.FIGURES !== undefined) console.log(`${expect.getState().currentTestName}: ${figures()}`);
+  const runs: Delays[] = [];
+  while (runs.length < RUNS) runs.push(await gateway.during(run));
+  const median = (key: 'heldMs' | 'pingMs'): number => runs.map((one) => one[key]).sort((a, b) => a - b)[RUNS >> 1];
+  const figures = `round/ping in ms: ${runs.map((one) => `${one.heldMs}/${one.pingMs}`).join(' ')}`;
+  if (process.env.FIGURES !== undefined) console.log(`${expect.getState().currentTestName}: ${figures}`);
+  if (median('heldMs') <= SLACK * HELD_MS && median('pingMs') < SLACK * PING_MS) return;
+  const { stack } = FULL ? await gateway.during(run, HELD_MS) : { stack: [] };
+  expect.fail([`the loop was held, ${figures}`, ...stack].join('\n  in '));
 }

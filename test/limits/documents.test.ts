@@ -4,8 +4,8 @@ import { once } from 'node:events';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { MOST_VALUES } from '../../src/base/json.ts';
 import { freePort } from '../harness/port.ts';
-import { withstands } from './attack.ts';
-import { bytesOf, spPeer, WatchedGateway, Wire } from './watch.ts';
+import { startTarget, withstands } from './attack.ts';
+import { bytesOf, spPeer, type WatchedGateway, Wire } from './watch.ts';
 
 const PATTERNS = ['^(a+)+$', '\\S{30}@', '^.*[a-z]{200}0', '^(a?){100}a*$'];
 const quoted = (value: unknown): string => JSON.stringify(JSON.stringify(value));
@@ -34,7 +34,7 @@ let api: string;
 async function start(conf: string): Promise<void> {
   const port = await freePort();
   api = `http://127.0.0.1:${port}/api/v4`;
-  gateway = await WatchedGateway.start(`${conf}
+  gateway = await startTarget(`${conf}
     listeners.tcp.bind = "127.0.0.1:0"
     persistence.enable = false
     http_server { port = ${port}, username = admin, password = right-Pw, users.viewer.password = right-Pw }`);

@@ -12,8 +12,8 @@ import { PBKDF2 } from '../../src/formats/hash-formats.ts';
 import { BINARY, encodeFrame, PING, PONG } from '../../src/transport/ws/frames.ts';
 import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { freePort } from '../harness/port.ts';
-import { withstands } from './attack.ts';
-import { bytesOf, repeated, spPeer, WatchedGateway, Wire } from './watch.ts';
+import { startTarget, withstands } from './attack.ts';
+import { bytesOf, repeated, spPeer, type WatchedGateway, Wire } from './watch.ts';
 
 const MB = 1024 * 1024;
 const TRUSTING = { host: '127.0.0.1', rejectUnauthorized: false };
@@ -76,7 +76,7 @@ const FLOODS = [
 describe.skipIf(!hasOpenssl())('floods (needs openssl)', { timeout: 180_000 }, () => {
   beforeAll(async () => {
     authority = new Authority();
-    gateway = await WatchedGateway.start(await configuration());
+    gateway = await startTarget(await configuration());
   }, 90_000);
 
   afterAll(async () => {

@@ -33,7 +33,7 @@ let gateway: WatchedGateway;
 beforeAll(async () => {
   httpPort = await freePort();
   const conf = `${CONF}http_server { port = ${httpPort}, last_values = 0 }`;
-  gateway = await WatchedGateway.start(conf, HEAP_MB);
+  gateway = await WatchedGateway.start(conf, { heapMb: HEAP_MB });
 }, 90_000);
 
 afterAll(() => gateway.stop());

@@ -3,15 +3,15 @@ import { randomBytes } from 'node:crypto';
 import { deflateSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { decodePayload } from '../../src/addons/sparkplug/payload.ts';
-import { type Attack, withstands } from './attack.ts';
-import { bytesOf, overlapping, repeated, WatchedGateway, Wire } from './watch.ts';
+import { type Attack, startTarget, withstands } from './attack.ts';
+import { bytesOf, overlapping, repeated, type WatchedGateway, Wire } from './watch.ts';
 
 const CONF = 'listeners.tcp { bind = "127.0.0.1:0" }\npersistence { enable = false }\n';
 
 let gateway: WatchedGateway;
 
 beforeAll(async () => {
-  gateway = await WatchedGateway.start(CONF);
+  gateway = await startTarget(CONF);
 }, 90_000);
 
 afterAll(() => gateway.stop());
@@ -176,7 +176,7 @@ test('a stream of topics that never repeat, over several sweeps of their routes'
 
 test('compressed Sparkplug payloads, hundreds in one read', async () => {
   await gateway.stop();
-  gateway = await WatchedGateway.start(`${CONF}sparkplug { enable = true }\n`);
+  gateway = await startTarget(`${CONF}sparkplug { enable = true }\n`);
   // 1,500 metrics with a name and a value; the noise keeps the compression ratio within the limit.
   const metrics = Array.from({ length: 1500 }, () => Buffer.from('\x12\x10\x0a\x0atemperatur\x20\x03\x50\x01'));
   const body = deflateSync(Buffer.concat([...metrics, Buffer.of(0x2a, 0x84, 7), randomBytes(900)]));

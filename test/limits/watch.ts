@@ -6,14 +6,15 @@ import { connect } from 'node:net';
 import os from 'node:os';
 import path from 'node:path';
 import type { Duplex } from 'node:stream';
-import { fileURLToPath } from 'node:url';
+import { bundle } from '../harness/instrument.ts';
+import { WORK_COUNTERS } from './work.ts';
 
 export interface Started {
   readonly kind: 'started';
   readonly port: number;
   readonly nng: readonly string[];
 }
-/** In processor time of the loop's thread. */
+/** In processor time of the loop's thread, or in the milliseconds of work.ts if the gateway counts its work. */
 export interface Delays {
   /** The longest round of the event loop. */
   readonly heldMs: number;
@@ -57,12 +58,17 @@ export class WatchedGateway {
     });
   }
 
-  static async start(conf: string, heapMb = 256): Promise<WatchedGateway> {
-    const folder = mkdtempSync(path.join(os.tmpdir(), 'watched-'));
+  static async start(conf: string, { heapMb = 256, countsWork = false } = {}): Promise<WatchedGateway> {
+    // A bundle finds its packages from there.
+    const parent = countsWork ? path.join(import.meta.dirname, '../../node_modules') : os.tmpdir();
+    const folder = mkdtempSync(path.join(parent, '.watched-'));
+    const source = path.join(import.meta.dirname, 'watched.ts');
+    const program = countsWork ? path.join(folder, 'watched.mjs') : source;
+    if (countsWork) await bundle(source, program, WORK_COUNTERS);
     const file = path.join(folder, 'test.conf');
     writeFileSync(file, conf.replaceAll('FOLDER', folder));
-    const child = fork(fileURLToPath(new URL('watched.ts', import.meta.url)), [file], {
-      execArgv: ['--import', 'tsx', '--expose-gc', `--max-old-space-size=${heapMb}`],
+    const child = fork(program, [file], {
+      execArgv: [...(countsWork ? [] : ['--import', 'tsx']), '--expose-gc', `--max-old-space-size=${heapMb}`],
       stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     });
     let errors = '';

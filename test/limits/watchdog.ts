@@ -1,10 +1,11 @@
-// Runs inside a watched gateway (watched.ts) and measures, in processor time of the event loop's thread, each round of
-// the loop and each PINGREQ of a harmless client. Neither a busy machine nor a slow test process adds to these figures.
+// Runs inside a watched gateway (watched.ts) and measures each round of the event loop and each PINGREQ of a harmless
+// client: in work (work.ts) if that is counted, else in processor time of the loop's thread.
 import { type PerformanceEntry, PerformanceObserver } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { threadCpuMs } from '../harness/thread-time.ts';
 import { type Delays, Wire } from './watch.ts';
+import { workMs } from './work.ts';
 
 /** Shorter spans are not kept. */
 const NOTABLE_MS = 5;
@@ -39,7 +40,7 @@ interface Moment {
 }
 type Span = readonly [from: Moment, to: Moment];
 
-const now = (): Moment => ({ wallMs: performance.now(), cpuMs: threadCpuMs() });
+const now = (): Moment => ({ wallMs: performance.now(), cpuMs: (workMs ?? threadCpuMs)() });
 
 /** Ends a span that began at `from`; returns its end. */
 function note(spans: Span[], from: Moment): Moment {
@@ -80,7 +81,7 @@ export class Watchdog {
     const taker = stackAfterMs > 0 ? await this.takeStacks(stackAfterMs) : null;
     const collections: PerformanceEntry[] = [];
     const observer = new PerformanceObserver((list) => collections.push(...list.getEntries()));
-    observer.observe({ entryTypes: ['gc'] });
+    if (workMs === null) observer.observe({ entryTypes: ['gc'] });
     const rounds: Span[] = [];
     const pings: Span[] = [];
     let last = now();

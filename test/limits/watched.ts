@@ -6,6 +6,7 @@ import { loadConfig } from '../../src/config/load.ts';
 import { createGateway } from '../../src/gateway/gateway.ts';
 import type { Report, Request, Started } from './watch.ts';
 import { Watchdog } from './watchdog.ts';
+import { chargeWorkToClocks } from './work.ts';
 
 async function watch(watchdog: Watchdog, stackAfterMs: number): Promise<void> {
   const delays = await watchdog.watch(stackAfterMs, async () => {
@@ -18,6 +19,7 @@ async function watch(watchdog: Watchdog, stackAfterMs: number): Promise<void> {
 async function main(): Promise<void> {
   // As in the built command: with source maps, each error costs many times as much.
   process.setSourceMapsEnabled(false);
+  chargeWorkToClocks();
   const file = process.argv[2];
   const load = (set?: readonly string[], kept?: string): ReturnType<typeof loadConfig> =>
     loadConfig({ file, set, env: {}, cwd: '.', kept });

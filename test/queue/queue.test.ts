@@ -252,6 +252,8 @@ describe('a stored queue', () => {
     expect([[...outcomes], journal.accepting]).toEqual([['queued'], true]);
     for (const { bytes } of dead) expect(bytes).toBeGreaterThan(0.6 * MB);
     const kept = await drained(dead[0]);
+    // Its share is more than 0.6 MB, in messages of 10 KB.
+    expect(kept.length).toBeGreaterThan(55);
     expect(kept).toEqual(['alarm', ...numbers(402 - kept.length, 400)]);
   }, 300_000);
 

@@ -1,11 +1,12 @@
 // The TCP listener: binding, refusals and the PROXY protocol.
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
+import { networkInterfaces } from 'node:os';
 import { afterEach, describe, expect, it } from 'vitest';
 import { GatewayError } from '../../src/base/errors.ts';
 import { dial } from '../../src/transport/dial.ts';
 import { listenTcp, type TcpListenerOptions } from '../../src/transport/tcp.ts';
-import type { Bound, Listener } from '../../src/transport/transport.ts';
+import type { Listener } from '../../src/transport/transport.ts';
 import { Catch } from '../contract/transport.ts';
 import { Door } from '../harness/carrier.ts';
 
@@ -64,14 +65,9 @@ describe('listenTcp', () => {
     far.destroy();
   });
 
-  it('takes an IPv6 address with brackets', async () => {
-    const door = new Door();
-    let bound: Bound[];
-    try {
-      bound = await listener(door, { host: '[::1]' }).start();
-    } catch {
-      return; // no IPv6 on this machine
-    }
+  const hasIpv6 = Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === '::1'));
+  it.skipIf(!hasIpv6)('takes an IPv6 address with brackets (needs ::1)', async () => {
+    const bound = await listener(new Door(), { host: '[::1]' }).start();
     expect(bound[0].address).toBe(`[::1]:${bound[0].port}`);
   });
 

@@ -9,6 +9,8 @@ export interface Mend {
   readonly before: string;
   /** Arguments for vitest that run a generator; absent = random scripts against the model. */
   readonly tests?: readonly string[];
+  /** The fault costs time outside our code, which only the benchmark of test/limits measures. */
+  readonly timed?: true;
 }
 
 const LEDGER = ['test/limits/ledger.test.ts'];
@@ -158,6 +160,7 @@ export const MENDS: readonly Mend[] = [
     now: 'turns.enter(socket)',
     before: 'socket',
     tests: ['test/limits/floods.test.ts', '-t', '400 tls'],
+    timed: true,
   },
   {
     fault: 'JSON of any size is parsed',
@@ -165,6 +168,7 @@ export const MENDS: readonly Mend[] = [
     now: 'return count > most;',
     before: 'return false;',
     tests: ['test/limits/documents.test.ts', '-t', 'wide object.*NNG'],
+    timed: true,
   },
   {
     fault: 'an imported mosquitto bridge loses its session',

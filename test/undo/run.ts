@@ -18,8 +18,8 @@ const scratch = mkdtempSync(join(tmpdir(), 'undo-'));
 const sound = new Set<string>();
 
 /** Runs Node.js in the copy. `seconds`: processor time, that of its children included. */
-function node(args: readonly string[]): { passed: boolean; output: string; seconds: number } {
-  const env = { ...process.env, NO_COLOR: '1', LC_ALL: 'C', TIMEFORMAT: '%U %S' };
+function node(args: readonly string[], { timed }: Mend): { passed: boolean; output: string; seconds: number } {
+  const env = { ...process.env, NO_COLOR: '1', LC_ALL: 'C', TIMEFORMAT: '%U %S', FULL: timed ? '1' : '' };
   const options = { cwd: scratch, env, encoding: 'utf8' } as const;
   const { status, stdout, stderr } = spawnSync(
     'bash',
@@ -44,14 +44,15 @@ function attempt(mend: Mend): { found: boolean; text: string } {
   const source = readFileSync(file, 'utf8');
   const search = mend.tests ? [...VITEST, ...mend.tests] : [...MODEL, '--seed=1', `--seconds=${LIMIT_SECONDS}`];
   writeFileSync(file, source.split(mend.now).join(mend.before));
-  const { passed, output, seconds } = node(search);
+  const { passed, output, seconds } = node(search, mend);
   writeFileSync(file, source);
   if (passed) return { found: false, text: 'the generator passed' };
   // A copy that does not compile or start proves nothing.
   const evidence = /--seed (\d+): .*|AssertionError: .*/.exec(output);
   if (evidence === null) return { found: false, text: `no verdict:\n${output.slice(-1500)}` };
   const control = mend.tests ? search : [...MODEL, `--seed=${evidence[1]}`, '--scripts=1'];
-  if (!sound.has(control.join()) && !node(control).passed) return { found: false, text: 'it fails with the fix too' };
+  if (!sound.has(control.join()) && !node(control, mend).passed)
+    return { found: false, text: 'it fails with the fix too' };
   sound.add(control.join());
   const text = `${seconds.toFixed(0)} s, ${mend.tests?.[0] ?? 'model'} ${evidence[0].slice(0, 100)}`;
   return { found: seconds <= LIMIT_SECONDS, text };

@@ -6,6 +6,7 @@ import type { RuleOptions } from '../../../src/addons/rules/rules.ts';
 import { Transform } from '../../../src/addons/rules/transform.ts';
 import { readSql } from '../../../src/config/text/rule-sql.ts';
 import type { Properties } from '../../../src/mqtt/property.ts';
+import { benchLimit } from '../../harness/timing.ts';
 import { RULE } from './support.ts';
 
 const NOW_MS = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
@@ -59,10 +60,10 @@ describe('rule vectors', () => {
       retain: false,
       properties: vector.properties ?? null,
     };
-    const before = process.cpuUsage();
+    const before = performance.now();
     const outcome = transform.run(rule.sources[0], input, 1, 'dev-1', 'ann');
     // No message may take long to process.
-    expect(process.cpuUsage(before).user / 1000).toBeLessThan(500);
+    benchLimit(performance.now() - before, 500);
     const { payload, base64, topic, outcome: wanted = 'passed', error } = vector.expect;
     expect([outcome, error === undefined ? '' : transform.error]).toEqual([wanted, error ?? '']);
     if (wanted !== 'passed') return;

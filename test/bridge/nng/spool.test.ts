@@ -86,17 +86,29 @@ test("a spool larger than a peer's buffer reaches a reading peer in full", async
   expect(peer?.watch.bodies.map((body) => Number(body.slice(2, 6)))).toEqual(Array.from({ length: 1000 }, (_, i) => i));
 });
 test('frames lost with their only peer are sent to the next one', async () => {
-  const { broker } = await start({ type: 'push', overflow: 'block', spool: 16 << 20 });
+  const { broker, network, supervisor } = await start({ type: 'push', overflow: 'block', spool: 16 << 20 });
   const big = 'x'.repeat(50_000);
   for (let i = 0; i < 100; i++) broker.publish('a', `${String(i).padStart(4, '0')}${big}`);
-  const first = await bench?.peer('pull0', 'inproc://p-pub');
-  first?.socket.pause();
-  await first?.socket.stop(0);
+  // A puller that reads up to the first frames and is then cut off.
+  const first = network.dial('p-pub');
+  first.write(Buffer.of(0, 0x53, 0x50, 0, 0, 0x51, 0, 0), () => {});
+  let read = '';
+  await new Promise<void>((resolve) =>
+    first.onData((chunk) => {
+      read += chunk.toString('latin1');
+      if (!read.includes(big)) return;
+      first.pause();
+      resolve();
+    }),
+  );
+  await expect.poll(() => supervisor.get('push', 'p')?.waiting?.spooled).toBeLessThan(100);
+  first.destroy(true);
+  const whole = read.split(big).length - 1;
   const second = await bench?.peer('pull0', 'inproc://p-pub');
   await second?.watch.until(() => second.watch.bodies.at(-1)?.startsWith('r:0099') === true);
-  const numbers = second?.watch.bodies.map((body) => Number(body.slice(2, 6))) ?? [];
-  // Frames already written to the first peer stay with it; all later ones arrive in order.
-  expect(numbers).toEqual(Array.from({ length: 100 }, (_, i) => i).slice(100 - numbers.length));
+  const numbers = second?.watch.bodies.map((body) => Number(body.slice(2, 6)));
+  expect(whole).toBeLessThan(10);
+  expect(numbers).toEqual(Array.from({ length: 100 }, (_, i) => i).slice(whole));
 });
 test('a restarted bridge continues with its queued frames', async () => {
   const { broker, supervisor } = await start();

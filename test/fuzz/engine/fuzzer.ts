@@ -1,8 +1,8 @@
 // The search: mutates inputs and keeps those that reach a new branch, or a known one a new number of times (by powers
 // of two, as AFL does). Used by worker.ts, with the counters that instrument.ts has put into the code.
+import type { SourceFile } from '../../harness/instrument.ts';
 import type { Random } from '../../harness/random.ts';
 import { mutate } from './input.ts';
-import type { SourceFile } from './instrument.ts';
 
 interface Entry {
   readonly input: Buffer;

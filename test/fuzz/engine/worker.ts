@@ -1,12 +1,13 @@
-// The thread in which targets run, bundled by instrument.ts and started by run.ts. The input that runs is in shared
-// memory, so run.ts has it even if the thread hangs, runs out of memory or dies of an error in a callback.
+// The thread in which targets run. The input that runs is in shared memory, so run.ts has it even if the thread hangs,
+// runs out of memory or dies of an error in a callback.
+import crypto, { createHash } from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
 import { parentPort, workerData } from 'node:worker_threads';
-import { processCpuMs } from '../../../src/base/clock.ts';
+import type { SourceFile } from '../../harness/instrument.ts';
 import { Random } from '../../harness/random.ts';
-import { TARGETS } from '../targets.ts';
+import { runsOf, TARGETS } from '../targets.ts';
 import { Fuzzer } from './fuzzer.ts';
 import { feed, readCorpus, seedsOf, writeCorpus } from './input.ts';
-import type { SourceFile } from './instrument.ts';
 
 export interface Setup {
   readonly hits: Uint8Array;
@@ -15,24 +16,41 @@ export interface Setup {
   readonly progress: Uint32Array;
   readonly present: Uint8Array;
   readonly seed: number;
-  /** Processor time for each target, after its seeds and corpus. */
-  readonly budgetMs: number;
+  /** Multiplies runsOf(). */
+  readonly scale: number;
   readonly keep: boolean;
 }
 
 export interface Outcome {
   readonly inputCount: number;
+  /** Of all inputs in their order: equal digests show that a run was repeated exactly. */
+  readonly digest: string;
   /** Branches that seeds and corpus reach. */
   readonly before: number;
   readonly reached: readonly number[];
 }
 
-const { hits, files, progress, present, seed, budgetMs, keep } = workerData as Setup;
+const { hits, files, progress, present, seed, scale, keep } = workerData as Setup;
+
+// Chance, or a real timer that an earlier input has left, would change the coverage and so the inputs that follow.
+let chance = new Random(1);
+Math.random = () => chance.next() / 2 ** 32;
+Object.assign(crypto, {
+  randomInt: (below: number) => chance.below(below),
+  randomBytes: (count: number) => chance.bytes(count),
+});
+syncBuiltinESMExports();
+const unset = setTimeout(() => {});
+Object.assign(globalThis, { setTimeout: () => unset, setInterval: () => unset });
+clearTimeout(unset);
 
 async function fuzz(name: string): Promise<Outcome> {
   const target = await TARGETS[name]();
   const random = new Random(seed);
+  const inputs = createHash('sha1');
   const run = (input: Buffer): Promise<Buffer> => {
+    chance = new Random(1);
+    inputs.update(input);
     present.set(input);
     progress.set([progress[0] + 1, input.length]);
     return feed(target, input);
@@ -40,9 +58,9 @@ async function fuzz(name: string): Promise<Outcome> {
   const fuzzer = new Fuzzer(run, hits, files);
   for (const input of [...readCorpus(name), ...seedsOf(target, random)]) await fuzzer.offer(input);
   const before = fuzzer.reached().length;
-  for (const endMs = processCpuMs() + budgetMs; processCpuMs() < endMs; ) await fuzzer.step(random);
+  for (let left = scale * runsOf(name); left > 0; left--) await fuzzer.step(random);
   if (keep) writeCorpus(name, fuzzer.corpus());
-  return { inputCount: fuzzer.inputCount, before, reached: fuzzer.reached() };
+  return { inputCount: fuzzer.inputCount, digest: inputs.digest('hex').slice(0, 8), before, reached: fuzzer.reached() };
 }
 
 parentPort?.on('message', async (name: string) => parentPort?.postMessage(await fuzz(name)));

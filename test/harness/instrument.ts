@@ -1,12 +1,12 @@
-// Bundles worker.ts with a counter in every block and branch of src/. Called by run.ts. Lines keep their numbers, so
-// stack traces point at the sources.
+// Bundles a program with a counter in every block and branch of src/, for coverage or to measure work. Lines keep their
+// numbers, so stack traces point at the sources.
 import { readFileSync } from 'node:fs';
 import path from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build } from 'esbuild';
 import { parseAst } from 'rolldown/parseAst';
 
-const ROOT = path.resolve(import.meta.dirname, '../../..');
+const ROOT = path.resolve(import.meta.dirname, '../..');
 /** Longer string literals are messages, not syntax. */
 const LONGEST_WORD = 32;
 
@@ -42,12 +42,23 @@ function isNode(value: unknown): value is Node {
   return typeof value === 'object' && value !== null && 'type' in value;
 }
 
-/** The TypeScript text with counters `$hits[first]` and up. */
-export function instrument(text: string, first: number): { text: string; end: number; words: string[] } {
+export interface Counters {
+  /** Code that declares the counters, at the top of the bundle. */
+  readonly banner: string;
+  /** The expression that counts a run of branch `n`. */
+  readonly hit: (n: number) => string;
+}
+
+/** The TypeScript text with counters numbered from `first`. */
+export function instrument(
+  text: string,
+  first: number,
+  hitOf: Counters['hit'],
+): { text: string; end: number; words: string[] } {
   const inserts: [at: number, text: string][] = [];
   const words = new Set<string>();
   let end = first;
-  const hit = (): string => `$hits[${end++}]++`;
+  const hit = (): string => hitOf(end++);
   const visit = (node: Node, branch: boolean): void => {
     if (node.type === 'ImportDeclaration') return;
     if (typeof node.value === 'string' && node.value.length <= LONGEST_WORD) words.add(node.value);
@@ -68,28 +79,28 @@ export function instrument(text: string, first: number): { text: string; end: nu
   return { text: parts.join(''), end, words: [...words] };
 }
 
-/** Writes `folder`/worker.mjs; the folder must be one from which the project's packages are found. */
-export async function bundle(folder: string): Promise<SourceFile[]> {
+/** `outfile` must be in a folder from which the project's packages are found. */
+export async function bundle(entry: string, outfile: string, { banner, hit }: Counters): Promise<SourceFile[]> {
   const files: SourceFile[] = [];
   const load = (file: string): string => {
     const name = path.relative(ROOT, file);
     const source = readFileSync(file, 'utf8').replaceAll('import.meta.url', JSON.stringify(pathToFileURL(file)));
     if (!name.startsWith('src')) return source;
     const first = files.at(-1)?.end ?? 0;
-    const { text, end, words } = instrument(source, first);
+    const { text, end, words } = instrument(source, first, hit);
     files.push({ name, first, end, words });
     return text;
   };
   await build({
-    entryPoints: [path.join(import.meta.dirname, 'worker.ts')],
-    outfile: path.join(folder, 'worker.mjs'),
+    entryPoints: [entry],
+    outfile,
     bundle: true,
     packages: 'external',
     format: 'esm',
     platform: 'node',
     sourcemap: true,
     sourcesContent: false,
-    banner: { js: "const $hits = (await import('node:worker_threads')).workerData.hits;" },
+    banner: { js: banner },
     plugins: [
       {
         name: 'counters',
