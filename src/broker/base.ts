@@ -252,9 +252,11 @@ export abstract class EngineBase<S extends EngineSession, C extends EngineConnec
   *subscriptions(clientId?: string): Iterable<SubscriptionView> {
     const one = clientId === undefined ? undefined : this.sessions.get(clientId);
     const sessions = clientId === undefined ? this.sessions.all() : one === undefined ? [] : [one];
-    for (const session of sessions) {
-      for (const subscription of session.subscriptions.values())
-        yield { subscriptionIdentifier: 0, ...subscription, clientId: session.clientId };
+    for (const { clientId, subscriptions } of sessions) {
+      for (const subscription of subscriptions.values()) {
+        const exclusiveFilter = this.core.exclusives.heldBy(clientId, subscription.topicFilter) ?? undefined;
+        yield { subscriptionIdentifier: 0, ...subscription, clientId, exclusiveFilter };
+      }
     }
   }
 

@@ -125,8 +125,8 @@ export interface LocalSubscription {
 export interface LocalOptions {
   readonly clientId: string;
   readonly username: string | null;
-  /** 'bridge' with its name ("nng:<name>", "mqtt:<name>"), or 'api'. */
-  readonly kind: 'bridge' | 'api';
+  /** 'bridge' with its name ("nng:<name>", "mqtt:<name>"), 'api', or 'server' for values below $SYS. */
+  readonly kind: 'bridge' | 'api' | 'server';
   readonly bridge: string | null;
   /** Bypass the authorizer (publishes of a bridge are checked as its clientid and username unless this is set). */
   readonly trusted: boolean;
@@ -218,6 +218,8 @@ export type ClientStatus = Pick<
 export interface SubscriptionView {
   readonly clientId: string;
   readonly topicFilter: string;
+  /** Only for an exclusive subscription: its filter without $exclusive/. */
+  readonly exclusiveFilter?: string;
   readonly qos: Qos;
   readonly noLocal: boolean;
   readonly retainAsPublished: boolean;

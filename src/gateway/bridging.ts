@@ -18,13 +18,11 @@ export interface BridgingParts extends Common {
   readonly taps: Taps;
   /** The built-in SP driver. */
   readonly native: SpDriver;
-  /** The current limit, in bytes. */
-  readonly maxPacketSize: () => number;
 }
 
 export class BridgesPart implements Part {
   readonly name = 'bridges';
-  readonly reads = ['bridges'] as const;
+  readonly reads = ['bridges', 'mqtt'] as const;
   supervisor: Supervisor | null = null;
   private readonly parts: BridgingParts;
 
@@ -32,11 +30,12 @@ export class BridgesPart implements Part {
     this.parts = parts;
   }
 
-  prepare({ before, next, changes, effects }: Transition): Prepared {
-    for (const { part, name } of changes) {
-      const path = [...part.split('.'), name ?? ''];
-      if (path[0] === 'bridges' && restarts(valueAt(before?.tree ?? {}, path), valueAt(next.tree, path)))
-        effects.restarts.push(path.join('.'));
+  prepare({ before, next, effects }: Transition): Prepared {
+    const isResized = before?.config.mqtt.maxPacketSize !== next.config.mqtt.maxPacketSize;
+    for (const { type, name, enable } of before === null ? [] : bridgeOptions(before.config)) {
+      const path = bridgePath(type, name);
+      const differs = restarts(valueAt(before?.tree ?? {}, path), valueAt(next.tree, path));
+      if (differs || (enable && type === 'mqtt' && isResized)) effects.restarts.push(path.join('.'));
     }
     return {
       commit: () => {
@@ -75,12 +74,12 @@ function restarts(before: TreeValue | undefined, after: TreeValue | undefined): 
 /** The bridges of `config`, not started. */
 function makeBridges(config: Config, parts: BridgingParts): Supervisor {
   const broker = parts.broker();
-  const { clock, turn, pool, log, metrics, taps, native, maxPacketSize } = parts;
+  const { clock, turn, pool, log, metrics, taps, native } = parts;
   const { journal, bridgeSessions: sessions } = broker;
   const names = config.bridges.mqtt.map((bridge) => bridge.name);
   const shared = { broker, clock, turn, log, metrics };
   const mqtt = new MqttBridges(
-    { ...remoteDialing(), ...shared, maxPacketSize, journal, queues: broker.queues, sessions, pool },
+    { ...remoteDialing(), ...shared, journal, queues: broker.queues, sessions, pool },
     names,
   );
   const retained = broker.releasedRetained.bind(broker);

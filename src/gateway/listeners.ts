@@ -61,8 +61,8 @@ export class Listeners implements Part {
     const closing = [...this.open].flatMap(([name, open]) => {
       const change = changes.find((one) => one.part === 'listeners' && one.name === name);
       // A WebSocket listener bounds its messages by the packet size it was opened with.
-      const tooSmall = open.config.kind.startsWith('ws') && open.maxPacketBytes < mqtt.maxPacketSize;
-      return change?.kind === 'removed' || change?.rebind === true || tooSmall ? [name] : [];
+      const isResized = open.config.kind.startsWith('ws') && open.maxPacketBytes !== mqtt.maxPacketSize;
+      return change?.kind === 'removed' || change?.rebind === true || isResized ? [name] : [];
     });
     effects.restarts.push(...closing.map((name) => `listeners.${name}`));
     return {

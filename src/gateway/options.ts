@@ -142,7 +142,8 @@ function listenerAuth(listener: ListenerConfig): ListenerAuthOptions {
 /** NNG bridges in file order, publishers first; then MQTT bridges. */
 export function bridgeOptions(config: Config): BridgeOptions[] {
   const { nng, mqtt } = config.bridges;
-  return [...nngBridges(nng), ...mqtt.map(mqttBridgeOptions)];
+  const gatewayPacketSize = config.mqtt.maxPacketSize;
+  return [...nngBridges(nng), ...mqtt.map((bridge) => ({ ...mqttBridgeOptions(bridge), gatewayPacketSize }))];
 }
 
 export function mqttBridgeOptions(bridge: MqttBridgeConfig): MqttBridgeOptions {

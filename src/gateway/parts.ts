@@ -101,13 +101,7 @@ export class PartList {
       decoder: () => this.sparkplug.service,
       editor: current,
     });
-    this.bridges = new BridgesPart({
-      ...common,
-      broker,
-      taps,
-      native,
-      maxPacketSize: () => current.config.mqtt.maxPacketSize,
-    });
+    this.bridges = new BridgesPart({ ...common, broker, taps, native });
     this.queues = new QueuesPart(common, broker);
     this.certificates = new CertificatesPart({ ...common, tree: () => current.loaded.tree, cwd: process.cwd() });
     this.listeners = new Listeners({ ...common, addresses, broker, access });

@@ -324,6 +324,7 @@ export function mqttOptions(more: Partial<MqttBridgeOptions> = {}): MqttBridgeOp
   return {
     type: 'mqtt',
     name: 'up',
+    gatewayPacketSize: 1 << 20,
     enable: true,
     preset: 'none',
     sas: null,
@@ -439,7 +440,6 @@ export class MqttBench {
       dial: (target) => this.dialled(target),
       random: () => 0,
       journal: this.spool,
-      maxPacketSize: () => 1 << 20,
       clock,
       turn: new Turn(),
       pool: new BlockPool(),

@@ -1,5 +1,6 @@
 // Tracks the rules a message has passed, to prevent feedback and endless chains. Used by engine.ts. A rule publishes as
-// a separate client for each chain that leads to it, so a message's origin identifies its chain.
+// a separate client for each chain that leads to it, whose client id lists the rules. So the chain is stored with a
+// delayed message, and outlives a restart.
 import type { Broker, LocalClient } from '../../broker/broker.ts';
 import type { Origin } from '../../mqtt/message.ts';
 
@@ -13,45 +14,54 @@ export interface Chain {
   readonly client: LocalClient;
 }
 
+const PREFIX = 'rule:';
+
+/** rule:<name> for a single rule; those before it follow, each after a tilde. */
+function clientIdOf(names: readonly string[]): string {
+  const escaped = names.map((name) => name.replaceAll('%', '%25').replaceAll('~', '%7E'));
+  return PREFIX + escaped.reverse().join('~');
+}
+
+function namesIn(clientId: string): string[] {
+  const escaped = clientId.slice(PREFIX.length).split('~').reverse();
+  return escaped.map((name) => name.replaceAll('%7E', '~').replaceAll('%25', '%'));
+}
+
 export class Chains {
   private readonly broker: Pick<Broker, 'attach'>;
-  /** Keyed by client id. */
-  private readonly byClient = new Map<string, Chain>();
-  private readonly byNames = new Map<string, Chain>();
-  private lastNumber = 0;
+  /** By client id. */
+  private readonly chains = new Map<string, Chain>();
 
   constructor(broker: Pick<Broker, 'attach'>) {
     this.broker = broker;
   }
 
-  /** The chain a message came through; null if no rule produced it. */
-  of(origin: Origin): Chain | null {
-    return origin.kind === 'api' ? (this.byClient.get(origin.clientId) ?? null) : null;
+  /** The rules a message came through; null if no rule produced it. */
+  passedBy({ kind, clientId }: Origin): readonly string[] | null {
+    if (kind !== 'api' || !clientId.startsWith(PREFIX)) return null;
+    return this.chains.get(clientId)?.names ?? namesIn(clientId);
   }
 
   /** Appends a rule to a chain; null if a limit is reached or the rule is already in it. */
-  extend(chain: Chain | null, name: string): Chain | null {
-    const names = chain === null ? [name] : [...chain.names, name];
-    if (names.length > LONGEST_CHAIN || chain?.names.includes(name) === true) return null;
-    const key = JSON.stringify(names);
-    const known = this.byNames.get(key);
+  extend(before: readonly string[], name: string): Chain | null {
+    if (before.length >= LONGEST_CHAIN || before.includes(name)) return null;
+    const names = [...before, name];
+    const clientId = clientIdOf(names);
+    const known = this.chains.get(clientId);
     if (known !== undefined) return known;
-    if (this.byNames.size >= MOST_CHAINS) return null;
-    const clientId = names.length === 1 ? `rule:${name}` : `rule:${name}~${++this.lastNumber}`;
+    if (this.chains.size >= MOST_CHAINS) return null;
     const client = this.broker.attach({ clientId, username: null, kind: 'api', bridge: null, trusted: true });
     const made = { names, client };
-    this.byNames.set(key, made);
-    this.byClient.set(clientId, made);
+    this.chains.set(clientId, made);
     return made;
   }
 
   /** Removes every chain that contains a rule. */
   forget(name: string): void {
-    for (const [key, chain] of this.byNames) {
-      if (!chain.names.includes(name)) continue;
-      this.byNames.delete(key);
-      for (const [clientId, one] of this.byClient) if (one === chain) this.byClient.delete(clientId);
-      chain.client.close();
+    for (const [clientId, { names, client }] of this.chains) {
+      if (!names.includes(name)) continue;
+      this.chains.delete(clientId);
+      client.close();
     }
   }
 }

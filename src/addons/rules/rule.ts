@@ -194,19 +194,19 @@ export class RunningRule implements Flushable {
   /** The chain for the output; null if the message has already passed this rule, or too many rules. */
   private chainOf(origin: Origin, topic: string): Chain | null {
     const { chains, warn } = this.parts;
-    const before = chains.of(origin);
+    const before = chains.passedBy(origin);
     if (before === null) {
-      this.lastChain ??= chains.extend(null, this.options.name);
+      this.lastChain ??= chains.extend([], this.options.name);
       return this.lastChain;
     }
     const { name } = this.options;
     // A rule ignores its own output; this is normal and not reported as a loop.
-    if (before.names.at(-1) === name) return null;
+    if (before.at(-1) === name) return null;
     const chain = chains.extend(before, name);
     if (chain !== null) return chain;
     this.matched.value++;
     this.drop('loop', topic, origin);
-    warn('warn', 'RULE-LOOP', { rule: name, topic, rules: [...before.names, name], most: LONGEST_CHAIN });
+    warn('warn', 'RULE-LOOP', { rule: name, topic, rules: [...before, name], most: LONGEST_CHAIN });
     return null;
   }
 

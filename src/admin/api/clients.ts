@@ -254,10 +254,10 @@ async function listSubscriptions(
   if (taken !== undefined && !isTopicName(taken)) return fail('query', `${taken} is not a topic`);
   const { rows, meta } = await collect(
     options.broker.subscriptions(clientId),
-    ({ topicFilter }) =>
+    ({ topicFilter, exclusiveFilter }) =>
       (topic === undefined || topicFilter === topic) &&
       (search === undefined || topicFilter.toLowerCase().includes(search)) &&
-      (taken === undefined || matches(parseShare(topicFilter)?.topicFilter ?? topicFilter, taken)),
+      (taken === undefined || matches(exclusiveFilter ?? parseShare(topicFilter)?.topicFilter ?? topicFilter, taken)),
     subscriptionRow,
     page,
   );

@@ -46,7 +46,7 @@ import {
 } from './connection.ts';
 import { Forwards, type ForwardsHost } from './forwards.ts';
 import { BridgeTrail } from './loops.ts';
-import { localNotification, remoteNotification } from './notifications.ts';
+import { notifyLocally, remoteNotification } from './notifications.ts';
 import type { MqttForward, MqttParts, MqttSubscription } from './options.ts';
 import { credentialsOf, dialectOf } from './presets.ts';
 import { RemoteReceiver } from './receiver.ts';
@@ -319,7 +319,7 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
     this.renewMs = parts.clock.mono() + (renewMs ?? Number.POSITIVE_INFINITY);
     parts.turn.enter();
     try {
-      const maxBytes = maxIncomingBytes(options, parts.maxPacketSize());
+      const maxBytes = maxIncomingBytes(options);
       connection.start(connectPacket({ ...options, ...credentials }, this.clientId, maxBytes, reconnector.bridgeBit));
     } catch (error) {
       connection.close(0);
@@ -471,8 +471,7 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
   private announce(up: boolean, connection: RemoteConnection | null = null): void {
     const { options, clientId, parts } = this;
     parts.turn.enter();
-    const note = localNotification(options, clientId, up);
-    if (note !== null) this.client?.publish(note.topic, note.payload, 0, note.payloadEnd, note.qos, note.retain);
+    notifyLocally(parts.broker, options, clientId, up);
     const { username, protoVer: version, cleanStart, keepaliveMs } = options;
     const keepAlive = Math.ceil(keepaliveMs / 1000);
     const client = { clientId, username, remote: connection?.name ?? '', version, cleanStart, keepAlive };

@@ -94,9 +94,9 @@ function willOf(options: MqttBridgeOptions, clientId: string): Will | null {
   };
 }
 
-/** Largest packet accepted from the remote, as advertised in CONNECT. `gateway`: its limit, 0 = none. */
-export function maxIncomingBytes(options: MqttBridgeOptions, gateway: number): number {
-  return Math.min(options.connProperties.maximumPacketSize || MAX_PACKET, gateway || MAX_PACKET);
+/** Largest packet accepted from the remote, as advertised in CONNECT. */
+export function maxIncomingBytes({ connProperties, gatewayPacketSize }: MqttBridgeOptions): number {
+  return Math.min(connProperties.maximumPacketSize || MAX_PACKET, gatewayPacketSize || MAX_PACKET);
 }
 
 /** Whether to try bit 0x80 of the protocol level, which asks the remote not to echo the bridge's own messages. */

@@ -165,7 +165,7 @@ export class RemoteConnection {
     this.version = options.protoVer;
     this.name = connection.remote;
     this.writer = new Writer(parts.turn, parts.pool, connection, () => events.writable());
-    this.cutter = new PacketCutter(maxIncomingBytes(options, parts.maxPacketSize()));
+    this.cutter = new PacketCutter(maxIncomingBytes(options));
     // Before 5.0 a remote cannot know the limit, and would send an oversized message again on every connection.
     this.cutter.truncate();
     this.startedMs = parts.clock.mono();

@@ -1,6 +1,7 @@
 // The state of a bridge (1 or 0) as a retained message at QoS 1, locally and at the remote broker. Optional; used by
 // bridge.ts and connect.ts. If the connection is lost, the remote publishes the 0 as the bridge's will.
 // Source: mosquitto.conf(5), notifications and notification_topic.
+import type { Broker } from '../../broker/broker.ts';
 import type { Will } from '../../mqtt/packet.ts';
 import type { RemoteMessage } from './connection.ts';
 import type { MqttBridgeOptions } from './options.ts';
@@ -12,15 +13,27 @@ const DOWN = Buffer.from('0');
 type NotifyOptions = Pick<MqttBridgeOptions, 'notifications' | 'preset'>;
 
 /** The message for local subscribers; null without notifications. */
-export function localNotification(
-  { notifications }: NotifyOptions,
-  clientId: string,
-  up: boolean,
-): RemoteMessage | null {
+function localNotification({ notifications }: NotifyOptions, clientId: string, up: boolean): RemoteMessage | null {
   if (notifications === null || notifications === undefined) return null;
   const topic = notifications.topic ?? `$SYS/broker/connection/${clientId}/state`;
   const payload = up ? UP : DOWN;
   return { topic, payload, payloadStart: 0, payloadEnd: 1, qos: 1, retain: true, properties: null, expiresAt: 0 };
+}
+
+/** The state is the gateway's own message, not one from the remote: it needs no permission. */
+export function notifyLocally(
+  broker: Pick<Broker, 'attach'>,
+  options: NotifyOptions & Pick<MqttBridgeOptions, 'name'>,
+  clientId: string,
+  up: boolean,
+): void {
+  const note = localNotification(options, clientId, up);
+  if (note === null) return;
+  // Like the rest of $SYS, it is then exempt from the limits of publishers.
+  const kind = note.topic.startsWith('$SYS/') ? 'server' : 'api';
+  const client = broker.attach({ clientId, username: null, kind, bridge: `mqtt:${options.name}`, trusted: true });
+  client.publish(note.topic, note.payload, 0, note.payloadEnd, note.qos, note.retain);
+  client.close();
 }
 
 /** The message for the remote broker; null if it gets none. */

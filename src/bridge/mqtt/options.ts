@@ -25,6 +25,8 @@ export interface MqttBridgeOptions
     'notifications' | 'maxPacketSize' | 'alpn' | 'dropTopics' | 'queue' | 'proxyUrl' | 'queueOffline' | 'firstMatch'
   > {
   readonly type: 'mqtt';
+  /** mqtt.max_packet_size, which CONNECT announces; absent or 0 = the MQTT maximum. */
+  readonly gatewayPacketSize?: number;
   /** null with a TLS server: verify against the system CAs. */
   readonly tls: TlsClientOptions | null;
   readonly forwards: readonly MqttForward[];
@@ -39,8 +41,6 @@ export interface MqttParts {
   /** In [0, 1), for the jitter of reconnects. */
   readonly random: () => number;
   readonly journal: SessionJournal;
-  /** Largest packet accepted from a remote broker, in bytes; 0 = the MQTT maximum. */
-  readonly maxPacketSize: () => number;
   readonly clock: Clock;
   readonly turn: Turn;
   readonly pool: BlockPool;

@@ -65,9 +65,9 @@ export class Transparent {
     const { sink, known } = this;
     if (sink === null) return;
     const wanted = new Map<string, Qos>();
-    for (const { topicFilter, qos } of this.broker.subscriptions()) {
-      // Shared groups are dispatched locally, and $SYS topics are specific to this gateway.
-      if (isShared(topicFilter) || topicFilter.startsWith('$SYS')) continue;
+    for (const { topicFilter: written, exclusiveFilter: topicFilter = written, qos } of this.broker.subscriptions()) {
+      // Shared groups are dispatched locally, and these topics are specific to this gateway.
+      if (isShared(topicFilter) || /^\$(SYS|CONTROL)/.test(topicFilter)) continue;
       const before = wanted.get(topicFilter);
       if (before === undefined || before < qos) wanted.set(topicFilter, qos);
     }

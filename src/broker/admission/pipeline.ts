@@ -140,7 +140,7 @@ export class Pipeline implements Admitter {
       return { rejection: { kind: 'rejected', reason: 'invalid-topic', reasonCode: plan.refusal }, plan, asked };
     const topic = plan === null ? asked : plan.topic;
     const levels = this.core.limits.maxTopicLevels;
-    if (levels > 0 && exceedsLevels(topic, levels))
+    if (levels > 0 && exceedsLevels(topic, levels) && !(submitter.identity.internal && topic.startsWith('$SYS/')))
       return plan === null ? INVALID : { rejection: INVALID_TOPIC, plan, asked };
     const access = submitter.access();
     const { identity } = submitter;

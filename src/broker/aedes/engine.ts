@@ -157,6 +157,10 @@ export class AedesBroker extends EngineBase<AedesSession, Front, AedesRouter> im
 
   override setLimits(limits: SessionLimits): void {
     super.setLimits(withLimits(limits));
+    const { aedes } = this.packets;
+    if (aedes === null) return;
+    aedes.maxInflightInbound = limits.maxAwaitingRel;
+    aedes.opts.drainTimeout = limits.sendTimeoutMs;
   }
 
   /** Preset sessions are unsupported: config/engine.ts rejects them. */

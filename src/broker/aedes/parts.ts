@@ -118,6 +118,8 @@ export type AedesPublish = (
 export interface AedesInstance {
   readonly id: string;
   counter: number;
+  maxInflightInbound: number;
+  readonly opts: { drainTimeout: number };
   readonly mq: Emitter;
   readonly persistence: Persistence;
   publish: AedesPublish;

@@ -71,6 +71,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
   /** Set only while retained messages are pending. */
   private backlogs: Backlogs | null = null;
   private window = 0;
+  /** Of the connected client. */
+  private receiveMaximum = 0;
   /** An unsendable message ends its exchange inside pump(), which must not recurse once for each of them. */
   private pumping = false;
 
@@ -93,6 +95,13 @@ export class Outbox implements SessionOutbox, FlightOwner {
   set limits(limits: OutboxLimits) {
     this.current = limits;
     if (this.queue !== null) this.queue.limits = queueLimits(limits, this.queue.durable);
+    if (this.peer === null || this.window === this.widest) return;
+    this.window = this.widest;
+    this.pump();
+  }
+
+  private get widest(): number {
+    return Math.min(this.receiveMaximum, this.current.inflight || 65_534, 65_534);
   }
 
   get durable(): boolean {
@@ -233,7 +242,8 @@ export class Outbox implements SessionOutbox, FlightOwner {
     this.peer = peer;
     // Keep the window closed so that queued messages cannot overtake retransmissions.
     this.window = 0;
-    const window = Math.min(client.receiveMaximum, this.limits.inflight === 0 ? 65_534 : this.limits.inflight, 65_534);
+    this.receiveMaximum = client.receiveMaximum;
+    const window = this.widest;
     this.tally.recovered();
     const later = this.flight.resume(peer, window);
     if (this.queue !== null) {

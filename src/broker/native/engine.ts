@@ -1,11 +1,12 @@
 // The native engine: wires session/, router/, delivery/ and store/ behind broker/broker.ts. Built by gateway/engine.ts.
 // The MQTT protocol logic is in session/ and delivery/. Restores the journal's state on start.
 
+import { isDeepStrictEqual } from 'node:util';
 import type { Identity } from '../../auth/auth.ts';
 import { within } from '../../base/clock.ts';
 import { BRIDGE_SESSION, DELAYED_SESSION } from '../../mqtt/client-id.ts';
 import { Hold, type Origin, Publication } from '../../mqtt/message.ts';
-import { ADMINISTRATIVE_ACTION, QUOTA_EXCEEDED, SERVER_SHUTTING_DOWN } from '../../mqtt/reason.ts';
+import { ADMINISTRATIVE_ACTION, QUOTA_EXCEEDED, SERVER_SHUTTING_DOWN, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
 import { EXCLUSIVE_PREFIX, isShared, matches } from '../../mqtt/topic.ts';
 import type { Queue } from '../../queue/queue.ts';
 import type { RestoredSession } from '../../store/store.ts';
@@ -24,7 +25,8 @@ import { Registry } from '../session/registry.ts';
 import type { SessionLimits } from '../session/session.ts';
 import { inSlices } from '../session/slices.ts';
 import type { Session } from '../session/state.ts';
-import { checkOwner, endDenied, followRewrites } from '../session/subscribe/reconcile.ts';
+import { autoSubscribe } from '../session/subscribe/automatic.ts';
+import { checkOwner, endDenied, followExclusives, followRewrites } from '../session/subscribe/reconcile.ts';
 import { remove } from '../session/subscribe/subscriptions.ts';
 
 /** The origin of the gateway's own responses. */
@@ -126,19 +128,31 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
   override setLimits(limits: SessionLimits): void {
     super.setLimits(limits);
     this.core.router.maxMatching = limits.maxMatching;
+    this.core.turn.enter();
     for (const session of this.sessions.all()) session.outbox.limits = limits.outbox;
+    this.core.turn.leave();
   }
 
-  /** Replaces the topic and payload policies. Disconnects clients whose mount point has changed. */
+  /**
+   * Replaces the topic and payload policies. Disconnects clients whose mount point has changed, and gives the others
+   * their automatic subscriptions if those have.
+   */
   setPolicies(policies: Policies | null): void {
     const { core } = this;
+    const before = core.policies;
     core.policies = policies;
     core.delayed.limits = policies?.delayed ?? null;
     core.turn.enter();
     for (const session of [...this.sessions.all()]) {
-      const mount = policies?.of(session.identity)?.mount ?? '';
-      if (session.client !== null && mount !== session.mount)
-        session.client.disconnect(ADMINISTRATIVE_ACTION, 'the mount point of the listener has changed');
+      const { client, identity } = session;
+      if (client === null) continue;
+      const { mount = '', subscriptions = [] } = policies?.of(identity) ?? {};
+      if (mount !== session.mount)
+        client.disconnect(ADMINISTRATIVE_ACTION, 'the mount point of the listener has changed');
+      else if (client.isOpen() && !isDeepStrictEqual(subscriptions, before?.of(identity)?.subscriptions ?? []))
+        autoSubscribe(core, session, client.listener, () => client.isOpen())?.catch(() =>
+          client.disconnect(UNSPECIFIED_ERROR, 'its automatic subscriptions could not be authorized'),
+        );
     }
     core.turn.leave();
   }
@@ -190,8 +204,8 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
     router.countRetained(
       quotas === null
         ? null
-        : ({ origin, topic }, by) => {
-            if (origin.kind !== 'client' || topic.startsWith('$')) return;
+        : ({ origin }, by) => {
+            if (origin.kind !== 'client') return;
             for (const scope of scopesOf(origin)) scope.retained += by;
           },
     );
@@ -225,6 +239,7 @@ export class NativeBroker extends EngineBase<Session, Client, Routes> implements
       const isAlive = (): boolean => !this.stopped && registry.get(session.clientId) === session;
       if (!isAlive()) return undefined;
       checkOwner(core, session);
+      followExclusives(core, session);
       const moving = followRewrites(core, session, isAlive);
       count += endDenied(core, session, denied);
       return moving;

@@ -281,7 +281,8 @@ export class Client implements Arriving, ServedPeer, PacketHandler {
   maxBytes(): number {
     const { maxPacketSize, maxConnectSize } = this.core.limits;
     const packet = maxPacketSize === 0 ? Number.POSITIVE_INFINITY : maxPacketSize;
-    if (this.state === 'open') return packet;
+    const granted = this.served?.granted?.maxPacketSize ?? packet;
+    if (this.state === 'open') return granted === 0 ? Number.POSITIVE_INFINITY : Math.max(packet, granted);
     return maxConnectSize === 0 ? packet : Math.min(packet, maxConnectSize);
   }
 

@@ -245,7 +245,10 @@ export class Registry {
     this.sessions.set(clientId, session);
     this.weigh(session);
     this.schedule(session, this.expiresAt(session));
-    for (const subscription of subscriptions) put(this.core, session, subscription);
+    for (const subscription of subscriptions) {
+      put(this.core, session, subscription);
+      this.core.emit({ kind: 'subscribed', clientId, topicFilter: subscription.topicFilter });
+    }
   }
 
   // ---- inside

@@ -30,6 +30,7 @@ import {
 import type { ClientPolicy } from '../policy/policy.ts';
 import type { Admission } from './connect/admission.ts';
 import { type EnhancedAuthentication, takeAuth } from './connect/enhanced.ts';
+import type { SessionLimits } from './limits.ts';
 import { capExpiry } from './limits.ts';
 import type { Refusal, ServedPeer } from './peer.ts';
 import { Acks } from './publish/acks.ts';
@@ -58,14 +59,14 @@ export class Served {
   private throttle: Throttle | null = null;
   /** The client's Maximum Packet Size in bytes [MQTT-3.1.2-24]. */
   readonly maximumPacketSize: number;
+  /** The limits that CONNACK has announced, null before 5.0. The client may rely on them after a reload. */
+  readonly granted: SessionLimits | null;
   private readonly core: Core;
   private readonly registry: Registry;
   private readonly client: ServedPeer;
   /** Set if the client authenticated with AUTH packets, which allows re-authentication. */
   private readonly enhanced: EnhancedAuthentication | null;
   private readonly answers: SubscriptionAnswers;
-  /** Idle timeout; 0 = none. */
-  private readonly keepAliveMs: number;
   /** As it was at CONNECT. */
   private readonly expiryInterval: number;
 
@@ -81,19 +82,19 @@ export class Served {
     this.maximumPacketSize = maximumPacketSize;
     this.enhanced = admission.enhanced;
     this.expiryInterval = session.expiryInterval;
-    this.keepAliveMs = session.keepAlive * 1000 * core.limits.keepaliveMultiplier;
+    this.granted = version === 5 ? core.limits : null;
     const asksForReasons = version === 5 && packet.properties?.requestProblemInformation !== false;
     const reasonStrings = asksForReasons && maximumPacketSize >= ROOMY_BYTES;
     const failed = (): void => client.disconnect(QUOTA_EXCEEDED, 'the message could not be kept');
     const exchanges = new Exchanges(core, session, version, failed);
     this.acks = new Acks(client.writer, version, exchanges, reasonStrings, core.held);
     this.answers = new SubscriptionAnswers(core, session, version, client, reasonStrings);
-    const { acks } = this;
+    const { acks, granted } = this;
     const { identity } = session;
     const { listener } = client;
     const access = (): Access => listener.access();
     const maxQos = listener.rules?.maxQos ?? 2;
-    this.inbound = new Inbound({ core, session, identity, access, acks, exchanges, version, maxQos });
+    this.inbound = new Inbound({ core, session, identity, access, acks, exchanges, version, maxQos, granted });
   }
 
   /** The handler for this client's publishes under the current quotas. */
@@ -125,8 +126,9 @@ export class Served {
    * @param silentMs time since its last input; 0 while reading is paused
    */
   due(silentMs: number): Refusal | null {
-    if (this.keepAliveMs > 0 && silentMs > this.keepAliveMs)
-      return { reasonCode: KEEP_ALIVE_TIMEOUT, why: 'keep alive timeout' }; // [MQTT-3.1.2-22]
+    const keepAliveMs = this.session.keepAlive * 1000 * this.core.limits.keepaliveMultiplier;
+    // [MQTT-3.1.2-22]
+    if (keepAliveMs > 0 && silentMs > keepAliveMs) return { reasonCode: KEEP_ALIVE_TIMEOUT, why: 'keep alive timeout' };
     const { validUntil } = this.session.identity;
     if (validUntil !== undefined && this.core.clock.now() >= validUntil)
       return { reasonCode: NOT_AUTHORIZED, why: 'the token has expired' };

@@ -71,6 +71,9 @@ function showPackets(client: MqttClient, settings: ClientSettings, io: Io): void
   client.on('packetreceive', (packet) => line('received', packet));
 }
 
+/** Given to the mqtt package in place of an acknowledgement, which is the only way to make it send none. */
+export class Unacknowledged extends Error {}
+
 export interface OpenClient {
   readonly client: MqttClient;
   /** Rejects with CLI-FAILED when the connection is lost for good. Never resolves. */
@@ -105,6 +108,7 @@ export async function openClient(
   const failure = (): GatewayError => new GatewayError('CLI-FAILED', `${place(settings)}: ${why}`);
   const lost = new Promise<never>((_resolve, reject) => {
     client.on('error', (error) => {
+      if (error instanceof Unacknowledged) return;
       // Refusals and network errors have a code; decoder errors do not.
       why = 'code' in error ? systemErrorText(error) : `the response is not MQTT (${error.message})`;
       // Refused by CONNACK or a protocol error: trying again would not help.

@@ -4,11 +4,12 @@
 import type { EventEmitter } from 'node:events';
 import { type Command, InvalidArgumentError } from 'commander';
 import type { IPublishPacket, MqttClient } from 'mqtt';
+import { systemClock, within } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { isTopicFilter, matches } from '../../mqtt/topic.ts';
 import type { Context, Io } from '../command.ts';
 import { usage } from '../usage.ts';
-import { openClient } from './client.ts';
+import { openClient, Unacknowledged } from './client.ts';
 import { formatter } from './format.ts';
 import { type ClientSettings, clientSettings, collect, type MqttFlags, mqttOptions, whole } from './options.ts';
 import { quietly } from './pub.ts';
@@ -41,6 +42,8 @@ export interface SubParts {
 
 /** Exit code when -W expires. */
 const TIMED_OUT = 1;
+/** How long an exit waits for the PUBREL of printed messages. */
+const RELEASE_MS = 2000;
 
 function percent(text: string): number {
   const value = Number(text);
@@ -112,7 +115,7 @@ class Printer {
     if (flags.count !== undefined && this.seen >= flags.count) this.end();
   }
 
-  private end(): void {
+  end(): void {
     this.over = true;
     // The message is acknowledged after this returns, so defer the close.
     setImmediate(this.finish);
@@ -121,24 +124,31 @@ class Printer {
 
 /**
  * Prints each message before acknowledging it. The mqtt package would send PUBREC at once and hand over at PUBREL, so
- * QoS 2 messages that arrive before an exit would be acknowledged and never printed.
+ * QoS 2 messages that arrive before an exit would be acknowledged and never printed. Returns a function that stops the
+ * printing, and resolves once the exchanges of all printed messages are complete.
  */
-function printBeforeAcknowledging(client: MqttClient, printer: Printer): void {
+function printBeforeAcknowledging(client: MqttClient, printer: Printer): () => Promise<void> {
   /** Packet Identifiers between PUBREC and PUBREL: the broker may send these again. */
   const printed = new Set<number | undefined>();
+  let completed = (): void => {};
   client.options.customHandleAcks = (_topic, _payload, packet, acknowledge) => {
     const { qos, messageId } = packet;
-    if (qos === 2 && !printed.has(messageId) && !printer.take(packet)) return acknowledge(new Error('not printed'));
+    if (qos === 2 && !printed.has(messageId) && !printer.take(packet)) return acknowledge(new Unacknowledged());
     if (qos === 2) printed.add(messageId);
     acknowledge(0);
   };
   client.handleMessage = (packet, done) => {
     if (packet.qos === 2) printed.delete(packet.messageId);
-    done(packet.qos === 2 || printer.take(packet) ? undefined : new Error('not printed'));
+    done(packet.qos === 2 || printer.take(packet) ? undefined : new Unacknowledged());
+    if (printed.size === 0) completed();
   };
   client.on('packetreceive', (packet) => {
     if (packet.cmd === 'connack' && !packet.sessionPresent) printed.clear();
   });
+  return async () => {
+    printer.end();
+    if (printed.size > 0) await within(systemClock, RELEASE_MS, new Promise<void>((resolve) => (completed = resolve)));
+  };
 }
 
 async function subscribe(
@@ -198,9 +208,10 @@ export async function sub(flags: SubFlags, io: Io, parts: SubParts): Promise<num
   let cut = (): void => {};
   try {
     let finished: Promise<unknown> = Promise.resolve();
+    let finish = async (): Promise<void> => {};
     const prepare = (client: MqttClient): void => {
       const printer = new Printer(flags, client, io, parts);
-      printBeforeAcknowledging(client, printer);
+      finish = printBeforeAcknowledging(client, printer);
       cut = () => client.end(true);
       if (flags.exitAfterSub !== true) finished = printer.done;
     };
@@ -213,6 +224,7 @@ export async function sub(flags: SubFlags, io: Io, parts: SubParts): Promise<num
     // close() would wait for the SUBACK.
     if (typeof early === 'number') return report(early);
     const code = report(await Promise.race([finished.then(() => 0), interrupted, lost]));
+    await finish();
     await close();
     return code;
   } finally {

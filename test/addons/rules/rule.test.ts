@@ -79,14 +79,11 @@ test('throttle sends the oldest messages early rather than hold more than 32 MB'
   expect(rule.status().passed).toBe(16);
 });
 
-test('chains keep distinct client ids after a rule is removed', () => {
+test('a chain is known from its origin alone, as after a restart', () => {
   const broker = new StubBroker();
-  const chains = new Chains(broker);
-  const [a, b] = ['a', 'b', 'other'].map((name) => chains.extend(null, name));
-  chains.extend(a, 'c');
-  chains.forget('other');
-  chains.extend(b, 'c');
-  expect(broker.attached.slice(3).map((origin) => chains.of(origin)?.names.join())).toEqual(['a,c', 'b,c']);
+  const lists = [['a'], ['a', 'c'], ['c~a'], ['50%7E', 'b', 'c']];
+  for (const names of lists) new Chains(broker).extend(names.slice(0, -1), names[names.length - 1]);
+  expect(broker.attached.map((origin) => new Chains(broker).passedBy(origin))).toEqual(lists);
 });
 
 test.each([

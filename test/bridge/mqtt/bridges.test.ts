@@ -47,7 +47,6 @@ class Place {
         random: () => 0,
         journal: this.spool,
         queues,
-        maxPacketSize: () => 1 << 20,
         pool: new BlockPool(),
         sessions: [],
       },

@@ -27,6 +27,7 @@ import {
 } from '../../../mqtt/reason.ts';
 import { isTopicName } from '../../../mqtt/topic.ts';
 import type { KnownTopic } from '../../router/router.ts';
+import type { SessionLimits } from '../limits.ts';
 import type { Core } from '../session.ts';
 import type { Session } from '../state.ts';
 import type { Acks } from './acks.ts';
@@ -48,6 +49,8 @@ export interface InboundOptions {
   readonly version: Version;
   /** The listener's limit; the global one also applies. */
   readonly maxQos: Qos;
+  /** As in Served. */
+  readonly granted: SessionLimits | null;
 }
 
 export class Inbound {
@@ -65,8 +68,7 @@ export class Inbound {
   private decoded: Properties | null = null;
   private readonly names: NamedTopics;
   private readonly run: Run;
-  /** Number of pending acknowledgements at which reading pauses. */
-  private readonly mostHeld: number;
+  private readonly granted: SessionLimits | null;
 
   constructor(options: InboundOptions) {
     this.core = options.core;
@@ -80,7 +82,7 @@ export class Inbound {
     this.run = new Run(this.names, this.five, options.session.origin);
     this.maxQos = options.maxQos;
     this.publication = new Publication(options.session.origin, options.core.slab);
-    this.mostHeld = heldCount(options.version, options.core.limits.maxAwaitingRel);
+    this.granted = options.granted;
   }
 
   /**
@@ -103,11 +105,11 @@ export class Inbound {
     const { names } = this;
     if (!names.resolve(buffer, scan, this.decoded === null ? 0 : this.readAlias())) return WAIT;
     const topic = names.topic as KnownTopic;
-    const limits = this.core.limits;
-    if (scan.qos > limits.maxQos || scan.qos > this.maxQos)
+    const { limits } = this.core;
+    if (scan.qos > this.maxQos || (scan.qos > limits.maxQos && scan.qos > (this.granted ?? limits).maxQos))
       throw new ProtocolError(QOS_NOT_SUPPORTED, `PUBLISH with QoS ${scan.qos}`); // [MQTT-3.2.2-11]
-    // [MQTT-3.2.2-14]
-    if (scan.retain && !limits.retainAvailable) throw new ProtocolError(RETAIN_NOT_SUPPORTED, 'PUBLISH with RETAIN');
+    if (scan.retain && !limits.retainAvailable && this.granted?.retainAvailable !== true)
+      throw new ProtocolError(RETAIN_NOT_SUPPORTED, 'PUBLISH with RETAIN'); // [MQTT-3.2.2-14]
     const publication = this.publication;
     publication.reset();
     publication.topic = topic.name;
@@ -170,7 +172,8 @@ export class Inbound {
 
   /** Resolves when the acknowledgement backlog has halved, or the store has caught up; null = no need to pause. */
   crowd(): Promise<void> | null {
-    if (this.acks.crowded(this.mostHeld)) return this.acks.calmed(this.mostHeld);
+    const mostHeld = heldCount(this.version, this.core.limits.maxAwaitingRel);
+    if (this.acks.crowded(mostHeld)) return this.acks.calmed(mostHeld);
     return this.publication.stored ? this.core.journal.lag() : null;
   }
 
@@ -217,7 +220,7 @@ export class Inbound {
 
   private checkQuota(): void {
     // Clients before 5.0 have no Receive Maximum; they are paused instead (reader.ts).
-    const maximum = this.five ? this.core.limits.maxAwaitingRel : 0;
+    const maximum = this.granted?.maxAwaitingRel ?? 0;
     // QoS 2 publishes are in `exchanges.open` from the PUBLISH on, whether their PUBREC waits or not.
     if (maximum > 0 && this.acks.unacknowledged + this.exchanges.open >= maximum) {
       // [MQTT-3.3.4-7]
@@ -226,7 +229,9 @@ export class Inbound {
   }
 
   private submit(publication: Publication, topic: KnownTopic): PublishOutcome {
-    const recourse = publication.qos > 0 && (this.five || this.mayClose()) ? 'tells' : 'none';
+    // No acknowledgement can say that RETAIN has been turned off since CONNACK: the message goes without it.
+    const mayTell = publication.qos > 0 && (!publication.retain || this.core.limits.retainAvailable);
+    const recourse = mayTell && (this.five || this.mayClose()) ? 'tells' : 'none';
     const outcome = this.core.admission.admit(publication, this.names.clearance, recourse, topic);
     if (outcome.kind === 'rejected' && outcome.reason === 'denied') this.afterDenial();
     return outcome;
@@ -300,7 +305,7 @@ export class Inbound {
   private readAlias(): number {
     const alias = this.decoded?.topicAlias;
     if (alias === undefined) return 0;
-    if (alias === 0 || alias > this.core.limits.maxTopicAlias) {
+    if (alias === 0 || alias > Math.max(this.core.limits.maxTopicAlias, this.granted?.maxTopicAlias ?? 0)) {
       throw new ProtocolError(TOPIC_ALIAS_INVALID, `topic alias ${alias}`); // [MQTT-3.3.2-9]
     }
     return alias;

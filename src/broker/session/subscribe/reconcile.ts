@@ -32,6 +32,20 @@ export function checkOwner(core: Core, session: Session): void {
   suspendShares(core, session, isKnown && !core.absentees.access(identity).vouches(identity));
 }
 
+/** $exclusive/ has been turned on or off. Of the sessions that now claim one filter, the first keeps it. */
+export function followExclusives(core: Core, session: Session): void {
+  const { clientId } = session;
+  for (const subscription of [...session.subscriptions.values()]) {
+    const { topicFilter } = subscription;
+    const filter = judgedBy(core, topicFilter);
+    if (filter === (core.exclusives.heldBy(clientId, topicFilter) ?? topicFilter)) continue;
+    const stays = filter === topicFilter || !core.exclusives.taken(filter, clientId);
+    remove(core, session, topicFilter);
+    if (stays) put(core, session, subscription);
+    core.emit({ kind: stays ? 'subscribed' : 'unsubscribed', clientId, topicFilter });
+  }
+}
+
 /**
  * Moves each subscription to the filter that the same SUBSCRIBE would get now. One that would be refused there stays
  * where it is. Returns a promise if the authorizer has to be waited for.

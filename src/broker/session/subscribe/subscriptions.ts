@@ -31,8 +31,9 @@ export function put(
   tell = session.outbox.durable,
 ): boolean {
   const { topicFilter } = subscription;
-  if (core.policies?.exclusive === true && topicFilter.startsWith(EXCLUSIVE_PREFIX))
-    core.exclusives.take(topicFilter.slice(EXCLUSIVE_PREFIX.length), session.clientId);
+  const filter = judgedBy(core, topicFilter);
+  if (filter !== topicFilter && !core.exclusives.taken(filter, session.clientId))
+    core.exclusives.take(filter, session.clientId);
   const existed = route(core, session, subscription);
   if (!session.subscriptions.has(topicFilter)) {
     countSubscriptions(session, 1);
