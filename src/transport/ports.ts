@@ -28,8 +28,13 @@ export interface PortUser {
 
 /** Idle time before TCP keep-alive probes, so a dead peer without MQTT keep alive is detected within minutes. */
 const KEEP_ALIVE_DELAY_MS = 60_000;
-/** The kernel caps it at net.core.somaxconn. As many connections may wait here for a listener. */
-const BACKLOG = 1024;
+/**
+ * The kernel caps it at net.core.somaxconn. A device that finds the queue full tries again after pauses that double,
+ * so the last of a burst would come long after there is room.
+ */
+const BACKLOG = 65_535;
+/** Connections that may wait here for a listener. */
+const MOST_PARKED = 1024;
 /** A port picked for the first address of a name may be taken on the next one. */
 const PORT_TRIES = 8;
 /** How often a socket file is checked for still being there. */
@@ -190,7 +195,7 @@ export class Port {
 
   private park(socket: Socket): void {
     socket.on('error', ignore);
-    if (this.parked.length < BACKLOG) this.parked.push(socket);
+    if (this.parked.length < MOST_PARKED) this.parked.push(socket);
     else socket.destroy();
   }
 }

@@ -4,7 +4,7 @@
 // sent data).
 
 import { readSync, writeSync } from 'node:fs';
-import type { Socket } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
@@ -25,11 +25,17 @@ export interface PeerAddress {
 
 /** The names of both ends of a TCP socket, taken while it is connected. */
 export function peerOf(socket: Socket): PeerAddress {
-  const remoteAddress = plainAddress(socket.remoteAddress);
+  // The getters of a socket would keep both answers for as long as it lives.
+  const remote: Partial<AddressInfo> = {};
+  const local: Partial<AddressInfo> = {};
+  const handle = Reflect.get(socket, '_handle');
+  handle?.getpeername?.(remote);
+  handle?.getsockname?.(local);
+  const remoteAddress = plainAddress(remote.address);
   return {
-    remote: formatHostPort(remoteAddress, socket.remotePort ?? 0),
+    remote: formatHostPort(remoteAddress, remote.port ?? 0),
     remoteAddress,
-    local: formatHostPort(plainAddress(socket.localAddress), socket.localPort ?? 0),
+    local: formatHostPort(plainAddress(local.address), local.port ?? 0),
   };
 }
 
@@ -58,7 +64,7 @@ type Handle = { readonly bytesWritten: number; readonly writeQueueSize: number }
 const TRY_AGAIN = ['EAGAIN', 'ENOBUFS', 'EINTR'];
 
 /** -1 if the socket has none. */
-function descriptorOf(socket: Socket): number {
+export function descriptorOf(socket: Socket): number {
   const descriptor: unknown = Reflect.get(socket, '_handle')?.fd;
   return typeof descriptor === 'number' ? descriptor : -1;
 }

@@ -157,7 +157,7 @@ export const MENDS: readonly Mend[] = [
   {
     fault: 'TLS handshakes do not take turns',
     folder: 'transport',
-    now: 'turns.enter(socket)',
+    now: 'this.turns.enter(socket)',
     before: 'socket',
     tests: ['test/limits/floods.test.ts', '-t', '400 tls'],
     timed: true,

@@ -1,6 +1,6 @@
 // Paces TLS handshakes. Each costs milliseconds of the event loop inside OpenSSL, as soon as its bytes are read;
 // hundreds that arrive together would stop all traffic for seconds. So while many are pending, only a few of their
-// sockets are read in each round of the loop. Used by tls.ts and https.ts.
+// sockets are read in each round of the loop.
 import type { Socket } from 'node:net';
 import type { Server } from 'node:tls';
 
@@ -14,7 +14,7 @@ function control(socket: Socket, method: 'readStart' | 'readStop'): void {
   Reflect.get(socket, '_handle')?.[method]?.();
 }
 
-class HandshakeTurns {
+export class HandshakeTurns {
   private readonly reading = new Set<Socket>();
   /** The next in turn comes first. */
   private readonly stopped = new Set<Socket>();

@@ -2,16 +2,18 @@
 // socket, reads its PROXY header and passes it in. Renewed files therefore just mean another server for new sockets;
 // existing connections keep theirs. Loaded only when TLS is configured. Source: RFC 8446, RFC 5246, RFC 6066 section 3
 // (SNI), RFC 7301 (ALPN).
+import { readSync } from 'node:fs';
+import type { Socket } from 'node:net';
 import type { SecureContext, Server, TLSSocket, TlsOptions } from 'node:tls';
 import { createSecureContext, createServer } from 'node:tls';
 import { TlsSource } from '../../base/tls-source.ts';
 import { Acceptor } from '../acceptor.ts';
 import type { Handshake } from '../handshake.ts';
-import { errorName, StreamConnection } from '../stream.ts';
+import { descriptorOf, errorName, StreamConnection } from '../stream.ts';
 import { bareHost, boundAs, type TcpListenerOptions } from '../tcp.ts';
 import type { Bound, Listener, TlsInfo, TlsServerOptions } from '../transport.ts';
 import { revocationsOf, serverMaterial, sessionContextOf, tlsInfo, verifiesPeers } from './certificate.ts';
-import { paceHandshakes } from './handshake-turns.ts';
+import { HandshakeTurns } from './handshake-turns.ts';
 import { readPskFile } from './psk.ts';
 import { failureReason, verifyReason } from './reason.ts';
 import type { Revocations } from './revocations.ts';
@@ -26,6 +28,8 @@ export interface TlsListenerOptions extends TcpListenerOptions {
 type Names = ReadonlyMap<string, TlsServerOptions>;
 
 const NO_NAMES: Names = new Map();
+/** The first byte of a record with a ClientHello. */
+const HANDSHAKE_RECORD = 22;
 
 /** Performs server handshakes on already accepted sockets. Also used under WebSockets. */
 export class TlsDoor {
@@ -34,6 +38,7 @@ export class TlsDoor {
   private readonly next: (handshake: Handshake, socket: TLSSocket, info: TlsInfo) => void;
   /** Pending handshakes, by underlying socket. */
   private readonly under = new WeakMap<object, Handshake>();
+  private readonly turns = new HandshakeTurns();
 
   /** Throws TRANSPORT-TLS when the files cannot be used. */
   constructor(
@@ -48,13 +53,27 @@ export class TlsDoor {
     this.server.current();
   }
 
+  /**
+   * TLS gets the socket with its first bytes. Node.js sizes a connection's input buffer by the first piece it is given,
+   * and at 64 KB if it reads that itself, which doubles the memory of a connection.
+   */
   begin(handshake: Handshake): void {
+    const { socket } = handshake;
     handshake.stage = 'tls';
-    this.under.set(handshake.socket, handshake);
+    this.under.set(socket, handshake);
     // During the handshake, a half close is a disconnect; half-open is allowed again afterwards. The TLS socket
     // inherits this setting.
-    handshake.socket.allowHalfOpen = false;
-    this.server.current().emit('connection', handshake.socket);
+    socket.allowHalfOpen = false;
+    this.turns.enter(socket);
+    socket.resume().once('data', (first: Buffer) => {
+      socket.pause();
+      // Devices that gave up in the listen queue would otherwise take the time of their own next attempts.
+      if (first[0] === HANDSHAKE_RECORD && hasLeft(socket)) handshake.fail(handshake.reasonOfClose());
+      else {
+        socket.unshift(first);
+        this.server.current().emit('connection', socket);
+      }
+    });
   }
 
   private build(tls: TlsServerOptions, names: Names): Server {
@@ -78,7 +97,6 @@ export class TlsDoor {
       ALPNProtocols: tls.alpn.length > 0 ? [...tls.alpn] : undefined,
       SNICallback: (name, done) => done(null, contextFor(name, contexts)),
     });
-    paceHandshakes(server);
     const staple = staplerOf(tls);
     if (staple !== null) server.on('OCSPRequest', staple);
     server.on('secureConnection', (socket) => this.secured(socket, tls, revocations, identities));
@@ -98,6 +116,7 @@ export class TlsDoor {
       return;
     }
     this.under.delete(handshake.socket);
+    this.turns.leave(handshake.socket);
     socket.allowHalfOpen = true;
     if (identities !== null) {
       const pskIdentity = identities.get(socket);
@@ -154,6 +173,19 @@ function pskServer(psk: NonNullable<TlsServerOptions['psk']>, identities: WeakMa
 }
 
 function ignore(): void {}
+
+/** Whether the input of a paused socket has ended. Node.js would tell only in the next round of the event loop. */
+function hasLeft(socket: Socket): boolean {
+  if (socket.readableLength > 0) return false;
+  const next = Buffer.alloc(1);
+  try {
+    if (readSync(descriptorOf(socket), next) === 0) return true;
+    socket.unshift(next);
+    return false;
+  } catch (error) {
+    return errorName(error as Error) === 'ECONNRESET';
+  }
+}
 
 function contextFor(name: string, contexts: ReadonlyMap<string, SecureContext>): SecureContext | undefined {
   const lower = name.toLowerCase();

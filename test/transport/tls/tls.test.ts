@@ -1,15 +1,17 @@
 // TLS: server and client certificates, each handshake failure and its reason, reload, and verification when dialling.
-import { spawn } from 'node:child_process';
+import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { connect as connectTcp, type Socket } from 'node:net';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
 import { afterAll, afterEach, describe, expect, it } from 'vitest';
 import { dial } from '../../../src/transport/dial.ts';
-import { listenTls, type TlsListenerOptions } from '../../../src/transport/tls/tls.ts';
+import { Handshake } from '../../../src/transport/handshake.ts';
+import { descriptorOf, peerOf } from '../../../src/transport/stream.ts';
+import { listenTls, TlsDoor, type TlsListenerOptions } from '../../../src/transport/tls/tls.ts';
 import type { Connection, Listener, TlsClientOptions, TlsServerOptions } from '../../../src/transport/transport.ts';
 import { Catch, pattern } from '../../contract/transport.ts';
 import { Door } from '../../harness/carrier.ts';
@@ -410,6 +412,34 @@ function describeTls(): void {
       const socket = await plain(port);
       socket.write(hello, () => socket.resetAndDestroy());
       expect(await door.nextReason()).toMatch(/^(reset|tls-truncated)$/);
+    });
+
+    it('a peer that gave up in the listen queue, without a look at its ClientHello', async () => {
+      const door = new Door();
+      const { port } = await listen(door);
+      // OpenSSL would report this empty ClientHello. The listener is blocked until the peer has gone.
+      const hello = 'Buffer.from("160301000401000000", "hex")';
+      execFileSync(process.execPath, ['-e', `net.connect(${port}, "127.0.0.1").end(${hello}, () => process.exit())`]);
+      expect(await door.nextReason()).toBe('tls-truncated');
+    });
+
+    it('but not a peer whose ClientHello goes on right behind the first read', async () => {
+      const server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
+      await once(server, 'listening');
+      raw((server.address() as AddressInfo).port);
+      const [socket]: Socket[] = await once(server, 'connection');
+      server.close();
+      sockets.push(socket);
+      const head = Buffer.alloc(5);
+      await expect.poll(() => readSync(descriptorOf(socket), head), { timeout: 20_000 }).toBe(head.length);
+      socket.unshift(head);
+      const outcome = new Promise<string>((resolve) => {
+        const door = new TlsDoor(serverTls(local), new Map(), 20_000, (handshake) => {
+          if (handshake.finish()) resolve('secured');
+        });
+        door.begin(new Handshake(socket, peerOf(socket), 20_000, resolve, new Set()));
+      });
+      expect(await outcome).toBe('secured');
     });
 
     it('a peer that takes too long', async () => {
