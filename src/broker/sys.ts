@@ -85,6 +85,11 @@ export class SysTree {
   /** $SYS/brokers/client_status/<clientid>: JSON in NanoMQ's form. `reasonCode` is null if the client is online. */
   status(client: ClientStatus, reasonCode: number | null, retain: boolean): void {
     if (this.intervalMs === 0) return;
+    // A client id with wildcards or slashes could not be a topic level.
+    if (/[+#/\0]/.test(client.clientId)) return;
+    // Without subscribers, per-client topics would only evict others from the route and traffic tables.
+    const topic = `$SYS/brokers/client_status/${client.clientId}`;
+    if (!isTopicName(topic) || !(retain || this.core.router.isSubscribed(topic))) return;
     const common = { username: client.username ?? '', ts: this.core.clock.now(), client_id: client.clientId };
     const address = client.remote.replace(/:\d+$/, '');
     const body =
@@ -100,13 +105,8 @@ export class SysTree {
             IPv4: address,
           }
         : { status: 'offline', ...common, reason_code: String(reasonCode), IPv4: address };
-    // A client id with wildcards or slashes could not be a topic level.
-    if (/[+#/\0]/.test(client.clientId)) return;
-    // Without subscribers, per-client topics would only evict others from the route and traffic tables.
-    const topic = `$SYS/brokers/client_status/${client.clientId}`;
-    if (!isTopicName(topic)) return;
     if (retain) this.set(topic, JSON.stringify(body));
-    else if (this.core.router.isSubscribed(topic)) this.publish(topic, JSON.stringify(body), false);
+    else this.publish(topic, JSON.stringify(body), false);
   }
 
   private publishAll(): void {
