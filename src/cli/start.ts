@@ -9,6 +9,7 @@ import type { Command } from 'commander';
 import { systemClock } from '../base/clock.ts';
 import { processLoop } from '../base/coalescer.ts';
 import { GatewayError } from '../base/errors.ts';
+import type { Ledger } from '../base/ledger.ts';
 import type { Log } from '../base/log.ts';
 import { createLogger, type Logger, type LoggerOptions } from '../base/logger.ts';
 import { runFolder } from '../base/run-folder.ts';
@@ -35,7 +36,7 @@ export interface RunnableGateway extends Service {
   /** True if an uncaught error came from a plugin, so the gateway can continue. */
   survives?(error: unknown): boolean;
   /** Bytes held on behalf of peers. */
-  readonly ledger?: { readonly total: number };
+  readonly ledger?: Pick<Ledger, 'total' | 'of'>;
 }
 
 export type MakeGateway = (loaded: Loaded, parts: GatewayParts) => RunnableGateway;
@@ -51,7 +52,7 @@ export interface StartParts {
   /** Tunes V8 for low memory use: broker.profile = small. */
   readonly thrift?: () => void;
   /** Lets V8 optimise and grow its heap once there is work to do. */
-  readonly fullSpeed?: (small: boolean) => void;
+  readonly fullSpeed?: (small: boolean, connectionBytes: () => number) => void;
   /** `shared`: the broker is in PostgreSQL. */
   readonly make: (shared?: boolean) => Promise<MakeGateway>;
   /** `process`, or a stand-in that emits SIGTERM and so on. */
@@ -215,7 +216,9 @@ async function run(loaded: Loaded, options: StartOptions, parts: StartParts, run
   if (small) parts.thrift?.();
   const shared = loaded.config.persistence.url !== '';
   const hasMuch = shared || storedBytes(loaded, parts.cwd) > MUCH_BYTES;
-  if (hasMuch) parts.fullSpeed?.(small);
+  let made: RunnableGateway | null = null;
+  const fullSpeed = (): void => parts.fullSpeed?.(small, () => made?.ledger?.of('connections') ?? 0);
+  if (hasMuch) fullSpeed();
   for (const warning of loaded.warnings) logger.log('warn', 'CFG-WARNING', { at: formatProblem(warning) });
   const make = await parts.make(shared);
   const gateway = make(loaded, {
@@ -227,6 +230,7 @@ async function run(loaded: Loaded, options: StartOptions, parts: StartParts, run
     logProblem: () => logger.problem?.() ?? null,
     controlFolder: parts.uid === undefined ? null : runFolder(parts.env, parts.uid),
   });
+  made = gateway;
   signals.survives = (error) => gateway.survives?.(error) ?? false;
   // Force an exit if the start or the stop hangs: a supervisor is waiting for this process.
   const late = stopped.then(() => setTimeout(() => signals.force('stopping took too long'), 2 * STOP_DEADLINE_MS));
@@ -236,7 +240,7 @@ async function run(loaded: Loaded, options: StartOptions, parts: StartParts, run
       logger.reopen();
       gateway.reload().catch((error: unknown) => logger.log('error', 'GW-RELOAD-FAILED', { error }));
     });
-    if (!hasMuch) parts.fullSpeed?.(small);
+    if (!hasMuch) fullSpeed();
     await runUntil(stopped, gateway, parts, logger.log);
     await gateway.stop(STOP_DEADLINE_MS);
   } finally {

@@ -12,6 +12,8 @@ const LITTLE = 0.15;
 const NOTHING = 0.03;
 /** Share of the time in which the event loop is busy. */
 const SATURATED = 0.9;
+/** New connections between two checks that make a burst: about 30 with TLS, or 150 without. */
+const BURST_BYTES = 1024 * 1024;
 /** Consecutive checks that must find light load. */
 const QUIET_LOOKS = 2;
 /** Minimum growth that justifies a collection: as a factor, and in bytes. */
@@ -105,12 +107,14 @@ export function thrift(): void {
 
 /**
  * Turns on the optimiser, which main.ts has turned off. The young generation may grow only while the event loop is
- * saturated, and never in the small profile: V8 would grow it to 32 MB for any burst of new connections.
+ * saturated, and never in the small profile or during a burst of new connections, for which V8 would grow it to 32 MB.
+ * @param connectionBytes the memory of all connections
  */
-export function fullSpeed(small: boolean): void {
+export function fullSpeed(small: boolean, connectionBytes: () => number): void {
   setFlagsFromString('--opt');
   let before = performance.eventLoopUtilization();
   let cpuMs = processCpuMs();
+  let connected = 0;
   let grows = false;
   const apply = (): void => setFlagsFromString(`--semi-space-growth-factor=${grows ? 2 : 1}`);
   apply();
@@ -120,8 +124,10 @@ export function fullSpeed(small: boolean): void {
   setInterval(() => {
     // The pauses of broker.coalesce count as utilisation, but take no processor time.
     const works = processCpuMs() - cpuMs > LOOK_MS / 2;
-    const isSaturated = works && performance.eventLoopUtilization(before).utilization > SATURATED;
+    const isBurst = connectionBytes() - connected > BURST_BYTES;
+    const isSaturated = works && !isBurst && performance.eventLoopUtilization(before).utilization > SATURATED;
     cpuMs = processCpuMs();
+    connected = connectionBytes();
     before = performance.eventLoopUtilization();
     if (isSaturated === grows) return;
     grows = isSaturated;
