@@ -28,6 +28,8 @@ export interface TlsListenerOptions extends TcpListenerOptions {
 type Names = ReadonlyMap<string, TlsServerOptions>;
 
 const NO_NAMES: Names = new Map();
+/** From this descriptor on, memory matters more than speed. A new socket gets the lowest free number. */
+export const CROWD = 128;
 /** The first byte of a record with a ClientHello. */
 const HANDSHAKE_RECORD = 22;
 
@@ -53,10 +55,6 @@ export class TlsDoor {
     this.server.current();
   }
 
-  /**
-   * TLS gets the socket with its first bytes. Node.js sizes a connection's input buffer by the first piece it is given,
-   * and at 64 KB if it reads that itself, which doubles the memory of a connection.
-   */
   begin(handshake: Handshake): void {
     const { socket } = handshake;
     handshake.stage = 'tls';
@@ -65,6 +63,16 @@ export class TlsDoor {
     // inherits this setting.
     socket.allowHalfOpen = false;
     this.turns.enter(socket);
+    if (descriptorOf(socket) < CROWD) this.server.current().emit('connection', socket);
+    else this.awaitHello(handshake);
+  }
+
+  /**
+   * Node.js sizes a connection's input buffer by the first piece it is given, and at 64 KB if it reads that itself.
+   * The small one halves the memory of a connection, and makes bulk input about a tenth dearer.
+   */
+  private awaitHello(handshake: Handshake): void {
+    const { socket } = handshake;
     socket.resume().once('data', (first: Buffer) => {
       socket.pause();
       // Devices that gave up in the listen queue would otherwise take the time of their own next attempts.

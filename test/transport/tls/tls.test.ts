@@ -2,16 +2,26 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
-import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, readSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  readSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type ConnectionOptions, connect, type TLSSocket } from 'node:tls';
-import { afterAll, afterEach, describe, expect, it } from 'vitest';
+import { afterAll, afterEach, describe, expect, it, onTestFinished } from 'vitest';
 import { dial } from '../../../src/transport/dial.ts';
 import { Handshake } from '../../../src/transport/handshake.ts';
 import { descriptorOf, peerOf } from '../../../src/transport/stream.ts';
-import { listenTls, TlsDoor, type TlsListenerOptions } from '../../../src/transport/tls/tls.ts';
+import { CROWD, listenTls, TlsDoor, type TlsListenerOptions } from '../../../src/transport/tls/tls.ts';
 import type { Connection, Listener, TlsClientOptions, TlsServerOptions } from '../../../src/transport/transport.ts';
 import { Catch, pattern } from '../../contract/transport.ts';
 import { Door } from '../../harness/carrier.ts';
@@ -20,6 +30,12 @@ import { Authority, clientTls, hasOpenssl, type KeyPair, serverTls } from '../..
 /** Waits for the end of a socket whose error is of no interest. */
 function closed(socket: Socket): Promise<void> {
   return new Promise((resolve) => socket.once('close', () => resolve()));
+}
+
+/** For this test, new sockets are those of a crowded process. */
+function crowd(): void {
+  const held = Array.from({ length: CROWD }, () => openSync('/dev/null', 'r'));
+  onTestFinished(() => held.forEach(closeSync));
 }
 
 function describeTls(): void {
@@ -90,7 +106,8 @@ function describeTls(): void {
   }
 
   describe('listenTls', () => {
-    it('carries bytes and reports version, cipher and name', async () => {
+    it.each([false, true])('carries bytes and reports version, cipher and name; in a crowd: %s', async (crowded) => {
+      if (crowded) crowd();
       const door = new Door();
       const { port } = await listen(door);
       const a = await near(port, { serverName: 'localhost' });
@@ -277,7 +294,8 @@ function describeTls(): void {
       expect(door.count).toBe(0);
     });
 
-    it('reads a PROXY header before the handshake', async () => {
+    it.each([false, true])('reads a PROXY header before the handshake; in a crowd: %s', async (crowded) => {
+      if (crowded) crowd();
       const door = new Door();
       const { port } = await listen(door, {}, { proxyProtocol: true });
       const preface = Buffer.from('PROXY TCP4 203.0.113.7 198.51.100.2 51000 1883\r\n');
@@ -289,16 +307,20 @@ function describeTls(): void {
       await b.when(() => b.bytes === 2);
     });
 
-    it('reads a header that comes in one piece with the client hello', async () => {
-      const door = new Door();
-      const { port } = await listen(door, {}, { proxyProtocol: true });
-      const socket = await plain(port);
-      socket.cork();
-      socket.write('PROXY TCP4 203.0.113.7 198.51.100.2 51000 1883\r\n');
-      raw(port, { socket });
-      socket.uncork();
-      expect((await far(door)).remoteAddress).toBe('203.0.113.7');
-    });
+    it.each([false, true])(
+      'reads a header that comes in one piece with the client hello; in a crowd: %s',
+      async (crowded) => {
+        if (crowded) crowd();
+        const door = new Door();
+        const { port } = await listen(door, {}, { proxyProtocol: true });
+        const socket = await plain(port);
+        socket.cork();
+        socket.write('PROXY TCP4 203.0.113.7 198.51.100.2 51000 1883\r\n');
+        raw(port, { socket });
+        socket.uncork();
+        expect((await far(door)).remoteAddress).toBe('203.0.113.7');
+      },
+    );
 
     it('stops accepting, lets connections continue and ends handshakes under way', async () => {
       const door = new Door();
@@ -401,7 +423,8 @@ function describeTls(): void {
       expect(await door.nextReason()).toBe('tls-alert-unknown-ca');
     });
 
-    it('a peer that goes away within the handshake', async () => {
+    it.each([false, true])('a peer that goes away within the handshake; in a crowd: %s', async (crowded) => {
+      if (crowded) crowd();
       const door = new Door();
       const { port } = await listen(door);
       const hello = Buffer.from('16030100c8010000c40303', 'hex');
@@ -415,6 +438,7 @@ function describeTls(): void {
     });
 
     it('a peer that gave up in the listen queue, without a look at its ClientHello', async () => {
+      crowd();
       const door = new Door();
       const { port } = await listen(door);
       // OpenSSL would report this empty ClientHello. The listener is blocked until the peer has gone.
@@ -424,6 +448,7 @@ function describeTls(): void {
     });
 
     it('but not a peer whose ClientHello goes on right behind the first read', async () => {
+      crowd();
       const server = createServer({ pauseOnConnect: true }).listen(0, '127.0.0.1');
       await once(server, 'listening');
       raw((server.address() as AddressInfo).port);
