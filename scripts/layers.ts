@@ -44,7 +44,7 @@ export const LAYERS: Readonly<Record<string, Layer>> = {
   config: { values: ['base', 'formats', 'mqtt'], seams: [] },
   outbound: { values: ['base'], seams: [] },
   transport: { values: ['base', 'outbound', 'mqtt'], seams: [] },
-  store: { values: ['base', 'mqtt', 'codec'], seams: [] },
+  store: { values: ['base', 'outbound', 'mqtt', 'codec'], seams: [] },
   queue: { values: ['base', 'mqtt'], seams: ['store'] },
   auth: { values: ['base', 'formats', 'outbound', 'mqtt'], seams: ['transport', 'config'] },
   policy: { within: 'broker', values: ['base', 'mqtt', 'config'], seams: ['auth'] },

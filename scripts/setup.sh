@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 # program:package, in the order they are checked
 peers=(mosquitto:mosquitto mosquitto_pub:mosquitto-clients nngcat:nng-utils nanocat:nanomsg-utils openssl:openssl redis-server:redis-server
   chromium:chromium promtool:prometheus gcc:gcc groff:groff fish:fish zsh:zsh faketime:faketime slapd:slapd
-  tinyproxy:tinyproxy-bin microsocks:microsocks
+  tinyproxy:tinyproxy-bin microsocks:microsocks pgbouncer:pgbouncer
   rabbitmq-server:rabbitmq-server nats-server:nats-server)
 # files that identify packages without a program
 headers=(/usr/include/nng/nng.h:libnng-dev)
@@ -104,7 +104,7 @@ peers() {
   for row in "${missing[@]}"; do
     if ! dpkg -s "$row" >/dev/null 2>&1; then say "$row could not be installed (apt.log); tests that need it are skipped"; continue; fi
     # Tests start these servers themselves; they must not run as services and occupy ports after the next boot.
-    if [[ "$row" =~ ^(mosquitto|slapd|rabbitmq-server|nats-server)$ ]] && command -v systemctl >/dev/null; then systemctl disable --quiet "$row" 2>/dev/null || true; fi
+    if [[ "$row" =~ ^(mosquitto|slapd|pgbouncer|rabbitmq-server|nats-server)$ ]] && command -v systemctl >/dev/null; then systemctl disable --quiet "$row" 2>/dev/null || true; fi
   done
   return 0
 }

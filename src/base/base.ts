@@ -26,7 +26,7 @@
 //   metrics.ts         The metrics registry behind /metrics, REST, the console and $SYS
 //   networks.ts        Matches peer addresses against configured addresses and networks
 //   pem.ts             Keys and certificates in the configuration: a path or inline PEM
-//   postgres-url.ts    Parses the URL of a PostgreSQL database
+//   postgres-url.ts    Parses the URL of a PostgreSQL database into libpq's connection parameters
 //   queue.ts           A FIFO queue on a ring buffer: push and shift are O(1) and create no garbage
 //   refusals.ts        Names the key that would admit a client which a security default has refused
 //   regular-file.ts    Safely reads a whole file named in the configuration

@@ -6,10 +6,19 @@ export const PROXY_FROM_ENVIRONMENT = 'env';
 
 /** Masks the password and the values of the query: wss://user:***@host/mqtt?token=***. */
 export function maskUrl(url: string): string {
-  return url
-    .replace(/^([a-z0-9+.-]*:\/\/)([^/@]*):[^/]*@/i, '$1$2:***@')
-    .replace(/^([a-z0-9+.-]*:\/\/)([^/:@]*)@/i, '$1***@')
-    .replace(/\?(.+)/s, (_, query: string) => `?${query.split('&').map(maskParameter).join('&')}`);
+  // A plain "/" or "?" in a password hides where it ends, so everything that may belong to it is masked.
+  const [, user, password, rest] = /^([^/]*\/\/[^/:]*):(.*)@(.*)$/s.exec(url) ?? [];
+  if (user !== undefined && (/^postgres/i.test(url) || !URL.canParse(url)))
+    return password.includes('?') ? `${user}:***` : maskQuery(`${user}:***@${rest}`);
+  return maskQuery(
+    url
+      .replace(/^([a-z0-9+.-]*:\/\/)([^/@]*):[^/]*@/i, '$1$2:***@')
+      .replace(/^([a-z0-9+.-]*:\/\/)([^/:@]*)@/i, '$1***@'),
+  );
+}
+
+function maskQuery(url: string): string {
+  return url.replace(/\?(.+)/s, (_, query: string) => `?${query.split('&').map(maskParameter).join('&')}`);
 }
 
 /** A token without a name may end in the padding of base64. */

@@ -51,7 +51,7 @@
 //   user.ts          `tidegate ctl users` and `ctl user`: console and REST API users and their roles
 //   work.ts          Helpers shared by the `tidegate ctl` subcommands: queries, paging, rows and output
 // doctor/
-//   database.ts  `tidegate doctor` for persistence.url
+//   database.ts  `tidegate doctor` for persistence.url: whether PostgreSQL answers
 //   doctor.ts    `tidegate doctor [-c FILE]`: checks that this machine can run a configuration
 //   files.ts     `tidegate doctor`, files: writable folders, readable files, permissions, disk speed
 //   finding.ts   A `tidegate doctor` finding: its severity, text and advice
@@ -84,6 +84,7 @@
 import { PassThrough } from 'node:stream';
 import { Command, CommanderError, Help } from 'commander';
 import { ERRORS, errorText, GatewayError } from '../base/errors.ts';
+import { maskUrl } from '../base/url.ts';
 import { version } from '../base/version.ts';
 import { ConfigError, formatProblem } from '../config/problem.ts';
 import type { Context, Io, Register } from './command.ts';
@@ -174,7 +175,7 @@ function commandNamed(argv: readonly string[]): CommandRow | undefined {
 /** The program with the requested command loaded and the others as stubs. */
 async function programFor(argv: readonly string[], context: Context): Promise<Command> {
   const wanted = commandNamed(argv);
-  return programWith((row) => row === wanted, context);
+  return programWith((row) => row === wanted, context, argv);
 }
 
 /** The program with every command loaded, for generating completion scripts and manual pages. */
@@ -184,7 +185,11 @@ export function wholeProgram(): Promise<Command> {
   return programWith(() => true, { io, exit: () => {} });
 }
 
-async function programWith(inFull: (row: CommandRow) => boolean, context: Context): Promise<Command> {
+async function programWith(
+  inFull: (row: CommandRow) => boolean,
+  context: Context,
+  argv: readonly string[] = [],
+): Promise<Command> {
   const { io } = context;
   const program = new Command('tidegate');
   const help = new Help();
@@ -194,7 +199,7 @@ async function programWith(inFull: (row: CommandRow) => boolean, context: Contex
     .exitOverride()
     .configureOutput({
       writeOut: (text) => io.stdout.write(text),
-      writeErr: (text) => io.stderr.write(text),
+      writeErr: (text) => io.stderr.write(withoutSecrets(text, argv)),
       getOutHasColors: () => false,
       getErrHasColors: () => false,
     })
@@ -232,6 +237,12 @@ function usageHint(argv: readonly string[], program: Command | null): string {
   return `tidegate: see "${words.join(' ')} --help"\n`;
 }
 
+/** An error may quote an argument that is in the wrong place, and that may be a URL with a password. */
+function withoutSecrets(text: string, argv: readonly string[]): string {
+  const urls = argv.flatMap((arg) => /[a-z]+:\/\/.*/is.exec(arg) ?? []);
+  return urls.reduce((masked, url) => masked.split(url).join(maskUrl(url)), text);
+}
+
 function exitOf(error: unknown, argv: readonly string[], program: Command | null, io: Io): number {
   if (error instanceof CommanderError) {
     // An explicit request for help or the version succeeds. Help for a missing subcommand is a usage error.
@@ -241,15 +252,15 @@ function exitOf(error: unknown, argv: readonly string[], program: Command | null
   }
   if (error instanceof ConfigError) {
     // One line each, in compiler format, so that editors can jump to the position.
-    for (const problem of error.problems) io.stderr.write(`${formatProblem(problem)}\n`);
+    for (const problem of error.problems) io.stderr.write(`${withoutSecrets(formatProblem(problem), argv)}\n`);
     return error.exit;
   }
   if (error instanceof GatewayError) {
-    io.stderr.write(`tidegate: ${error.message}\n`);
+    io.stderr.write(`tidegate: ${withoutSecrets(error.message, argv)}\n`);
     if (error.code === 'CLI-USAGE') io.stderr.write(usageHint(argv, program));
     return error.exit;
   }
-  io.stderr.write(`tidegate: ${errorText(error)}\n`);
+  io.stderr.write(`tidegate: ${withoutSecrets(errorText(error), argv)}\n`);
   return 1;
 }
 

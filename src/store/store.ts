@@ -52,6 +52,7 @@
 //   contents.ts    Reads a broker's data from PostgreSQL
 //   head-cache.ts  The heads of the blocks that were written or read lately
 //   lease.ts       The statements by which gateways agree on a broker's owner
+//   libpq.ts       What libpq would make of a URL on this machine: its service file, PG* variables, defaults
 //   records.ts     The rows of the table `record`: their kinds
 //   schema.ts      The schema `tidegate` of a PostgreSQL database, as a list of migrations
 //   writer.ts      The journal's writer for PostgreSQL: speaks protocol.ts like the SQLite thread

@@ -13,7 +13,7 @@ const ROOT = '/usr/lib/postgresql';
 const NOBODY = 65_534;
 export const PG_PASSWORD = 'p@ss/word';
 
-function program(name: string): string | undefined {
+export function program(name: string): string | undefined {
   const versions = existsSync(ROOT) ? readdirSync(ROOT).sort((a, b) => Number(b) - Number(a)) : [];
   return versions.map((version) => path.join(ROOT, version, 'bin', name)).find((file) => existsSync(file));
 }
@@ -40,7 +40,12 @@ export class TestPostgres {
   /** @param durable commits are synced, as a benchmark needs */
   private constructor(port: number, durable: boolean) {
     this.port = port;
-    this.settings = ['listen_addresses=127.0.0.1', 'unix_socket_directories=', `fsync=${durable}`, `port=${port}`];
+    this.settings = [
+      'listen_addresses=127.0.0.1',
+      `unix_socket_directories=${this.folder}`,
+      `fsync=${durable}`,
+      `port=${port}`,
+    ];
     this.own(this.folder);
   }
 
@@ -152,6 +157,14 @@ export class Wire {
   cuts = 0;
   /** How many statements have read the heads of blocks. */
   headReads = 0;
+  /** The cable is pulled when this many bytes of the next batch have passed; negative counts from its end. */
+  dieAtByte: number | null = null;
+  /** The same, but the connection is closed. */
+  cutAtByte: number | null = null;
+  /** The length of the last batch. */
+  batchBytes = 0;
+  /** Connections that write batches are cut, and no new one is accepted; the others live on. */
+  writerCut = false;
   private readonly sockets = new Set<Socket>();
   private readonly server;
 
@@ -177,6 +190,15 @@ export class Wire {
     this.dead = false;
   }
 
+  /** Lets new connections pass. The server never learns that the clients of the old ones have gone. */
+  orphan(): void {
+    for (const socket of this.sockets) {
+      socket.removeAllListeners('data').removeAllListeners('close');
+      if (socket.localPort === this.port) socket.destroy();
+    }
+    this.dead = false;
+  }
+
   close(): void {
     this.mend();
     this.server.close();
@@ -184,6 +206,7 @@ export class Wire {
 
   private relay(near: Socket, far: Socket): void {
     let doomed = false;
+    if (this.writerCut) near.destroy();
     const cut = (): void => {
       this.cuts++;
       near.destroy();
@@ -191,6 +214,20 @@ export class Wire {
     near.on('data', (chunk) => {
       if (this.dead) return;
       if (chunk.includes('heads\0')) this.headReads++;
+      if (chunk.includes('apply\0')) {
+        this.batchBytes = chunk.length;
+        if (this.writerCut) return cut();
+        if (this.cutAtByte !== null) {
+          far.write(chunk.subarray(0, this.cutAtByte));
+          this.cutAtByte = null;
+          return cut();
+        }
+        if (this.dieAtByte !== null) {
+          far.write(chunk.subarray(0, this.dieAtByte));
+          [this.dead, this.dieAtByte] = [true, null];
+          return;
+        }
+      }
       const how = chunk.includes('apply\0') ? this.cutBatch : null;
       if (how !== null) this.cutBatch = null;
       doomed ||= how === 'answer';
@@ -214,4 +251,36 @@ export class Wire {
       });
     }
   }
+}
+
+const PGBOUNCER = '/usr/sbin/pgbouncer';
+export const hasPgBouncer = existsSync(PGBOUNCER);
+
+/** PgBouncer in front of a server. It hands out its server connections in turn, so no session state survives. */
+export async function startPooler(server: TestPostgres, mode: string): Promise<{ port: number; stop(): void }> {
+  const port = await freePort();
+  const settings = `[databases]
+postgres = host=127.0.0.1 port=${server.port}
+[pgbouncer]
+listen_addr = 127.0.0.1
+listen_port = ${port}
+unix_socket_dir =
+auth_type = scram-sha-256
+auth_file = ${server.write('userlist', `"tidegate" "${PG_PASSWORD}"`)}
+pool_mode = ${mode}
+server_round_robin = 1
+`;
+  const user = process.getuid?.() === 0 ? { uid: NOBODY, gid: NOBODY } : {};
+  const child = spawn(PGBOUNCER, [server.write('pgbouncer.ini', settings)], { ...user, stdio: 'ignore' });
+  // Several at once, so that the pool has several connections.
+  const ask = async (): Promise<void> => {
+    const client = new pg.Client(postgresUrl(port)).on('error', () => {});
+    await client.connect();
+    await client.query('SELECT pg_sleep(0.2)').finally(() => client.end());
+  };
+  while (!(await Promise.all([ask(), ask(), ask()]).catch(() => null))) {
+    if (child.exitCode !== null) throw new Error(`pgbouncer has ended with ${child.exitCode}`);
+    await pause(30);
+  }
+  return { port, stop: () => child.kill('SIGKILL') };
 }

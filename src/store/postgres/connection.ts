@@ -1,15 +1,15 @@
 // One connection to the primary among a URL's hosts, made again whenever it is lost. The only file that uses `pg`.
-// Every write is one round trip and its own transaction, so a gateway that freezes holds no lock.
+// Every statement is one round trip and its own transaction, and relies on no session state behind a pooler.
 // Sources: PostgreSQL manual, "Synchronous Replication" and "PostgreSQL Error Codes".
-import { readFileSync } from 'node:fs';
-import type { Socket } from 'node:net';
-import type { ConnectionOptions } from 'node:tls';
+import { isIP, type Socket } from 'node:net';
 import pg from 'pg';
 import { type Clock, type Timer, within } from '../../base/clock.ts';
-import { errorText } from '../../base/errors.ts';
-import { type PostgresHost, type PostgresUrl, parsePostgresUrl } from '../../base/postgres-url.ts';
+import { errorText, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
-import { decodeSecret } from '../../base/user-text.ts';
+import { Attempt } from '../../outbound/attempt.ts';
+import { lookupHost } from '../../outbound/lookup.ts';
+import { openSocket, openUnixSocket } from '../../outbound/socket.ts';
+import { isSocket, Libpq, type PostgresEnv, type PostgresHost } from './libpq.ts';
 
 export interface PostgresOptions {
   readonly url: string;
@@ -18,6 +18,8 @@ export interface PostgresOptions {
   readonly clock: Clock;
   /** Limit for the first answer of a host; one that has answered gets longer to finish the login. */
   readonly connectMs: number;
+  /** Default: that of the process. */
+  readonly env?: PostgresEnv;
 }
 
 /**
@@ -38,15 +40,18 @@ export class PostgresError extends Error {
 /**
  * Our statements all follow a primary key. The planner would scan a table that was empty when it was last analysed, as
  * queues often are. Without lock_timeout, abandoned sessions would pile up behind a commit that waits for a replica.
+ * Keep-alive probes end the sessions of a machine that has died.
  */
-const SETTINGS = `SELECT pg_is_in_recovery() OR current_setting('transaction_read_only')::bool AS "readOnly",
-  set_config('enable_seqscan', 'off', false), set_config('enable_bitmapscan', 'off', false),
-  set_config('enable_hashjoin', 'off', false), set_config('enable_mergejoin', 'off', false),
-  set_config('jit', 'off', false), set_config('bytea_output', 'hex', false),
-  set_config('client_min_messages', 'warning', false),
-  set_config('default_transaction_isolation', 'read committed', false),
-  set_config('idle_in_transaction_session_timeout', '5s', false), set_config('lock_timeout', '5s', false),
-  CASE WHEN current_setting('synchronous_commit') = 'off' THEN set_config('synchronous_commit', 'on', false) END`;
+const SETTINGS = `(VALUES ('enable_seqscan', 'off'), ('enable_bitmapscan', 'off'), ('enable_hashjoin', 'off'),
+  ('enable_mergejoin', 'off'), ('jit', 'off'), ('bytea_output', 'hex'), ('client_min_messages', 'warning'),
+  ('default_transaction_isolation', 'read committed'), ('lock_timeout', '5s'),
+  ('tcp_keepalives_idle', '5'), ('tcp_keepalives_interval', '2'), ('tcp_keepalives_count', '5'),
+  ('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'))) s(name, value)`;
+/** A pooler announces a process id of its own; the settings then last for one transaction only. */
+const GREETING = `SELECT pg_is_in_recovery() OR current_setting('transaction_read_only')::bool AS "readOnly",
+  pg_backend_pid() <> $1 AS pooled, count(set_config(name, value, pg_backend_pid() <> $1)) FROM ${SETTINGS}`;
+const POOLED_SETTINGS = `SELECT FROM ${SETTINGS} WHERE set_config(name, value, true) IS NULL`;
+const SNAPSHOT = 'BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL idle_in_transaction_session_timeout = 0';
 
 /** Authorization, unknown database, missing privilege. */
 const UNUSABLE = /^(28|3D|42501)/;
@@ -59,24 +64,30 @@ const TYPES = {
   getTypeParser: (oid: number) => (oid === BIGINT ? Number : pg.types.getTypeParser(oid)),
 } as pg.CustomTypesConfig;
 
+/** What `pg` has, but does not declare. */
+type Client = pg.Client & { readonly processID: number };
+
 export class PostgresConnection {
   readonly options: PostgresOptions;
-  private readonly url: PostgresUrl;
   private client: pg.Client | null = null;
+  private pooled = false;
   /** The index of the host that is tried first. */
   private preferred = 0;
   /** The last commit stopped waiting for its replica. */
   private unreplicated = false;
+  /** When the first statement since the server's last answer was made; null if there is none. */
+  private askedMs: number | null = null;
   private line: Promise<unknown> = Promise.resolve();
-  /** No new connection is made. */
-  private closed = false;
+  /** Once aborted, no new connection is made. */
+  private readonly dialing = new AbortController();
 
-  /** Throws PostgresError for an invalid URL. */
   constructor(options: PostgresOptions) {
-    const url = parsePostgresUrl(options.url);
-    if (typeof url === 'string') throw new PostgresError('unusable', url);
     this.options = options;
-    this.url = url;
+  }
+
+  /** How long statements have gone without a definite answer, over all attempts and connections. */
+  get stalledMs(): number {
+    return this.askedMs === null ? 0 : this.options.clock.mono() - this.askedMs;
   }
 
   /** Runs one statement after the earlier ones. Throws PostgresError. `name` has it prepared once. */
@@ -88,30 +99,33 @@ export class PostgresConnection {
 
   /** From here on all statements read one snapshot. That cannot outlive its connection, so none is made again. */
   async snapshot(limitMs: number): Promise<void> {
-    await this.query('SET idle_in_transaction_session_timeout = 0', [], limitMs);
-    await this.query('BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY', [], limitMs);
-    this.closed = true;
+    await this.query(SNAPSHOT, [], limitMs);
+    this.dialing.abort();
   }
 
   /** Ends the connection and the statement under way, for good. */
   close(): void {
-    this.closed = true;
+    this.dialing.abort();
     this.drop(this.client);
   }
 
   private async run(query: pg.QueryConfig, limitMs: number): Promise<unknown[]> {
+    this.askedMs ??= this.options.clock.mono();
     const client = this.client ?? (await this.connect());
     this.unreplicated = false;
     const timer = deadline(this.options.clock, limitMs, () => this.drop(client, `no answer within ${limitMs} ms`));
     try {
-      const { rows } = await client.query(query);
+      const rows = await (this.pooled ? throughPooler(client, query) : client.query(query).then(({ rows }) => rows));
       if (this.unreplicated) throw new Error('a commit did not reach the synchronous replica');
+      this.askedMs = null;
       return rows;
     } catch (error) {
       const code = error instanceof pg.DatabaseError ? (error.code ?? '') : null;
       // Only a server that lives on has certainly rolled back.
-      if (code !== null && !TRANSIENT.test(code) && (await answers(client)))
+      if (code !== null && !TRANSIENT.test(code) && (await answers(client))) {
+        this.askedMs = null;
         throw new PostgresError(UNUSABLE.test(code) ? 'unusable' : 'failed', errorText(error), error);
+      }
       this.drop(client);
       throw new PostgresError('doubt', errorText(error), error);
     } finally {
@@ -120,67 +134,114 @@ export class PostgresConnection {
   }
 
   private async connect(): Promise<pg.Client> {
-    const { hosts } = this.url;
-    const problems: PostgresError[] = [];
-    for (let n = 0; n < hosts.length && !this.closed; n++) {
-      const at = (this.preferred + n) % hosts.length;
-      try {
-        const client = await this.connectTo(hosts[at], this.url.sslMode !== 'disable');
-        this.preferred = at;
-        return client;
-      } catch (error) {
-        const text = `${hosts[at].host}:${hosts[at].port}: ${errorText(error) || systemErrorText(error)}`;
-        problems.push(new PostgresError(isUnusable(error) ? 'unusable' : 'doubt', text));
+    const { url, env = process.env, connectMs } = this.options;
+    const libpq = setting(() => new Libpq(url, env));
+    const problems = new Map<string, boolean>();
+    const tryHost = async (host: PostgresHost): Promise<pg.Client | null> => {
+      for (const secure of setting(() => libpq.attempts(host))) {
+        try {
+          return await this.connectTo(libpq, host, secure);
+        } catch (error) {
+          const isFallback = secure && NO_TLS.test(errorText(error)) && libpq.sslMode === 'prefer';
+          // The errors of outbound/ would name the host a second time.
+          const text = systemErrorText(error instanceof GatewayError ? error.cause : error);
+          if (!isFallback) problems.set(`${host.address}:${host.port}: ${text}`, isUnusable(error));
+          if (text === READ_ONLY && !isSocket(host.address) && isIP(host.address) === 0) return tryAddresses(host);
+          if (!isAboutTls(error)) break;
+        }
       }
+      return null;
+    };
+    // One name may stand for the primary and its replicas.
+    const tryAddresses = async (host: PostgresHost): Promise<pg.Client | null> => {
+      for (const address of await lookupHost(host.address, { signal: AbortSignal.timeout(connectMs) }).catch(
+        () => [],
+      )) {
+        const client = await tryHost({ ...host, address });
+        if (client !== null) return client;
+      }
+      return null;
+    };
+    for (let n = 0; n < libpq.hosts.length; n++) {
+      const at = (this.preferred + n) % libpq.hosts.length;
+      const client = await tryHost(libpq.hosts[at]);
+      if (this.dialing.signal.aborted) throw new PostgresError('doubt', CLOSED);
+      if (client === null) continue;
+      this.preferred = at;
+      return client;
     }
-    if (this.closed) throw new PostgresError('doubt', 'the connection is closed');
-    const fault = problems.every((one) => one.fault === 'unusable') ? 'unusable' : 'doubt';
-    throw new PostgresError(fault, problems.map(({ message }) => message).join('; '));
+    throw new PostgresError(
+      [...problems.values()].every(Boolean) ? 'unusable' : 'doubt',
+      [...problems.keys()].join('; '),
+    );
   }
 
-  private async connectTo(at: PostgresHost, secure: boolean): Promise<pg.Client> {
-    const { database, user, sslMode } = this.url;
-    const { clock, connectMs } = this.options;
-    const ssl = secure && !at.host.startsWith('/') ? tlsOptions(this.url) : false;
-    const password = this.password();
-    const client = new pg.Client({ ...at, database, user, password, ssl, types: TYPES, application_name: 'tidegate' });
+  private async connectTo(libpq: Libpq, host: PostgresHost, secure: boolean): Promise<pg.Client> {
+    const { clock, passwordFile } = this.options;
+    const { signal } = this.dialing;
+    const seconds = Number(libpq.get('connect_timeout'));
+    const loginMs = seconds > 0 ? Math.max(2, seconds) * 1000 : SLOW_LOGIN * this.options.connectMs;
+    const answerMs = Math.min(this.options.connectMs, loginMs);
+    const ssl = secure && setting(() => libpq.tls(host));
+    const socket = await dial(host, new Attempt(host.address, { timeoutMs: answerMs, signal }));
+    const binding = libpq.get('channel_binding');
+    /** How far the server has come with proving, over this very TLS connection, that it knows the password. */
+    let bound: 'no' | 'offered' | 'proven' = 'no';
+    const requireBinding = (wanted: typeof bound): void => {
+      if (binding === 'require' && bound !== wanted)
+        throw new PostgresError('unusable', 'channel_binding=require, but it does not authenticate that way');
+    };
+    const client = new pg.Client({
+      stream: () => socket,
+      // Only the name for SNI; an address sends none.
+      host: libpq.get('sslsni') === '0' ? '0.0.0.0' : host.name,
+      ssl,
+      sslnegotiation: secure && libpq.get('sslnegotiation') === 'direct' ? 'direct' : 'postgres',
+      enableChannelBinding: secure && binding !== 'disable',
+      database: libpq.database,
+      user: libpq.user,
+      password: () => {
+        requireBinding('offered');
+        return setting(() => libpq.password(host, passwordFile));
+      },
+      options: libpq.get('options'),
+      application_name: libpq.get('application_name') ?? libpq.get('fallback_application_name') ?? 'tidegate',
+      types: TYPES,
+    }) as Client;
     this.client = client;
     client.on('error', () => this.drop(client));
     client.on('notice', ({ routine }) => {
       if (routine === 'SyncRepWaitForLSN') this.unreplicated = true;
     });
-    const socket = client.connection.stream as Socket;
+    client.connection.on('authenticationSASL', ({ mechanisms }: { mechanisms: string[] }) => {
+      if (secure && mechanisms.includes('SCRAM-SHA-256-PLUS')) bound = 'offered';
+    });
+    client.connection.on('authenticationSASLFinal', () => {
+      if (bound === 'offered') bound = 'proven';
+    });
     const giveUp = (limitMs: number): void => this.drop(client, `no answer within ${limitMs} ms`);
-    let timer = deadline(clock, connectMs, () => {
-      if (socket.bytesRead === 0) giveUp(connectMs);
-      else timer = deadline(clock, (SLOW_LOGIN - 1) * connectMs, () => giveUp(SLOW_LOGIN * connectMs));
+    let timer = deadline(clock, answerMs, () => {
+      if (socket.bytesRead === 0) giveUp(answerMs);
+      else timer = deadline(clock, loginMs - answerMs, () => giveUp(loginMs));
     });
     try {
+      signal.throwIfAborted();
       // `pg` never settles a connect() during which the client is ended.
       await new Promise((resolve, reject) => {
-        client.once('end', () => reject(new Error('the connection is closed')));
+        client.once('end', () => reject(new Error(CLOSED)));
         client.connect().then(resolve, reject);
       });
-      const { rows } = await client.query<{ readOnly: boolean }>(SETTINGS);
-      if (rows[0].readOnly) throw new PostgresError('unusable', 'it is read-only, as a replica is; name the primary');
+      requireBinding('proven');
+      const { rows } = await client.query<{ readOnly: boolean; pooled: boolean }>(GREETING, [client.processID]);
+      if (rows[0].readOnly) throw new PostgresError('unusable', READ_ONLY);
+      this.pooled = rows[0].pooled;
       return client;
     } catch (error) {
       this.drop(client);
-      if (ssl && sslMode === 'prefer' && !this.closed && NO_TLS.test(errorText(error)))
-        return this.connectTo(at, false);
       throw error;
     } finally {
       timer.cancel();
     }
-  }
-
-  private password(): string | (() => string) {
-    const { passwordFile } = this.options;
-    const password = passwordFile === null ? this.url.password : decodeSecret(readSetting(passwordFile));
-    const missing = (): string => {
-      throw new PostgresError('unusable', 'it asks for a password, and none is set');
-    };
-    return password || process.env.PGPASSWORD || missing;
   }
 
   private drop(client: pg.Client | null, why?: string): void {
@@ -201,7 +262,34 @@ const GOODBYE_MS = 100;
 const SLOW_LOGIN = 10;
 /** `pg` gives this error no code. */
 const NO_TLS = /does not support SSL/;
-const UNTRUSTED = /CERT|SIGNATURE/;
+const UNTRUSTED = /CERT|SIGNATURE|CRL|PURPOSE|INVALID_CA|^ERR_SSL|^EPROTO$/;
+/** PgBouncer gives these the same code as its passing troubles. */
+const POOLER_REFUSES = /authentication failed|no such (database|user)|unsupported startup parameter|SSL required/;
+const READ_ONLY = 'it is read-only, as a replica is; name the primary';
+const CLOSED = 'the connection is closed';
+
+/** A socket for `pg`, which expects to connect it itself. */
+async function dial({ address, port }: PostgresHost, attempt: Attempt): Promise<Socket> {
+  const socket = await (isSocket(address)
+    ? openUnixSocket(`${address}/.s.PGSQL.${port}`, attempt)
+    : openSocket({ host: address, port }, attempt));
+  socket.allowHalfOpen = false;
+  socket.connect = () => {
+    process.nextTick(() => socket.emit('connect'));
+    return socket;
+  };
+  return socket;
+}
+
+/** Any server connection may get the statement, so it is not prepared, and the settings go in its transaction. */
+async function throughPooler(client: pg.Client, { text, values }: pg.QueryConfig): Promise<unknown[]> {
+  if (text !== SNAPSHOT) {
+    client.connection.parse({ name: '', text: POOLED_SETTINGS, types: [] }, true);
+    client.connection.bind({}, true);
+    client.connection.execute({}, true);
+  }
+  return [await client.query(text, values)].flat().at(-1)?.rows ?? [];
+}
 
 /** A timer that first lets the event loop read an answer that has arrived while it was busy. */
 function deadline(clock: Clock, limitMs: number, then: () => void): Timer {
@@ -227,23 +315,21 @@ function answers(client: pg.Client): Promise<boolean> {
 function isUnusable(error: unknown): boolean {
   if (error instanceof PostgresError) return error.fault === 'unusable';
   const code = String((error as NodeJS.ErrnoException).code);
-  return UNUSABLE.test(code) || UNTRUSTED.test(code) || NO_TLS.test(errorText(error));
+  return UNUSABLE.test(code) || isAboutTls(error) || POOLER_REFUSES.test(errorText(error));
 }
 
-function readSetting(file: string): Buffer {
+/** Whether the opposite choice of TLS may succeed. Unlike in libpq, a wrong password is not sent again in clear. */
+function isAboutTls(error: unknown): boolean {
+  const code = String((error as NodeJS.ErrnoException).code);
+  return code === '28000' || UNTRUSTED.test(code) || NO_TLS.test(errorText(error));
+}
+
+function setting<T>(read: () => T): T {
   try {
-    return readFileSync(file);
+    return read();
   } catch (error) {
-    throw new PostgresError('unusable', `cannot read ${file}: ${systemErrorText(error)}`, error);
+    throw new PostgresError('unusable', errorText(error), error);
   }
-}
-
-/** As in libpq, `require` with a CA verifies like `verify-ca`. */
-function tlsOptions(url: PostgresUrl): ConnectionOptions {
-  const [ca, cert, key] = [url.ca, url.certificate, url.key].map((file) => (file ? readSetting(file) : undefined));
-  if (url.sslMode === 'verify-full') return { ca, cert, key, rejectUnauthorized: true };
-  const rejectUnauthorized = url.sslMode === 'verify-ca' || ca !== undefined;
-  return { ca, cert, key, rejectUnauthorized, checkServerIdentity: () => undefined };
 }
 
 /** A bytea[] parameter in the binary format; `pg` would send it as hexadecimal text. */
