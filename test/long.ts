@@ -10,7 +10,7 @@ export const LONG: readonly string[] = [
   'test/e2e/console{,-admin,-changes,-drops,-operator,-past,-queues,-sparkplug}.test.ts',
   'test/e2e/move-in{,-bridge}.test.ts',
   'test/e2e/uplinks.test.ts',
-  'test/e2e/standby.test.ts',
+  'test/e2e/{rehearsal,standby}.test.ts',
   'test/faults/*.test.ts',
   'test/fuzz/targets.test.ts',
   'test/gateway/identity.test.ts',
@@ -21,5 +21,5 @@ export const LONG: readonly string[] = [
   'test/proxy/crowd.test.ts',
   'test/scripts/reproduce.test.ts',
   'test/upgrade/{backlog,stored}.test.ts',
-  'test/store/postgres.test.ts',
+  'test/store/{libpq,postgres}.test.ts',
 ];

@@ -206,6 +206,13 @@ groups:
         annotations:
           summary: "Gateway {{ $labels.instance }} has no standby, or no database"
           description: "tidegate ctl cluster says which."
+      - alert: TidegateStandbyCannotTakeOver
+        expr: tidegate_cluster_can_take_over == 0 and tidegate_cluster_nodes > 1
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "If the owner failed now, {{ $labels.instance }} or its standby could not take over"
+          description: "tidegate ctl cluster and the standby's log (CLU-UNFIT) have the reason."
       - alert: TidegateOwnerChangesOften
         expr: delta(tidegate_cluster_epoch[15m]) > 3 and min_over_time(tidegate_cluster_epoch[15m]) > 0
         labels: { severity: warning }

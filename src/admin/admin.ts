@@ -343,13 +343,23 @@ export interface ClusterView {
   readonly epoch: number;
   readonly leaseLeftMs: number;
   readonly successor: string | null;
-  readonly nodes: readonly { readonly name: string; readonly version: string; readonly digest: string }[];
+  readonly nodes: readonly {
+    readonly name: string;
+    readonly version: string;
+    readonly digest: string;
+    /** null for the owner, and for a version that does not rehearse. */
+    readonly canTakeOver: boolean | null;
+    /** Why not. */
+    readonly reason: string | null;
+  }[];
   readonly problem: string | null;
 }
 
 export interface ClusterControl {
   readonly role: 'owner' | 'standby';
   holdsLease(): boolean;
+  /** Whether the owner's writes get no answer. */
+  isStalled(): boolean;
   /** Whether a successor would find the accounts and kept changes as they are now. Never rejects. */
   settle(): Promise<boolean>;
   view(): ClusterView;

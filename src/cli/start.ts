@@ -77,9 +77,9 @@ function logFile(log: LogConfig, cwd: string): string | null {
   return path.resolve(cwd, log.dir, log.file);
 }
 
-function readConfig(options: StartOptions, parts: StartParts, kept?: string): Loaded {
+function readConfig(options: StartOptions, parts: StartParts, kept?: string, from?: Loaded): Loaded {
   const { config: file, set, nanomqDefaults } = options;
-  return loadConfig({ file, set, nanomqDefaults, env: parts.env, cwd: parts.cwd, kept });
+  return loadConfig({ file, set, nanomqDefaults, env: parts.env, cwd: parts.cwd, kept, snapshot: from?.snapshot });
 }
 
 /** Handlers for process signals and uncaught errors. */
@@ -225,7 +225,8 @@ async function run(loaded: Loaded, options: StartOptions, parts: StartParts, run
     log: logger.log,
     clock: systemClock,
     loop: processLoop(),
-    load: (set = [], kept) => readConfig({ ...options, set: [...(options.set ?? []), ...set] }, parts, kept),
+    load: (set = [], kept, from) =>
+      readConfig({ ...options, set: [...(options.set ?? []), ...set] }, parts, kept, from),
     relog: (log) => logger.setLevel(log.level),
     logProblem: () => logger.problem?.() ?? null,
     controlFolder: parts.uid === undefined ? null : runFolder(parts.env, parts.uid),

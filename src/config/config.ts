@@ -28,6 +28,7 @@
 //   report.ts       The report of an import: settings changed, omitted, refused as less secure, or invalid
 //   rules.ts        Types of the effective rule configuration, as exported by config.ts
 //   sink.ts         Collects configuration problems and tracks the source position of checked blocks
+//   snapshot.ts     What one load of the configuration has found on the disk
 //   topics.ts       Types of the effective configuration of topics, payload checks and quotas
 //   tree.ts         The effective configuration as a tree of plain values, shown by `check --print` and REST
 //   values.ts       Parsers for value syntax: sizes, durations, addresses, URLs, topic filters
@@ -113,6 +114,7 @@
 //   scanner.ts   The HOCON scanner: position, whitespace, comments, quoted strings, located errors
 //   toml.ts      Parses TOML with @iarna/toml and adds source positions, which that package lacks
 //   write.ts     Writes a tree as HOCON or TOML text that reads back to the same tree
+
 import type { AuthConfig } from './auth.ts';
 import type { BridgesConfig } from './bridges.ts';
 import type { ListenerConfig, TlsClientConfig, TlsServerConfig } from './listeners.ts';
@@ -131,6 +133,7 @@ import type { RECORD } from './schema/record.ts';
 import type { SPARKPLUG } from './schema/sparkplug.ts';
 import type { TRACING } from './schema/tracing.ts';
 import type { WEBHOOK } from './schema/webhook.ts';
+import type { DiskSnapshot } from './snapshot.ts';
 import type { QuotaConfig, TopicsConfig, ValidationConfig } from './topics.ts';
 import type { Tree } from './tree.ts';
 
@@ -258,6 +261,8 @@ export interface LoadOptions {
   readonly text?: { readonly text: string; readonly dialect: 'hocon' | 'toml' };
   /** Text to use in place of tidegate.d/50-console.conf; "" = as if that file did not exist. */
   readonly kept?: string;
+  /** Of an earlier load: the files are taken as they were then. */
+  readonly snapshot?: DiskSnapshot;
   /** Use NanoMQ's defaults for unset keys: listen on every address, allow anonymous clients. */
   readonly nanomqDefaults?: boolean;
   /** `a.b=value`, taken literally; later entries win. */
@@ -281,4 +286,5 @@ export interface Loaded {
   readonly masked: Tree;
   /** The unconfirmed files that this configuration takes the place of; see gateway/probation.ts. */
   readonly insteadOf?: Loaded;
+  readonly snapshot?: DiskSnapshot;
 }

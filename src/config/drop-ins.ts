@@ -5,6 +5,7 @@ import { readdirSync } from 'node:fs';
 import { GatewayError } from '../base/errors.ts';
 import { change } from './nanomq/tidy.ts';
 import { fileError, type Problem } from './problem.ts';
+import type { DiskSnapshot } from './snapshot.ts';
 import type { BlockNode, Node } from './text/node.ts';
 import { put, type Raw, type RawBlock } from './text/raw.ts';
 
@@ -19,8 +20,9 @@ const MAX_FILES = 100;
  * Sorted names of the files to read; empty if the folder does not exist. With `kept`, KEPT_NAME is always included.
  * Throws CFG-READ if the folder is unreadable: its settings must not be skipped silently.
  */
-export function dropInNames(folder: string, kept: string | undefined): string[] {
-  const names = new Set(listed(folder).filter((name) => name.endsWith('.conf') && !name.startsWith('.')));
+export function dropInNames(folder: string, kept: string | undefined, snapshot: DiskSnapshot): string[] {
+  const found = snapshot.once(`list ${folder}`, () => listed(folder));
+  const names = new Set(found.filter((name) => name.endsWith('.conf') && !name.startsWith('.')));
   if (kept !== undefined) names.add(KEPT_NAME);
   if (names.size > MAX_FILES) throw new GatewayError('CFG-READ', `${folder}: more than ${MAX_FILES} files`);
   return [...names].sort();

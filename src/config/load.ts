@@ -16,6 +16,7 @@ import { applyOverrides } from './overrides.ts';
 import { ConfigError, fileError, type Position, type Problem } from './problem.ts';
 import { type CheckedRoot, ROOT } from './schema/schema.ts';
 import { DEFAULTS, Sink } from './sink.ts';
+import { DiskSnapshot } from './snapshot.ts';
 import { type IncludeSource, parseHocon } from './text/hocon.ts';
 import { type BlockNode, blockNode, MAX_FILE_BYTES } from './text/node.ts';
 import { type EnvLookup, resolveTree } from './text/resolve.ts';
@@ -31,21 +32,26 @@ type Env = Readonly<Record<string, string | undefined>>;
  * CFG-INVALID) with every problem found, CFG-READ when the file cannot be read.
  */
 export function loadConfig(options: LoadOptions): Loaded {
-  const { env = {}, set = [], cwd = process.cwd(), nanomqDefaults = false } = options;
+  const { env = {}, set = [], cwd = process.cwd(), nanomqDefaults = false, snapshot = new DiskSnapshot() } = options;
   const files: string[] = [];
   const sink = new Sink();
-  const source = options.text ?? options.file ?? (nanomqDefaults ? nanomqFile(env) : undefined) ?? findFile(cwd);
+  const source =
+    options.text ??
+    options.file ??
+    (nanomqDefaults ? nanomqFile(env) : undefined) ??
+    snapshot.once('main', () => findFile(cwd));
   const main = typeof source === 'string' ? source : null;
   const written =
-    source === null ? blockNode(DEFAULTS) : readMain(source, cwd, env, files, sink.warnings, options.kept);
+    source === null ? blockNode(DEFAULTS) : readMain(source, cwd, env, files, sink.warnings, options.kept, snapshot);
   const withVariables = applyNanomqEnvironment(written, env, nanomqDefaults, sink);
-  const tree = adaptNanomq(applyOverrides(withVariables, env, set, cwd, sink.problems), sink, nanomqDefaults);
+  const tree = adaptNanomq(applyOverrides(withVariables, env, set, cwd, sink.problems, snapshot), sink, nanomqDefaults);
   const { root, config } = checkTree(tree, env, sink);
   return {
     config,
     warnings: [...sorted([...sink.warnings, ...sink.needlessLine()]), ...sink.rest()],
     file: main,
     files,
+    snapshot,
     tree: ROOT.show(root, false) as Tree,
     masked: ROOT.show(root, true) as Tree,
   };
@@ -71,11 +77,12 @@ function readMain(
   files: string[],
   warnings: Problem[],
   kept: string | undefined,
+  snapshot: DiskSnapshot,
 ): BlockNode {
   const lookup: EnvLookup = (name) => own(env, name);
   try {
     return typeof main === 'string'
-      ? wholeTree(main, cwd, lookup, files, warnings, kept)
+      ? wholeTree(main, cwd, lookup, files, warnings, kept, snapshot)
       : treeOf(main, cwd, lookup, files, warnings);
   } catch (error) {
     if (error instanceof ConfigError) throw new ConfigError([...error.problems, ...warnings]);
@@ -114,14 +121,15 @@ function wholeTree(
   files: string[],
   warnings: Problem[],
   kept: string | undefined,
+  snapshot: DiskSnapshot,
 ): BlockNode {
   const path = resolve(cwd, file);
-  const reader = new Reader(path, file, files);
+  const reader = new Reader(path, file, files, snapshot);
   const text = decodeText(reader.main());
   const isToml = extname(path).toLowerCase() === '.toml';
   if (!isToml) refuseForeign(text, file);
   const folder = join(dirname(path), FOLDER);
-  const names = dropInNames(folder, kept);
+  const names = dropInNames(folder, kept, snapshot);
   if (isToml && names.length === 0) return parseToml(text, file);
   const root = isToml ? rawOf(parseToml(text, file)) : parseHocon(text, path, reader, warnings);
   for (const name of names) {
@@ -190,10 +198,12 @@ class Reader implements IncludeSource {
   private readonly path: string;
   private readonly name: string;
   private readonly files: string[];
+  private readonly snapshot: DiskSnapshot;
   private folder = '';
   private bytesLeft = MAX_FILE_BYTES;
 
-  constructor(path: string, name: string, files: string[]) {
+  constructor(path: string, name: string, files: string[], snapshot = new DiskSnapshot()) {
+    this.snapshot = snapshot;
     this.path = path;
     this.name = name;
     this.files = files;
@@ -201,7 +211,7 @@ class Reader implements IncludeSource {
 
   main(): Buffer {
     try {
-      this.folder = realpathSync(dirname(this.path));
+      this.folder = this.real(dirname(this.path));
       return this.read(this.path);
     } catch (error) {
       if (error instanceof ConfigError) throw error;
@@ -211,7 +221,7 @@ class Reader implements IncludeSource {
 
   open(path: string, at: Position, key: string): string | null {
     try {
-      const real = realpathSync(path);
+      const real = this.real(path);
       if (!this.isBelow(real)) throw this.outside(at, key);
       return decodeText(this.read(path));
     } catch (error) {
@@ -243,6 +253,10 @@ class Reader implements IncludeSource {
     return path === this.path ? this.name : path;
   }
 
+  private real(path: string): string {
+    return this.snapshot.once(`real ${path}`, () => realpathSync(path));
+  }
+
   private isBelow(path: string): boolean {
     return path.startsWith(this.folder.endsWith(sep) ? this.folder : this.folder + sep);
   }
@@ -255,8 +269,8 @@ class Reader implements IncludeSource {
   }
 
   private read(path: string): Buffer {
-    const bytes = readBounded(path, this.bytesLeft);
-    if (bytes === null) throw tooLarge(this.show(path));
+    const bytes = this.snapshot.once(path, () => readBounded(path, this.bytesLeft));
+    if (bytes === null || bytes.length > this.bytesLeft) throw tooLarge(this.show(path));
     this.bytesLeft -= bytes.length;
     this.files.push(path);
     return bytes;

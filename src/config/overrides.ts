@@ -1,10 +1,12 @@
 // Overrides from the environment and the command line. Applies the environment (TIDEGATE__a__b=value,
 // TIDEGATE__a__b_FILE=path) and `--set a.b=value` to a tree; values are literal strings. Called by load.ts after
 // reading the file. Trees may share nodes, so the path to a changed value is copied.
+
 import { closeSync, openSync, readSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { decodeSecret } from '../base/user-text.ts';
 import { fileError, type Position, type Problem } from './problem.ts';
+import { DiskSnapshot } from './snapshot.ts';
 import { parsePath } from './text/hocon.ts';
 import { type BlockNode, blockNode, FORBIDDEN_KEY, formatPath, type Node, textNode } from './text/node.ts';
 
@@ -25,8 +27,9 @@ export function applyOverrides(
   set: readonly string[],
   cwd: string,
   problems: Problem[],
+  snapshot = new DiskSnapshot(),
 ): BlockNode {
-  const overrides = [...fromEnvironment(env, cwd, problems), ...fromSet(set, problems)];
+  const overrides = [...fromEnvironment(env, cwd, problems, snapshot), ...fromSet(set, problems)];
   for (const { path, value, at } of overrides) tree = withValue(tree, path, textNode(value, at));
   return tree;
 }
@@ -35,6 +38,7 @@ function fromEnvironment(
   env: Readonly<Record<string, string | undefined>>,
   cwd: string,
   problems: Problem[],
+  snapshot: DiskSnapshot,
 ): Override[] {
   const found: Override[] = [];
   for (const name of Object.keys(env).sort()) {
@@ -47,7 +51,7 @@ function fromEnvironment(
       problems.push({ at, key: 'syntax', message: `${PREFIX}section__key expected` });
       continue;
     }
-    const value = isFile ? readSecret(resolve(cwd, text)) : { text };
+    const value = isFile ? snapshot.once(name, () => readSecret(resolve(cwd, text))) : { text };
     if ('text' in value) found.push({ path, value: value.text, at });
     else problems.push({ at, key: formatPath(path), message: value.error });
   }

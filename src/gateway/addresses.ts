@@ -39,12 +39,15 @@ export class Addresses implements Part {
   readonly reads = ['listeners', 'proxy', 'bridges'] as const;
   readonly ports = new Ports();
   private readonly log: Log;
+  private readonly spared: readonly string[];
   private needs: readonly Need[] = [];
   /** The owners that wait for an address, and why. Valid for the change that is being committed. */
   private waiting: ReadonlyMap<string, string> = new Map();
 
-  constructor(log: Log) {
+  /** @param spared addressKeys() that a dry run takes for free */
+  constructor(log: Log, spared: readonly string[] = []) {
     this.log = log;
+    this.spared = spared;
   }
 
   /** Whether this listener or proxy must stay closed for now. */
@@ -95,7 +98,7 @@ export class Addresses implements Part {
     const old = this.needs.find((other) => keyOf(other) === keyOf(need) && (isFixed(address) || other.owner === owner));
     const isNeeded = (other: PortAddress): boolean => needs.some((one) => portKey(one.address) === portKey(other));
     if (need.kind === 'held' && !dryRun) return this.ports.reserve(address, old?.owner !== owner, isNeeded);
-    if (old !== undefined && !this.waits(old.owner)) return;
+    if ((old !== undefined && !this.waits(old.owner)) || this.spared.includes(keyOf(need))) return;
     try {
       await tryOut(need);
     } catch (error) {
@@ -127,6 +130,11 @@ function refuseTwice(need: Need, needs: readonly Need[]): void {
   if (first === undefined || first === need || !isFixed(need.address)) return;
   const text = `${portText(need.address)}: address already in use (EADDRINUSE), by ${first.owner}`;
   throw new GatewayError('TRANSPORT-BIND', text);
+}
+
+/** Identifies each address that a configuration listens on. */
+export function addressKeys(config: Config): string[] {
+  return needsOf(config).map(keyOf);
 }
 
 function needsOf({ listeners, proxy, bridges }: Config): Need[] {

@@ -177,7 +177,7 @@ export class CertificatesPart implements Part {
     this.watch = new CertificateWatch(parts);
   }
 
-  async prepare({ before, next, reread }: Transition): Promise<Prepared> {
+  async prepare({ before, next, reread, dryRun, effects }: Transition): Promise<Prepared> {
     if (before === null) this.http = next.config.httpServer;
     const checked = new Map<string, Checked>();
     const problems: string[] = [];
@@ -188,9 +188,11 @@ export class CertificatesPart implements Part {
       checked.set(key, now);
       // What did not work before the change does not stand in its way.
       const mayFail = before === null ? use.retries : old !== undefined && (old.never || !reread);
+      if (now.error !== null && mayFail && dryRun && before === null)
+        effects.warnings.push(`${use.owner}: ${errorText(now.error)}`);
       if (now.error === null || mayFail) continue;
       // The console's server reports its own at the start.
-      if (before === null && use.owner === 'http_server') continue;
+      if (before === null && use.owner === 'http_server' && !dryRun) continue;
       if (before === null) throw now.error;
       problems.push(`${use.owner}: ${errorText(now.error)}`);
     }

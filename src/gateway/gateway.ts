@@ -42,12 +42,14 @@
 //   web-hash.ts           Verifies hashed http_server passwords for admin/, which knows no hash formats
 //   webhook.ts            The part that runs the webhook
 // cluster/
-//   files.ts      The files that move with the owner: kept changes, run-time accounts
-//   member.ts     A process that shares a broker with others through PostgreSQL: a standby until it wins the lease
-//   metrics.ts    The metrics of a gateway that shares its broker through PostgreSQL
-//   ownership.ts  One term as the owner, from the claim to its end: renews the lease and fences the output
-//   role.ts       What a gateway needs to know of its place in a cluster
-//   settings.ts   The settings of a broker in PostgreSQL, from the `persistence` block
+//   comparison.ts  What the gateways of a broker must agree on
+//   files.ts       The files that move with the owner: kept changes, run-time accounts
+//   member.ts      A process that shares a broker with others through PostgreSQL: a standby until it wins the lease
+//   metrics.ts     The metrics of a gateway that shares its broker through PostgreSQL
+//   ownership.ts   One term as the owner, from the claim to its end: renews the lease and fences the output
+//   rehearsal.ts   A standby's proof that it can take over: the prepare() of every part
+//   role.ts        What a gateway needs to know of its place in a cluster
+//   settings.ts    The settings of a broker in PostgreSQL, from the `persistence` block
 // plugins/
 //   extensions.ts  Third-party code: merges the hooks of plugins and an embedding program
 //   hooks.ts       Hooks of an embedding program: validates them and dispatches events
@@ -83,6 +85,7 @@ import type { AccountsService } from './accounts.ts';
 import { Addresses } from './addresses.ts';
 import { namesByType } from './bridging.ts';
 import type { ClusterRole, MovingState } from './cluster/role.ts';
+import type { LoadKept } from './kept.ts';
 import { type Common, type Degradation, faultOf, Lifecycle, type Part, started } from './lifecycle.ts';
 import { LogTail } from './log-tail.ts';
 import { sessionLimits } from './options.ts';
@@ -100,8 +103,7 @@ const CONNECT_TIMEOUT_MS = 10_000;
 export interface GatewayParts {
   readonly log: Log;
   readonly clock: Clock;
-  /** Rereads the startup configuration with `set` overrides; `kept` as in LoadOptions. Throws like loadConfig. */
-  readonly load: (set?: readonly string[], kept?: string) => Loaded;
+  readonly load: LoadKept;
   /** Applies log settings that may change while running. */
   readonly relog: (log: LogConfig) => void;
   /** Why log lines are being lost; null if they are not. */

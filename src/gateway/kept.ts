@@ -26,8 +26,11 @@ export interface Plan {
   readonly note?: string;
 }
 
-/** Rereads the startup files with `kept` in place of 50-console.conf. Throws like loadConfig. */
-export type LoadKept = (set: readonly string[], kept?: string) => Loaded;
+/**
+ * Rereads the startup files with `set` overrides, and `kept` in place of 50-console.conf. Throws like loadConfig.
+ * @param from takes the files as they were when that was loaded
+ */
+export type LoadKept = (set?: readonly string[], kept?: string, from?: Loaded) => Loaded;
 
 /** Builds a plan from the file's current contents and the rest of the configuration. */
 export type Planner = (kept: BlockNode, load: LoadKept) => Plan | ChangeResult;

@@ -110,7 +110,7 @@ export class Lifecycle {
 
   /** Takes every part to `next`, or none: throws what a part has thrown. Calls `decided` before the first commit. */
   change(next: Loaded, options: ChangeOptions, decided = (): void => {}): Promise<Effects> {
-    const changing = this.transact(this.common.cluster?.inForce(next) ?? next, options, decided);
+    const changing = this.transact(next, options, decided);
     this.changing = changing;
     return changing;
   }
@@ -135,7 +135,10 @@ export class Lifecycle {
       if (this.running.delete(part)) await this.stopPart(part, Math.max(0, endMs - clock.mono()));
   }
 
-  private async transact(next: Loaded, options: ChangeOptions, decided: () => void): Promise<Effects> {
+  private async transact(whole: Loaded, options: ChangeOptions, decided: () => void): Promise<Effects> {
+    const { cluster } = this.common;
+    if (cluster !== undefined && options.reread && this.running.size > 0) await cluster.admit(whole);
+    const next = cluster?.inForce(whole) ?? whole;
     const effects = new Effects();
     const prepared = await this.prepare(next, options, effects);
     if (options.dryRun === true) await this.abort(prepared);

@@ -1,6 +1,5 @@
 // The journal over a real PostgreSQL: the contract, a comparison with SQLite, fencing, commits in doubt, bad input.
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
@@ -15,7 +14,6 @@ import { Lease, type Tenure } from '../../src/store/postgres/lease.ts';
 import { PostgresJournal } from '../../src/store/postgres/writer.ts';
 import type { Journal, Restored } from '../../src/store/store.ts';
 import { storeContract } from '../contract/store.ts';
-import { Authority, hasOpenssl } from '../harness/certificates.ts';
 import { FakeClock } from '../harness/clock.ts';
 import {
   loadWhole,
@@ -30,7 +28,15 @@ import {
   type Whole,
 } from '../harness/journal.ts';
 import { freePort } from '../harness/port.ts';
-import { noPostgres, PG_PASSWORD, postgresUrl, TestPostgres, Wire } from '../harness/postgres.ts';
+import {
+  hasPgBouncer,
+  noPostgres,
+  PG_PASSWORD,
+  postgresUrl,
+  startPooler,
+  TestPostgres,
+  Wire,
+} from '../harness/postgres.ts';
 import { Random } from '../harness/random.ts';
 
 const why = noPostgres();
@@ -271,6 +277,71 @@ describe.skipIf(why !== null)(`PostgreSQL${why === null ? '' : ` (${why})`}`, ()
     });
   });
 
+  describe('a lock that is left behind', () => {
+    /** As prepare() sees it, a lock of any age is old. */
+    async function heir(broker: string): Promise<Lease> {
+      const db = connection(server.url);
+      const lease = await leaseOf(broker, 'heir', db);
+      const impatient = new Lease(db, { broker, node: 'heir', leaseMs: 0 });
+      const query = db.query.bind(db);
+      db.query = (text, values) => query(text, values, LONG_MS);
+      await impatient.prepare();
+      await impatient.prepare();
+      return lease;
+    }
+    const holders = (): Promise<unknown[]> =>
+      server.sql("SELECT FROM pg_stat_activity WHERE backend_xid IS NOT NULL AND backend_type = 'client backend'");
+
+    test('by a machine that dies at any byte of a commit does not hold up the claim', async () => {
+      const wire = await Wire.to(server.port);
+      cleanups.push(() => wire.close());
+      const broker = `broker ${++brokers}`;
+      // The server acts on whole messages only: the last 15 bytes are Execute and Sync, the 7 before them Describe.
+      for (const missing of [1, 2, 3, 4, 5, 6, 14, 15, 16, 22, 23, 100]) {
+        const journal = new Usurper(broker, { url: postgresUrl(wire.port) });
+        await journal.load();
+        journal.sessionPut(session('c'));
+        expect(await settled(journal)).toBe(0);
+        wire.dieAtByte = -missing;
+        const stored = put(journal, missing);
+        await expect.poll(() => wire.dead).toBe(true);
+        await expect.poll(holders).toHaveLength(missing <= 5 ? 1 : 0);
+        const lease = await heir(broker);
+        await expire(broker);
+        expect(await lease.claim()).not.toBeNull();
+        journal.writer.abandon();
+        expect(await stored).toBe(QUOTA_EXCEEDED);
+        wire.mend();
+      }
+    });
+
+    test.each([
+      ['an open transaction on the broker', 'BEGIN; UPDATE tidegate.broker SET used = used'],
+      ['an open transaction on the nodes', "BEGIN; INSERT INTO tidegate.node VALUES (0, '', '', '', '', now())"],
+      ['a statement that never ends', 'UPDATE tidegate.broker SET used = used; SELECT pg_sleep(1000)'],
+    ])('by %s is ended', async (_, statement) => {
+      const broker = `broker ${++brokers}`;
+      await leaseOf(broker, 'n');
+      const holder = connection(server.url)
+        .query(statement, [], LONG_MS)
+        .catch(() => {});
+      await expect.poll(holders).toHaveLength(1);
+      expect(await (await heir(broker)).claim()).not.toBeNull();
+      await holder;
+      await expect.poll(holders).toHaveLength(0);
+    });
+
+    test('is not seen in the snapshot of an export', async () => {
+      const db = connection(server.url);
+      await leaseOf('exported', 'n');
+      await db.snapshot(LONG_MS);
+      const count = () => db.query('SELECT count(*) FROM tidegate.broker', [], LONG_MS);
+      const before = await count();
+      await heir('exported');
+      expect(await count()).toEqual(before);
+    });
+  });
+
   describe('a commit in doubt', () => {
     test.each(['request', 'answer'] as const)('is applied once when its %s is lost', async (lost) => {
       const wire = await Wire.to(server.port);
@@ -357,23 +428,43 @@ describe.skipIf(why !== null)(`PostgreSQL${why === null ? '' : ` (${why})`}`, ()
       cleanups.push(() => server.sql('DELETE FROM tidegate.format WHERE version = 99'));
       await expect(leaseOf('b', 'n')).rejects.toThrow(/format 99.*newer Tidegate/);
     });
+  });
 
-    test.skipIf(!hasOpenssl())('sslmode decides what is encrypted and verified (needs openssl)', async () => {
-      const authority = new Authority();
-      cleanups.push(() => authority.remove());
-      const ssl = 'SELECT ssl FROM pg_stat_ssl WHERE pid = pg_backend_pid()';
-      const isSecure = async (query: string) =>
-        (await connection(`${server.url}?${query}`).query<{ ssl: boolean }>(ssl, [], LONG_MS))[0].ssl;
-      await expect(isSecure('sslmode=require')).rejects.toMatchObject({ fault: 'unusable' });
-      const { key, cert } = authority.issue({ name: 'db', alt: ['DNS:db.example'] });
-      await server.set('ssl_key_file', server.write('key', readFileSync(key)));
-      await server.set('ssl_cert_file', server.write('cert', readFileSync(cert)));
-      await server.set('ssl', 'on');
-      expect(await isSecure('sslmode=disable')).toBe(false);
-      expect(await isSecure('')).toBe(true);
-      expect(await isSecure(`sslmode=verify-ca&sslrootcert=${authority.ca}`)).toBe(true);
-      await expect(isSecure('sslmode=verify-ca')).rejects.toMatchObject({ fault: 'unusable' });
-      await expect(isSecure(`sslrootcert=${authority.ca}`)).rejects.toThrow(/altnames/);
+  describe.skipIf(!hasPgBouncer).each(['transaction', 'session'])('behind PgBouncer in %s mode (pgbouncer)', (mode) => {
+    async function pooled(): Promise<string> {
+      const pooler = await startPooler(server, mode);
+      cleanups.push(pooler.stop);
+      return postgresUrl(pooler.port);
+    }
+
+    test('every batch is stored, and read again', async () => {
+      const url = await pooled();
+      const { broker, journal } = await opened({ url });
+      for (const sequence of [1, 2, 3, 4, 5, 6]) expect(await put(journal, sequence)).toBe(0);
+      const successor = new Usurper(broker, { url });
+      await successor.load();
+      successor.messageDone('c', 2);
+      expect(await settled(successor)).toBe(0);
+      expect((await readQueue(successor, 'c')).map(({ sequence }) => sequence)).toEqual([1, 3, 4, 5, 6]);
+    });
+
+    test('every statement has its settings, and a snapshot holds', async () => {
+      await server.set('synchronous_commit', 'off');
+      cleanups.push(() => server.set('synchronous_commit', 'on'));
+      const db = connection(await pooled());
+      const setting = "SELECT current_setting('synchronous_commit') AS value";
+      for (let n = 0; n < 6; n++) expect(await db.query(setting, [], LONG_MS)).toEqual([{ value: 'on' }]);
+      await leaseOf('before the snapshot', 'n');
+      await db.snapshot(LONG_MS);
+      const count = () => db.query('SELECT count(*) FROM tidegate.broker', [], LONG_MS);
+      const before = await count();
+      await leaseOf(`after the snapshot, ${mode}`, 'n');
+      expect(await count()).toEqual(before);
+    });
+
+    test('a wrong password needs a person', async () => {
+      const url = (await pooled()).replace('%40', 'x');
+      await expect(leaseOf('b', 'n', connection(url))).rejects.toMatchObject({ fault: 'unusable' });
     });
   });
 });

@@ -225,7 +225,7 @@ export class Accounts {
 }
 
 /** Parses a book. Throws BookError if it is invalid or has a hash that cannot be verified on this machine. */
-async function usableBook(text: string): Promise<ReadBook> {
+export async function usableBook(text: string): Promise<ReadBook> {
   const read = parseBook(text);
   const missing = await missingPackage(read.book.accounts, ([, { hash }]) => hash?.format);
   if (missing !== null) throw new BookError('/clients', `client ${missing.entry[0]}: ${missing.message}`);

@@ -76,11 +76,12 @@ interface ReadFile {
   readonly secret: boolean;
 }
 
-function readFiles({ listeners, auth, httpServer }: Config): ReadFile[] {
+function readFiles({ listeners, auth, httpServer, persistence }: Config): ReadFile[] {
   const files: ReadFile[] = [];
   const add = (key: string, path: string | null | undefined, secret: boolean): void => {
     if (path !== null && path !== undefined && path !== '') files.push({ key, path, secret });
   };
+  add('persistence.password_file', persistence.passwordFile, true);
   add('auth.password_file', auth.passwordFile, true);
   add('auth.acl_file', auth.aclFile, false);
   add('auth.scram_file', auth.scramFile, true);

@@ -311,7 +311,11 @@ export const DRAFTS: Readonly<Record<DraftKind, StarterConfig>> = {
   standby: {
     about: 'one of two gateways that share a broker in PostgreSQL',
     text: STANDBY,
-    next: ['in FILE: url; its password in postgres.password', 'tidegate passwd -c passwd alice', ...CHECKED],
+    next: [
+      'in FILE: url; its password in postgres.password, with mode 0600',
+      'tidegate passwd -c passwd alice',
+      ...CHECKED,
+    ],
   },
 };
 

@@ -7,7 +7,7 @@ import { maskUrl } from '../../base/url.ts';
 import { PageDecoder } from '../../store/block.ts';
 import type { SqliteOptions } from '../../store/options.ts';
 import { PostgresConnection, PostgresError } from '../../store/postgres/connection.ts';
-import { READ_MS, readContents, readPage } from '../../store/postgres/contents.ts';
+import { READ_MS, readContents, readFiles, readPage } from '../../store/postgres/contents.ts';
 import { findBroker, Lease } from '../../store/postgres/lease.ts';
 import { readFormat } from '../../store/postgres/schema.ts';
 import { PostgresJournal } from '../../store/postgres/writer.ts';
@@ -18,6 +18,8 @@ export interface PostgresPlace {
   readonly url: string;
   readonly broker: string;
   readonly passwordFile: string | null;
+  /** Says what an export or import leaves behind. */
+  readonly note: (text: string) => void;
 }
 
 const CONNECT_MS = 10_000;
@@ -28,6 +30,7 @@ interface Snapshot {
   readonly format: number;
   readonly nowMs: number;
   readonly restored: Restored;
+  readonly files: ReadonlyMap<string, string>;
   /** Every queued message, with its queue's key. */
   entries(): AsyncIterable<[string, StoredMessage]>;
 }
@@ -69,6 +72,7 @@ function inspect(place: PostgresPlace, work: (snapshot: Snapshot) => Promise<voi
       format: await readFormat(db, READ_MS),
       nowMs,
       restored: restorer.finish(),
+      files: await readFiles(db, broker, READ_MS),
       entries: () => entries(broker),
     });
     return faults;
@@ -97,14 +101,22 @@ export function readPostgres(
     for (const line of linesOf(dump, noted)) yield `${JSON.stringify(line)}\n`;
     for await (const [key, entry] of entries()) yield `${JSON.stringify(entryLine(key, entry))}\n`;
   }
-  return inspect(place, (snapshot) => write(textOf(snapshot)));
+  return inspect(place, (snapshot) => {
+    const left = userFiles(snapshot.files);
+    if (left !== '') place.note(`not exported: ${left}. The gateway that owned the broker last has them as files`);
+    return write(textOf(snapshot));
+  });
 }
 
-/** Runs `work` with a journal that owns the broker. `work` must close it. */
+function userFiles(files: ReadonlyMap<string, string>): string {
+  return [files.get('accounts') && 'accounts', files.get('kept') && 'kept changes'].filter(Boolean).join(' and ');
+}
+
+/** Runs `work` with a journal that owns the broker. `work` must call `imported` if it succeeds, and close it. */
 export function owning<T>(
   place: PostgresPlace,
   options: SqliteOptions,
-  work: (journal: Journal) => Promise<T>,
+  work: (journal: Journal, imported: (wasEmpty: boolean) => Promise<void>) => Promise<T>,
 ): Promise<T> {
   return connected(place, async (db) => {
     const lease = new Lease(db, { broker: place.broker, node: 'store import', leaseMs: LEASE_MS });
@@ -118,8 +130,17 @@ export function owning<T>(
     });
     // The timers of a writer that waits for its database do not keep the process alive.
     const alive = setInterval(() => {}, LEASE_MS);
+    const imported = async (wasEmpty: boolean): Promise<void> => {
+      const files = await readFiles(db, tenure.broker, READ_MS);
+      const had = userFiles(files);
+      if (!wasEmpty && had !== '') return place.note(`the broker keeps its ${had}; they replace those of each gateway`);
+      // They are from a trial, and would replace those of the site that moves in.
+      for (const name of files.keys()) await journal.writer.putFile(name, null);
+      if (had !== '') place.note(`the empty broker's ${had} are dropped; its last owner still has them as files`);
+      place.note('an export has no accounts or kept changes: start the gateway that has them first');
+    };
     try {
-      return await work(journal);
+      return await work(journal, imported);
     } finally {
       renewing.cancel();
       clearInterval(alive);

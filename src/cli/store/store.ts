@@ -49,8 +49,13 @@ interface PlaceOptions {
   readonly passwordFile?: string;
 }
 
-function placeOf(file: string, { broker, passwordFile }: PlaceOptions): StorePlace {
-  return isPostgresUrl(file) ? { url: file, broker, passwordFile: passwordFile ?? null } : file;
+function placeOf(file: string, { broker, passwordFile }: PlaceOptions, { io }: Context): StorePlace {
+  const note = (text: string): void => void io.stderr.write(`${text}\n`);
+  if (isPostgresUrl(file)) return { url: file, broker, passwordFile: passwordFile ?? null, note };
+  // As the name of a file, it would show its password in errors or on the disk.
+  if (/:\/\/|:\/.*@|(^|\s)(host|dbname|password)\s*=/.test(file) && !existsSync(file))
+    throw new GatewayError('CLI-USAGE', 'the database must be a file, or a URL that starts with postgres://');
+  return file;
 }
 
 function inspect(path: string): Inspected {
@@ -226,7 +231,8 @@ export async function importStore(place: StorePlace, input: Readable, force: boo
     log: nullLog,
     metrics: new Metrics(),
   } as const;
-  const fill = (journal: Journal): Promise<number> => importInto(journal, options, input, force);
+  const fill = (journal: Journal, imported?: (wasEmpty: boolean) => Promise<void>): Promise<number> =>
+    importInto(journal, options, input, force, imported);
   if (typeof place === 'string') return fill(sqliteJournal(options));
   return (await import('./postgres.ts')).owning(place, options, fill);
 }
@@ -237,11 +243,13 @@ async function importInto(
   { path, clock }: { readonly path: string; readonly clock: ResumedClock },
   input: Readable,
   force: boolean,
+  imported?: (wasEmpty: boolean) => Promise<void>,
 ): Promise<number> {
   try {
     const now = present();
     const { sessions, retained, queues } = await journal.load();
-    if (!force && sessions.length + retained.length + queues.size > 0) {
+    const wasEmpty = sessions.length + retained.length + queues.size === 0;
+    if (!force && !wasEmpty) {
       throw new GatewayError(
         'CLI-FAILED',
         `${path} is not empty (--force replaces sessions and retained messages of the same name, and adds to queues)`,
@@ -271,6 +279,7 @@ async function importInto(
     }
     const damaged = finishImport(journal, state);
     await durable(journal);
+    await imported?.(wasEmpty);
     if (damaged > 0) throw new GatewayError('CLI-FAILED', `${damaged} spool entries are damaged; the rest is imported`);
     return count;
   } finally {
@@ -333,7 +342,7 @@ export function registerStore(program: Command, context: Context): void {
   command('check')
     .description('verify a database and count its contents; exit code 1 when it is damaged')
     .action(async (file: string, options: PlaceOptions) => {
-      const place = placeOf(file, options);
+      const place = placeOf(file, options, context);
       const isSound =
         typeof place === 'string'
           ? checkStore(place, io.stdout)
@@ -345,7 +354,7 @@ export function registerStore(program: Command, context: Context): void {
     .description('export as JSON lines; if the database is damaged, export what is readable and exit with 1')
     .action(async (file: string, options: PlaceOptions & { output?: string }) => {
       const { output } = options;
-      const place = placeOf(file, options);
+      const place = placeOf(file, options, context);
       const faults = output === undefined ? await exportStore(place, io.stdout) : await exportTo(place, output);
       for (const fault of faults) io.stderr.write(`damaged: ${fault}\n`);
       if (faults.length > 0) context.exit(1);
@@ -357,7 +366,7 @@ export function registerStore(program: Command, context: Context): void {
     .action(async (file: string, lines: string | undefined, options: PlaceOptions & { force?: boolean }) => {
       const database = lines === undefined ? null : await mosquittoLines(lines);
       const input = database?.input ?? (lines === undefined ? io.stdin : await linesFrom(lines));
-      const count = await importStore(placeOf(file, options), input, options.force === true);
+      const count = await importStore(placeOf(file, options, context), input, options.force === true);
       io.stdout.write(`${count} lines imported\n`);
       if (database !== null && database.expired > 0)
         io.stderr.write(`${database.expired} expired sessions and messages left out\n`);

@@ -1,7 +1,10 @@
 // The files that move with the owner: kept changes, run-time accounts, SCRAM's secret and the history of realms. The
 // owner copies them to the database when they change; its successor writes them to its own disk before it starts. Made
 // by ownership.ts.
+import { constants, existsSync } from 'node:fs';
+import { access } from 'node:fs/promises';
 import path from 'node:path';
+import { usableBook } from '../../auth/accounts/accounts.ts';
 import type { Log } from '../../base/log.ts';
 import type { Loaded } from '../../config/config.ts';
 import { keptPath, type LoadKept, readIfThere, replace } from '../kept.ts';
@@ -9,14 +12,15 @@ import { authOptions, secretPath } from '../options.ts';
 import type { MovingState } from './role.ts';
 
 type Name = 'kept' | 'accounts' | 'secret' | 'realms';
+/** Texts by name, as the database has them. */
+export type StoredFiles = ReadonlyMap<string, string>;
 
 export class MovingFiles {
-  /** As the database has them. */
+  /** The configuration that was shared last, and its kept changes. A change makes a new object. */
+  shared: { readonly loaded: Loaded; readonly kept: string } | null = null;
   private readonly stored: Map<string, string>;
   private readonly put: (name: Name, text: string) => Promise<void>;
   private readonly load: LoadKept;
-  /** What was shared last; changes make new objects. */
-  private loaded: Loaded | null = null;
   private book: object | null = null;
 
   constructor(stored: Map<string, string>, put: MovingFiles['put'], load: LoadKept) {
@@ -25,37 +29,40 @@ export class MovingFiles {
     this.load = load;
   }
 
-  /** Brings this machine's files in line with the database. Returns the configuration that results; throws as load. */
-  async fetch(before: Loaded, log: Log): Promise<Loaded> {
-    const kept = keptPath(before);
-    if (kept === null && this.stored.get('kept'))
-      throw new Error('the broker has kept changes, which need a gateway with a configuration file');
-    await this.restore('kept', kept, log);
-    const loaded = this.load([]);
-    for (const [name, file] of Object.entries(authFiles(loaded))) await this.restore(name as Name, file, log);
-    return loaded;
+  /** Brings this machine's files in line. One that the database does not have yet stays, and is shared from here. */
+  async fetch(loaded: Loaded, log: Log): Promise<void> {
+    for (const [name, file] of Object.entries(movingPaths(loaded))) {
+      const text = this.stored.get(name);
+      if (file === null || text === undefined) continue;
+      const own = await textOf(file);
+      if (own === text) continue;
+      if (own !== '') await replace(path.join(path.dirname(file), `.${path.basename(file)}.replaced`), own);
+      await replace(file, text);
+      log(own === '' ? 'info' : 'warn', 'CLU-FILE', { file });
+    }
   }
 
   /** Copies what has changed to the database. One call at a time. */
   async share({ confirmed, accounts }: MovingState): Promise<void> {
     if (accounts !== null && accounts.book !== this.book) {
       const { book } = accounts;
-      await this.store('accounts', accounts.text());
+      // A gateway that has never had accounts must not replace those of a site that moves in later.
+      if (this.stored.has('accounts') || existsSync(accounts.path)) await this.store('accounts', accounts.text());
       this.book = book;
     }
-    if (confirmed === null || confirmed === this.loaded) return;
-    const files = authFiles(confirmed);
+    if (confirmed === null || confirmed === this.shared?.loaded) return;
+    const files = movingPaths(confirmed);
     for (const name of ['secret', 'realms'] as const) {
       const text = await textOf(files[name]);
       if (text !== '') await this.store(name, text);
     }
-    const kept = await textOf(keptPath(confirmed));
+    const kept = await textOf(files.kept);
     if (kept !== (this.stored.get('kept') ?? '')) {
       // An invalid edit by hand would keep every successor from starting.
-      this.load([], kept);
+      this.load([], kept, confirmed);
       await this.store('kept', kept);
     }
-    this.loaded = confirmed;
+    this.shared = { loaded: confirmed, kept };
   }
 
   private async store(name: Name, text: string): Promise<void> {
@@ -63,23 +70,28 @@ export class MovingFiles {
     await this.put(name, text);
     this.stored.set(name, text);
   }
-
-  /** A file that the database does not have yet stays, and is shared from here. */
-  private async restore(name: Name, file: string | null, log: Log): Promise<void> {
-    const text = this.stored.get(name);
-    if (file === null || text === undefined) return;
-    const own = await textOf(file);
-    if (own === text) return;
-    if (own !== '') await replace(path.join(path.dirname(file), `.${path.basename(file)}.replaced`), own);
-    await replace(file, text);
-    log('info', 'CLU-FILE', { file });
-  }
 }
 
-function authFiles(loaded: Loaded): Record<Exclude<Name, 'kept'>, string | null> {
+/** Throws if fetch() would, or if the accounts cannot be used here. Returns what only this machine has. */
+export async function checkFiles(stored: StoredFiles, loaded: Loaded): Promise<string[]> {
+  const warnings: string[] = [];
+  for (const [name, file] of Object.entries(movingPaths(loaded))) {
+    const [own, text] = [await textOf(file), stored.get(name)];
+    if (text === undefined && own !== '' && (name === 'kept' || name === 'accounts'))
+      warnings.push(`${file} is not in force until this gateway takes over`);
+    if (file === null || text === undefined) continue;
+    if (name === 'accounts') await usableBook(text);
+    let folder = path.dirname(file);
+    while (!existsSync(folder)) folder = path.dirname(folder);
+    if (own !== text) await access(folder, constants.W_OK);
+  }
+  return warnings;
+}
+
+export function movingPaths(loaded: Loaded): Record<Name, string | null> {
   const kept = keptPath(loaded);
   const { accountsFile = null, lineageFile = null } = authOptions(loaded.config, kept && path.dirname(kept));
-  return { accounts: accountsFile, secret: secretPath(loaded.config), realms: lineageFile };
+  return { kept, accounts: accountsFile, secret: secretPath(loaded.config), realms: lineageFile };
 }
 
 async function textOf(file: string | null): Promise<string> {

@@ -1,8 +1,8 @@
 // A process that shares a broker with others through PostgreSQL: a standby until it wins the lease, then the owner
 // until it loses or hands it over. Run by cli/start.ts in place of a gateway. Each role gets a new gateway, so a
 // take-over is a start after a crash, and nothing of a lost term stays in memory.
-import { createHash } from 'node:crypto';
 import { mkdir } from 'node:fs/promises';
+import { hostname } from 'node:os';
 import { dirname } from 'node:path';
 import type { ClusterView } from '../../admin/admin.ts';
 import { sleep, within } from '../../base/clock.ts';
@@ -14,10 +14,16 @@ import { maskUrl } from '../../base/url.ts';
 import type { Config, Loaded } from '../../config/config.ts';
 import { memoryJournal } from '../../store/memory.ts';
 import { PostgresConnection, PostgresError } from '../../store/postgres/connection.ts';
-import { type BrokerStatus, Lease } from '../../store/postgres/lease.ts';
+import { type BrokerStatus, Lease, type NodeStatus } from '../../store/postgres/lease.ts';
+import { addressKeys } from '../addresses.ts';
 import { Gateway, type GatewayParts } from '../gateway.ts';
+import { keptPath } from '../kept.ts';
+import { startsWith } from '../probation.ts';
+import { digestOf, problemsOf, sectionsOf } from './comparison.ts';
+import type { MovingFiles } from './files.ts';
 import { CLUSTER_METRICS } from './metrics.ts';
-import { instantOf, Ownership } from './ownership.ts';
+import { instantOf, Ownership, STALLED } from './ownership.ts';
+import { NOT_REHEARSED, Rehearsal } from './rehearsal.ts';
 import type { ClusterRole } from './role.ts';
 import { type ClusterSettings, clusterSettings } from './settings.ts';
 
@@ -28,8 +34,8 @@ const SILENT_TICKS = 4;
 /** Limits for draining at a hand-over, and for telling the database about a stop. */
 const DRAIN_MS = 1000;
 const FAREWELL_MS = 1000;
-/** The sections that the nodes of a broker must agree on. Addresses to listen on may differ. */
-const SHARED = ['mqtt', 'auth', 'bridges', 'rules', 'topics', 'validation', 'quotas', 'webhook', 'sparkplug', 'preset'];
+/** How many ticks a hand-over waits for its successor's rehearsal. */
+const REHEARSAL_TICKS = 40;
 
 export class ClusterMember implements Service {
   private readonly parts: GatewayParts;
@@ -38,9 +44,15 @@ export class ClusterMember implements Service {
   private readonly db: PostgresConnection;
   private readonly lease: Lease;
   private readonly complain: Log;
-  /** The configuration in force; a standby starts with it. */
+  /** The configuration in force: a standby starts with it, and a take-over lays the kept changes over it. */
   private loaded: Loaded;
-  private digested: { readonly of: Loaded | null; readonly digest: string } = { of: null, digest: '' };
+  /** From the end of the last term. */
+  private served: MovingFiles['shared'] = null;
+  private described: { readonly of: Loaded; readonly sections: Record<string, string> } | null = null;
+  /** A new one for each time as a standby. */
+  private rehearsal: Rehearsal;
+  /** Requests for a hand-over that have not been answered; a change of role would close their connections. */
+  private handOvers = 0;
   private gateway: Gateway | null = null;
   private ownership: Ownership | null = null;
   private joined = false;
@@ -62,6 +74,7 @@ export class ClusterMember implements Service {
     this.db = new PostgresConnection({ ...this.settings, clock });
     this.lease = new Lease(this.db, this.settings);
     this.complain = limitLog(log, () => clock.mono(), 10_000);
+    this.rehearsal = this.newRehearsal();
   }
 
   get ledger(): Gateway['ledger'] | undefined {
@@ -78,12 +91,15 @@ export class ClusterMember implements Service {
     const alive = setInterval(() => {}, this.settings.leaseMs);
     const started = this.change(async () => {
       try {
+        await this.rehearsal.update(this.loaded, await this.look());
+        if (this.rehearsal.prepared !== null) this.ownership = await this.claim();
+        // The others learn the verdict before this gateway says that it has started.
         await this.look();
-        this.ownership = await this.claim();
       } catch (error) {
         if (error instanceof PostgresError && error.fault === 'doubt') this.unanswered(error);
         else throw new GatewayError('STORE-OPEN', `${maskUrl(this.settings.url)}: ${errorText(error)}`, error);
       }
+      if (this.rehearsal.prepared === null) await this.rehearsal.admit(this.loaded);
       await (this.ownership === null ? this.standBy() : this.serve(this.ownership));
     });
     await started.finally(() => clearInterval(alive));
@@ -130,12 +146,12 @@ export class ClusterMember implements Service {
   private async look(): Promise<BrokerStatus> {
     const { lease } = this;
     if (!this.joined) await lease.prepare();
-    if (!(await lease.attend(this.digest()))) {
+    if (!(await this.attend())) {
       // The name may be left from a crash of this very node.
       const sign = await lease.lastSign();
       await sleep(this.parts.clock, SILENT_TICKS * TICK_MS);
       const taken = `another gateway runs as node "${this.settings.node}"; give each its own persistence.node`;
-      if (!(await lease.attend(this.digest(), sign))) throw new PostgresError('unusable', taken);
+      if (!(await this.attend(sign))) throw new PostgresError('unusable', taken);
     }
     const status = await lease.status();
     this.joined = status !== undefined;
@@ -144,14 +160,29 @@ export class ClusterMember implements Service {
     return status;
   }
 
-  private async act({ owner, successor, nodes }: BrokerStatus): Promise<void> {
+  private attend(stale?: string | null): Promise<boolean> {
+    this.loaded = this.gateway?.movingState()?.confirmed ?? this.loaded;
+    const { loaded } = this;
+    if (this.described?.of !== loaded) this.described = { of: loaded, sections: sectionsOf(this.withoutKept()) };
+    const { sections } = this.described;
+    const report = { ...this.rehearsal.verdict, sections, machine: hostname(), addresses: addressKeys(loaded.config) };
+    return this.lease.attend(digestOf(sections), report, stale);
+  }
+
+  private async act(status: BrokerStatus): Promise<void> {
+    const { owner, successor, nodes } = status;
     const { node } = this.settings;
     if (this.changes > 0 || this.stopping) return;
+    const next = nodes.find(({ name }) => name === successor && name !== node);
     if (this.ownership === null) {
-      if ((owner === null || owner === node) && this.parts.clock.mono() >= this.claimAtMs)
-        this.changeOrDie(() => this.takeOver());
-    } else if (successor === null) void this.settle();
-    else if (successor === node || !nodes.some(({ name }) => name === successor)) await this.lease.nominate(null);
+      const { problem } = this.rehearsal.verdict;
+      const isDue = (owner === null || owner === node) && this.parts.clock.mono() >= this.claimAtMs;
+      if (isDue && problem === null && this.handOvers === 0) this.changeOrDie(() => this.takeOver());
+      else void this.rehearsal.update(this.loaded, status);
+      if (isDue && problem !== null && problem !== NOT_REHEARSED.problem)
+        this.complain('error', 'CLU-FAILED', { error: problem });
+    } else if (successor === null || this.handOvers > 0 || next?.report?.nominated === false) void this.settle();
+    else if (next === undefined || next.report?.problem) await this.lease.nominate(null);
     else {
       this.parts.log('warn', 'CLU-HAND-OVER', { successor });
       this.changeOrDie(() => this.retire(DRAIN_MS).then(() => this.standBy()));
@@ -169,6 +200,7 @@ export class ClusterMember implements Service {
     if (tenure === null) return null;
     const lost = (ownership: Ownership, reason: string): void => {
       log('error', 'CLU-FENCED', { reason });
+      if (reason === STALLED) this.claimAtMs = clock.mono() + this.settings.leaseMs;
       this.changeOrDie(async () => {
         if (this.ownership === ownership) await this.retire(0).then(() => this.standBy());
       });
@@ -196,6 +228,8 @@ export class ClusterMember implements Service {
   private async takeOver(): Promise<void> {
     const ownership = await this.claim().catch((error: unknown) => this.unanswered(error));
     if (!ownership) return;
+    // It may be trying an address.
+    await within(this.parts.clock, FAREWELL_MS, this.rehearsal.running ?? Promise.resolve());
     await this.retire(0);
     this.ownership = ownership;
     try {
@@ -209,7 +243,7 @@ export class ClusterMember implements Service {
   }
 
   private async serve(ownership: Ownership): Promise<void> {
-    const loaded = await ownership.begin(this.loaded);
+    const loaded = await ownership.begin((kept) => this.withKept(this.loaded, kept));
     await this.run(loaded, ownership);
     await this.settle();
     if (!ownership.fenced()) this.parts.log('warn', 'CLU-OWNER', { ...this.names(), epoch: ownership.tenure.epoch });
@@ -237,8 +271,41 @@ export class ClusterMember implements Service {
     await gateway?.stop(deadlineMs);
     this.gateway = null;
     this.ownership = null;
-    ownership?.end();
-    if (ownership !== null) await within(this.parts.clock, FAREWELL_MS, this.lease.release(ownership.tenure));
+    if (ownership === null) return;
+    ownership.end();
+    this.served = ownership.files?.shared ?? this.served;
+    this.rehearsal = this.newRehearsal();
+    await within(this.parts.clock, FAREWELL_MS, this.lease.release(ownership.tenure));
+  }
+
+  // ---- the configuration
+
+  /** Never reads the files again: they may be half edited, or have been refused. Throws like loadConfig. */
+  private async withKept(own: Loaded, kept: string | undefined): Promise<Loaded> {
+    if (this.served?.loaded === own && this.served.kept === (kept ?? '')) return own;
+    if (kept && keptPath(own) === null)
+      throw new Error('the broker has kept changes, which need a gateway with a configuration file');
+    return startsWith(this.parts.load([], kept, own.insteadOf ?? own));
+  }
+
+  /** For comparing the nodes, since only the owner has the kept changes. */
+  private withoutKept(): Loaded {
+    try {
+      return this.parts.load([], '', this.loaded);
+    } catch {
+      // The files are valid only with them.
+      return this.loaded;
+    }
+  }
+
+  private newRehearsal(): Rehearsal {
+    const { db, parts, settings } = this;
+    return new Rehearsal({
+      ...parts,
+      db,
+      leaseMs: settings.leaseMs,
+      withKept: (own, kept) => this.withKept(own, kept),
+    });
   }
 
   // ---- what the gateway sees
@@ -247,13 +314,14 @@ export class ClusterMember implements Service {
     return {
       role: ownership === null ? 'standby' : 'owner',
       inForce: (loaded) => (ownership === null ? { ...loaded, config: withoutService(loaded.config) } : loaded),
+      admit: async (loaded) => (ownership === null ? this.rehearsal.admit(loaded) : undefined),
       journal: (options) => ownership?.journal({ ...options, path: maskUrl(this.settings.url) }) ?? memoryJournal(),
       fenced: ownership?.fenced ?? null,
       settle: async () => ownership === this.ownership && (await this.settle()),
       holdsLease: () => ownership !== null && !ownership.fenced(),
+      isStalled: () => ownership?.isStalled() ?? false,
       view: () => this.view(),
-      problem: () =>
-        this.problem() ?? (ownership === null ? `standing by; the owner is ${this.view().owner ?? 'not known'}` : null),
+      problem: () => this.problem(),
       handOver: (to) => this.handOver(to),
     };
   }
@@ -270,45 +338,56 @@ export class ClusterMember implements Service {
   private view(): ClusterView {
     const { status } = this;
     const known = typeof status === 'string' ? null : status;
-    const { owner = null, epoch = 0, leaseLeftMs = 0, successor = null, nodes = [] } = known ?? {};
+    const { owner = null, epoch = 0, leaseLeftMs = 0, successor = null } = known ?? {};
+    const nodes = (known?.nodes ?? []).map(({ report, ...node }) => {
+      const verdict = node.name === owner ? null : report;
+      return { ...node, canTakeOver: verdict && verdict.problem === null, reason: verdict?.problem ?? null };
+    });
     return { ...this.names(), owner, epoch, leaseLeftMs, successor, nodes, problem: this.problem() };
   }
 
   private problem(): string | null {
     const { status } = this;
-    if (typeof status === 'string') return `the database: ${status}`;
-    if (new Set(status.nodes.map(({ digest }) => digest)).size > 1) return 'the gateways have different configurations';
-    return status.nodes.length < 2 ? 'no other gateway is standing by' : null;
+    return typeof status === 'string' ? `the database: ${status}` : problemsOf(status).join('; ') || null;
   }
 
   private async handOver(to: string | null): ReturnType<ClusterRole['handOver']> {
+    this.handOvers++;
     try {
       const { owner, nodes } = await this.look();
-      const standbys = nodes.map(({ name }) => name).filter((name) => name !== owner);
-      const successor = to ?? (standbys.includes(this.settings.node) ? this.settings.node : standbys[0]);
-      if (successor === undefined) return { refused: 'no other gateway is standing by' };
-      if (!standbys.includes(successor)) return { refused: `"${successor}" is not standing by` };
-      await this.lease.nominate(successor);
-      return { successor };
+      const { node } = this.settings;
+      const standbys = nodes.filter(({ name }) => name !== owner);
+      const named = standbys.find(({ name }) => name === (to ?? node));
+      if (to !== null && named === undefined) return { refused: `"${to}" is not standing by` };
+      const next = named ?? standbys.find(({ report }) => !report?.problem) ?? standbys[0];
+      if (next === undefined) return { refused: 'no other gateway is standing by' };
+      // An owner of an earlier version would not wait for the rehearsal.
+      const isChecked = nodes.some(({ name, report }) => name === owner && report !== null);
+      const problem = (isChecked ? null : next.report?.problem) ?? (await this.nominate(next));
+      return problem === null ? { successor: next.name } : { refused: `${next.name} cannot take over: ${problem}` };
     } catch (error) {
       return { refused: `the database: ${errorText(error)}` };
+    } finally {
+      this.handOvers--;
     }
   }
 
-  /** Of the files without kept changes, which only the owner has. Secrets do not count. */
-  private digest(): string {
-    const of = this.gateway?.movingState()?.confirmed ?? this.digested.of ?? this.loaded;
-    if (of === this.digested.of) return this.digested.digest;
-    let { digest } = this.digested;
-    try {
-      const { masked } = this.parts.load([], '');
-      const text = JSON.stringify(SHARED.map((section) => masked[section]));
-      digest = createHash('sha256').update(text).digest('hex').slice(0, 12);
-    } catch {
-      // The files are being edited, or are valid only with the kept changes.
+  /** A nomination makes the standby rehearse again, and the owner waits for that. Returns why it was withdrawn. */
+  private async nominate({ name }: NodeStatus): Promise<string | null> {
+    await this.lease.nominate(name);
+    let problem = 'it has not rehearsed in time';
+    for (let n = 0; n < REHEARSAL_TICKS; n++) {
+      const { owner, successor, nodes } = await this.look();
+      const report = nodes.find((node) => node.name === name)?.report;
+      if (owner === name || report === null || (report?.nominated && report.problem === null)) return null;
+      if (report === undefined || report.nominated || successor !== name) {
+        problem = report?.problem ?? 'it has left, or another hand-over was asked for';
+        break;
+      }
+      await sleep(this.parts.clock, this.tickMs / 2);
     }
-    this.digested = { of, digest };
-    return digest;
+    await this.lease.nominate(null);
+    return problem;
   }
 
   private measure(metrics: Metrics): void {
@@ -317,6 +396,11 @@ export class ClusterMember implements Service {
     metrics.read(CLUSTER_METRICS.lease, () => Math.round(leftMs()) / 1000);
     metrics.read(CLUSTER_METRICS.epoch, () => this.view().epoch);
     metrics.read(CLUSTER_METRICS.nodes, () => this.view().nodes.length);
+    metrics.read(CLUSTER_METRICS.canTakeOver, () => {
+      const { node, owner, nodes } = this.view();
+      const standbys = nodes.filter(({ name }) => (node === owner ? name !== node : name === node));
+      return Number(standbys.some(({ canTakeOver }) => canTakeOver !== false));
+    });
     metrics.read(CLUSTER_METRICS.configurations, () => new Set(this.view().nodes.map(({ digest }) => digest)).size);
   }
 }
@@ -327,6 +411,18 @@ function withoutService(config: Config): Config {
   return {
     ...config,
     listeners: [],
+    // Only the rehearsal reads their files, so that a standby stays up to report what is wrong with them.
+    auth: {
+      ...config.auth,
+      passwordFile: null,
+      aclFile: null,
+      scramFile: null,
+      dynamicSecurity: null,
+      jwt: null,
+      ldap: null,
+      httpAuth: null,
+    },
+    validation: [],
     bridges: { nng: { compat, pub: [], sub: [], push: [], pull: [], pair: [], req: [], rep: [] }, mqtt: [] },
     rules: [],
     webhook: null,

@@ -25,6 +25,12 @@ export const CLUSTER_METRICS = {
     type: 'gauge',
     unit: 'items',
   },
+  canTakeOver: {
+    name: 'tidegate_cluster_can_take_over',
+    text: 'On a standby: 1 if its rehearsal shows that it can take over. On the owner: 1 if some standby can',
+    type: 'gauge',
+    unit: 'none',
+  },
   configurations: {
     name: 'tidegate_cluster_configurations',
     text: 'Different configurations among the gateways of the broker',

@@ -19,6 +19,9 @@ const FENCE = 0.8;
 /** In leases: the time between renewals, and before a failed one is repeated. */
 const RENEWAL = 0.2;
 const RETRY = 0.02;
+/** In leases: the writer replaces a silent connection and counts as stalled; after a whole lease the term ends. */
+const STALL = 0.4;
+export const STALLED = 'the store has not been written for a whole lease';
 const LAPSED = 'the lease could not be renewed in time';
 const DEPOSED = 'another gateway has claimed the broker, or the database has lost a commit';
 
@@ -47,13 +50,13 @@ export function instantOf(clock: Clock): Instant {
 
 export class Ownership {
   readonly tenure: Tenure;
+  files: MovingFiles | null = null;
   private readonly parts: OwnershipParts;
   /** When the last successful claim or renewal was sent. */
   private renewed: Instant;
   private ended = false;
   private timer: Timer | null = null;
   private store: PostgresJournal | null = null;
-  private files: MovingFiles | null = null;
   private sharing: Promise<unknown> = Promise.resolve();
 
   constructor(tenure: Tenure, claimed: Instant, parts: OwnershipParts) {
@@ -69,6 +72,11 @@ export class Ownership {
     return this.ended ? 0 : Math.max(0, FENCE * leaseMs - Math.max(clock.mono() - monoMs, clock.now() - wallMs));
   }
 
+  /** Whether the writer gets no answer, although the lease may still be renewed over its own connection. */
+  isStalled(leases = STALL): boolean {
+    return (this.store?.writer.db.stalledMs ?? 0) > leases * this.parts.leaseMs;
+  }
+
   readonly fenced = (): boolean => {
     if (this.leftMs === 0) this.lose(LAPSED);
     return this.ended;
@@ -81,18 +89,22 @@ export class Ownership {
   }
 
   /** Fetches the files that move with the owner. Returns the configuration to run. */
-  async begin(before: Loaded): Promise<Loaded> {
+  async begin(withKept: (kept: string | undefined) => Promise<Loaded>): Promise<Loaded> {
     const { db, load, log, leaseMs } = this.parts;
     const put = async (name: string, text: string): Promise<void> => {
       if (this.store === null) throw new Error('the store is not open');
       await this.store.writer.putFile(name, text);
     };
-    this.files = new MovingFiles(await readFiles(db, this.tenure.broker, leaseMs), put, load);
-    return this.files.fetch(before, log);
+    const stored = await readFiles(db, this.tenure.broker, leaseMs);
+    const loaded = await withKept(stored.get('kept'));
+    this.files = new MovingFiles(stored, put, load);
+    await this.files.fetch(loaded, log);
+    return loaded;
   }
 
   journal(options: SqliteOptions): PostgresJournal {
-    const { db, leaseMs: limitMs } = this.parts;
+    const { db, leaseMs } = this.parts;
+    const limitMs = Math.ceil(STALL * leaseMs);
     const deposed = (): void => this.lose(DEPOSED);
     this.store = new PostgresJournal(options, { connection: db.options, tenure: this.tenure, limitMs, deposed });
     if (this.ended) this.store.writer.abandon();
@@ -137,6 +149,7 @@ export class Ownership {
     const { clock, lease, leaseMs, complain } = this.parts;
     for (let pause = RENEWAL; ; ) {
       await sleep(clock, pause * leaseMs);
+      if (this.isStalled(1)) this.lose(STALLED);
       if (this.fenced()) return;
       const sent = instantOf(clock);
       try {

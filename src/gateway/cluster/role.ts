@@ -9,6 +9,8 @@ import type { Journal } from '../../store/store.ts';
 export interface ClusterRole extends ClusterControl {
   /** The configuration as the parts get it: a standby's has nothing that serves. */
   inForce(loaded: Loaded): Loaded;
+  /** Before a reload. A standby throws for what inForce() leaves out, as a lone gateway would. */
+  admit(loaded: Loaded): Promise<void>;
   journal(options: SqliteOptions): Journal;
   /** Once true, nothing may leave for clients or bridges. Null for a standby, which has none. */
   readonly fenced: (() => boolean) | null;

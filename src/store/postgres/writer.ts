@@ -48,9 +48,9 @@ export class PostgresJournal extends DurableJournal {
 
 export class PostgresWriter implements StoreWriter, WriterLink {
   link: WriterLink | null = null;
+  readonly db: PostgresConnection;
   private readonly options: PostgresWriterOptions;
   private readonly maxSize: number;
-  private readonly db: PostgresConnection;
   private complain: Log = () => {};
   private user: Pick<ThreadUser, 'message'> = { message: () => {} };
   /** failed: batches are refused until the journal has put its events in order again. ended: for good. */
