@@ -125,6 +125,13 @@ groups:
         annotations:
           summary: "The store of {{ $labels.instance }} could not write"
           description: "{{ $value | humanize }} batches in ten minutes, since retried. The disk is full or failing: check the log."
+      - alert: TidegateStoreWearsFlash
+        expr: rate(tidegate_store_written_bytes_total[6h]) * 86400 > 20e9
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The store of {{ $labels.instance }} writes {{ $value | humanize }}B a day"
+          description: "That wears out an SD card or eMMC. Raise persistence.ack_delay or, if publishers wait for each acknowledgement, set persistence.sync = interval."
       - alert: TidegateLimitReached
         expr: sum by (instance, limit) (increase(tidegate_limited_total[10m])) > 0
         labels: { severity: warning }

@@ -151,6 +151,8 @@ export interface LocalClient {
     qos: Qos,
     retain: boolean,
     properties?: Properties | null,
+    /** See Hold.delayMs. */
+    delayMs?: number,
   ): PublishOutcome;
   /**
    * Like publish() at QoS 0 without RETAIN, but delivery may be deferred to the end of the turn to batch consecutive

@@ -128,6 +128,7 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     qos: Qos,
     retain: boolean,
     properties: Properties | null = null,
+    delayMs = 0,
   ): PublishOutcome {
     const { admission } = this.core;
     const known = this.find(topic, qos, retain);
@@ -135,6 +136,7 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     if (this.recourse === 'tells' && this.options.kind === 'api') this.core.stats.receivedApi++;
     this.flush();
     const publication = this.read(known, bytes, start, end, qos, retain, properties);
+    publication.delayMs = delayMs;
     if (clearance instanceof Promise)
       return admission.fail(publication, deferred('undecided', clearance), this.recourse);
     if (clearance.rejection?.reason === 'denied') this.denied(known.name);

@@ -43,6 +43,7 @@ export function storeView(metrics: Metrics, config: PersistenceConfig): JsonObje
     free: config.url === '' ? freeBytes(config.path) : null,
     pending_bytes: figure('pending_bytes'),
     written_bytes: figure('written_bytes_total'),
+    written_bytes_per_day: figure('written_per_day_bytes'),
     batches: figure('batches_total'),
     failed_batches: figure('failed_batches_total'),
     events: figure('events_total'),

@@ -122,9 +122,15 @@ export class Message {
 export class Hold {
   /** A receiver refused the message, so it must be resent. False if it merely has not reached the disk yet. */
   refused = false;
+  /** How long the store may put off the commit for it, within persistence.ack_delay. 0 = somebody is waiting. */
+  readonly delayMs: number;
   private waits = 0;
   private reasonCode = 0;
   private settle: ((reasonCode: number) => void) | null = null;
+
+  constructor(delayMs = 0) {
+    this.delayMs = delayMs;
+  }
 
   add(): void {
     this.waits++;
@@ -171,6 +177,9 @@ export class Hold {
     }
   }
 }
+
+/** The `delayMs` of a message whose source does not wait for it. */
+export const UNHURRIED = Number.POSITIVE_INFINITY;
 
 const NOTHING = new Uint8Array(0);
 
@@ -233,6 +242,8 @@ export class Publication {
   promised = false;
   /** The source journals more along with this message, and then sets the barrier itself. */
   commitLater = false;
+  /** That of its hold. */
+  delayMs = 0;
   /** Set while an operator follows this message; never for a run. */
   trail: Trail | null = null;
   origin: Origin;
@@ -254,6 +265,7 @@ export class Publication {
     this.stored = false;
     this.promised = false;
     this.commitLater = false;
+    this.delayMs = 0;
     this.topicUtf8 = null;
     this.packetStart = -1;
     this.properties = null;
@@ -353,7 +365,7 @@ export class Publication {
 
   /** The hold that delays the acknowledgement; created on first use. */
   hold(): Hold {
-    if (this.waiting === null) this.waiting = new Hold();
+    if (this.waiting === null) this.waiting = new Hold(this.delayMs);
     return this.waiting;
   }
 

@@ -136,7 +136,7 @@ export class Lane {
 
   record(entry: Entry): void {
     entry.stored = true;
-    this.owner.store?.messageQueued(this.key, entry);
+    this.owner.store?.messageQueued(this.key, entry, this.owner.online);
   }
 
   /** Books an entry's memory. */

@@ -355,7 +355,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   whenStored(then: () => void): void {
     if (this.store === null) then();
-    else this.store.whenDurable(then);
+    // With entries waiting, the receiver's window is full, and a delay would slow it down.
+    else this.store.whenDurable(then, this.length === 0);
   }
 
   // ---- for operators

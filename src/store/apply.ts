@@ -2,8 +2,10 @@
 // the writer thread (worker.ts) and by convert.ts. Applying a batch twice gives the same rows.
 import { type BatchTarget, readBatch, type SessionTable } from './batch.ts';
 import { type Database, type Row, Statements, transaction, type Value } from './driver.ts';
+import { writeNote } from './note.ts';
 import { QueueTables } from './queue-tables.ts';
 import { SESSION, SUBSCRIPTION, WILL } from './records.ts';
+import type { Noted } from './time.ts';
 
 /** Size of the publisher id cache; when it fills up, unreferenced publishers are deleted. */
 const PUBLISHERS = 4096;
@@ -38,10 +40,11 @@ export class Applier implements BatchTarget {
    * Applies a batch in one transaction. On failure it rolls back and throws SqliteError.
    * @returns duration of the commit itself, in milliseconds
    */
-  apply(buffer: ArrayBuffer, bytes: number): number {
+  apply(buffer: ArrayBuffer, bytes: number, note?: Noted): number {
     let applied = 0;
     this.transact(() => {
       this.events(buffer, bytes);
+      if (note !== undefined) writeNote(this.db, note);
       applied = performance.now();
     });
     return performance.now() - applied;

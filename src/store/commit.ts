@@ -1,6 +1,13 @@
-// Commits the open log to disk. Closes batches, sends them to the writer thread, releases holds on commit, and retries
-// on failure. Made by sqlite.ts, which feeds it events. States: closed -> opening -> running <-> failing, and from
-// either closing -> closed. Must not lose events: a failed batch is reopened, in order, ahead of newer ones.
+// Commits the open log to disk: decides when, sends batches to the writer, releases holds on commit, and retries on
+// failure. States: closed -> opening -> running <-> failing, and from either closing -> closed. Must not lose events: a
+// failed batch is reopened, in order, ahead of newer ones.
+//
+// Every commit wears flash memory by several pages, however little it holds. So with sync = ack a commit starts
+//   - at once for a hold whose source is waiting,
+//   - otherwise when a message or hold has waited for its delay, at most ack_delay,
+//   - for the steps of outgoing QoS 2, at once while they are rare, otherwise twice in ack_delay,
+//   - for changes that nobody waits for, at once while commits are rare, otherwise once in UNAWAITED_MS.
+// All changes so far share it.
 import type { Timer } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
@@ -14,16 +21,21 @@ import type { WriterLink } from './link.ts';
 import { Batch, OpenLog } from './log.ts';
 import type { StoreContents } from './opening.ts';
 import type { SqliteOptions } from './options.ts';
-import type { FromWriter } from './protocol.ts';
+import type { FromWriter, Space } from './protocol.ts';
 import { Reads } from './reads.ts';
 import { StoreStats } from './stats.ts';
 import type { StoreBackup } from './store.ts';
 import type { MakeWriter, StoreWriter } from './thread.ts';
 import type { Noted } from './time.ts';
+import { Wear } from './wear.ts';
 
-/** A batch with no waiters closes after this time; events that may be elided get two rounds. */
-const ROUND_MS = 4;
-/** While a batch is in flight, the next closes at this many events. */
+/** Changes that nobody waits for are committed this often; after a quiet time, a few of them within SOON_MS. */
+const UNAWAITED_MS = 1000;
+const UNAWAITED_BURST = 16;
+const SOON_MS = 4;
+/** Commits for QoS 2 steps that may follow each other at once: those of a few messages. */
+const STEPS_BURST = 6;
+/** This many changes are committed at once. While a batch is in flight, the next closes at this many events. */
 export const BATCH_EVENTS = 1000;
 /** Batches in flight: the second keeps the writer busy while the first is being confirmed. */
 const UNDERWAY = 2;
@@ -38,11 +50,28 @@ const BEHIND_BYTES = 128 * 1024 * 1024;
 /** Exponential backoff after a failed write: initial and maximum delay. */
 const RETRY_FIRST_MS = 250;
 const RETRY_LAST_MS = 4000;
-/** How often the store records the time; when idle, only once in IDLE_NOTES intervals. */
+/** A batch also records the time if the record is this old; only one of IDLE_NOTE_MS gets a commit of its own. */
 const NOTE_MS = 60_000;
-const IDLE_NOTES = 10;
+const IDLE_NOTE_MS = 600_000;
 /** Shutdown timeout, in case the writer hangs. */
 const CLOSE_MS = 15_000;
+
+/** Spaces commits by a period, once a burst of them has been used up. */
+class Spacing {
+  /** The earliest time of the next. */
+  nextMs = Number.NEGATIVE_INFINITY;
+  private readonly periodMs: number;
+  private readonly burst: number;
+
+  constructor(periodMs: number, burst: number) {
+    this.periodMs = periodMs;
+    this.burst = burst;
+  }
+
+  committed(nowMs: number): void {
+    this.nextMs = Math.min(nowMs, Math.max(this.nextMs, nowMs - this.burst * this.periodMs)) + this.periodMs;
+  }
+}
 
 export class Committer {
   /** Read for every publish: kept up to date instead of computed. */
@@ -50,24 +79,30 @@ export class Committer {
   pendingBytes = 0;
   readonly log = new OpenLog();
   readonly stats: StoreStats;
+  /** 0 unless acknowledgements wait for commits. */
+  readonly ackDelayMs: number;
   private readonly options: SqliteOptions;
   private readonly waits: boolean;
   private readonly complain: Log;
   private state: 'closed' | 'opening' | 'running' | 'failing' | 'closing' = 'closed';
   private readonly thread: StoreWriter;
   private readonly reads: Reads;
+  private readonly wear: Wear;
   private serial = 0;
   private readonly posted: Batch[] = [];
   private immediate = false;
   private timer: Timer | null = null;
+  private timerMs = Number.POSITIVE_INFINITY;
+  /** When the changes in the log that nobody waits for are due. */
+  private changesDueMs = Number.POSITIVE_INFINITY;
+  private readonly unawaited = new Spacing(UNAWAITED_MS, UNAWAITED_BURST);
+  private readonly steps: Spacing;
   private retryTimer: Timer | null = null;
   private retryMs = RETRY_FIRST_MS;
   private compactAt = 0;
   private full = false;
   private noteTimer: Timer | null = null;
-  /** The batch serial when the time was last recorded, and the intervals skipped since. */
-  private notedSerial = 0;
-  private unnoted = 0;
+  private notedMs = 0;
   /** Callers of whenDurable() that wait for writes to work again. */
   private stalled: (() => void)[] = [];
   /** Set while publishers are paused. */
@@ -79,8 +114,12 @@ export class Committer {
   constructor(options: SqliteOptions, makeWriter: MakeWriter) {
     this.options = options;
     this.waits = options.sync === 'ack';
+    this.ackDelayMs = this.waits ? (options.ackDelayMs ?? 0) : 0;
+    this.steps = new Spacing(this.ackDelayMs / 2, STEPS_BURST);
+    this.wear = new Wear(options.clock, options.remote === true ? () => {} : options.log);
     this.stats = new StoreStats(
       options.metrics,
+      this.wear,
       () => this.posted.length,
       () => this.pendingBytes,
       () => this.state === 'failing',
@@ -115,7 +154,11 @@ export class Committer {
       this.retryLater();
     } else this.state = 'running';
     this.judge();
-    this.noteTimer = this.options.clock.every(NOTE_MS, () => this.note());
+    this.notedMs = this.options.clock.mono();
+    this.noteTimer = this.options.clock.every(NOTE_MS, () => {
+      const note = this.noteAfter(IDLE_NOTE_MS);
+      if (note !== undefined) this.thread.link?.post({ kind: 'note', note });
+    });
     return found;
   }
 
@@ -155,7 +198,7 @@ export class Committer {
 
   /** While closing: sends all pending events, then asks the writer to close. */
   private drain(link: WriterLink): void {
-    while (this.log.length > 0 && this.post(link, true, Infinity));
+    while (!this.log.empty && this.post(link, true, Infinity));
     if (this.posted.length > 0) return;
     this.sealed = true;
     link.post({ kind: 'close', note: this.noted() });
@@ -166,13 +209,12 @@ export class Committer {
     return { steadyMs: clock.steady(), wallMs: clock.now(), boot: clock.boot() };
   }
 
-  /** Records the time; less often when idle, to reduce flash wear. */
-  private note(): void {
-    const idle = this.serial === this.notedSerial;
-    if (idle && ++this.unnoted < IDLE_NOTES) return;
-    this.unnoted = 0;
-    this.notedSerial = this.serial;
-    this.thread.link?.post({ kind: 'note', note: this.noted() });
+  /** The time to record, if the last record is this old. */
+  private noteAfter(ageMs: number): Noted | undefined {
+    const nowMs = this.options.clock.mono();
+    if (nowMs - this.notedMs < ageMs) return undefined;
+    this.notedMs = nowMs;
+    return this.noted();
   }
 
   // ---- batches
@@ -181,20 +223,19 @@ export class Committer {
     if (this.sealed) return;
     this.log.add(event);
     this.stats.told++;
-    if (this.timer === null) this.arm();
+    this.planSoon();
   }
 
   /** Counts pending bytes and closes the batch early if there are many. */
   pending(bytes: number): void {
     this.pendingBytes += bytes;
-    if (this.pendingBytes <= EARLY_BYTES) return;
-    this.log.urgent = true;
-    this.hurry();
+    if (this.pendingBytes > EARLY_BYTES) this.hurry();
   }
 
   /** Subtracts bytes that no longer need to be written. */
   forget(bytes: number): void {
     this.pendingBytes -= bytes;
+    if (this.lagging !== null) this.planSoon();
   }
 
   get writing(): boolean {
@@ -216,7 +257,7 @@ export class Committer {
     if (this.thread.backup === undefined) throw new Error("this store is backed up with its database's own tools");
     if (link === null || this.state !== 'running') throw new Error('the store cannot write');
     // What `sync = interval` has acknowledged belongs in the copy.
-    while (this.log.length > 0 && this.post(link, true, Infinity));
+    while (!this.log.empty && this.post(link, true, Infinity));
     link.post({ kind: 'note', note: this.noted() });
     return this.thread.backup(link);
   }
@@ -225,8 +266,8 @@ export class Committer {
   barrier(hold: Hold): void {
     this.log.separate();
     if (!this.takesHolds(hold)) return;
-    this.log.barrier(hold, this.last);
-    if (this.log.urgent) this.hurry();
+    this.log.barrier(hold, this.waitOf(hold.delayMs), this.last);
+    this.planSoon();
   }
 
   /** Journal.gather(). */
@@ -235,10 +276,30 @@ export class Committer {
   }
 
   /** Journal.barrierAll(). */
-  barrierAll(hold: Hold): void {
+  barrierAll(hold: Hold, waitMs = this.waitOf(hold.delayMs)): void {
     if (!this.takesHolds(hold)) return;
-    this.log.everything(hold, this.last);
-    if (this.log.urgent) this.hurry();
+    this.log.everything(hold, waitMs, this.last);
+    this.planSoon();
+  }
+
+  /** Makes the hold of a message that was queued elsewhere wait for that copy, no longer than for the message. */
+  handOver({ hold, bornMs, waitMs }: Event): void {
+    if (hold === null) return;
+    const leftMs = bornMs < 0 ? waitMs : bornMs + waitMs - this.options.clock.mono();
+    this.barrierAll(hold, Math.max(0, Math.min(leftMs, this.waitOf(hold.delayMs))));
+  }
+
+  /** Journal.hurry(). */
+  hurry(): void {
+    if (this.log.empty) return;
+    this.log.hurry();
+    this.planSoon();
+  }
+
+  private waitOf(delayMs: number): number {
+    // While somebody waits, commits are frequent anyway, and it may be waiting for the steps of its messages too.
+    if (delayMs === 0) this.steps.nextMs = Number.NEGATIVE_INFINITY;
+    return Math.min(delayMs, this.ackDelayMs);
   }
 
   /** Journal.lag(). */
@@ -261,9 +322,9 @@ export class Committer {
   }
 
   /** Journal.whenDurable(). */
-  whenDurable(then: () => void): void {
+  whenDurable(then: () => void, shared = false): void {
     const hold = new Hold();
-    this.barrierAll(hold);
+    this.barrierAll(hold, shared ? Math.max(0, this.steps.nextMs - this.options.clock.mono()) : 0);
     hold.whenDone((reasonCode) => {
       if (reasonCode === 0) then();
       else this.stalled.push(then);
@@ -283,41 +344,59 @@ export class Committer {
     return this.posted.length > 0 ? this.posted[this.posted.length - 1] : null;
   }
 
-  /** Closes the batch after this turn, once all of its input has been journaled. */
-  private hurry(): void {
+  /** Plans after this turn of the event loop, once all of its input has been journaled. */
+  private planSoon(): void {
     if (this.immediate) return;
     this.immediate = true;
     setImmediate(() => {
       this.immediate = false;
       // Not during the turn: all receivers of a message must get the same answer.
       this.judge();
-      this.turn();
+      this.plan();
     });
   }
 
-  private turn(): void {
-    const link = this.thread.link;
-    if (this.state !== 'running' || link === null || !this.log.urgent) return;
-    const underway = this.posted.length;
-    if (underway === 0 || (underway < UNDERWAY && this.log.length >= BATCH_EVENTS)) this.post(link, false, Infinity);
+  /** Closes the batch if it is due, or sets the timer. With the writer busy, its answer leads here again. */
+  private plan(): void {
+    const { log, thread, posted } = this;
+    if (this.state === 'failing' && log.length > this.compactAt) this.compactLog();
+    if (this.state !== 'running' || thread.link === null) return;
+    const nowMs = this.options.clock.mono();
+    let dueMs = this.dueMs(nowMs);
+    if (dueMs <= nowMs && !log.urgent) {
+      log.recount();
+      dueMs = this.dueMs(nowMs);
+    }
+    if (dueMs > nowMs) this.arm(dueMs, nowMs);
+    else if (posted.length === 0 || (posted.length < UNDERWAY && log.length >= BATCH_EVENTS)) {
+      this.wear.committing(log.urgent && this.ackDelayMs > 0);
+      this.post(thread.link, !this.waits, Infinity);
+      if (log.length > 0) this.planSoon();
+    }
   }
 
-  private arm(): void {
-    if (this.state === 'closed' || this.state === 'closing') return;
-    const { sync, intervalMs, clock } = this.options;
-    const periodMs = sync === 'ack' ? ROUND_MS : sync === 'interval' ? intervalMs : OFF_MS;
-    this.timer = clock.after(periodMs, () => this.roundOver());
+  private dueMs(nowMs: number): number {
+    const { log, options } = this;
+    log.stamp(nowMs);
+    if (log.urgent || (this.waits && log.changes >= BATCH_EVENTS)) return nowMs;
+    if (this.waits ? log.changes > 0 : log.length > 0) {
+      // Removals make room in a full store.
+      const soonMs = Math.max(nowMs + SOON_MS, this.full ? 0 : this.unawaited.nextMs);
+      const dueMs = this.waits ? soonMs : nowMs + (options.sync === 'interval' ? options.intervalMs : OFF_MS);
+      this.changesDueMs = Math.min(this.changesDueMs, dueMs);
+    }
+    if (!this.waits) return this.changesDueMs;
+    return log.awaited ? log.dueMs : Math.min(log.dueMs, this.changesDueMs);
   }
 
-  private roundOver(): void {
-    this.timer = null;
-    this.log.round++;
-    this.endLag();
-    const link = this.thread.link;
-    if (this.state === 'running' && link !== null && this.posted.length < UNDERWAY)
-      this.post(link, !this.waits, Infinity);
-    if (this.state === 'failing' && this.log.length > this.compactAt) this.compactLog();
-    if (this.log.length > 0) this.arm();
+  private arm(dueMs: number, nowMs: number): void {
+    if (dueMs >= this.timerMs) return;
+    this.timer?.cancel();
+    this.timerMs = dueMs;
+    this.timer = this.options.clock.after(Math.ceil(dueMs - nowMs), () => {
+      this.timerMs = Number.POSITIVE_INFINITY;
+      this.planSoon();
+    });
   }
 
   /** Sends the events that are due. Returns false if there are none. */
@@ -325,6 +404,8 @@ export class Committer {
     const batch = new Batch(++this.serial);
     const frame = new FrameWriter(link.frame());
     frame.nowMs = this.options.clock.steady();
+    batch.postedMs = this.options.clock.mono();
+    this.changesDueMs = Number.POSITIVE_INFINITY;
     if (!this.log.take(frame, batch, all, limit)) {
       // Everything was elided: move the holds to the batch in flight, or release them.
       const { last } = this;
@@ -335,10 +416,12 @@ export class Committer {
       return false;
     }
     batch.emptiedLog = this.log.length === 0;
-    batch.postedMs = this.options.clock.mono();
+    this.unawaited.committed(batch.postedMs);
+    this.steps.committed(batch.postedMs);
     this.posted.push(batch);
     this.stats.batch(batch.events.length, frame.at);
-    link.post({ kind: 'batch', serial: batch.serial, buffer: frame.buffer, bytes: frame.at });
+    const note = this.noteAfter(NOTE_MS);
+    link.post({ kind: 'batch', serial: batch.serial, buffer: frame.buffer, bytes: frame.at, note });
     return true;
   }
 
@@ -362,21 +445,26 @@ export class Committer {
         return;
       case 'done':
         this.stats.committed(message.applyMs, message.commitMs);
-        this.stats.space = message.space;
-        this.full = message.space.full;
+        this.measured(message.space);
         this.committed(message.serial);
         return;
       case 'failed':
         this.failed(message.code, message.text);
         return;
       case 'space':
-        this.stats.space = message.space;
-        this.full = message.space.full;
+        this.measured(message.space);
         this.judge();
         return;
       case 'closed':
         this.drained?.();
     }
+  }
+
+  private measured(space: Space): void {
+    this.stats.space = space;
+    this.full = space.full;
+    const keys = { ack: 'persistence.ack_delay', interval: 'persistence.interval', off: 'persistence.path' };
+    this.wear.written(space.writtenBytes, keys[this.options.sync]);
   }
 
   private committed(serial: number): void {
@@ -400,8 +488,8 @@ export class Committer {
     if (this.state === 'closing' && this.thread.link !== null) this.drain(this.thread.link);
     else {
       // What is left of a large backlog does not wait for the interval.
-      if (this.pendingBytes > EARLY_BYTES) this.log.urgent = true;
-      this.turn();
+      if (this.pendingBytes > EARLY_BYTES) this.log.hurry();
+      this.plan();
     }
   }
 
@@ -465,6 +553,7 @@ export class Committer {
     this.state = 'running';
     this.retryMs = RETRY_FIRST_MS;
     this.judge();
+    this.planSoon();
     for (const then of this.stalled.splice(0)) this.whenDurable(then);
   }
 

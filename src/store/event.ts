@@ -54,34 +54,35 @@ export class Event {
   group = 0;
   /** Waits for this one message to be durable or done. */
   hold: Hold | null = null;
-  /** The linger timer round in which it was added. */
-  readonly born: number;
+  /** No barrier waits for it: a removal, or a retained value of QoS 0. */
+  unawaited = false;
+  /** QUEUED: its receiver is connected, and so may be done with it before it has to be written. */
+  online = false;
+  /** QUEUED: how long it may stay unwritten, counted from `bornMs`, the end of its turn of the event loop. */
+  waitMs = 0;
+  bornMs = -1;
 
-  constructor(kind: number, slot: Slot | null, sequence: number, body: Body, born: number) {
+  constructor(kind: number, slot: Slot | null, sequence: number, body: Body) {
     this.kind = kind;
     this.slot = slot;
     this.sequence = sequence;
     this.body = body;
-    this.born = born;
   }
 }
 
-/** After this many consecutive late acknowledgements, a session's writes are no longer delayed for elision. */
+/** A publisher that waits gives a quick receiver this long to acknowledge, which is faster than most commits. */
+export const QUICK_MS = 8;
+/** After this many late acknowledgements in a row, a receiver no longer counts as quick. */
 export const PATIENCE = 32;
 
 /** A session or a queue in the journal: its row id and uncommitted events. */
 export class Slot {
   readonly id: number;
   name: string;
-  /** Consecutive messages that had to be written because they were not acknowledged in time. */
+  /** Consecutive messages that were not acknowledged within QUICK_MS. */
   misses: number;
-  /**
-   * Serial of the batch that writes a later message of this session. Earlier ones must go with it, or a crash would
-   * break their order.
-   */
+  /** Serial of the latest batch that writes its messages. */
   mark = 0;
-  /** That later message's index in the log. */
-  markAt = 0;
   /** Set once any event was sent to the writer; before that there is nothing to delete. */
   written = false;
   /** QUEUED events, ascending by sequence; those before `head` are GONE. */

@@ -1,14 +1,25 @@
-// The open batch: events not yet sent to the writer, and the holds that wait for them. Called by commit.ts only. Has no
-// thread or clock; the caller advances the linger timer's round.
+// The open batch: events not yet sent to the writer, the holds that wait for them, and when they are due. Has no thread
+// or clock.
 //
-// Elision: a message that its session completes before it is written is never written, and its hold is released. To
-// allow this, a message just sent to a client that acknowledges quickly may be carried over to the next batch, for up
-// to two rounds. For crash safety, nothing is carried past a later message of its session (order), an inbound QoS 2 id
-// or any awaited event (pinned), and deletions that follow a carried message are carried with it.
+// Elision: a message that its receiver completes before it is written is never written, and its hold is released. A
+// batch therefore leaves out the messages of a connected receiver while all of them are in the first half of their
+// wait. It takes a queue's messages together or not at all, so a crash never breaks their order. It leaves nothing out
+// while an event depends on others (pinned): an inbound QoS 2 id, a hand-over, or whatever a full barrier covers.
 import type { Hold, Message } from '../mqtt/message.ts';
 import { isDeletion } from './compact.ts';
 import { writeEvent, writeMessageEvent } from './encode.ts';
-import { DONE, type Event, GONE, INBOUND_PUT, OPEN, PATIENCE, POSTED, QUEUED, SENT } from './event.ts';
+import {
+  type Event,
+  GONE,
+  INBOUND_PUT,
+  OPEN,
+  PATIENCE,
+  POSTED,
+  QUEUED,
+  QUICK_MS,
+  RETAINED_PUT,
+  SENT,
+} from './event.ts';
 import type { FrameWriter } from './frame.ts';
 import type { StoredMessage } from './store.ts';
 
@@ -31,11 +42,20 @@ export class Batch {
 /** A batch ends with the message that reaches this size; the rest goes into the next. */
 const BATCH_BYTES = 4 * 1024 * 1024;
 
+const NEVER = Number.POSITIVE_INFINITY;
+
 export class OpenLog {
-  /** A hold is waiting for an event that will not be elided soon. */
+  /** Somebody is waiting for an event that will not be elided soon. */
   urgent = false;
-  /** Rounds of the linger timer so far. */
-  round = 0;
+  /** Events other than messages, which have no time of their own. */
+  changes = 0;
+  /** When the first message is due. Too early once that has been elided; see recount(). */
+  private messagesDueMs = NEVER;
+  /** When the first of `holds` is due, and the shortest wait of those that stamp() has not seen. */
+  private holdsDueMs = NEVER;
+  private holdsWaitMs = NEVER;
+  /** Events before this index have been seen by stamp(). */
+  private stamped = 0;
   private events: Event[] = [];
   /** Id of the latest atomic group: a message for all its receivers, plus its inbound packet id. */
   private group = 0;
@@ -47,6 +67,8 @@ export class OpenLog {
   private grouped = 0;
   private holds: Hold[] = [];
   private pinned = false;
+  /** A hold has allowed a delay since the last batch that left nothing out. */
+  private delaying = false;
   /** Events added since the last barrier that the next one must wait for. */
   private told = 0;
   /** An earlier open event has changed since the last barrier, and the next one must wait for it. */
@@ -61,13 +83,54 @@ export class OpenLog {
     return this.events.length;
   }
 
+  /** Whether a hold waits for the next batch as a whole, which then comes for certain. */
+  get awaited(): boolean {
+    return this.holds.length > 0;
+  }
+
+  get empty(): boolean {
+    return this.events.length === 0 && !this.awaited;
+  }
+
+  /** When the first message or hold has waited long enough. */
+  get dueMs(): number {
+    return Math.min(this.messagesDueMs, this.holdsDueMs);
+  }
+
   add(event: Event): void {
     if (this.events.length >= this.pruneAt) this.prune();
     this.events.push(event);
     this.fresh++;
-    if (event.kind !== DONE) this.told++;
+    if (event.kind !== QUEUED) this.changes++;
+    if (!event.unawaited) this.told++;
+    if (event.handsOver || event.kind === INBOUND_PUT) this.pinned = true;
     // Once this id is stored, a resent PUBLISH counts as a duplicate, so its message must not be written later.
     if (event.kind === INBOUND_PUT) this.join();
+  }
+
+  /** Starts the waits that have been added since the last call. O(new events). */
+  stamp(nowMs: number): void {
+    const { events } = this;
+    for (; this.stamped < events.length; this.stamped++) {
+      const event = events[this.stamped];
+      if (event.place !== OPEN || event.kind !== QUEUED) continue;
+      if (event.bornMs < 0) event.bornMs = nowMs;
+      this.messagesDueMs = Math.min(this.messagesDueMs, event.bornMs + event.waitMs);
+    }
+    this.holdsDueMs = Math.min(this.holdsDueMs, nowMs + this.holdsWaitMs);
+    this.holdsWaitMs = NEVER;
+  }
+
+  /** Makes the next stamp() look at all events, and so forget the times of those that are gone. */
+  recount(): void {
+    this.prune();
+    this.messagesDueMs = NEVER;
+  }
+
+  /** Makes every message due now whose hold has allowed a delay. */
+  hurry(): void {
+    this.urgent = true;
+    this.pinned ||= this.delaying;
   }
 
   /** Makes the next barrier wait for an open event whose state has changed. */
@@ -86,53 +149,63 @@ export class OpenLog {
     this.fresh = 0;
   }
 
-  /** Groups the events of the current message so that they commit together, in the next batch. O(receivers). */
+  /** Whether the changes since gather(true) have stored nothing. */
+  get gatheredNothing(): boolean {
+    return this.gathering && this.fresh === 0;
+  }
+
+  /** Groups the events of the current message so that they commit together. O(receivers). */
   join(): void {
     const { events } = this;
-    this.pinned = true;
     this.group++;
     for (let i = events.length - 1; i >= 0 && this.fresh > 0; i--, this.fresh--) events[i].group = this.group;
     this.gather(false);
   }
 
-  /** Makes `hold` wait for the events since the last barrier, or for all if there are none. O(new events). */
-  barrier(hold: Hold, posted: Batch | null): void {
-    const strayed = this.strayed;
+  /**
+   * Makes `hold` wait for the events since the last barrier, or for all if there are none. O(new events).
+   * @param waitMs how long their commit may be put off; 0 = not at all
+   */
+  barrier(hold: Hold, waitMs: number, posted: Batch | null): void {
+    const { strayed, events, grouped } = this;
     this.strayed = null;
+    this.grouped = events.length;
     if (this.told === 0 && !this.touched && strayed === null) {
-      this.wholeBarrier(hold, posted);
+      this.everything(hold, waitMs, posted);
       return;
     }
     let other = this.touched;
-    const events = this.events;
-    for (let i = this.grouped; i < events.length; i++) {
+    this.pinned ||= other;
+    for (let i = grouped; i < events.length; i++) {
       const event = events[i];
-      if (event.place !== OPEN || event.kind === DONE) continue;
+      if (event.place !== OPEN || event.unawaited) continue;
       if (event.kind === QUEUED) {
         hold.add();
         event.hold = hold;
-        if (!hopeful(event)) this.urgent = true;
-      } else other = true;
+        event.waitMs = Math.min(event.waitMs, isQuick(event) ? Math.max(QUICK_MS, waitMs) : waitMs);
+        this.urgent ||= event.waitMs === 0;
+      } else {
+        other = true;
+        this.pinned ||= event.kind !== RETAINED_PUT;
+      }
     }
-    this.grouped = events.length;
+    this.stamped = Math.min(this.stamped, grouped);
+    this.delaying ||= waitMs > 0;
     this.told = 0;
     this.touched = false;
-    if (other) this.wait(hold);
+    if (other) this.wait(hold, waitMs);
     if (strayed?.underway) {
       hold.add();
       strayed.holds.push(hold);
     }
   }
 
-  private wholeBarrier(hold: Hold, posted: Batch | null): void {
-    this.grouped = this.events.length;
-    this.everything(hold, posted);
-  }
-
   /** Makes `hold` wait for all events so far, without affecting the next barrier. */
-  everything(hold: Hold, posted: Batch | null): void {
-    if (this.anyOpen()) this.wait(hold);
-    else if (posted !== null) {
+  everything(hold: Hold, waitMs: number, posted: Batch | null): void {
+    if (this.awaited || this.anyOpen()) {
+      this.pinned = true;
+      this.wait(hold, waitMs);
+    } else if (posted !== null) {
       hold.add();
       posted.holds.push(hold);
     }
@@ -145,26 +218,27 @@ export class OpenLog {
     return this.passed < events.length;
   }
 
-  private wait(hold: Hold): void {
+  private wait(hold: Hold, waitMs: number): void {
     hold.add();
     this.holds.push(hold);
-    this.pinned = true;
-    this.urgent = true;
+    this.holdsWaitMs = Math.min(this.holdsWaitMs, waitMs);
+    this.urgent ||= waitMs === 0;
   }
 
   /**
    * Writes due events into `frame` and moves them to `batch`; the rest stay open.
-   * @param all carry nothing over
+   * @param all leave nothing out
    * @param limit maximum number of events
    * @returns false if nothing was written
    */
   take(frame: FrameWriter, batch: Batch, all: boolean, limit: number): boolean {
     const whole = all || this.pinned;
-    if (!whole) this.mark(batch.serial);
+    this.stamp(batch.postedMs);
+    this.mark(batch);
     const events = this.events;
     const rest: Event[] = [];
     let grouped = 0;
-    let carrying = false;
+    let changes = 0;
     let ended = false;
     let last: Event | null = null;
     let message: Message | null = null;
@@ -172,9 +246,9 @@ export class OpenLog {
       const event = events[i];
       if (event.place !== OPEN) continue;
       ended ||= (frame.at >= BATCH_BYTES || batch.events.length >= limit) && separable(last, event);
-      if (ended || (!whole && stays(event, i, batch.serial, this.round, carrying))) {
-        carrying = true;
+      if (ended || (!whole && event.kind === QUEUED && event.slot?.mark !== batch.serial)) {
         rest.push(event);
+        if (event.kind !== QUEUED) changes++;
         if (i < this.grouped) grouped++;
         continue;
       }
@@ -188,36 +262,34 @@ export class OpenLog {
       }
       writeEvent(frame, event);
       event.place = POSTED;
-      if (event.slot !== null) {
-        event.slot.written = true;
-        if (this.round - event.born >= 2 && hopeful(event)) event.slot.misses++;
-      }
+      if (event.slot !== null) event.slot.written = true;
       batch.events.push(event);
       last = event;
       if (i >= this.grouped) this.strayed = batch;
     }
     const cut = batch.events.length > 0 && (frame.at >= BATCH_BYTES || batch.events.length >= limit) && rest.length > 0;
     this.events = rest;
-    this.passed = 0;
     this.grouped = grouped;
+    this.changes = changes;
+    this.recount();
     this.separate();
+    // What did not fit follows at once.
+    this.pinned = this.urgent = cut;
     if (cut) return true;
     for (const hold of this.holds) batch.holds.push(hold);
     this.holds = [];
-    this.pinned = false;
-    this.urgent = false;
+    this.holdsDueMs = NEVER;
+    this.delaying &&= rest.length > 0;
     return batch.events.length > 0;
   }
 
-  /** Marks sessions that have a later message that must be written now. */
-  private mark(serial: number): void {
-    const events = this.events;
-    for (let i = events.length - 1; i >= 0; i--) {
-      const event = events[i];
-      if (event.place !== OPEN || event.kind !== QUEUED || event.slot === null) continue;
-      if (event.slot.mark === serial || (hopeful(event) && this.round - event.born < 2)) continue;
-      event.slot.mark = serial;
-      event.slot.markAt = i;
+  /** Marks the queues whose messages are written now. */
+  private mark({ serial, postedMs }: Batch): void {
+    for (const { place, kind, slot, online, bornMs, waitMs } of this.events) {
+      if (place !== OPEN || kind !== QUEUED || slot === null) continue;
+      const ageMs = postedMs - bornMs;
+      if (!online || 2 * ageMs >= waitMs) slot.mark = serial;
+      if (waitMs === QUICK_MS && 2 * ageMs >= waitMs) slot.misses++;
     }
   }
 
@@ -242,8 +314,9 @@ export class OpenLog {
     }
     for (const hold of this.holds) holds.push(hold);
     this.holds = [];
-    this.events = events.filter(isOpen);
-    this.passed = 0;
+    this.holdsDueMs = this.holdsWaitMs = NEVER;
+    this.events = events;
+    this.recount();
     this.grouped = this.events.length;
     this.told = 0;
     this.touched = false;
@@ -256,7 +329,7 @@ export class OpenLog {
   /** Replaces the open events (compaction while writes fail). */
   rearrange(order: (events: Event[]) => Event[]): void {
     this.events = order(this.events);
-    this.passed = 0;
+    this.recount();
     this.grouped = this.events.length;
   }
 
@@ -281,14 +354,10 @@ export class OpenLog {
       events[kept++] = events[i];
     }
     events.length = kept;
-    this.passed = 0;
+    this.passed = this.stamped = 0;
     this.grouped = grouped;
     this.pruneAt = Math.max(4096, kept * 2);
   }
-}
-
-function isOpen(event: Event): boolean {
-  return event.place === OPEN;
 }
 
 /**
@@ -302,15 +371,7 @@ function separable(before: Event | null, event: Event): boolean {
   return isDeletion(before) && !isDeletion(event);
 }
 
-/** Whether its session is likely to complete it soon. */
-function hopeful(event: Event): boolean {
-  if (event.slot === null || event.slot.misses >= PATIENCE) return false;
-  return event.kind === QUEUED && event.state === SENT;
-}
-
-function stays(event: Event, index: number, serial: number, round: number, carrying: boolean): boolean {
-  if (event.kind === DONE) return carrying;
-  if (event.slot === null || !hopeful(event)) return false;
-  const ordered = event.slot.mark !== serial || index > event.slot.markAt;
-  return ordered && round - event.born < 2;
+/** Whether it has been sent to a receiver that usually acknowledges within QUICK_MS. */
+function isQuick({ slot, state, online }: Event): boolean {
+  return online && state === SENT && slot !== null && slot.misses < PATIENCE;
 }

@@ -14,10 +14,14 @@ export interface SqliteOptions {
    */
   readonly sync: 'ack' | 'interval' | 'off';
   readonly intervalMs: number;
+  /** sync = ack: the longest that a commit is put off for holds that allow it. Absent = 0. */
+  readonly ackDelayMs?: number;
   /** Bytes of the database at which QoS > 0 messages for durable sessions are refused; 0 = no limit. */
   readonly maxSize: number;
   /** start: set a damaged file aside and start empty; stop: load() throws. */
   readonly onCorrupt: 'start' | 'stop';
+  /** The data is on another machine, so the wear is not this one's concern. */
+  readonly remote?: boolean;
   /** Use smaller caches to save memory. */
   readonly small?: boolean;
   readonly clock: Clock;

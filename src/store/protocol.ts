@@ -18,7 +18,13 @@ export interface WriterOptions extends OpenOptions {
 }
 
 export type ToWriter =
-  | { readonly kind: 'batch'; readonly serial: number; readonly buffer: ArrayBuffer; readonly bytes: number }
+  | {
+      readonly kind: 'batch';
+      readonly serial: number;
+      readonly buffer: ArrayBuffer;
+      readonly bytes: number;
+      readonly note?: Noted;
+    }
   /** Answered with `page` or `unread`, after all earlier batches. */
   | {
       readonly kind: 'read';

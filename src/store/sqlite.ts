@@ -1,7 +1,6 @@
 // The durable Journal: turns changes into events and elides those undone before writing. Its writer is SQLite's thread
 // or PostgreSQL's. Never blocks or throws after load(): a change that cannot be written fails its hold
 // (unstored(0x97)), stays in memory and is retried (commit.ts). Architecture: docs/concepts/store.md.
-import type { Timer } from '../base/clock.ts';
 import { NAMED_QUEUE } from '../mqtt/client-id.ts';
 import type { Hold, Message } from '../mqtt/message.ts';
 import { type BlockPage, PageDecoder } from './block.ts';
@@ -17,6 +16,7 @@ import {
   OPEN,
   QUEUE_NAME,
   QUEUED,
+  QUICK_MS,
   RECEIVED,
   RETAINED_DELETE,
   RETAINED_PUT,
@@ -47,13 +47,6 @@ import type {
 } from './store.ts';
 import { type MakeWriter, WriterThread } from './thread.ts';
 
-/** A steady stream of retained values that nobody waits for is written this often, to spare flash memory. */
-const UNAWAITED_MS = 1000;
-/** Occasional ones are written at once: a token bucket of commits, in which values that come together count as one. */
-const UNAWAITED_BURST = 16;
-const UNAWAITED_REFILL_MS = 2000;
-const TOGETHER_MS = 4;
-
 /** The durable journal. */
 export function sqliteJournal(options: SqliteOptions): Journal {
   return new DurableJournal(options, (complain, user) => new WriterThread(options, complain, user));
@@ -67,11 +60,6 @@ export class DurableJournal implements Journal {
   private readonly slots = new Map<string, Slot>();
   /** Each topic's latest retained event, while it may still be open. */
   private readonly retained = new Map<string, Event>();
-  /** Retained values of QoS 0 that wait for `unawaitedTimer`. */
-  private readonly unawaited = new Map<string, Message>();
-  private unawaitedTimer: Timer | null = null;
-  private tokens = UNAWAITED_BURST;
-  private spentMs = Number.NEGATIVE_INFINITY;
   private readonly decoder = new PageDecoder();
   private lastSlot: Slot | null = null;
   private lastQueued: Event | null = null;
@@ -84,6 +72,10 @@ export class DurableJournal implements Journal {
 
   get accepting(): boolean {
     return this.committer.accepting;
+  }
+
+  get ackDelayMs(): number {
+    return this.committer.ackDelayMs;
   }
 
   get writing(): boolean {
@@ -113,13 +105,10 @@ export class DurableJournal implements Journal {
   }
 
   close(): Promise<void> {
-    this.unawaitedTimer?.cancel();
-    this.addUnawaited();
     return this.committer.close();
   }
 
   backup(): Promise<StoreBackup> {
-    this.addUnawaited();
     return this.committer.backup();
   }
 
@@ -134,13 +123,11 @@ export class DurableJournal implements Journal {
     if (slot === undefined) return;
     this.slots.delete(clientId);
     this.lastSlot = null;
-    // It may have just published a retained will or delayed message.
-    this.addUnawaited();
-    this.add(SESSION_DELETE, slot, 0, null).handsOver = handedOver;
+    this.remove(SESSION_DELETE, slot, 0, handedOver);
     for (const state of slot.states.values()) state.place = GONE;
     slot.states.clear();
     for (const event of [...slot.open()]) {
-      if (handedOver && event.hold !== null) this.barrierAll(event.hold);
+      if (handedOver) this.committer.handOver(event);
       if (event.place === OPEN) this.elide(event);
       else {
         event.place = GONE;
@@ -157,11 +144,13 @@ export class DurableJournal implements Journal {
     this.add(SUBSCRIPTION_DELETE, this.slot(clientId), 0, topicFilter);
   }
 
-  messageQueued(key: string, entry: StoredMessage): void {
+  messageQueued(key: string, entry: StoredMessage, online = entry.state !== 'queued'): void {
     const slot = this.slot(key);
     const event = this.add(QUEUED, slot, entry.sequence, entry);
     event.state = stateNumber(entry.state);
     event.packetId = entry.packetId;
+    event.online = online;
+    event.waitMs = Math.max(QUICK_MS, this.ackDelayMs);
     slot.push(event);
     const last = this.lastQueued;
     event.repeats = last?.place === OPEN && (last.body as StoredMessage).message === entry.message;
@@ -186,13 +175,14 @@ export class DurableJournal implements Journal {
       this.committer.log.touch();
   }
 
-  messageDone(key: string, sequence: number, handedOver = false): void {
+  messageDone(key: string, sequence: number, queuedElsewhere = false): void {
     const slot = this.known(key);
     if (slot === undefined) return;
+    const handedOver = queuedElsewhere && !this.committer.log.gatheredNothing;
     const event = slot.find(sequence);
     if (event !== null) {
-      if (handedOver && event.hold !== null) this.barrierAll(event.hold);
-      if (event.inDoubt && event.place === OPEN) this.add(DONE, slot, sequence, null).handsOver = handedOver;
+      if (handedOver) this.committer.handOver(event);
+      if (event.inDoubt && event.place === OPEN) this.remove(DONE, slot, sequence, handedOver);
       this.elide(event, handedOver);
       return;
     }
@@ -201,7 +191,7 @@ export class DurableJournal implements Journal {
       told.place = told.place === OPEN ? GONE : told.place;
       slot.states.delete(sequence);
     }
-    this.add(DONE, slot, sequence, null).handsOver = handedOver;
+    this.remove(DONE, slot, sequence, handedOver);
   }
 
   messagesDone(key: string, from: number, to: number): void {
@@ -224,7 +214,6 @@ export class DurableJournal implements Journal {
     this.slots.delete(key);
     this.slots.set(newKey, slot);
     slot.name = newKey;
-    this.addUnawaited();
     this.add(QUEUE_NAME, slot, 0, newKey);
   }
 
@@ -271,53 +260,30 @@ export class DurableJournal implements Journal {
   }
 
   retainedPut(message: Message): void {
-    const unawaited = message.qos === 0 && this.options.sync === 'ack';
-    if (unawaited && this.unawaitedTimer === null && !this.spendToken()) this.pauseUnawaited();
-    if (unawaited && this.unawaitedTimer !== null) this.unawaited.set(message.topic, message);
-    else this.addRetained(message);
-  }
-
-  private spendToken(): boolean {
-    const nowMs = this.options.clock.mono();
-    if (nowMs - this.spentMs < TOGETHER_MS) return true;
-    const tokens = Math.min(UNAWAITED_BURST, this.tokens + (nowMs - this.spentMs) / UNAWAITED_REFILL_MS);
-    if (tokens < 1) return false;
-    this.tokens = tokens - 1;
-    this.spentMs = nowMs;
-    return true;
-  }
-
-  private addRetained(message: Message): void {
     this.committer.pending(message.bytes);
-    this.retain(message.topic, RETAINED_PUT, message);
-  }
-
-  private pauseUnawaited(): void {
-    this.unawaitedTimer = this.options.clock.after(UNAWAITED_MS, () => {
-      this.unawaitedTimer = null;
-      if (this.unawaited.size > 0) this.pauseUnawaited();
-      this.addUnawaited();
-    });
-  }
-
-  private addUnawaited(): void {
-    if (this.unawaited.size > 0) for (const message of this.unawaited.values()) this.addRetained(message);
+    this.retain(message.topic, RETAINED_PUT, message, message.qos === 0);
   }
 
   retainedDelete(topic: string): void {
-    this.retain(topic, RETAINED_DELETE, topic);
+    this.retain(topic, RETAINED_DELETE, topic, false);
   }
 
   /** Only a topic's last value in a batch is written; barriers for earlier values wait for it. */
-  private retain(topic: string, kind: number, body: Message | string): void {
-    this.unawaited.delete(topic);
+  private retain(topic: string, kind: number, body: Message | string, unawaited: boolean): void {
     const earlier = this.retained.get(topic);
-    if (earlier !== undefined && earlier.place === OPEN) {
-      earlier.place = GONE;
+    if (earlier?.place === OPEN) {
       this.committer.forget(sizeOf(earlier));
+      if (unawaited && earlier.kind === kind) {
+        earlier.body = body;
+        return;
+      }
+      earlier.place = GONE;
     }
-    if (earlier === undefined && this.retained.size >= BATCH_EVENTS) this.retained.clear();
-    this.retained.set(topic, this.add(kind, null, 0, body));
+    if (this.retained.size > 2 * this.committer.log.length + BATCH_EVENTS) this.retained.clear();
+    const event = new Event(kind, null, 0, body);
+    event.unawaited = unawaited;
+    this.retained.set(topic, event);
+    this.committer.add(event);
   }
 
   willPut(clientId: string, will: StoredWill): void {
@@ -325,7 +291,6 @@ export class DurableJournal implements Journal {
   }
 
   willDelete(clientId: string): void {
-    this.addUnawaited();
     this.add(WILL_DELETE, this.slot(clientId), 0, null);
   }
 
@@ -345,12 +310,15 @@ export class DurableJournal implements Journal {
     return this.committer.lag();
   }
 
-  whenDurable(then: () => void): void {
-    this.committer.whenDurable(then);
+  hurry(): void {
+    this.committer.hurry();
+  }
+
+  whenDurable(then: () => void, shared?: boolean): void {
+    this.committer.whenDurable(then, shared);
   }
 
   barrierAll(hold: Hold): void {
-    this.addUnawaited();
     this.committer.barrierAll(hold);
   }
 
@@ -375,15 +343,22 @@ export class DurableJournal implements Journal {
   }
 
   private add(kind: number, slot: Slot | null, sequence: number, body: Body): Event {
-    const event = new Event(kind, slot, sequence, body, this.committer.log.round);
+    const event = new Event(kind, slot, sequence, body);
     this.committer.add(event);
     return event;
+  }
+
+  private remove(kind: typeof DONE | typeof SESSION_DELETE, slot: Slot, sequence: number, handsOver: boolean): void {
+    const event = new Event(kind, slot, sequence, null);
+    event.unawaited = kind === DONE;
+    event.handsOver = handsOver;
+    this.committer.add(event);
   }
 
   /** A session is done with a message that is not committed yet. */
   private elide(event: Event, handedOver = false): void {
     const slot = event.slot;
-    if (slot !== null) slot.misses = 0;
+    if (slot !== null && event.waitMs <= QUICK_MS) slot.misses = 0;
     if (event.place === OPEN) {
       event.place = GONE;
       this.committer.forget(sizeOf(event));
@@ -392,7 +367,7 @@ export class DurableJournal implements Journal {
     } else if (slot !== null) {
       // If its batch fails, no retry is needed; otherwise the next batch deletes the row.
       event.place = GONE;
-      this.add(DONE, slot, event.sequence, null).handsOver = handedOver;
+      this.remove(DONE, slot, event.sequence, handedOver);
     }
     release(event);
   }

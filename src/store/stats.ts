@@ -2,6 +2,7 @@
 // base/metrics.ts. Called by commit.ts. Numbers only: no paths or client ids.
 import type { Cell, Histogram, Metrics } from '../base/metrics.ts';
 import type { Space } from './protocol.ts';
+import type { Wear } from './wear.ts';
 
 /** Seconds: a commit on a good SSD takes 0.3 ms, on a worn SD card 200 ms and more. */
 const SECONDS = [0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5];
@@ -33,7 +34,13 @@ export class StoreStats {
   private readonly applySeconds: Histogram;
   private readonly commitSeconds: Histogram;
 
-  constructor(metrics: Metrics, underway: () => number, pendingBytes: () => number, failing: () => boolean) {
+  constructor(
+    metrics: Metrics,
+    wear: Wear,
+    underway: () => number,
+    pendingBytes: () => number,
+    failing: () => boolean,
+  ) {
     const gauge = (name: string, text: string, unit: 'bytes' | 'items', read: () => number): void =>
       metrics.read({ name: `tidegate_store_${name}`, text, type: 'gauge', unit }, read);
     const total = (name: string, text: string, unit: 'bytes' | 'items' | 'messages', read: () => number): void =>
@@ -48,6 +55,7 @@ export class StoreStats {
     gauge('wal_bytes', 'Size of the write-ahead log.', 'bytes', () => this.space.walBytes);
     gauge('pending_bytes', 'Messages passed to the store and not yet committed.', 'bytes', pendingBytes);
     gauge('batches_underway', 'Batches the writer thread has not confirmed yet.', 'items', underway);
+    gauge('written_per_day_bytes', 'Bytes a day at the rate of the last ten minutes.', 'bytes', () => wear.bytesADay);
     total(
       'written_bytes',
       'Bytes the store has written to disk, checkpoints included.',

@@ -134,8 +134,11 @@ export interface Restored {
 
 /** The part of the journal that queues use. A key is a session's client id, or starts with NAMED_QUEUE. */
 export interface QueueStore {
-  /** Captures the current state and packet id of `entry`; report later changes with messageState(). */
-  messageQueued(key: string, entry: StoredMessage): void;
+  /**
+   * Captures the current state and packet id of `entry`; report later changes with messageState().
+   * @param online its receiver is connected; absent = if it has been sent
+   */
+  messageQueued(key: string, entry: StoredMessage, online?: boolean): void;
   messageState(key: string, sequence: number, state: QueuedState, packetId: number): void;
   /**
    * The message was acknowledged, dropped or has expired. Any hold on its commit is released immediately, since nothing
@@ -160,8 +163,11 @@ export interface QueueStore {
   gather(on: boolean): void;
   /** Commits the changes since gather(true) together. */
   join(): void;
-  /** Calls `then` once all changes so far are durable, however long writes fail. Calls keep their order. */
-  whenDurable(then: () => void): void;
+  /**
+   * Calls `then` once all changes so far are durable, however long writes fail. Calls keep their order.
+   * @param shared if such calls are frequent, it may wait half of ackDelayMs for a shared commit
+   */
+  whenDurable(then: () => void, shared?: boolean): void;
   /** False while QoS>0 messages for durable queues have to be refused: disk full, max_size reached. */
   readonly accepting: boolean;
   /** How much more the store can take. */
@@ -216,6 +222,10 @@ export interface Journal extends QueueStore {
    * unstored(0x97) if they cannot be written now. Does not affect the next barrier().
    */
   barrierAll(hold: Hold): void;
+  /** The longest that a commit is put off for a hold with a `delayMs`. */
+  readonly ackDelayMs: number;
+  /** Ends the delay of all holds so far: a source has no room for more. */
+  hurry(): void;
   /** While much is uncommitted: resolves when the writer has caught up, or has failed. Otherwise null. */
   lag(): Promise<void> | null;
   /** Memory of the messages that are not committed yet. */

@@ -11,10 +11,12 @@ import type { Space, WriterOptions } from './protocol.ts';
 
 /** After this idle time, a log at least a quarter full is checkpointed, ready for the next burst. */
 const IDLE_MS = 250;
-/** Incremental vacuum: idle time, pages per step, and minimum free bytes (also at least a quarter of the file). */
-const VACUUM_IDLE_MS = 10_000;
-const VACUUM_PAGES = 256;
-const VACUUM_BYTES = 4 * 1024 * 1024;
+/** Free room is given back from this size and a quarter of the file on, once it has not grown by as much for a while. */
+const VACUUM_BYTES = 1024 * 1024;
+const VACUUM_AFTER_MS = 5000;
+/** A step is short, since commits wait for it. */
+const VACUUM_STEP_BYTES = 1024 * 1024;
+const VACUUM_PAUSE_MS = 50;
 /** How often a full store checks for free space. */
 const FULL_POLL_MS = 500;
 /** Disk space reserved for acknowledgements and deletions: a tenth of the file system, at most 16 MB. */
@@ -45,6 +47,9 @@ export class Upkeep {
   private checkpoints = 0;
   private writtenAtCheckpoint = 0;
   private lastWorkMs = 0;
+  /** The free room that has been waiting to be given back, and since when. */
+  private spare: { readonly bytes: number; readonly sinceMs: number } | null = null;
+  private vacuumTimer: NodeJS.Timeout | null = null;
   /** While checkpoints are suspended: the value of wal_autocheckpoint to go back to. */
   private suspended: number | null = null;
 
@@ -88,12 +93,19 @@ export class Upkeep {
     };
   }
 
-  /** Reports if other programs have taken or freed a tenth of the room. */
+  /** Reports if other programs have taken or freed a tenth of the room, and gives back what a drain has freed. */
   lookAround(): void {
     const before = this.roomBytes;
     const space = this.space();
     if (Math.abs(space.roomBytes - before) > before / 10) this.user.tell(space);
     else this.roomBytes = before;
+    const { freeBytes, databaseBytes } = space;
+    const nowMs = performance.now();
+    if (freeBytes < VACUUM_BYTES || freeBytes * 4 < databaseBytes) this.spare = null;
+    // A vacuum moves the pages in use, which a drain that goes on would free anyway and a new backlog would need.
+    else if (this.spare === null || Math.abs(freeBytes - this.spare.bytes) > VACUUM_BYTES)
+      this.spare = { bytes: freeBytes, sinceMs: nowMs };
+    else if (nowMs - this.spare.sinceMs >= VACUUM_AFTER_MS && this.vacuumTimer === null) this.vacuum();
   }
 
   /** Moves the whole log into the database file, which then stays unchanged. Throws if it cannot. */
@@ -115,6 +127,7 @@ export class Upkeep {
   /** Final checkpoint before closing, so that the database file holds everything. */
   finish(): void {
     if (this.timer !== null) clearTimeout(this.timer);
+    if (this.vacuumTimer !== null) clearTimeout(this.vacuumTimer);
     this.timer = null;
     this.opened.db.prepare('PRAGMA wal_checkpoint(TRUNCATE)', true).all([]);
   }
@@ -135,7 +148,9 @@ export class Upkeep {
   private written(): number {
     if (this.ioFile !== null) {
       try {
-        return Number(/^wchar: (\d+)/m.exec(readFileSync(this.ioFile, 'utf8'))?.[1] ?? 0);
+        // write_bytes counts whole pages of the cache, as they reach the disk; some file systems do not count it.
+        const counts = readFileSync(this.ioFile, 'utf8').matchAll(/^(?:wchar|write_bytes): (\d+)/gm);
+        return Math.max(0, ...Array.from(counts, ([, bytes]) => Number(bytes)));
       } catch {
         this.ioFile = null;
       }
@@ -198,21 +213,24 @@ export class Upkeep {
       this.tryCheckpoint();
       this.user.tell(this.space());
     }
-    this.vacuum(restMs);
   }
 
-  private vacuum(restMs: number): void {
-    const free = this.read(this.freePages) * this.opened.pageBytes;
-    const size = this.read(this.pages) * this.opened.pageBytes;
-    if (this.suspended !== null || free < VACUUM_BYTES || free * 4 < size) return;
-    if (restMs >= VACUUM_IDLE_MS) {
-      try {
-        this.opened.db.exec(`PRAGMA incremental_vacuum(${VACUUM_PAGES})`);
-      } catch {
-        return;
+  /** Gives the free pages back in steps; the files shrink with the checkpoint after the last. */
+  private vacuum(): void {
+    const { db, pageBytes } = this.opened;
+    this.vacuumTimer = null;
+    if (this.suspended !== null || !this.user.mayTake()) return;
+    try {
+      const before = this.read(this.freePages);
+      db.exec(`PRAGMA incremental_vacuum(${VACUUM_STEP_BYTES / pageBytes})`);
+      const left = this.read(this.freePages);
+      if (left > 0 && left < before) this.vacuumTimer = after(() => this.vacuum(), VACUUM_PAUSE_MS);
+      else {
+        db.prepare('PRAGMA wal_checkpoint(TRUNCATE)', true).all([]);
+        this.user.tell(this.space());
       }
+    } catch {
+      // The next look tries again.
     }
-    // Repeat until the file is compact; a new batch restarts the idle wait.
-    this.timer = after(() => this.idle(), restMs >= VACUUM_IDLE_MS ? IDLE_MS : VACUUM_IDLE_MS);
   }
 }

@@ -143,7 +143,7 @@ class Writer {
   handle(message: ToWriter): void {
     switch (message.kind) {
       case 'batch':
-        this.batch(message.serial, message.buffer, message.bytes);
+        this.batch(message);
         return;
       case 'read':
         this.read(message);
@@ -164,7 +164,7 @@ class Writer {
     }
   }
 
-  private batch(serial: number, buffer: ArrayBuffer, bytes: number): void {
+  private batch({ serial, buffer, bytes, note }: Extract<ToWriter, { kind: 'batch' }>): void {
     const { applier, keeper } = this;
     if (applier === null || keeper === null || this.state === 'failed') {
       this.send({ kind: 'failed', serial, code: 0, text: 'an earlier batch failed' });
@@ -173,7 +173,7 @@ class Writer {
     try {
       this.makeUp();
       const start = performance.now();
-      const commitMs = applier.apply(buffer, bytes);
+      const commitMs = applier.apply(buffer, bytes, note);
       const applyMs = performance.now() - start - commitMs;
       this.putBack();
       keeper.worked(bytes);

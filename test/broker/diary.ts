@@ -10,6 +10,7 @@ export class Diary implements Journal {
   freeBytes = Number.POSITIVE_INFINITY;
   readonly pendingBytes = 0;
   readonly steadyMs = null;
+  readonly ackDelayMs = 0;
   /** Every call that reports a change: its name and the client id or topic. */
   readonly told: string[] = [];
   /** Commits succeed immediately, wait for commit(), or fail. */
@@ -18,6 +19,8 @@ export class Diary implements Journal {
   /** The entries of each queue, for read(). */
   private readonly entries = new Map<string, Map<number, StoredMessage>>();
   private readonly restored: Partial<Restored>;
+
+  hurry(): void {}
 
   constructor(restored: Partial<Restored> = {}) {
     this.restored = restored;

@@ -182,6 +182,8 @@ export class StoreStub implements QueueStore {
   durable = true;
   accepting = true;
   freeBytes = 1 << 30;
+  readonly ackDelayMs = 0;
+  readonly hurry = () => {};
   /** Holds wait until commit(). */
   slow = false;
   /** The entries of the queue and of its dead letters. */

@@ -51,7 +51,7 @@ class Writer extends EventEmitter {
 
   private handle(message: ToWriter): void {
     if (message.kind === 'resume' && this.state === 'failed') this.state = 'running';
-    if ('note' in message && this.state === 'running') writeNote(this.disk.db, message.note);
+    if ('note' in message && message.note && this.state === 'running') writeNote(this.disk.db, message.note);
     if (message.kind === 'close') this.send({ kind: 'closed' });
     if (message.kind === 'read' && this.state !== 'dead') {
       const { page } = this.applier.queues.read(message.slot, message.from, message.maxBytes);

@@ -127,9 +127,9 @@ test.each(['sessionDelete', 'messageDone'])(
 test.each([SESSION_DELETE, DONE])('a retry writes the deletion of a hand-over after the new copy (kind %i)', (kind) => {
   const [from, to] = [new Slot(1, 'a', 0), new Slot(2, 'b', 0)];
   from.written = true;
-  const copy = new Event(QUEUED, to, 2, queued(2, message('t')), 0);
-  const moved = new Event(kind, from, 1, null, 0);
+  const copy = new Event(QUEUED, to, 2, queued(2, message('t')));
+  const moved = new Event(kind, from, 1, null);
   moved.handsOver = true;
-  const plain = new Event(DONE, to, 1, null, 0);
+  const plain = new Event(DONE, to, 1, null);
   expect(compact([copy, moved, plain])).toEqual([plain, copy, moved]);
 });

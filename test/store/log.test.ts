@@ -27,7 +27,9 @@ import { message, queued, session, subscription } from '../harness/journal.ts';
 let serial = 0;
 
 function told(log: OpenLog, kind: number, slot: Slot | null, sequence: number, body: Body = null): Event {
-  const event = new Event(kind, slot, sequence, body, log.round);
+  const event = new Event(kind, slot, sequence, body);
+  event.unawaited = kind === DONE;
+  event.waitMs = 250;
   log.add(event);
   if (kind === QUEUED) slot?.push(event);
   return event;
@@ -36,6 +38,7 @@ function told(log: OpenLog, kind: number, slot: Slot | null, sequence: number, b
 function sent(log: OpenLog, slot: Slot, sequence: number, body = message('t')): Event {
   const event = told(log, QUEUED, slot, sequence, queued(sequence, body, 'sent'));
   event.state = SENT;
+  event.online = true;
   return event;
 }
 
@@ -44,16 +47,17 @@ function waiting(log: OpenLog, slot: Slot, sequence: number): Event {
 }
 
 /** Closes once; returns the sequences written. */
-function close(log: OpenLog, all = false): { batch: Batch; written: number[]; bytes: number } {
+function close(log: OpenLog, all = false, nowMs = 0): { batch: Batch; written: number[]; bytes: number } {
   const batch = new Batch(++serial);
+  batch.postedMs = nowMs;
   const frame = new FrameWriter();
   log.take(frame, batch, all, Infinity);
   return { batch, written: batch.events.map((e) => e.sequence), bytes: frame.at };
 }
 
-function barrier(log: OpenLog, posted: Batch | null = null): Hold {
+function barrier(log: OpenLog, posted: Batch | null = null, waitMs = 0): Hold {
   const hold = new Hold();
-  log.barrier(hold, posted);
+  log.barrier(hold, waitMs, posted);
   return hold;
 }
 
@@ -128,31 +132,44 @@ describe('the open log', () => {
     expect(batch.events.map((e) => e.sequence)).toEqual([1]);
   });
 
-  test('a message just sent is carried for two rounds, then written', () => {
+  test.each([
+    { who: 'waits', waitMs: 0, dueMs: 8 },
+    { who: 'does not wait', waitMs: 250, dueMs: 250 },
+  ])('a message just sent for a publisher that $who is left out for half of its time', ({ waitMs, dueMs }) => {
     const log = new OpenLog();
     sent(log, new Slot(1, 'c', 0), 1);
-    expect(close(log).written).toEqual([]);
-    log.round++;
-    expect(close(log).written).toEqual([]);
-    log.round++;
-    expect(close(log).written).toEqual([1]);
+    barrier(log, null, waitMs);
+    log.stamp(1000);
+    expect(log.dueMs).toBe(1000 + dueMs);
+    expect(close(log, false, 999 + dueMs / 2).written).toEqual([]);
+    expect(close(log, false, 1000 + dueMs / 2).written).toEqual([1]);
   });
 
-  test('a message that waits for its client is written at once, with all before it in its session', () => {
+  test('the messages of a queue are written together or not at all', () => {
     const log = new OpenLog();
     const slot = new Slot(1, 'c', 0);
     sent(log, slot, 1);
     waiting(log, slot, 2);
     sent(log, slot, 3);
     sent(log, new Slot(2, 'd', 0), 9);
-    expect(close(log).written).toEqual([1, 2]);
+    expect(close(log).written).toEqual([1, 2, 3]);
   });
 
-  test('a session that does not acknowledge in time is not waited for', () => {
+  test('a publisher that waits does not wait for a session that acknowledges late', () => {
     const log = new OpenLog();
-    const slot = new Slot(1, 'c', PATIENCE);
-    sent(log, slot, 1);
+    sent(log, new Slot(1, 'c', PATIENCE), 1);
+    barrier(log);
+    expect(log.urgent).toBe(true);
     expect(close(log).written).toEqual([1]);
+  });
+
+  test('a retained value is written without the message, which its receiver may still acknowledge', () => {
+    const log = new OpenLog();
+    const event = sent(log, new Slot(1, 'a', 0), 1);
+    told(log, RETAINED_PUT, null, 5, message('r'));
+    const hold = barrier(log, null, 250);
+    const { batch, written } = close(log);
+    expect([written, batch.holds, event.hold]).toEqual([[5], [hold], hold]);
   });
 
   test('nothing is carried in a batch with an inbound id', () => {
@@ -162,14 +179,14 @@ describe('the open log', () => {
     expect(close(log).written).toEqual([1, 7]);
   });
 
-  test('a deletion reported after a carried message is carried with it', () => {
+  test('a deletion that hands a message over takes the new copy with it; a plain one does not', () => {
     const log = new OpenLog();
-    const done = new Slot(2, 'd', 0);
-    told(log, DONE, done, 1);
+    const from = new Slot(2, 'd', 0);
     sent(log, new Slot(1, 'c', 0), 2);
-    told(log, DONE, done, 3);
+    told(log, DONE, from, 1);
     expect(close(log).written).toEqual([1]);
-    expect(close(log, true).written).toEqual([2, 3]);
+    log.add(Object.assign(new Event(DONE, from, 3, null), { handsOver: true }));
+    expect(close(log).written).toEqual([2, 3]);
   });
 
   test('a barrier waits for each message reported since the one before', () => {
@@ -189,10 +206,10 @@ describe('the open log', () => {
     expect(log.urgent).toBe(false);
   });
 
-  test('a barrier over anything else joins the batch and lets nothing be carried', () => {
+  test('a barrier over a session joins the batch and lets nothing be carried', () => {
     const log = new OpenLog();
     sent(log, new Slot(1, 'a', 0), 1);
-    told(log, RETAINED_PUT, null, 5, message('r'));
+    told(log, SESSION_PUT, new Slot(2, 'b', 0), 5, session('b'));
     const hold = barrier(log);
     const { batch, written } = close(log);
     expect(written).toEqual([1, 5]);

@@ -79,6 +79,7 @@ export class FigureSampler {
     const first = this.hour[0]?.time ?? Number.POSITIVE_INFINITY;
     if (this.archive === null || (stepMs <= LOOK_MS && from >= first)) return this.remembered(names, from, to);
     try {
+      await this.flush();
       const figures = await this.archive.ask('figures', { names, from, to, stepMs });
       return this.withRunning(figures, names, stepMs, to);
     } catch (error) {
@@ -126,7 +127,8 @@ export class FigureSampler {
       one.step = step;
       one.looks.push(values);
     }
-    void this.flush();
+    // Once a minute: a write wears flash memory by a page, however few rows it has.
+    if (this.coarser[0].looks.length === 1) void this.flush();
   }
 
   private close(one: { seconds: number; step: number; looks: Values[] }): void {

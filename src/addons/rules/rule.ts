@@ -7,7 +7,7 @@ import type { Log } from '../../base/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
 import type { Flushable, Turn } from '../../base/turn.ts';
 import type { Broker, LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
-import { type Hold, type Origin, Publication, type Taker, type Trail } from '../../mqtt/message.ts';
+import { type Hold, type Origin, Publication, type Taker, type Trail, UNHURRIED } from '../../mqtt/message.ts';
 import { failureLabel } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { type Properties, propertiesMemory } from '../../mqtt/property.ts';
@@ -340,7 +340,8 @@ export class RunningRule implements Flushable {
 
   private publish({ from, chain, topic, payload, qos, properties, hold }: Pending): void {
     const { client } = chain;
-    const outcome = client.publish(topic, payload, 0, payload.length, qos, this.options.retain, properties);
+    const delayMs = hold?.delayMs ?? UNHURRIED;
+    const outcome = client.publish(topic, payload, 0, payload.length, qos, this.options.retain, properties, delayMs);
     if (outcome.kind !== 'accepted') {
       this.lose(from, failureLabel(outcome));
       hold?.done();

@@ -7,6 +7,7 @@ import { ProtocolError } from '../../base/errors.ts';
 import { InOrder, type Settled } from '../../base/in-order.ts';
 import { Fifo } from '../../base/queue.ts';
 import type { Turn } from '../../base/turn.ts';
+import { Cadence } from '../../mqtt/cadence.ts';
 import { type Hold, type Message, Publication } from '../../mqtt/message.ts';
 import type { Deferred } from '../../mqtt/outcome.ts';
 import type { AckPacket } from '../../mqtt/packet.ts';
@@ -74,6 +75,7 @@ export class RemoteReceiver {
   private readonly aliases: string[] = [];
   private readonly pending = new InOrder<Pending>((one) => this.write(one.type, one.packetId, one.reasonCode));
   private readonly postponed = new Fifo<Postponed>();
+  private readonly cadence: Cadence;
   private postponedBytes = 0;
   private timer: Timer | null = null;
   private paused = false;
@@ -94,11 +96,17 @@ export class RemoteReceiver {
     this.parts = parts;
     this.session = session;
     this.inbound = inbound;
+    this.cadence = new Cadence(parts.clock, this);
   }
 
   /** Messages that are accepted and not yet acknowledged. */
   get unanswered(): number {
     return this.pending.length;
+  }
+
+  /** The remote cannot go on until they are acknowledged. */
+  hurry(): void {
+    this.session.journal.hurry();
   }
 
   /** Throws ProtocolError on an invalid alias or topic. */
@@ -117,6 +125,7 @@ export class RemoteReceiver {
     let takers: Takers | null = null;
     if (identifiers !== null && identifiers.length > 1)
       takers = qos === 2 ? this.session.takersOf(packetId, publication.dup) : new Map();
+    if (qos > 0 && this.session.journal.ackDelayMs > 0) publication.delayMs = this.cadence.published();
     const behind = qos > 0 && this.postponed.length > 0;
     const later = behind ? null : this.offer(publication, identifiers, takers, refusal);
     if (later === null && !behind) return;
@@ -134,7 +143,7 @@ export class RemoteReceiver {
 
   /** Handles PUBREL. */
   released(packetId: number): void {
-    this.answer(PUBCOMP, packetId, 0, this.session.released(packetId));
+    this.answer(PUBCOMP, packetId, 0, this.session.released(packetId, this.cadence.delayMs));
   }
 
   /**
@@ -190,7 +199,8 @@ export class RemoteReceiver {
       if (typeof code !== 'number') return code;
       const { hold } = inbound;
       if (qos === 1) this.answer(PUBACK, packetId, code, hold);
-      else if (qos === 2) this.answer(PUBREC, packetId, code, code < 0x80 ? session.received(packetId, hold) : hold);
+      else if (qos === 2)
+        this.answer(PUBREC, packetId, code, code < 0x80 ? session.received(packetId, hold, publication.delayMs) : hold);
       return null;
     } finally {
       if (qos === 2) session.gather(false);
@@ -245,6 +255,7 @@ export class RemoteReceiver {
     hold?.whenDone((code) => {
       if (code < 0x80) {
         this.pending.settle(pending);
+        this.cadence.answered();
         this.progress();
         return;
       }
@@ -272,6 +283,7 @@ export class RemoteReceiver {
   }
 
   private throttle(): void {
+    if (this.cadence.delayMs > 0 && (this.full || this.unanswered === this.options.maxRecvQueueLen)) this.hurry();
     if (this.full) this.pause(true);
   }
 

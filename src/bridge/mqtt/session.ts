@@ -8,7 +8,13 @@ import type { Journal, RestoredSession } from '../../store/store.ts';
 
 export type SessionJournal = Pick<
   Journal,
-  'durable' | 'gather' | 'barrier' | 'barrierAll' | `${'session' | 'subscription' | 'inbound'}${'Put' | 'Delete'}`
+  | 'durable'
+  | 'ackDelayMs'
+  | 'hurry'
+  | 'gather'
+  | 'barrier'
+  | 'barrierAll'
+  | `${'session' | 'subscription' | 'inbound'}${'Put' | 'Delete'}`
 >;
 
 /** The rules that have published one QoS 2 message, by remote filter. A hold tells if it was refused after all. */
@@ -30,7 +36,7 @@ export class RemoteSession {
   /** The filters that the remote may have: each from its SUBSCRIBE until its UNSUBACK. */
   readonly filters: Set<string>;
   private readonly key: string;
-  private readonly journal: SessionJournal;
+  readonly journal: SessionJournal;
   private readonly inbound: Set<number>;
   /** By packet id, for messages that match several rules. In memory only. */
   private readonly takers = new Map<number, Takers>();
@@ -91,26 +97,26 @@ export class RemoteSession {
   }
 
   /** Records an accepted message's packet id. `hold` is the message's own hold; returns the hold for PUBREC. */
-  received(packetId: number, hold: Hold | null): Hold | null {
+  received(packetId: number, hold: Hold | null, delayMs = 0): Hold | null {
     // A refused message will be resent and must then count as new.
     if (hold?.refused === true) return hold;
     this.inbound.add(packetId);
-    return this.store(packetId, hold);
+    return this.store(packetId, hold, delayMs);
   }
 
   /** Returns the hold for a duplicate's PUBREC. */
   again(packetId: number): Hold | null {
     // The original, from a previous connection, may not be committed yet.
-    return this.store(packetId, null);
+    return this.store(packetId, null, 0);
   }
 
   /** Handles PUBREL. Returns the hold for PUBCOMP, after which the remote may reuse the id. */
-  released(packetId: number): Hold | null {
+  released(packetId: number, delayMs = 0): Hold | null {
     const { journal } = this;
     this.takers.delete(packetId);
     const known = this.inbound.delete(packetId);
     if (!journal.durable) return null;
-    const hold = new Hold();
+    const hold = new Hold(delayMs);
     if (known) {
       journal.inboundDelete(this.key, packetId);
       journal.barrier(hold);
@@ -132,10 +138,10 @@ export class RemoteSession {
     if (this.journal.durable) this.journal.sessionDelete(this.key);
   }
 
-  private store(packetId: number, hold: Hold | null): Hold | null {
+  private store(packetId: number, hold: Hold | null, delayMs: number): Hold | null {
     const { journal } = this;
     if (!journal.durable) return hold;
-    const both = hold ?? new Hold();
+    const both = hold ?? new Hold(delayMs);
     // After the message, in the same journal group: both are stored atomically.
     journal.inboundPut(this.key, packetId);
     journal.barrier(both);

@@ -162,7 +162,7 @@ export class Subscriptions implements LocalSide {
     if (rule !== null) return this.accept(rule, publication);
     if (this.transparent?.wants(topic) === true) {
       this.traced.take('keep', buffer, payloadStart, payloadEnd, properties);
-      const outcome = this.publish(topic, publication.qos, retain);
+      const outcome = this.publish(topic, publication, retain);
       return outcome.kind === 'accepted' ? SUCCESS : outcome.kind === 'later' ? outcome : outcome.reasonCode;
     }
     this.unmatched.value++;
@@ -236,7 +236,7 @@ export class Subscriptions implements LocalSide {
     const { traced } = this;
     traced.take(options.trace ?? 'keep', buffer, payloadStart, payloadEnd, properties);
     const bytes = traced.end - traced.start;
-    const outcome = this.publish(topic, publication.qos, options.retain ?? publication.retain);
+    const outcome = this.publish(topic, publication, options.retain ?? publication.retain);
     if (outcome.kind === 'later') return outcome;
     counters.matched.value++;
     if (outcome.kind === 'rejected') {
@@ -256,12 +256,12 @@ export class Subscriptions implements LocalSide {
   }
 
   /** Publishes the contents of `traced`. */
-  private publish(topic: string, qos: Qos, retain: boolean): PublishOutcome {
+  private publish(topic: string, { qos, delayMs }: Publication, retain: boolean): PublishOutcome {
     const { client, options } = this;
     if (client === null) return { kind: 'later', reason: 'stopped', reasonCode: 0x80, ready: null };
     const { bytes, start, end, properties } = this.traced;
     const marked = options.loopGuard && options.protoVer === 5 ? this.trail.marked(properties) : properties;
-    const outcome = client.publish(topic, bytes, start, end, qos, retain, marked);
+    const outcome = client.publish(topic, bytes, start, end, qos, retain, marked, delayMs);
     if (outcome.kind === 'accepted') this.also(outcome.hold);
     return outcome;
   }
@@ -271,7 +271,7 @@ export class Subscriptions implements LocalSide {
     const before = this.hold;
     this.hold = hold ?? before;
     if (hold === null || before === null) return;
-    const both = new Hold();
+    const both = new Hold(hold.delayMs);
     both.refused = before.refused || hold.refused;
     for (const one of [before, hold]) {
       both.add();

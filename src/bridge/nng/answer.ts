@@ -178,7 +178,7 @@ export class NngAnswer {
     const { journal } = this.parts;
     if (!mayBeStored || journal?.durable !== true) return null;
     const hold = new Hold();
-    journal.barrier(hold);
+    journal.barrierAll(hold);
     return hold;
   }
 

@@ -237,7 +237,7 @@ export class NngIn {
     const outcome =
       qos === 0 && !retain && properties === null
         ? client.publishSoon(topic, bytes, start, end)
-        : client.publish(topic, bytes, start, end, qos, retain, properties);
+        : client.publish(topic, bytes, start, end, qos, retain, properties, this.throttle.delayMs);
     if (outcome.kind === 'accepted') this.published(outcome, counters, topic, bytes, start, end, flags);
     else this.failed(outcome, unpublished(counters, topic, bytes.subarray(start, end), flags, properties));
   }

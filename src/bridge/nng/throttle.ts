@@ -1,7 +1,7 @@
 // Back-pressure on a socket whose peers publish. Reading pauses while too many publishes await acknowledgement (a store
 // commit) or the gateway is over its memory budget. Used by in.ts and answer.ts.
 import type { LocalClient, Source } from '../../broker/broker.ts';
-import type { Hold } from '../../mqtt/message.ts';
+import { type Hold, UNHURRIED } from '../../mqtt/message.ts';
 
 /** Unacknowledged publishes (count and bytes) at which reading pauses; it resumes at half. */
 const MOST_HELD = 4096;
@@ -62,6 +62,11 @@ export class SocketThrottle implements Source {
     this.framesUntilLook = LOOK_FRAMES;
     this.bytesUntilLook = LOOK_BYTES;
     this.client?.relieve(this);
+  }
+
+  /** For the hold of the next publish, if no peer waits for an answer: it may be delayed while there is room. */
+  get delayMs(): number {
+    return this.held < MOST_HELD / 2 && this.heldBytes < MOST_HELD_BYTES / 2 ? UNHURRIED : 0;
   }
 
   /** Counts a publish of `bytes` until its hold is done, then calls `settled`. */

@@ -111,6 +111,7 @@ export interface Usage {
   /** Bytes that may be accepted now. */
   roomBytes(nowMs: number): number;
   inflightFull(): boolean;
+  readonly limitsInflight: boolean;
   /** Publishes that may be handled now. */
   room(nowMs: number): number;
   charge(messages: number, bytes: number): void;

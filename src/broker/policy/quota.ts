@@ -84,6 +84,10 @@ class Scope implements Usage {
     return Math.ceil(Math.max(publishes?.waitMs(nowMs) ?? 0, bytes?.waitMs(nowMs) ?? 0));
   }
 
+  get limitsInflight(): boolean {
+    return this.quota.options.inflight > 0;
+  }
+
   inflightFull(): boolean {
     const { inflight } = this.quota.options;
     if (inflight === 0) return false;

@@ -87,7 +87,7 @@ export class Served {
     const reasonStrings = asksForReasons && maximumPacketSize >= ROOMY_BYTES;
     const failed = (): void => client.disconnect(QUOTA_EXCEEDED, 'the message could not be kept');
     const exchanges = new Exchanges(core, session, version, failed);
-    this.acks = new Acks(client.writer, version, exchanges, reasonStrings, core.held);
+    this.acks = new Acks(client.writer, version, exchanges, reasonStrings, core);
     this.answers = new SubscriptionAnswers(core, session, version, client, reasonStrings);
     const { acks, granted } = this;
     const { identity } = session;

@@ -17,6 +17,7 @@ import { roomIn } from '../../base/disk-room.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import type { Config } from '../../config/config.ts';
 import { type Finding, Findings, sizeWords } from './finding.ts';
+import { flashUnder } from './flash.ts';
 
 /** Write count, write size and time limit of the speed test. */
 const WRITES = 30;
@@ -105,6 +106,7 @@ export function checkDisk({ persistence }: Config, cwd: string): Finding[] {
   const free = roomIn(folder).freeBytes;
   if (IN_MEMORY.has(statfsSync(folder).type))
     found.warn(`${folder} is in memory: the store does not survive a power cut`, 'set persistence.path to a disk');
+  if (persistence.url === '') wear(folder, persistence, found);
   const limit = persistence.maxSize;
   if (free < 64 * 1024 * 1024)
     found.fail(`${sizeWords(free)} are free at ${folder}`, 'free some space, or use another disk');
@@ -116,6 +118,14 @@ export function checkDisk({ persistence }: Config, cwd: string): Finding[] {
   else if (Number.isFinite(free)) found.ok(`${sizeWords(free)} are free at ${folder}`);
   speed(folder, persistence.sync, found);
   return found.list;
+}
+
+function wear(folder: string, { sync, ackDelayMs }: Config['persistence'], found: Findings): void {
+  const flash = flashUnder(folder);
+  if (flash === null) return;
+  const text = `${folder} is on ${flash.kind} (${flash.name}), which writing wears out`;
+  if (sync === 'ack' && ackDelayMs === 0) found.warn(text, 'set persistence.ack_delay, so that messages share commits');
+  else found.ok(`${text}; \`tidegate ctl store\` shows the bytes a day`);
 }
 
 function speed(folder: string, sync: string, found: Findings): void {

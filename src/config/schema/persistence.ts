@@ -72,6 +72,15 @@ export const PERSISTENCE = block(
         'When data is synced to disk. ack: before a message is acknowledged. ' +
         'interval: at least once per interval. off: when the operating system decides.',
     }),
+    ack_delay: duration({
+      default: '250ms',
+      unit: 'ms',
+      max: 10_000,
+      restart: true,
+      text:
+        'With sync = ack: the longest that an acknowledgement waits for the receivers or for a shared commit, ' +
+        'which spares flash memory. Deliveries and publishers that wait are not delayed. 0 = commit at once.',
+    }),
     interval: duration({ default: '100ms', unit: 'ms', min: 1, restart: true, text: 'Interval for sync = interval.' }),
     max_size: size({
       default: '1GB',

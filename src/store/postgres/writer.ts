@@ -41,7 +41,7 @@ export class PostgresJournal extends DurableJournal {
 
   constructor(options: SqliteOptions, postgres: PostgresWriterOptions) {
     const writer = new PostgresWriter(postgres, options.maxSize);
-    super(options, (complain, user) => writer.serve(complain, user));
+    super({ ...options, remote: true }, (complain, user) => writer.serve(complain, user));
     this.writer = writer;
   }
 }

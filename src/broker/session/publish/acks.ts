@@ -3,11 +3,13 @@
 // Used by publish.ts and served.ts.
 import { InOrder, type Settled } from '../../../base/in-order.ts';
 import type { Writer } from '../../../base/writer.ts';
+import { Cadence } from '../../../mqtt/cadence.ts';
 import { ACK_BYTES, encodeAck, writeAck } from '../../../mqtt/codec/ack.ts';
 import type { Hold } from '../../../mqtt/message.ts';
 import type { AckPacket, Version } from '../../../mqtt/packet.ts';
 import { PUBACK, PUBCOMP, PUBREC } from '../../../mqtt/packet-type.ts';
 import { PACKET_IDENTIFIER_NOT_FOUND, reasonText, SUCCESS } from '../../../mqtt/reason.ts';
+import type { Core } from '../session.ts';
 import { CLIENT_HELD_BYTES, type Held } from './held.ts';
 
 interface Waiting extends Settled {
@@ -31,11 +33,15 @@ export interface AckUser {
   failed(packetId: number, reasonCode: number): void;
 }
 
+type AckParts = Pick<Core, 'held' | 'journal' | 'clock'>;
+
 export class Acks {
   private readonly waiting = new InOrder<Waiting>((entry) => this.leave(entry));
   private pubacks = 0;
   private bytes = 0;
   private readonly held: Held;
+  private readonly parts: AckParts;
+  private cadence: Cadence | null = null;
   private calm: (() => void) | null = null;
   private calmCount = 0;
   private readonly writer: Writer;
@@ -43,8 +49,9 @@ export class Acks {
   private readonly reasonStrings: boolean;
   private readonly user: AckUser;
 
-  constructor(writer: Writer, version: Version, user: AckUser, reasonStrings: boolean, held: Held) {
-    this.held = held;
+  constructor(writer: Writer, version: Version, user: AckUser, reasonStrings: boolean, parts: AckParts) {
+    this.parts = parts;
+    this.held = parts.held;
     this.writer = writer;
     this.version = version;
     this.user = user;
@@ -52,13 +59,30 @@ export class Acks {
   }
 
   /** Number of pending acknowledgements. */
-  get pending(): number {
+  get unanswered(): number {
     return this.waiting.length;
   }
 
   /** Number of unacknowledged QoS 1 publishes. */
   get unacknowledged(): number {
     return this.pubacks;
+  }
+
+  /** A message of QoS 1 or 2 has arrived. Returns how long its acknowledgement may wait; see Hold.delayMs. */
+  published(): number {
+    if (this.parts.journal.ackDelayMs === 0) return 0;
+    this.cadence ??= new Cadence(this.parts.clock, this);
+    return this.cadence.published();
+  }
+
+  /** What published() has returned last. */
+  get delayMs(): number {
+    return this.cadence?.delayMs ?? 0;
+  }
+
+  /** The client cannot go on until the pending acknowledgements are sent. */
+  hurry(): void {
+    if (this.waiting.length > 0) this.parts.journal.hurry();
   }
 
   /**
@@ -73,6 +97,7 @@ export class Acks {
   /** Resolves when the backlog is down to half the limits of crowded(). */
   calmed(most: number): Promise<void> {
     this.calmCount = most >> 1;
+    this.hurry();
     return new Promise((resolve) => {
       this.calm = resolve;
     });
@@ -120,6 +145,7 @@ export class Acks {
 
   private leave(entry: Waiting): void {
     this.bytes -= entry.bytes;
+    this.cadence?.answered();
     if (entry.type === PUBACK) this.pubacks--;
     this.write(entry.type, entry.packetId, entry.reasonCode, entry.refused);
   }

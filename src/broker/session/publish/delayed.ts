@@ -9,7 +9,7 @@ import type { Log } from '../../../base/log.ts';
 import { ownerOf } from '../../../base/networks.ts';
 import type { Turn } from '../../../base/turn.ts';
 import { DELAYED_SESSION } from '../../../mqtt/client-id.ts';
-import { Hold, hasExpired, Message, type Origin, Publication } from '../../../mqtt/message.ts';
+import { Hold, hasExpired, Message, type Origin, Publication, UNHURRIED } from '../../../mqtt/message.ts';
 import { propertiesMemory } from '../../../mqtt/property.ts';
 import type { Journal, RestoredSession } from '../../../store/store.ts';
 import type { Admitter, Clearance } from '../../admission/admission.ts';
@@ -203,7 +203,7 @@ export class Delayed {
     if (!journal.durable) return;
     // Commit the deletion together with the resulting deliveries, or a crash in between would lose the message.
     journal.sessionDelete(one.key, published);
-    journal.barrierAll(new Hold());
+    journal.barrierAll(new Hold(UNHURRIED));
   }
 
   private due(id: number, message: Message, attempt: number): void {

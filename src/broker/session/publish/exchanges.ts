@@ -75,6 +75,7 @@ export class Exchanges implements AckUser {
       return;
     }
     publication.reset();
+    publication.delayMs = acks.delayMs;
     const hold = publication.hold();
     // An unknown id may have been released on an earlier connection, with that change not yet committed.
     if (known) {

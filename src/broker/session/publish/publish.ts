@@ -54,6 +54,8 @@ export interface InboundOptions {
 }
 
 export class Inbound {
+  /** Whether acknowledgements may wait for a shared commit. */
+  delays = true;
   private readonly core: Core;
   private readonly session: Session;
   private readonly access: () => Access;
@@ -139,8 +141,10 @@ export class Inbound {
       return frame.end;
     }
     this.count(1, frame.end - frame.packetStart);
+    if (this.delays) publication.delayMs = this.acks.published();
     if (scan.qos === 1) this.atLeastOnce(publication, topic);
     else this.exactlyOnce(publication, topic);
+    if (publication.delayMs > 0 && this.windowFull) this.acks.hurry();
     return frame.end;
   }
 
@@ -162,7 +166,7 @@ export class Inbound {
    * PUBLISH.
    */
   get inflight(): number {
-    return this.acks.pending;
+    return this.acks.unanswered;
   }
 
   /** The pending verdict after publish() has returned WAIT. */
@@ -218,14 +222,18 @@ export class Inbound {
     this.acks.answer(PUBREC, packetId, reasonCode, held, publication.payloadEnd - publication.payloadStart);
   }
 
-  private checkQuota(): void {
+  private get windowFull(): boolean {
     // Clients before 5.0 have no Receive Maximum; they are paused instead (reader.ts).
     const maximum = this.granted?.maxAwaitingRel ?? 0;
     // QoS 2 publishes are in `exchanges.open` from the PUBLISH on, whether their PUBREC waits or not.
-    if (maximum > 0 && this.acks.unacknowledged + this.exchanges.open >= maximum) {
-      // [MQTT-3.3.4-7]
-      throw new ProtocolError(RECEIVE_MAXIMUM_EXCEEDED, `more than ${maximum} publishes without acknowledgement`);
-    }
+    return maximum > 0 && this.acks.unacknowledged + this.exchanges.open >= maximum;
+  }
+
+  private checkQuota(): void {
+    if (!this.windowFull) return;
+    const maximum = this.core.limits.maxAwaitingRel;
+    // [MQTT-3.3.4-7]
+    throw new ProtocolError(RECEIVE_MAXIMUM_EXCEEDED, `more than ${maximum} publishes without acknowledgement`);
   }
 
   private submit(publication: Publication, topic: KnownTopic): PublishOutcome {

@@ -48,6 +48,8 @@ export class Throttle implements PublishTaker {
     this.inner = inner;
     this.scopes = scopes;
     for (const scope of scopes) scope.members.add(this.member);
+    // A delay of ours must not get a client disconnected.
+    inner.delays = !scopes.some((scope) => scope.limitsInflight && scope.action === 'disconnect');
   }
 
   publish(buffer: Buffer, frame: Frame, end: number, shared: SharedBytes | null): number {
@@ -74,7 +76,11 @@ export class Throttle implements PublishTaker {
     this.prepaid = false;
     if (refusals(this.session) > refused) this.relaxUntilMs = nowMs + RELAX_MS;
     for (const scope of this.scopes) scope.charge(this.session.messagesIn - before - paid, next - frame.packetStart);
-    if (this.inner.inflight > 0) for (const scope of this.scopes) scope.members.add(this.member);
+    if (this.inner.inflight === 0) return next;
+    for (const scope of this.scopes) {
+      scope.members.add(this.member);
+      if (qos > 0 && scope.inflightFull()) this.core.journal.hurry();
+    }
     return next;
   }
 
@@ -89,6 +95,7 @@ export class Throttle implements PublishTaker {
   /** Call when the connection closes or the quotas change. */
   close(): void {
     for (const scope of this.scopes) scope.members.delete(this.member);
+    this.inner.delays = true;
     this.wake?.();
   }
 
