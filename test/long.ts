@@ -21,5 +21,5 @@ export const LONG: readonly string[] = [
   'test/proxy/crowd.test.ts',
   'test/scripts/reproduce.test.ts',
   'test/upgrade/{backlog,stored}.test.ts',
-  'test/store/{libpq,postgres}.test.ts',
+  'test/store/{ack-delay,libpq,postgres}.test.ts',
 ];

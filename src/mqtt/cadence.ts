@@ -93,15 +93,17 @@ export class Cadence {
   }
 
   private follow(nowMs: number, intervalMs: number): void {
-    const late = intervalMs > this.patienceMs;
     this.behindMs = Math.max(0, this.behindMs + intervalMs - SLOWEST * this.meanMs);
     this.aheadMs = Math.max(0, this.aheadMs + FASTEST * this.meanMs - intervalMs);
-    if (late || this.aheadMs > AHEAD_SLACK_MS || nowMs - this.sinceMs > PACE_LASTS_MS) this.endTrial(nowMs);
+    // The less regular its intervals, the further it falls behind by chance.
+    const chanceMs = Math.min(4 * (this.longestMs - this.meanMs), 20 * this.meanMs);
+    const behind = this.behindMs > BEHIND_SLACK_MS + chanceMs;
+    if (behind || this.aheadMs > AHEAD_SLACK_MS || nowMs - this.sinceMs > PACE_LASTS_MS) this.endTrial(nowMs);
   }
 
   /** The silence after which a paced publisher has fallen behind. */
   private get patienceMs(): number {
-    return SLOWEST * this.longestMs + BEHIND_SLACK_MS - this.behindMs;
+    return SLOWEST * this.longestMs + BEHIND_SLACK_MS;
   }
 
   private watch(inMs: number): void {

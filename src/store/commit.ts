@@ -11,6 +11,7 @@
 import type { Timer } from '../base/clock.ts';
 import { GatewayError } from '../base/errors.ts';
 import { type Log, limitLog } from '../base/log.ts';
+import { TokenBucket } from '../base/token-bucket.ts';
 import { Hold } from '../mqtt/message.ts';
 import { QUOTA_EXCEEDED } from '../mqtt/reason.ts';
 import type { BlockPage } from './block.ts';
@@ -32,6 +33,7 @@ import { Wear } from './wear.ts';
 /** Changes that nobody waits for are committed this often; after a quiet time, a few of them within SOON_MS. */
 const UNAWAITED_MS = 1000;
 const UNAWAITED_BURST = 16;
+const UNAWAITED_A_SECOND = 0.5;
 const SOON_MS = 4;
 /** Commits for QoS 2 steps that may follow each other at once: those of a few messages. */
 const STEPS_BURST = 6;
@@ -56,23 +58,6 @@ const IDLE_NOTE_MS = 600_000;
 /** Shutdown timeout, in case the writer hangs. */
 const CLOSE_MS = 15_000;
 
-/** Spaces commits by a period, once a burst of them has been used up. */
-class Spacing {
-  /** The earliest time of the next. */
-  nextMs = Number.NEGATIVE_INFINITY;
-  private readonly periodMs: number;
-  private readonly burst: number;
-
-  constructor(periodMs: number, burst: number) {
-    this.periodMs = periodMs;
-    this.burst = burst;
-  }
-
-  committed(nowMs: number): void {
-    this.nextMs = Math.min(nowMs, Math.max(this.nextMs, nowMs - this.burst * this.periodMs)) + this.periodMs;
-  }
-}
-
 export class Committer {
   /** Read for every publish: kept up to date instead of computed. */
   accepting = false;
@@ -95,8 +80,10 @@ export class Committer {
   private timerMs = Number.POSITIVE_INFINITY;
   /** When the changes in the log that nobody waits for are due. */
   private changesDueMs = Number.POSITIVE_INFINITY;
-  private readonly unawaited = new Spacing(UNAWAITED_MS, UNAWAITED_BURST);
-  private readonly steps: Spacing;
+  /** Every commit takes a token of both. */
+  private readonly unawaited: TokenBucket;
+  private readonly steps: TokenBucket;
+  private postedMs = 0;
   private retryTimer: Timer | null = null;
   private retryMs = RETRY_FIRST_MS;
   private compactAt = 0;
@@ -115,7 +102,8 @@ export class Committer {
     this.options = options;
     this.waits = options.sync === 'ack';
     this.ackDelayMs = this.waits ? (options.ackDelayMs ?? 0) : 0;
-    this.steps = new Spacing(this.ackDelayMs / 2, STEPS_BURST);
+    this.unawaited = new TokenBucket(UNAWAITED_A_SECOND, options.clock.mono(), UNAWAITED_BURST);
+    this.steps = new TokenBucket(2000 / Math.max(1, this.ackDelayMs), options.clock.mono(), STEPS_BURST);
     this.wear = new Wear(options.clock, options.remote === true ? () => {} : options.log);
     this.stats = new StoreStats(
       options.metrics,
@@ -298,7 +286,7 @@ export class Committer {
 
   private waitOf(delayMs: number): number {
     // While somebody waits, commits are frequent anyway, and it may be waiting for the steps of its messages too.
-    if (delayMs === 0) this.steps.nextMs = Number.NEGATIVE_INFINITY;
+    if (delayMs === 0) this.steps.take(-STEPS_BURST);
     return Math.min(delayMs, this.ackDelayMs);
   }
 
@@ -324,7 +312,7 @@ export class Committer {
   /** Journal.whenDurable(). */
   whenDurable(then: () => void, shared = false): void {
     const hold = new Hold();
-    this.barrierAll(hold, shared ? Math.max(0, this.steps.nextMs - this.options.clock.mono()) : 0);
+    this.barrierAll(hold, shared && this.ackDelayMs > 0 ? this.steps.waitMs(this.options.clock.mono()) : 0);
     hold.whenDone((reasonCode) => {
       if (reasonCode === 0) then();
       else this.stalled.push(then);
@@ -381,7 +369,8 @@ export class Committer {
     if (log.urgent || (this.waits && log.changes >= BATCH_EVENTS)) return nowMs;
     if (this.waits ? log.changes > 0 : log.length > 0) {
       // Removals make room in a full store.
-      const soonMs = Math.max(nowMs + SOON_MS, this.full ? 0 : this.unawaited.nextMs);
+      const soon = this.full || this.unawaited.available(nowMs) > 0;
+      const soonMs = Math.max(nowMs + SOON_MS, soon ? 0 : this.postedMs + UNAWAITED_MS);
       const dueMs = this.waits ? soonMs : nowMs + (options.sync === 'interval' ? options.intervalMs : OFF_MS);
       this.changesDueMs = Math.min(this.changesDueMs, dueMs);
     }
@@ -416,8 +405,9 @@ export class Committer {
       return false;
     }
     batch.emptiedLog = this.log.length === 0;
-    this.unawaited.committed(batch.postedMs);
-    this.steps.committed(batch.postedMs);
+    this.postedMs = batch.postedMs;
+    this.unawaited.tryTake(batch.postedMs);
+    this.steps.tryTake(batch.postedMs);
     this.posted.push(batch);
     this.stats.batch(batch.events.length, frame.at);
     const note = this.noteAfter(NOTE_MS);

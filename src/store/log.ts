@@ -2,9 +2,9 @@
 // or clock.
 //
 // Elision: a message that its receiver completes before it is written is never written, and its hold is released. A
-// batch therefore leaves out the messages of a connected receiver while all of them are in the first half of their
-// wait. It takes a queue's messages together or not at all, so a crash never breaks their order. It leaves nothing out
-// while an event depends on others (pinned): an inbound QoS 2 id, a hand-over, or whatever a full barrier covers.
+// batch therefore leaves out the messages of a connected receiver until one of them is due. It takes a queue's messages
+// together or not at all, so a crash never breaks their order. It leaves nothing out while an event depends on others
+// (pinned): an inbound QoS 2 id, a hand-over, or whatever a full barrier covers.
 import type { Hold, Message } from '../mqtt/message.ts';
 import { isDeletion } from './compact.ts';
 import { writeEvent, writeMessageEvent } from './encode.ts';
@@ -285,11 +285,13 @@ export class OpenLog {
 
   /** Marks the queues whose messages are written now. */
   private mark({ serial, postedMs }: Batch): void {
-    for (const { place, kind, slot, online, bornMs, waitMs } of this.events) {
-      if (place !== OPEN || kind !== QUEUED || slot === null) continue;
-      const ageMs = postedMs - bornMs;
-      if (!online || 2 * ageMs >= waitMs) slot.mark = serial;
-      if (waitMs === QUICK_MS && 2 * ageMs >= waitMs) slot.misses++;
+    const messages = this.events.filter(({ place, kind }) => place === OPEN && kind === QUEUED);
+    // Late receivers share their commits: otherwise each of them would cause its own.
+    const late = messages.some(({ online, bornMs, waitMs }) => online && waitMs > 0 && postedMs - bornMs >= waitMs);
+    for (const { slot, online, bornMs, waitMs } of messages) {
+      if (slot === null || (online && postedMs - bornMs < (late ? waitMs / 2 : waitMs))) continue;
+      slot.mark = serial;
+      if (waitMs === QUICK_MS) slot.misses++;
     }
   }
 

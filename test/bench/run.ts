@@ -18,6 +18,7 @@ import { measure, median, PAIRS, perMessageUs, type Sample, SCENARIOS, type Scen
 import { Server } from './server.ts';
 import { standbyLines } from './standby.ts';
 import { startVariant, type Variant, type VariantName } from './variants.ts';
+import { wearLines } from './wear.ts';
 import { workLines } from './work.ts';
 
 const root = path.dirname(path.dirname(path.dirname(fileURLToPath(import.meta.url))));
@@ -112,6 +113,7 @@ const CROWDS = 'crowds';
 /** The --only name of the rows for acknowledged work. */
 const WORK = 'work';
 const STANDBY = 'standby';
+const WEAR = 'wear';
 /** The --only names of all fleet loads, and of everything but them. */
 const FLEET = 'fleet';
 const OTHERS = 'others';
@@ -130,7 +132,7 @@ async function main(): Promise<void> {
     },
   });
   const asked = values.only?.split(',') ?? [FLEET, OTHERS];
-  const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, STANDBY];
+  const others = [...SCENARIOS.map((s) => s.name), REST, CROWDS, WORK, STANDBY, WEAR];
   const names = [FLEET, ...FLEET_LOADS.map(({ name }) => name), OTHERS, ...others];
   const unknown = asked.filter((name) => !names.includes(name));
   if (unknown.length > 0) throw new Error(`no such scenario: ${unknown.join(', ')}; there are ${names.join(', ')}`);
@@ -210,6 +212,7 @@ async function main(): Promise<void> {
       lines.push('', ...(await workLines(root, Number(values.rounds), Number(values.seconds))));
     if (wanted.includes(STANDBY))
       lines.push('', ...(await standbyLines(root, Number(values.rounds), Number(values.seconds))));
+    if (wanted.includes(WEAR)) lines.push('', ...(await wearLines(root)));
     if (wanted.includes(CROWDS)) lines.push('', ...(await crowdLines(root, program)));
     if (wanted.includes(REST)) lines.push('', ...(await restLines(process.execPath, Number(values.rounds))));
     console.log(lines.join('\n'));

@@ -82,6 +82,18 @@ describe.skipIf(!canShim())('injected faults (needs gcc)', { timeout: 120_000 * 
     await traffic.check();
   });
 
+  it('loses nothing of devices that report slowly when the power is cut, before or after their commit', async () => {
+    const { gateway, traffic } = await loaded();
+    for (let round = 0; round < 2 * ROUNDS; round++) {
+      await traffic.slowDown();
+      const { acknowledgedCount } = traffic;
+      if (round % 2 === 1) await traffic.until(() => traffic.acknowledgedCount > acknowledgedCount);
+      await gateway.kill();
+      await gateway.start();
+    }
+    await traffic.check();
+  });
+
   it('loses nothing when large allocations fail, whether the process ends or not', async () => {
     const { gateway, traffic } = await loaded(1_100_000);
     for (let round = 0; round < 2 * ROUNDS; round++) {

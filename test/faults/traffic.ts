@@ -1,7 +1,7 @@
 // Clients that keep running through any fault, and a check of their delivery guarantees. Used by faults.test.ts.
 // Publishers speak 3.1.1, which has no refusal: each message is sent until it is acknowledged, so none may be missing.
 import { expect } from 'vitest';
-import { KillClient } from '../harness/kill-client.ts';
+import { KillClient, SLOW_MS } from '../harness/kill-client.ts';
 import type { KillGateway } from '../harness/kill-gateway.ts';
 
 const POLL = { interval: 20, timeout: 60_000 };
@@ -54,6 +54,13 @@ export class Traffic {
   progress(): Promise<void> {
     const goals = this.publishers.map((client) => client.last + 5);
     return this.until(() => this.publishers.every((client, i) => client.acknowledged.has(goals[i])));
+  }
+
+  /** The publishers report slowly from now on; resolves when each has sent a few such messages. */
+  slowDown(): Promise<void> {
+    const goals = this.publishers.map((client) => client.last + 3);
+    for (const [i, client] of this.publishers.entries()) client.slowMs = SLOW_MS + 70 * i;
+    return this.until(() => this.publishers.every((client, i) => client.last >= goals[i]));
   }
 
   cut(): void {

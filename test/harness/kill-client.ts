@@ -65,6 +65,9 @@ interface Outgoing {
   released: boolean;
 }
 
+/** A publisher at this interval pauses for long enough even after an acknowledgement that was delayed. */
+export const SLOW_MS = 800;
+
 const NOBODY = { kind: 'server', clientId: '', username: null, bridge: null } as const;
 
 export class KillClient {
@@ -78,6 +81,8 @@ export class KillClient {
   /** Violations: a lost session, a refusal, a connection closed by a running gateway. */
   readonly complaints: string[] = [];
   online = false;
+  /** Milliseconds from one message to the next instead of `everyMs`; SLOW_MS makes its acknowledgements wait. */
+  slowMs: number | null = null;
   private socket: net.Socket | null = null;
   private publishing = false;
   private established = false;
@@ -284,7 +289,8 @@ export class KillClient {
   private pump(): void {
     const { publishes } = this.options;
     if (!this.publishing || publishes === undefined) return;
-    const { everyMs = 0, may } = publishes;
+    const { may } = publishes;
+    const everyMs = this.slowMs ?? publishes.everyMs ?? 0;
     while (this.outgoing.length < publishes.window) {
       if (everyMs > 0 && this.pause !== null) return;
       if (may?.() === false) {

@@ -8,7 +8,7 @@
 //   nng/#    one publisher to an NNG bridge with a spool, whose peer connects only during settle()
 import path from 'node:path';
 import type { Qos } from '../../src/mqtt/packet.ts';
-import { KillClient, type KillClientOptions, type Received } from './kill-client.ts';
+import { KillClient, type KillClientOptions, type Received, SLOW_MS } from './kill-client.ts';
 import type { KillGateway } from './kill-gateway.ts';
 import type { KillRemote } from './kill-remote.ts';
 import { HELLO, RawSp } from './raw-sp.ts';
@@ -123,13 +123,18 @@ export class KillCrew {
   async round(end: () => Promise<void> = () => this.gateway.kill()): Promise<void> {
     this.tally.rounds++;
     this.forgetful = true;
-    for (const client of this.publishers) client.publish(true);
+    // In a slow round the fault meets each publisher's second message, whose acknowledgement waits for a shared commit.
+    const slow = this.random() < 0.2;
+    for (const client of this.publishers) {
+      client.slowMs = slow ? SLOW_MS - 150 + this.random() * 300 : null;
+      client.publish(true);
+    }
     const leftOut = this.random() < 0.5 ? this.members[Math.floor(this.random() * 2)] : null;
     for (const client of this.everybody)
       if (client !== this.away && client !== leftOut) client.connect(this.gateway.port);
     this.companion?.roundBegins(this.random);
     if (this.random() < 0.3) this.remote.cut();
-    const afterMs = Math.floor(this.random() ** 2 * 500);
+    const afterMs = slow ? SLOW_MS + this.random() * 500 : Math.floor(this.random() ** 2 * 500);
     await new Promise((resolve) => setTimeout(resolve, afterMs));
     await end();
     for (const client of this.everybody) client.cut();

@@ -2,7 +2,7 @@
 // test/e2e/nng-work-kill.test.ts and, at full size, by test/chaos/work.ts. Workers echo: a result proves the work.
 // Publishers are acknowledged before each kill of the gateway: a QoS 1 message that is sent again is a second message.
 import { Firehose } from './firehose.ts';
-import { KillClient } from './kill-client.ts';
+import { KillClient, SLOW_MS } from './kill-client.ts';
 import { KillGateway, type Program } from './kill-gateway.ts';
 import type { NngPeers } from './nng-peer.ts';
 import { Random } from './random.ts';
@@ -28,7 +28,8 @@ log { level = info, format = json }
 mqtt { max_mqueue_len = 0 }
 persistence { path = "{dir}/data/t.db", sync = ack }
 bridges.nng.req.w { enable = true, req_url = "ipc://{dir}/w.ipc", window = 100,
-  work = [ { local_topic = "job/#", result_topic = "result/{1}" } ] }`;
+  work = [ { local_topic = "job/#", result_topic = "result/{1}" },
+           { local_topic = "slow/#", result_topic = "report/{1}" } ] }`;
 /** Without a new result for this long, the rest counts as missing. */
 const PATIENCE_MS = 30_000;
 
@@ -39,6 +40,16 @@ export async function workUnderKills(program: Program, workers: NngPeers, plan: 
   const url = `ipc://${gateway.folder}/w.ipc`;
   const subscriptions = [{ topicFilter: 'result/#', qos: 2 }] as const;
   const reader = new KillClient({ clientId: 'reader', version: 5, subscriptions, receiveMaximum: 1000 });
+  // Devices that report slowly, whose acknowledgements wait, and the receiver of their results.
+  const devices = [0, 1, 2, 3].map((i) => {
+    const publishes = { topic: () => `slow/${i}`, body: () => 'b', qos: 2, retain: false, window: 1 } as const;
+    return new KillClient({ clientId: `d${i}`, version: 4, publishes: { ...publishes, everyMs: SLOW_MS + 50 * i } });
+  });
+  const reports = new KillClient({
+    clientId: 'reports',
+    version: 5,
+    subscriptions: [{ topicFilter: 'report/#', qos: 2 }],
+  });
   const results = async (count: number): Promise<void> => {
     for (let before = -1; reader.received.length < count && reader.received.length > before; ) {
       before = reader.received.length;
@@ -50,6 +61,9 @@ export async function workUnderKills(program: Program, workers: NngPeers, plan: 
     await gateway.start();
     reader.connect(gateway.port);
     await reader.until(() => reader.settled);
+    reports.connect(gateway.port);
+    await reports.until(() => reports.settled);
+    for (const device of devices) device.connect(gateway.port);
   };
   let published = 0;
   let killsAmidWork = 0;
@@ -63,6 +77,7 @@ export async function workUnderKills(program: Program, workers: NngPeers, plan: 
   };
   try {
     await start();
+    for (const device of devices) device.publish(true);
     const crew = [0, 1, 2].map(() => workers.run(url));
     const kills = plan.workerKills + plan.gatewayKills;
     for (let kill = 0, ofGateway = 0; kill < kills; kill++) {
@@ -76,7 +91,7 @@ export async function workUnderKills(program: Program, workers: NngPeers, plan: 
       if ((kill + 1) * plan.gatewayKills >= (ofGateway + 1) * kills) {
         ofGateway++;
         const killed = gateway.kill();
-        reader.cut();
+        for (const client of [reader, reports, ...devices]) client.cut();
         await killed;
         await start();
       } else {
@@ -90,12 +105,19 @@ export async function workUnderKills(program: Program, workers: NngPeers, plan: 
     await publish(plan.messages + 1);
     await results(plan.messages + 1);
     await reader.ping();
+    for (const device of devices) device.publish(false);
+    const sent = devices.reduce((sum, device) => sum + device.last, 0);
+    const patience = new Promise((resolve) => setTimeout(resolve, PATIENCE_MS).unref());
+    await Promise.race([reports.until(() => reports.received.length >= sent), patience]);
+    const reported = new Set(reports.received.map(({ from, n }) => `${from} ${n}`)).size;
     const numbers = reader.received.map(({ n }) => n).filter((n) => n <= plan.messages);
     const { size } = new Set(numbers);
     const { complaints } = reader;
-    return { results: size, missing: plan.messages - size, twice: numbers.length - size, killsAmidWork, complaints };
+    const missing = plan.messages - size + sent - reported;
+    const twice = numbers.length - size + reports.received.length - reported;
+    return { results: size, missing, twice, killsAmidWork, complaints };
   } finally {
-    reader.cut();
+    for (const client of [reader, reports, ...devices]) client.cut();
     await workers.clear();
     await gateway.remove();
   }

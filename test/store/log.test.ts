@@ -135,14 +135,14 @@ describe('the open log', () => {
   test.each([
     { who: 'waits', waitMs: 0, dueMs: 8 },
     { who: 'does not wait', waitMs: 250, dueMs: 250 },
-  ])('a message just sent for a publisher that $who is left out for half of its time', ({ waitMs, dueMs }) => {
+  ])('a message just sent for a publisher that $who is left out until it is due', ({ waitMs, dueMs }) => {
     const log = new OpenLog();
     sent(log, new Slot(1, 'c', 0), 1);
     barrier(log, null, waitMs);
     log.stamp(1000);
     expect(log.dueMs).toBe(1000 + dueMs);
-    expect(close(log, false, 999 + dueMs / 2).written).toEqual([]);
-    expect(close(log, false, 1000 + dueMs / 2).written).toEqual([1]);
+    expect(close(log, false, 999 + dueMs).written).toEqual([]);
+    expect(close(log, false, 1000 + dueMs).written).toEqual([1]);
   });
 
   test('the messages of a queue are written together or not at all', () => {

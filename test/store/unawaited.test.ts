@@ -1,7 +1,7 @@
-// Retained values of QoS 0, which nobody waits for: a steady stream of them shares one commit a second.
+// Retained values of QoS 0, which nobody waits for: they keep their order with other values.
 import { expect, onTestFinished, test } from 'vitest';
 import { FakeClock } from '../harness/clock.ts';
-import { crashCopy, message, settled, storePath, testJournal } from '../harness/journal.ts';
+import { crashCopy, message, storePath, testJournal } from '../harness/journal.ts';
 
 async function start() {
   const clock = new FakeClock();
@@ -19,17 +19,6 @@ async function stored(path: string): Promise<string[]> {
 }
 
 const value = (topic: string, text: string, qos: 0 | 1 = 0) => message(topic, text, { qos, retain: true });
-
-test('ten values a second make a commit each at first, then one a second', async () => {
-  const { journal, metrics, clock, path } = await start();
-  for (let n = 1; n <= 216; n++) {
-    journal.retainedPut(value(`t${n % 2}`, `${n}`));
-    clock.advance(100);
-    await settled(journal);
-  }
-  expect(metrics.value('tidegate_store_batches_total')).toBe(16 + 20);
-  expect(await stored(path)).toEqual(['t0 216', 't1 215']);
-});
 
 test('a waiting value does not overwrite a later acknowledged one or a deletion, and a stop writes it', async () => {
   const { journal, clock, path } = await start();

@@ -1,0 +1,111 @@
+// What operators see of wear, and the room that a drained store gives back.
+import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { dirname, join } from 'node:path';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import type { Fields } from '../../src/base/log.ts';
+import { flashUnder } from '../../src/cli/doctor/flash.ts';
+import { Wear } from '../../src/store/wear.ts';
+import { FakeClock } from '../harness/clock.ts';
+import { message, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
+
+describe('the rate', () => {
+  function writing() {
+    const clock = new FakeClock();
+    const warnings: (Fields | undefined)[] = [];
+    const wear = new Wear(clock, (_level, _id, fields) => warnings.push(fields));
+    let total = 5_000_000;
+    wear.written(total, 'key');
+    const write = (seconds: number, bytesASecond: number, atOnce = false): void => {
+      for (let i = 0; i < seconds; i++) {
+        clock.advance(1000);
+        wear.committing(atOnce);
+        total += bytesASecond;
+        wear.written(total, 'key');
+      }
+    };
+    return { clock, wear, warnings, write };
+  }
+
+  test('is that of the last ten minutes, without what the start wrote', () => {
+    const { clock, wear, warnings, write } = writing();
+    write(60, 100_000);
+    expect(wear.bytesADay).toBe(8.64e9);
+    write(610, 1000);
+    expect(wear.bytesADay).toBe(86.4e6);
+    clock.advance(610_000);
+    expect(wear.bytesADay).toBe(0);
+    expect(warnings).toEqual([]);
+  });
+
+  test.each([
+    { atOnce: false, change: 'key' },
+    { atOnce: true, change: 'persistence.sync' },
+  ])('causes one warning that names $change', ({ atOnce, change }) => {
+    const { warnings, write } = writing();
+    write(29, 1_000_000, atOnce);
+    expect(warnings).toEqual([]);
+    write(3600, 1_000_000, atOnce);
+    expect(warnings).toEqual([{ gbADay: 86, change }]);
+  });
+});
+
+describe('the device under a folder', () => {
+  function machine(mounts: string[], type: string): string {
+    const root = mkdtempSync(join(tmpdir(), 'flash-'));
+    onTestFinished(() => rmSync(root, { recursive: true }));
+    const put = (file: string, text: string): void => {
+      mkdirSync(dirname(join(root, file)), { recursive: true });
+      writeFileSync(join(root, file), text);
+    };
+    const link = (name: string, target: string): void => {
+      for (const folder of [dirname(name), target]) mkdirSync(join(root, folder), { recursive: true });
+      symlinkSync(join(root, target), join(root, name));
+    };
+    const card = 'sys/devices/mmc0/block/mmcblk0';
+    put(`${card}/device/type`, `${type}\n`);
+    link('sys/dev/block/179:2', `${card}/mmcblk0p2`);
+    link('sys/class/block/mmcblk0p2', `${card}/mmcblk0p2`);
+    link('sys/dev/block/8:1', 'sys/devices/ata1/block/sda/sda1');
+    link('sys/dev/block/254:0', 'sys/devices/virtual/block/dm-0');
+    link('sys/devices/virtual/block/dm-0/slaves/mmcblk0p2', `${card}/mmcblk0p2`);
+    mkdirSync(join(root, 'my data/store'), { recursive: true });
+    const lines = mounts.map((mount) => {
+      const [number, point, source] = mount.replace('DATA', `${root}/my\\040data`).split(' ');
+      return `20 1 ${number} / ${point} rw shared:1 - ext4 ${source} rw\n`;
+    });
+    put('proc/self/mountinfo', lines.join(''));
+    return root;
+  }
+
+  test.each([
+    ['the root on a card', ['179:2 / /dev/root'], 'SD', 'an SD card'],
+    ['the root on eMMC', ['179:2 / /dev/root'], 'MMC', 'eMMC'],
+    ['btrfs', ['0:30 / /dev/mmcblk0p2'], 'SD', 'an SD card'],
+    ['an encrypted partition', ['8:1 / /dev/sda1', '254:0 DATA /dev/mapper/data'], 'MMC', 'eMMC'],
+    ['a disk beside a card', ['179:2 / /dev/root', '8:1 DATA /dev/sda1'], 'SD', undefined],
+    ['memory above a card', ['179:2 / /dev/root', '0:40 DATA tmpfs'], 'SD', undefined],
+  ])('is found for %s', (_name, mounts, type, kind) => {
+    const root = machine(mounts, type);
+    expect(flashUnder(join(root, 'my data/store'), root)?.kind).toBe(kind);
+  });
+});
+
+test('a drained store gives its room back while commits go on', async () => {
+  const path = storePath();
+  const { journal } = testJournal(path);
+  onTestFinished(() => journal.close());
+  await journal.load();
+  journal.sessionPut(session('c'));
+  for (let n = 1; n <= 240; n++) journal.messageQueued('c', queued(n, message('t', Buffer.alloc(100_000))));
+  expect(await settled(journal)).toBe(0);
+  const bytes = (): number => statSync(path).size + statSync(`${path}-wal`).size;
+  expect(bytes()).toBeGreaterThan(24e6);
+  journal.messagesDone('c', 1, 240);
+  const afterCommit = async (): Promise<number> => {
+    journal.retainedPut(message('r', 'x', { retain: true, qos: 1 }));
+    await settled(journal);
+    return bytes();
+  };
+  await expect.poll(afterCommit, { interval: 100, timeout: 80_000 }).toBeLessThan(1e6);
+});
