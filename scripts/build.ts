@@ -40,8 +40,8 @@ function sourcesOf(folder: string): string[] {
 }
 
 /**
- * Bundle names: src/store/worker.ts becomes dist/worker.js, next to the chunk that starts it; other workers become
- * <folder>-worker.js.
+ * Bundle names: src/store/sqlite/worker.ts becomes dist/worker.js, next to the chunk that starts it; other workers
+ * become <folder>-worker.js.
  */
 function entryPoints(): Record<string, string> {
   const entries: Record<string, string> = {
@@ -52,7 +52,7 @@ function entryPoints(): Record<string, string> {
   for (const file of sourcesOf(path.join(root, 'src'))) {
     if (path.basename(file) !== 'worker.ts') continue;
     const folder = path.basename(path.dirname(file));
-    entries[folder === 'store' ? 'worker' : `${folder}-worker`] = file;
+    entries[folder === 'sqlite' ? 'worker' : `${folder}-worker`] = file;
   }
   return entries;
 }

@@ -24,7 +24,7 @@ export interface Clock {
   mono(): number;
   /**
    * Epoch milliseconds, read from the wall clock once and monotonic from then on; used for expiry. With a store it
-   * continues across restarts (store/time.ts) and may then be unrelated to the wall clock.
+   * continues across restarts (store/journal/time.ts) and may then be unrelated to the wall clock.
    */
   steady(): number;
   /** The machine's current boot. Reads files. */

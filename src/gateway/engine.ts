@@ -136,6 +136,6 @@ async function journalOf(config: Config, { clock, log, metrics, cluster }: Engin
   if (cluster !== undefined) return cluster.journal({ ...config.persistence, clock, log, metrics });
   if (config.persistence.url !== '')
     throw new GatewayError('CFG-INVALID', 'persistence.url needs `tidegate start`; an embedded gateway has no standby');
-  const { sqliteJournal } = await import('../store/sqlite.ts');
+  const { sqliteJournal } = await import('../store/sqlite/sqlite.ts');
   return sqliteJournal({ ...config.persistence, small: config.broker.profile === 'small', clock, log, metrics });
 }

@@ -3,6 +3,7 @@
 //
 // Map (made by `make docs`):
 //   arrival.ts           Converts an Arrival (how a client connected) to and from JSON
+//   cadence.ts           Decides from a publisher's timing how long its acknowledgements may wait
 //   client-id.ts         Client Identifiers that no client can have
 //   filter-receiver.ts   The receiver for one of several topic filters that may overlap
 //   message-property.ts  Validates message properties from REST, the library and hooks

@@ -1,6 +1,6 @@
 // The rows of `make bench` for wear: what devices that report every few seconds cost the disk, with default settings.
 // Receivers answer after a round trip of 60 ms. Bytes are those that the process sends to the block layer.
-//   npx tsx test/bench/wear.ts [SECONDS [WORD ...]]   only the rows that contain one of the words; exit 1 if one is short
+//   npx tsx test/bench/wear.ts [SECONDS [WORD ...]]   the rows with one of the words; exit 1 if one is short
 import { randomBytes } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import http from 'node:http';

@@ -13,9 +13,9 @@ import { Hold, Message, type Origin } from '../../src/mqtt/message.ts';
 import type { Qos } from '../../src/mqtt/packet.ts';
 import type { Properties } from '../../src/mqtt/property.ts';
 import { storedSize } from '../../src/mqtt/queued.ts';
-import type { SqliteOptions } from '../../src/store/options.ts';
-import { SESSION } from '../../src/store/records.ts';
-import { sqliteJournal } from '../../src/store/sqlite.ts';
+import { SESSION } from '../../src/store/format/records.ts';
+import type { SqliteOptions } from '../../src/store/journal/options.ts';
+import { sqliteJournal } from '../../src/store/sqlite/sqlite.ts';
 import type {
   Journal,
   QueuedState,
@@ -38,7 +38,7 @@ const BUNDLE = {
   write: false,
 } as const satisfies BuildOptions;
 
-const WRITER = resolve(import.meta.dirname, '../../src/store/worker.ts');
+const WRITER = resolve(import.meta.dirname, '../../src/store/sqlite/worker.ts');
 
 /**
  * Writes a bundle inside the project, so that it finds libsql. It is named by its content, so repeated builds share one

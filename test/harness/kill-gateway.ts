@@ -26,11 +26,12 @@ export async function gatewayProgram(root = ROOT): Promise<Program> {
   const folder = mkdtempSync(path.join(root, 'node_modules/.gateway-'));
   // Older trees have it elsewhere or not at all.
   const archive = ['addons/archive', 'archive'].map((at) => path.join(root, 'src', at, 'worker.ts')).find(existsSync);
+  const store = existsSync(path.join(root, 'src/store/sqlite')) ? 'src/store/sqlite' : 'src/store';
   const remove = (): void => rmSync(folder, { recursive: true, force: true });
   await build({
     entryPoints: {
       main: path.join(root, 'src/main.ts'),
-      worker: path.join(root, 'src/store/worker.ts'),
+      worker: path.join(root, store, 'worker.ts'),
       ...(archive ? { 'archive-worker': archive } : {}),
     },
     outdir: folder,

@@ -1,4 +1,4 @@
-// Writes an entry of an MQTT bridge's spool as store formats 2 and 4 have it; src/store/old-spool.ts reads them.
+// Writes an entry of an MQTT bridge's spool as store formats 2 and 4 have it; src/store/format/old-spool.ts reads them.
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import type { Message } from '../../src/mqtt/message.ts';
 

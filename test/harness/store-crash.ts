@@ -12,8 +12,8 @@ import { systemClock } from '../../src/base/clock.ts';
 import { Metrics } from '../../src/base/metrics.ts';
 import { Hold, Message } from '../../src/mqtt/message.ts';
 import { laneKey } from '../../src/mqtt/queued.ts';
-import { readyMade } from '../../src/store/convert.ts';
-import { sqliteJournal } from '../../src/store/sqlite.ts';
+import { readyMade } from '../../src/store/sqlite/convert.ts';
+import { sqliteJournal } from '../../src/store/sqlite/sqlite.ts';
 
 const [path, worker, roundText, linesFile] = process.argv.slice(2);
 const lines = openSync(linesFile, 'a');

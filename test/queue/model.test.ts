@@ -5,7 +5,7 @@ import { Metrics } from '../../src/base/metrics.ts';
 import { Hold } from '../../src/mqtt/message.ts';
 import { type Entry, limitsOf, newEnvelope, type Queue, type QueueLimits } from '../../src/queue/queue.ts';
 import type { QueueRegistry } from '../../src/queue/queues.ts';
-import { sqliteJournal } from '../../src/store/sqlite.ts';
+import { sqliteJournal } from '../../src/store/sqlite/sqlite.ts';
 import type { Journal } from '../../src/store/store.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { message } from '../harness/journal.ts';

@@ -5,7 +5,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { Hold, type Message } from '../../src/mqtt/message.ts';
 import { laneKey } from '../../src/mqtt/queued.ts';
 import { type Entry, limitsOf, newEnvelope, type Queue, type QueueLimits } from '../../src/queue/queue.ts';
-import type { SqliteOptions } from '../../src/store/options.ts';
+import type { SqliteOptions } from '../../src/store/journal/options.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { crashCopy, message, settled, storeClock, storePath, testJournal } from '../harness/journal.ts';
 import { testQueues } from '../harness/queues.ts';

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { appendFileSync, mkdirSync, rmSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import type { SqliteOptions } from '../../src/store/options.ts';
+import type { SqliteOptions } from '../../src/store/journal/options.ts';
 import type { Journal, StoreBackup } from '../../src/store/store.ts';
 import { loadWhole, message, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
 

@@ -4,11 +4,11 @@ import { dirname } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { encodePublish } from '../../src/mqtt/codec/publish.ts';
 import { laneKey, READY_MADE } from '../../src/mqtt/queued.ts';
-import { Applier } from '../../src/store/apply.ts';
-import { Converter } from '../../src/store/convert.ts';
-import { type Database, openDatabase, SQLITE_FULL } from '../../src/store/driver.ts';
-import type { SqliteOptions } from '../../src/store/options.ts';
-import { APPLICATION_ID, migrate, upgrades } from '../../src/store/schema.ts';
+import type { SqliteOptions } from '../../src/store/journal/options.ts';
+import { Applier } from '../../src/store/sqlite/apply.ts';
+import { Converter } from '../../src/store/sqlite/convert.ts';
+import { type Database, openDatabase, SQLITE_FULL } from '../../src/store/sqlite/driver.ts';
+import { APPLICATION_ID, migrate, upgrades } from '../../src/store/sqlite/schema.ts';
 import { crashCopy, faultyWriter, loadWhole, settled, storePath, testJournal, type Whole } from '../harness/journal.ts';
 
 const COUNT = 3000;

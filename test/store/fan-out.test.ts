@@ -4,10 +4,10 @@ import { dirname } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { systemClock } from '../../src/base/clock.ts';
 import { Hold } from '../../src/mqtt/message.ts';
-import { compact } from '../../src/store/compact.ts';
-import { SQLITE_IOERR } from '../../src/store/driver.ts';
-import { DONE, Event, QUEUED, SESSION_DELETE, Slot } from '../../src/store/event.ts';
-import type { SqliteOptions } from '../../src/store/options.ts';
+import { compact } from '../../src/store/journal/compact.ts';
+import { DONE, Event, QUEUED, SESSION_DELETE, Slot } from '../../src/store/journal/event.ts';
+import type { SqliteOptions } from '../../src/store/journal/options.ts';
+import { SQLITE_IOERR } from '../../src/store/sqlite/driver.ts';
 import {
   faultyWriter,
   loadWhole,

@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
-import { FORMAT_VERSION } from '../../src/store/schema.ts';
+import { FORMAT_VERSION } from '../../src/store/sqlite/schema.ts';
 import type { Journal } from '../../src/store/store.ts';
 import { loadWhole, message, ORIGIN, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
 

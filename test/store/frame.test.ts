@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Origin } from '../../src/mqtt/message.ts';
-import { FrameReader, FrameWriter, unpackOrigin } from '../../src/store/frame.ts';
+import { FrameReader, FrameWriter, unpackOrigin } from '../../src/store/format/frame.ts';
 import { message } from '../harness/journal.ts';
 
 const TEXT = fc.string({ unit: 'grapheme', maxLength: 200 });

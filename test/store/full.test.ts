@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { Hold } from '../../src/mqtt/message.ts';
-import { SQLITE_FULL, SQLITE_IOERR } from '../../src/store/driver.ts';
+import { SQLITE_FULL, SQLITE_IOERR } from '../../src/store/sqlite/driver.ts';
 import type { Journal } from '../../src/store/store.ts';
 import {
   crashCopy,

@@ -1,7 +1,8 @@
 // The open log of changes and its compaction: only the latest state of each row is written.
 import { describe, expect, test } from 'vitest';
 import { Hold } from '../../src/mqtt/message.ts';
-import { compact } from '../../src/store/compact.ts';
+import { FrameWriter } from '../../src/store/format/frame.ts';
+import { compact } from '../../src/store/journal/compact.ts';
 import {
   type Body,
   DONE,
@@ -19,9 +20,8 @@ import {
   STATE,
   SUBSCRIPTION_DELETE,
   SUBSCRIPTION_PUT,
-} from '../../src/store/event.ts';
-import { FrameWriter } from '../../src/store/frame.ts';
-import { Batch, OpenLog } from '../../src/store/log.ts';
+} from '../../src/store/journal/event.ts';
+import { Batch, OpenLog } from '../../src/store/journal/log.ts';
 import { message, queued, session, subscription } from '../harness/journal.ts';
 
 let serial = 0;

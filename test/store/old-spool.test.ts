@@ -1,7 +1,7 @@
 // The byte format of an MQTT bridge's spooled messages in earlier store formats.
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { decodeSpooled } from '../../src/store/old-spool.ts';
+import { decodeSpooled } from '../../src/store/format/old-spool.ts';
 import { encodeSpooled } from '../harness/old-spool.ts';
 
 test('a spooled message survives a round trip', () => {

@@ -14,8 +14,8 @@ import {
 import { dirname, resolve } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { GatewayError } from '../../src/base/errors.ts';
-import { openDatabase } from '../../src/store/driver.ts';
-import { FORMAT_VERSION } from '../../src/store/schema.ts';
+import { openDatabase } from '../../src/store/sqlite/driver.ts';
+import { FORMAT_VERSION } from '../../src/store/sqlite/schema.ts';
 import type { Journal } from '../../src/store/store.ts';
 import { crashCopy, loadWhole, message, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
 
@@ -178,7 +178,7 @@ describe('a database that must not be opened', () => {
     const path = storePath();
     await start(path);
     const script = `
-      const { openStore } = await import(${JSON.stringify(resolve(import.meta.dirname, '../../src/store/open.ts'))});
+      const { openStore } = await import(${JSON.stringify(resolve(import.meta.dirname, '../../src/store/sqlite/open.ts'))});
       try { openStore({ path: ${JSON.stringify(path)}, synchronous: 'full', checkpointBytes: 4e6 }); console.log('opened'); }
       catch (error) { console.log(error.message); }`;
     const child = spawnSync(process.execPath, ['--import', 'tsx', '--input-type=module', '-e', script], {

@@ -1,10 +1,10 @@
 // The tables of fields against the schema and against rows as they are on disk.
 import { expect, test } from 'vitest';
-import { openDatabase } from '../../src/store/driver.ts';
-import { FrameReader, FrameWriter } from '../../src/store/frame.ts';
-import { SESSION, SUBSCRIPTION, WILL } from '../../src/store/records.ts';
-import { migrate } from '../../src/store/schema.ts';
-import { TEXT_KINDS } from '../../src/store/values.ts';
+import { FrameReader, FrameWriter } from '../../src/store/format/frame.ts';
+import { SESSION, SUBSCRIPTION, WILL } from '../../src/store/format/records.ts';
+import { TEXT_KINDS } from '../../src/store/format/values.ts';
+import { openDatabase } from '../../src/store/sqlite/driver.ts';
+import { migrate } from '../../src/store/sqlite/schema.ts';
 import { subscription } from '../harness/journal.ts';
 
 test.each(Object.entries({ session: SESSION, subscription: SUBSCRIPTION, will: WILL }))(

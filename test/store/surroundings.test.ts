@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { openDatabase } from '../../src/store/driver.ts';
+import { openDatabase } from '../../src/store/sqlite/driver.ts';
 import { message, queued, session, settled, testJournal } from '../harness/journal.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'tidegate-unlimited-'));

@@ -2,7 +2,7 @@
 // disk failures are still handled.
 import { rmSync, writeFileSync } from 'node:fs';
 import { afterEach, describe, expect, test } from 'vitest';
-import { SQLITE_FULL } from '../../src/store/driver.ts';
+import { SQLITE_FULL } from '../../src/store/sqlite/driver.ts';
 import type { Journal } from '../../src/store/store.ts';
 import {
   crashCopy,

@@ -1,6 +1,6 @@
 // How a store estimates the gateway's downtime.
 import { expect, test } from 'vitest';
-import { LONGEST_REST_MS, type Noted, resumedMs } from '../../src/store/time.ts';
+import { LONGEST_REST_MS, type Noted, resumedMs } from '../../src/store/journal/time.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { Fields } from '../../src/base/log.ts';
 import { flashUnder } from '../../src/cli/doctor/flash.ts';
-import { Wear } from '../../src/store/wear.ts';
+import { Wear } from '../../src/store/journal/wear.ts';
 import { FakeClock } from '../harness/clock.ts';
 import { message, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
 

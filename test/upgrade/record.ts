@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import os from 'node:os';
 import path from 'node:path';
-import { FORMAT_VERSION } from '../../src/store/schema.ts';
+import { FORMAT_VERSION } from '../../src/store/sqlite/schema.ts';
 import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
 import { dataOf, play, saveData, sceneConf } from './scene.ts';
 
@@ -16,7 +16,7 @@ const tree = mkdtempSync(path.join(os.tmpdir(), 'version-'));
 const input = execFileSync('git', ['archive', commit, 'src', 'package.json'], { cwd: ROOT, maxBuffer: 1 << 28 });
 execFileSync('tar', ['x', '-C', tree], { input });
 symlinkSync(path.join(ROOT, 'node_modules'), path.join(tree, 'node_modules'));
-const format: number = (await import(path.join(tree, 'src/store/schema.ts'))).FORMAT_VERSION;
+const format: number = (await import(path.join(tree, 'src/store/sqlite/schema.ts'))).FORMAT_VERSION;
 const [earlier, present] = [await gatewayProgram(tree), await gatewayProgram()];
 const installed = { ...earlier };
 // Nothing listens on port 1: messages for the remote broker stay in the store.

@@ -2,7 +2,7 @@
 // The topic index is partitioned into blocks of consecutive messages. With many topics, a single index would rewrite a
 // 4 KB page per message; here a batch touches only the newest block. The table `block` holds each block's time range;
 // ranges overlap if the clock was set back.
-import type { Database, Row } from '../../store/driver.ts';
+import type { Database, Row } from '../../store/sqlite/driver.ts';
 import { bytesOf, textOf } from './columns.ts';
 
 /** The block of a row of `message`: 16,384 messages. SQLite uses the index only for exactly this expression. */

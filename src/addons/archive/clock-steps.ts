@@ -2,7 +2,7 @@
 // its last shutdown, and records before the network sets its clock. Used by worker.ts and file.ts, on the archive
 // thread. Times from a clock that was never set are moved by the step; after any other step forward, only the time that
 // has really passed counts towards `keep`.
-import type { Database } from '../../store/driver.ts';
+import type { Database } from '../../store/sqlite/driver.ts';
 import { BLOCK } from './blocks.ts';
 
 /** 2020: an earlier time comes from a clock that had not been set. */

@@ -3,7 +3,7 @@
 import { closeSync, existsSync, mkdirSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { roomIn } from '../../base/disk-room.ts';
-import { type Database, openDatabase, SQLITE_CORRUPT, SQLITE_NOTADB, SqliteError } from '../../store/driver.ts';
+import { type Database, openDatabase, SQLITE_CORRUPT, SQLITE_NOTADB, SqliteError } from '../../store/sqlite/driver.ts';
 import { BLOCK, countBlocks, NEWEST } from './blocks.ts';
 import { SET_CLOCK_MS } from './clock-steps.ts';
 import type { ArchiveLimits } from './protocol.ts';

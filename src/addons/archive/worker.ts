@@ -2,7 +2,7 @@
 // thread.ts with ThreadOptions; speaks protocol.ts. SQLite errors are returned to the caller; the thread keeps running.
 import { uptime } from 'node:os';
 import { parentPort, workerData } from 'node:worker_threads';
-import type { Database } from '../../store/driver.ts';
+import type { Database } from '../../store/sqlite/driver.ts';
 import { ClockSteps } from './clock-steps.ts';
 import { ArchiveRefused, Bounds, diskRoom, openArchive, reserveLog } from './file.ts';
 import { Past } from './past.ts';

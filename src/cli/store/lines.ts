@@ -7,13 +7,13 @@ import { NAMED_QUEUE } from '../../mqtt/client-id.ts';
 import { type Arrival, Message } from '../../mqtt/message.ts';
 import { PROPERTIES, type Properties, type PropertyType } from '../../mqtt/property.ts';
 import { laneKey, laneOfKey, storedSize } from '../../mqtt/queued.ts';
-import { readyMade } from '../../store/convert.ts';
-import type { RecordFields, RecordOf } from '../../store/layout.ts';
-import { decodeSpooled, isMarksSpool, marksSpoolOf, OLD_WINDOW, OldProgress } from '../../store/old-spool.ts';
-import { SESSION, SUBSCRIPTION, WILL } from '../../store/records.ts';
+import type { RecordFields, RecordOf } from '../../store/format/layout.ts';
+import { decodeSpooled, isMarksSpool, marksSpoolOf, OLD_WINDOW, OldProgress } from '../../store/format/old-spool.ts';
+import { SESSION, SUBSCRIPTION, WILL } from '../../store/format/records.ts';
+import type { StoredKind, ValueOfKind } from '../../store/format/values.ts';
+import { type Noted, resumedMs } from '../../store/journal/time.ts';
+import { readyMade } from '../../store/sqlite/convert.ts';
 import type { Journal, Restored, RestoredSession, StoredMessage } from '../../store/store.ts';
-import { type Noted, resumedMs } from '../../store/time.ts';
-import type { StoredKind, ValueOfKind } from '../../store/values.ts';
 
 /** In format 1, a `spool` line has only `bytes`, in its bridge's own layout, and there is no `queuedAt`. */
 const LINES_FORMAT = 2;

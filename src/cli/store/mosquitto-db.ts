@@ -14,8 +14,8 @@ import { Message } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { PUBLISH } from '../../mqtt/packet-type.ts';
 import { isTopicFilter, isTopicName, matches, parseShare } from '../../mqtt/topic.ts';
-import { readyMade } from '../../store/convert.ts';
-import { SESSION } from '../../store/records.ts';
+import { SESSION } from '../../store/format/records.ts';
+import { readyMade } from '../../store/sqlite/convert.ts';
 import type { RestoredSession, StoredMessage, StoredSession, StoredSubscription } from '../../store/store.ts';
 import type { StoreDump } from './lines.ts';
 

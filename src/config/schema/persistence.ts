@@ -1,5 +1,5 @@
 // The keys of persistence, with type, default and description. Data for schema.ts; to add a key, add a row here and its
-// code name to the options of store/sqlite.ts, then run `make docs`.
+// code name to the options of store/journal/options.ts, then run `make docs`.
 import { parsePostgresUrl } from '../../base/postgres-url.ts';
 import { maskUrl } from '../../base/url.ts';
 import { block } from './blocks.ts';

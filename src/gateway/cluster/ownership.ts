@@ -5,7 +5,7 @@ import { type Clock, sleep, type Timer } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
 import type { Loaded } from '../../config/config.ts';
-import type { SqliteOptions } from '../../store/options.ts';
+import type { SqliteOptions } from '../../store/journal/options.ts';
 import type { PostgresConnection } from '../../store/postgres/connection.ts';
 import { readFiles } from '../../store/postgres/contents.ts';
 import type { Lease, Tenure } from '../../store/postgres/lease.ts';

@@ -3,7 +3,7 @@
 import type { ClusterControl } from '../../admin/admin.ts';
 import type { Accounts } from '../../auth/accounts/accounts.ts';
 import type { Loaded } from '../../config/config.ts';
-import type { SqliteOptions } from '../../store/options.ts';
+import type { SqliteOptions } from '../../store/journal/options.ts';
 import type { Journal } from '../../store/store.ts';
 
 export interface ClusterRole extends ClusterControl {

@@ -1,11 +1,12 @@
 // The net effect of one batch on the tables of PostgreSQL, as the arguments of one call of `apply` (schema.ts). Made by
 // writer.ts for each batch. Does no I/O: the caller reads the blocks that ranges() names and passes them to settle().
-import type { BatchTarget, QueueTarget, SessionTable } from '../batch.ts';
-import { FINISHED, readVarints } from '../block.ts';
-import { BlockBuilder, type FramedEntry } from '../block-builder.ts';
-import type { Row, Value } from '../driver.ts';
-import { addChange, mark, type StateChange } from '../marks.ts';
-import { Placer } from '../placer.ts';
+
+import { FINISHED, readVarints } from '../format/block.ts';
+import { BlockBuilder, type FramedEntry } from '../format/block-builder.ts';
+import { addChange, mark, type StateChange } from '../format/marks.ts';
+import { Placer } from '../format/placer.ts';
+import type { BatchTarget, QueueTarget, SessionTable } from '../journal/batch.ts';
+import type { Row, Value } from '../sqlite/driver.ts';
 import { byteaArray } from './connection.ts';
 import type { BlockHead, HeadCache } from './head-cache.ts';
 import { packRow, RECORD_KINDS, type RecordKind, recordKey } from './records.ts';

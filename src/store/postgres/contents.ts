@@ -1,11 +1,11 @@
 // Reads a broker's data from PostgreSQL: everything but queued messages at a start, and pages of queues. Called by
 // writer.ts and by `tidegate store`. Changes nothing.
-import type { BlockPage, StoredBlock } from '../block.ts';
-import { readVarints } from '../block.ts';
-import { isIntact } from '../block-builder.ts';
-import type { Row, Value } from '../driver.ts';
-import { MESSAGE_COLUMNS, SESSION, SUBSCRIPTION, WILL } from '../records.ts';
-import { pack, Restorer, type Table } from '../restore.ts';
+import type { BlockPage, StoredBlock } from '../format/block.ts';
+import { readVarints } from '../format/block.ts';
+import { isIntact } from '../format/block-builder.ts';
+import { MESSAGE_COLUMNS, SESSION, SUBSCRIPTION, WILL } from '../format/records.ts';
+import type { Row, Value } from '../sqlite/driver.ts';
+import { pack, Restorer, type Table } from '../sqlite/restore.ts';
 import type { Extent } from './changes.ts';
 import type { PostgresConnection } from './connection.ts';
 import type { BlockHead } from './head-cache.ts';

@@ -1,7 +1,7 @@
 // The heads of the blocks that were written or read lately. With them, a batch that marks entries of these blocks takes
 // one round trip instead of two. Kept by writer.ts. Invariant: a head that is here equals its committed row.
-import { FrameReader } from '../frame.ts';
-import type { StateChange } from '../marks.ts';
+import { FrameReader } from '../format/frame.ts';
+import type { StateChange } from '../format/marks.ts';
 
 /** A row of `block` without its data. `count`, `bytes` and `sent` are those of its unfinished entries. */
 export interface BlockHead {

@@ -1,9 +1,9 @@
-// The rows of the table `record`: their kinds, keys and bytes, and how they become the packs that restore.ts reads.
-// A record's data is the values of its SQLite row, packed; values that were added later are read as null.
+// The rows of the table `record`: their kinds, keys and bytes, and how they become the packs that sqlite/restore.ts
+// reads. A record's data is the values of its SQLite row, packed; values that were added later are read as null.
 import { createHash } from 'node:crypto';
-import type { Row, Value } from '../driver.ts';
-import { FrameReader, FrameWriter } from '../frame.ts';
-import { packValue, unpackValue } from '../restore.ts';
+import { FrameReader, FrameWriter } from '../format/frame.ts';
+import type { Row, Value } from '../sqlite/driver.ts';
+import { packValue, unpackValue } from '../sqlite/restore.ts';
 
 /** Stored numbers. Those up to 4 end with their session (schema.ts). Retained messages and files have slot 0. */
 export const RECORD_KINDS = {

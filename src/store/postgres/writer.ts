@@ -1,5 +1,5 @@
-// The journal's writer for PostgreSQL: speaks protocol.ts like the SQLite thread, but runs in the main thread, since
-// the server does the work. Invariants:
+// The journal's writer for PostgreSQL: speaks journal/protocol.ts like the SQLite thread, but runs in the main thread,
+// since the server does the work. Invariants:
 //   1. Batches and reads are carried out one at a time, in order.
 //   2. A batch is one statement, conditional on the tenure and on the number of the batch before it.
 //   3. No answer is not a failure: a batch in doubt is sent again, unchanged, until it commits cleanly or the tenure
@@ -7,13 +7,12 @@
 import { sleep } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import type { Log } from '../../base/log.ts';
-import { readBatch } from '../batch.ts';
-import type { WriterLink } from '../link.ts';
-import type { StoreContents } from '../opening.ts';
-import type { SqliteOptions } from '../options.ts';
-import type { Space, ToWriter } from '../protocol.ts';
-import { DurableJournal } from '../sqlite.ts';
-import type { StoreWriter, ThreadUser } from '../thread.ts';
+import { readBatch } from '../journal/batch.ts';
+import { DurableJournal } from '../journal/journal.ts';
+import type { SqliteOptions } from '../journal/options.ts';
+import type { Space, ToWriter } from '../journal/protocol.ts';
+import type { StoreWriter, ThreadUser, WriterLink } from '../journal/writer.ts';
+import type { StoreContents } from '../sqlite/opening.ts';
 import { BatchChanges, type Extent } from './changes.ts';
 import { PostgresConnection, PostgresError, type PostgresOptions } from './connection.ts';
 import { READ_MS, readContents, readHeads, readPage } from './contents.ts';

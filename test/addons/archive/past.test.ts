@@ -10,7 +10,7 @@ import { Past } from '../../../src/addons/archive/past.ts';
 import type { Archive, Questions, Written } from '../../../src/addons/archive/protocol.ts';
 import { FigureSampler } from '../../../src/addons/archive/sampler.ts';
 import type { BrokerEvent } from '../../../src/broker/broker.ts';
-import type { Database } from '../../../src/store/driver.ts';
+import type { Database } from '../../../src/store/sqlite/driver.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
 const MINUTE_MS = 60_000;

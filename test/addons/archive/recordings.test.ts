@@ -10,7 +10,7 @@ import { Past } from '../../../src/addons/archive/past.ts';
 import type { RecordBatch } from '../../../src/addons/archive/protocol.ts';
 import { Recordings } from '../../../src/addons/archive/recordings.ts';
 import { matches } from '../../../src/mqtt/topic.ts';
-import { type Database, openDatabase } from '../../../src/store/driver.ts';
+import { type Database, openDatabase } from '../../../src/store/sqlite/driver.ts';
 
 interface Recorded {
   readonly time: number;

@@ -7,7 +7,7 @@ import { diskRoom, openArchive, reserveLog } from '../../../src/addons/archive/f
 import type { Written } from '../../../src/addons/archive/protocol.ts';
 import { ArchiveThread } from '../../../src/addons/archive/thread.ts';
 import { nullLog } from '../../../src/base/log.ts';
-import { openDatabase } from '../../../src/store/driver.ts';
+import { openDatabase } from '../../../src/store/sqlite/driver.ts';
 import { FakeClock } from '../../harness/clock.ts';
 
 const MAX_BYTES = 4 << 20;

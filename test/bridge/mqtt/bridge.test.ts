@@ -12,7 +12,7 @@ import { encodePacket } from '../../../src/mqtt/codec/packet.ts';
 import { encodePublish } from '../../../src/mqtt/codec/publish.ts';
 import type { Hold } from '../../../src/mqtt/message.ts';
 import { DISCONNECT, PINGREQ, PUBREL, SUBSCRIBE, UNSUBACK, UNSUBSCRIBE } from '../../../src/mqtt/packet-type.ts';
-import { SESSION } from '../../../src/store/records.ts';
+import { SESSION } from '../../../src/store/format/records.ts';
 import type { StoredSession } from '../../../src/store/store.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import {

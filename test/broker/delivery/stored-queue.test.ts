@@ -3,7 +3,7 @@ import { rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
 import { PUBCOMP, PUBREC, PUBREL } from '../../../src/mqtt/packet-type.ts';
-import { SQLITE_FULL } from '../../../src/store/driver.ts';
+import { SQLITE_FULL } from '../../../src/store/sqlite/driver.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { settled as committed, crashCopy, faultyWriter, storePath, testJournal } from '../../harness/journal.ts';
 import { openRoom, type Room, type RoomClient, type RoomLimits, settled } from '../room.ts';

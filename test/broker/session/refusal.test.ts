@@ -16,8 +16,8 @@ import {
   UNSUBACK,
   UNSUBSCRIBE,
 } from '../../../src/mqtt/packet-type.ts';
-import { SQLITE_FULL } from '../../../src/store/driver.ts';
-import type { SqliteOptions } from '../../../src/store/options.ts';
+import type { SqliteOptions } from '../../../src/store/journal/options.ts';
+import { SQLITE_FULL } from '../../../src/store/sqlite/driver.ts';
 import type { Journal } from '../../../src/store/store.ts';
 import { FakeClock } from '../../harness/clock.ts';
 import { crashCopy, faultyWriter, storePath, testJournal } from '../../harness/journal.ts';

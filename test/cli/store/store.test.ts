@@ -11,7 +11,7 @@ import { systemClock } from '../../../src/base/clock.ts';
 import { runCli } from '../../../src/cli/cli.ts';
 import { checkStore, exportStore, importStore } from '../../../src/cli/store/store.ts';
 import { laneKey } from '../../../src/mqtt/queued.ts';
-import { openDatabase } from '../../../src/store/driver.ts';
+import { openDatabase } from '../../../src/store/sqlite/driver.ts';
 import type { Journal } from '../../../src/store/store.ts';
 import { fakeIo, Sink } from '../../harness/io.ts';
 import {

@@ -1,0 +1,561 @@
+// Commits the open log to disk: decides when, sends batches to the writer, releases holds on commit, and retries on
+// failure. States: closed -> opening -> running <-> failing, and from either closing -> closed. Must not lose events: a
+// failed batch is reopened, in order, ahead of newer ones.
+//
+// Every commit wears flash memory by several pages, however little it holds. So with sync = ack a commit starts
+//   - at once for a hold whose source is waiting,
+//   - otherwise when a message or hold has waited for its delay, at most ack_delay,
+//   - for the steps of outgoing QoS 2, at once while they are rare, otherwise twice in ack_delay,
+//   - for changes that nobody waits for, at once while commits are rare, otherwise once in UNAWAITED_MS.
+// All changes so far share it.
+import type { Timer } from '../../base/clock.ts';
+import { GatewayError } from '../../base/errors.ts';
+import { type Log, limitLog } from '../../base/log.ts';
+import { TokenBucket } from '../../base/token-bucket.ts';
+import { Hold } from '../../mqtt/message.ts';
+import { QUOTA_EXCEEDED } from '../../mqtt/reason.ts';
+import type { BlockPage } from '../format/block.ts';
+import { FrameWriter } from '../format/frame.ts';
+import type { StoreContents } from '../sqlite/opening.ts';
+import type { StoreBackup } from '../store.ts';
+import { compact, isDeletion } from './compact.ts';
+import { type Event, GONE, release, STATE, sizeOf } from './event.ts';
+import { Batch, OpenLog } from './log.ts';
+import type { SqliteOptions } from './options.ts';
+import type { FromWriter, Space } from './protocol.ts';
+import { Reads } from './reads.ts';
+import { StoreStats } from './stats.ts';
+import type { Noted } from './time.ts';
+import { Wear } from './wear.ts';
+import type { MakeWriter, StoreWriter, WriterLink } from './writer.ts';
+
+/** Changes that nobody waits for are committed this often; after a quiet time, a few of them within SOON_MS. */
+const UNAWAITED_MS = 1000;
+const UNAWAITED_BURST = 16;
+const UNAWAITED_A_SECOND = 0.5;
+const SOON_MS = 4;
+/** Commits for QoS 2 steps that may follow each other at once: those of a few messages. */
+const STEPS_BURST = 6;
+/** This many changes are committed at once. While a batch is in flight, the next closes at this many events. */
+export const BATCH_EVENTS = 1000;
+/** Batches in flight: the second keeps the writer busy while the first is being confirmed. */
+const UNDERWAY = 2;
+/** sync = off: commits this often. */
+const OFF_MS = 1000;
+/** A batch closes early when this many bytes are pending. */
+const EARLY_BYTES = 8 * 1024 * 1024;
+/** With more uncommitted bytes than this, publishers of stored messages are paused. */
+const LAG_BYTES = 2 * EARLY_BYTES;
+/** With more uncommitted bytes than this, the store is behind and accepts no new messages. */
+const BEHIND_BYTES = 128 * 1024 * 1024;
+/** Exponential backoff after a failed write: initial and maximum delay. */
+const RETRY_FIRST_MS = 250;
+const RETRY_LAST_MS = 4000;
+/** A batch also records the time if the record is this old; only one of IDLE_NOTE_MS gets a commit of its own. */
+const NOTE_MS = 60_000;
+const IDLE_NOTE_MS = 600_000;
+/** Shutdown timeout, in case the writer hangs. */
+const CLOSE_MS = 15_000;
+
+export class Committer {
+  /** Read for every publish: kept up to date instead of computed. */
+  accepting = false;
+  pendingBytes = 0;
+  readonly log = new OpenLog();
+  readonly stats: StoreStats;
+  /** 0 unless acknowledgements wait for commits. */
+  readonly ackDelayMs: number;
+  private readonly options: SqliteOptions;
+  private readonly waits: boolean;
+  private readonly complain: Log;
+  private state: 'closed' | 'opening' | 'running' | 'failing' | 'closing' = 'closed';
+  private readonly thread: StoreWriter;
+  private readonly reads: Reads;
+  private readonly wear: Wear;
+  private serial = 0;
+  private readonly posted: Batch[] = [];
+  private immediate = false;
+  private timer: Timer | null = null;
+  private timerMs = Number.POSITIVE_INFINITY;
+  /** When the changes in the log that nobody waits for are due. */
+  private changesDueMs = Number.POSITIVE_INFINITY;
+  /** Every commit takes a token of both. */
+  private readonly unawaited: TokenBucket;
+  private readonly steps: TokenBucket;
+  private postedMs = 0;
+  private retryTimer: Timer | null = null;
+  private retryMs = RETRY_FIRST_MS;
+  private compactAt = 0;
+  private full = false;
+  private noteTimer: Timer | null = null;
+  private notedMs = 0;
+  /** Callers of whenDurable() that wait for writes to work again. */
+  private stalled: (() => void)[] = [];
+  /** Set while publishers are paused. */
+  private lagging: { readonly over: Promise<void>; readonly end: () => void } | null = null;
+  /** Everything is written. A queue that is still being handed over goes on from there at the next start. */
+  private sealed = false;
+  private drained: (() => void) | null = null;
+
+  constructor(options: SqliteOptions, makeWriter: MakeWriter) {
+    this.options = options;
+    this.waits = options.sync === 'ack';
+    this.ackDelayMs = this.waits ? (options.ackDelayMs ?? 0) : 0;
+    this.unawaited = new TokenBucket(UNAWAITED_A_SECOND, options.clock.mono(), UNAWAITED_BURST);
+    this.steps = new TokenBucket(2000 / Math.max(1, this.ackDelayMs), options.clock.mono(), STEPS_BURST);
+    this.wear = new Wear(options.clock, options.remote === true ? () => {} : options.log);
+    this.stats = new StoreStats(
+      options.metrics,
+      this.wear,
+      () => this.posted.length,
+      () => this.pendingBytes,
+      () => this.state === 'failing',
+    );
+    this.complain = limitLog(options.log, () => options.clock.mono(), 10_000);
+    this.thread = makeWriter(this.complain, {
+      message: (message) => this.message(message),
+      setAside: () => this.stats.damaged.value++,
+      refused: () => this.retryLater(),
+      died: () => this.takeBack(),
+    });
+    this.reads = new Reads(options.clock, () => this.thread.link);
+  }
+
+  // ---- start and stop
+
+  /** Opens and reads everything. Throws GatewayError STORE-OPEN. */
+  async load(): Promise<StoreContents> {
+    if (this.state !== 'closed') throw new GatewayError('GW-STATE', 'the store is open');
+    this.state = 'opening';
+    this.sealed = false;
+    const found = await this.thread.load().catch((error: unknown) => {
+      this.state = 'closed';
+      throw error;
+    });
+    // Start as accepting, so that only the abnormal state is logged.
+    this.accepting = true;
+    this.stats.ok.value = 1;
+    if (this.thread.link === null) {
+      // The file could not be created yet.
+      this.state = 'failing';
+      this.retryLater();
+    } else this.state = 'running';
+    this.judge();
+    this.notedMs = this.options.clock.mono();
+    this.noteTimer = this.options.clock.every(NOTE_MS, () => {
+      const note = this.noteAfter(IDLE_NOTE_MS);
+      if (note !== undefined) this.thread.link?.post({ kind: 'note', note });
+    });
+    return found;
+  }
+
+  /** Writes what is left and closes, within CLOSE_MS. */
+  async close(): Promise<void> {
+    if (this.state === 'closed' || this.state === 'closing') return;
+    if (this.state === 'opening') {
+      this.thread.abandon();
+      return;
+    }
+    const failing = this.state === 'failing';
+    this.state = 'closing';
+    this.accepting = false;
+    this.timer?.cancel();
+    this.retryTimer?.cancel();
+    this.noteTimer?.cancel();
+    this.reads.stop();
+    this.endLag();
+    const link = this.thread.link;
+    if (link !== null) {
+      const drained = new Promise<void>((resolve) => {
+        this.drained = resolve;
+      });
+      const deadline = this.options.clock.after(CLOSE_MS, () => this.drained?.());
+      if (failing) link.post({ kind: 'resume' });
+      this.drain(link);
+      await drained;
+      deadline.cancel();
+    }
+    const lost = this.log.reopen(this.posted);
+    this.posted.length = 0;
+    for (const hold of lost) hold.unstored(QUOTA_EXCEEDED);
+    if (this.log.length > 0) this.options.log('error', 'STO-LOST', { events: this.log.length });
+    await this.thread.stop();
+    this.state = 'closed';
+  }
+
+  /** While closing: sends all pending events, then asks the writer to close. */
+  private drain(link: WriterLink): void {
+    while (!this.log.empty && this.post(link, true, Infinity));
+    if (this.posted.length > 0) return;
+    this.sealed = true;
+    link.post({ kind: 'close', note: this.noted() });
+  }
+
+  private noted(): Noted {
+    const { clock } = this.options;
+    return { steadyMs: clock.steady(), wallMs: clock.now(), boot: clock.boot() };
+  }
+
+  /** The time to record, if the last record is this old. */
+  private noteAfter(ageMs: number): Noted | undefined {
+    const nowMs = this.options.clock.mono();
+    if (nowMs - this.notedMs < ageMs) return undefined;
+    this.notedMs = nowMs;
+    return this.noted();
+  }
+
+  // ---- batches
+
+  add(event: Event): void {
+    if (this.sealed) return;
+    this.log.add(event);
+    this.stats.told++;
+    this.planSoon();
+  }
+
+  /** Counts pending bytes and closes the batch early if there are many. */
+  pending(bytes: number): void {
+    this.pendingBytes += bytes;
+    if (this.pendingBytes > EARLY_BYTES) this.hurry();
+  }
+
+  /** Subtracts bytes that no longer need to be written. */
+  forget(bytes: number): void {
+    this.pendingBytes -= bytes;
+    if (this.lagging !== null) this.planSoon();
+  }
+
+  get writing(): boolean {
+    return this.state === 'running';
+  }
+
+  get freeBytes(): number {
+    return Math.max(0, this.stats.space.roomBytes - this.pendingBytes);
+  }
+
+  /** Reads committed blocks of a slot; null = one that has none. */
+  read(slot: number | null, from: number, maxBytes: number, then: (page: BlockPage) => void): void {
+    this.reads.add(slot, from, maxBytes, then);
+  }
+
+  /** Journal.backup(). */
+  async backup(): Promise<StoreBackup> {
+    const { link } = this.thread;
+    if (this.thread.backup === undefined) throw new Error("this store is backed up with its database's own tools");
+    if (link === null || this.state !== 'running') throw new Error('the store cannot write');
+    // What `sync = interval` has acknowledged belongs in the copy.
+    while (!this.log.empty && this.post(link, true, Infinity));
+    link.post({ kind: 'note', note: this.noted() });
+    return this.thread.backup(link);
+  }
+
+  /** Journal.barrier(). */
+  barrier(hold: Hold): void {
+    this.log.separate();
+    if (!this.takesHolds(hold)) return;
+    this.log.barrier(hold, this.waitOf(hold.delayMs), this.last);
+    this.planSoon();
+  }
+
+  /** Journal.gather(). */
+  gather(on: boolean): void {
+    this.log.gather(on);
+  }
+
+  /** Journal.barrierAll(). */
+  barrierAll(hold: Hold, waitMs = this.waitOf(hold.delayMs)): void {
+    if (!this.takesHolds(hold)) return;
+    this.log.everything(hold, waitMs, this.last);
+    this.planSoon();
+  }
+
+  /** Makes the hold of a message that was queued elsewhere wait for that copy, no longer than for the message. */
+  handOver({ hold, bornMs, waitMs }: Event): void {
+    if (hold === null) return;
+    const leftMs = bornMs < 0 ? waitMs : bornMs + waitMs - this.options.clock.mono();
+    this.barrierAll(hold, Math.max(0, Math.min(leftMs, this.waitOf(hold.delayMs))));
+  }
+
+  /** Journal.hurry(). */
+  hurry(): void {
+    if (this.log.empty) return;
+    this.log.hurry();
+    this.planSoon();
+  }
+
+  private waitOf(delayMs: number): number {
+    // While somebody waits, commits are frequent anyway, and it may be waiting for the steps of its messages too.
+    if (delayMs === 0) this.steps.take(-STEPS_BURST);
+    return Math.min(delayMs, this.ackDelayMs);
+  }
+
+  /** Journal.lag(). */
+  lag(): Promise<void> | null {
+    if (this.pendingBytes <= LAG_BYTES || this.state !== 'running') return null;
+    if (this.lagging === null) {
+      let end = (): void => {};
+      const over = new Promise<void>((resolve) => {
+        end = resolve;
+      });
+      this.lagging = { over, end };
+    }
+    return this.lagging.over;
+  }
+
+  private endLag(): void {
+    if (this.lagging === null || (this.pendingBytes > LAG_BYTES && this.state === 'running')) return;
+    this.lagging.end();
+    this.lagging = null;
+  }
+
+  /** Journal.whenDurable(). */
+  whenDurable(then: () => void, shared = false): void {
+    const hold = new Hold();
+    this.barrierAll(hold, shared && this.ackDelayMs > 0 ? this.steps.waitMs(this.options.clock.mono()) : 0);
+    hold.whenDone((reasonCode) => {
+      if (reasonCode === 0) then();
+      else this.stalled.push(then);
+    });
+  }
+
+  private takesHolds(hold: Hold): boolean {
+    if (!this.waits) return false;
+    if (this.state === 'running') return true;
+    hold.add();
+    hold.unstored(QUOTA_EXCEEDED);
+    return false;
+  }
+
+  /** The most recent batch, if still in flight. */
+  private get last(): Batch | null {
+    return this.posted.length > 0 ? this.posted[this.posted.length - 1] : null;
+  }
+
+  /** Plans after this turn of the event loop, once all of its input has been journaled. */
+  private planSoon(): void {
+    if (this.immediate) return;
+    this.immediate = true;
+    setImmediate(() => {
+      this.immediate = false;
+      // Not during the turn: all receivers of a message must get the same answer.
+      this.judge();
+      this.plan();
+    });
+  }
+
+  /** Closes the batch if it is due, or sets the timer. With the writer busy, its answer leads here again. */
+  private plan(): void {
+    const { log, thread, posted } = this;
+    if (this.state === 'failing' && log.length > this.compactAt) this.compactLog();
+    if (this.state !== 'running' || thread.link === null) return;
+    const nowMs = this.options.clock.mono();
+    let dueMs = this.dueMs(nowMs);
+    if (dueMs <= nowMs && !log.urgent) {
+      log.recount();
+      dueMs = this.dueMs(nowMs);
+    }
+    if (dueMs > nowMs) this.arm(dueMs, nowMs);
+    else if (posted.length === 0 || (posted.length < UNDERWAY && log.length >= BATCH_EVENTS)) {
+      this.wear.committing(log.urgent && this.ackDelayMs > 0);
+      this.post(thread.link, !this.waits, Infinity);
+      if (log.length > 0) this.planSoon();
+    }
+  }
+
+  private dueMs(nowMs: number): number {
+    const { log, options } = this;
+    log.stamp(nowMs);
+    if (log.urgent || (this.waits && log.changes >= BATCH_EVENTS)) return nowMs;
+    if (this.waits ? log.changes > 0 : log.length > 0) {
+      // Removals make room in a full store.
+      const soon = this.full || this.unawaited.available(nowMs) > 0;
+      const soonMs = Math.max(nowMs + SOON_MS, soon ? 0 : this.postedMs + UNAWAITED_MS);
+      const dueMs = this.waits ? soonMs : nowMs + (options.sync === 'interval' ? options.intervalMs : OFF_MS);
+      this.changesDueMs = Math.min(this.changesDueMs, dueMs);
+    }
+    if (!this.waits) return this.changesDueMs;
+    return log.awaited ? log.dueMs : Math.min(log.dueMs, this.changesDueMs);
+  }
+
+  private arm(dueMs: number, nowMs: number): void {
+    if (dueMs >= this.timerMs) return;
+    this.timer?.cancel();
+    this.timerMs = dueMs;
+    this.timer = this.options.clock.after(Math.ceil(dueMs - nowMs), () => {
+      this.timerMs = Number.POSITIVE_INFINITY;
+      this.planSoon();
+    });
+  }
+
+  /** Sends the events that are due. Returns false if there are none. */
+  private post(link: WriterLink, all: boolean, limit: number): boolean {
+    const batch = new Batch(++this.serial);
+    const frame = new FrameWriter(link.frame());
+    frame.nowMs = this.options.clock.steady();
+    batch.postedMs = this.options.clock.mono();
+    this.changesDueMs = Number.POSITIVE_INFINITY;
+    if (!this.log.take(frame, batch, all, limit)) {
+      // Everything was elided: move the holds to the batch in flight, or release them.
+      const { last } = this;
+      for (const hold of batch.holds) {
+        if (last === null) hold.done(0);
+        else last.holds.push(hold);
+      }
+      return false;
+    }
+    batch.emptiedLog = this.log.length === 0;
+    this.postedMs = batch.postedMs;
+    this.unawaited.tryTake(batch.postedMs);
+    this.steps.tryTake(batch.postedMs);
+    this.posted.push(batch);
+    this.stats.batch(batch.events.length, frame.at);
+    const note = this.noteAfter(NOTE_MS);
+    link.post({ kind: 'batch', serial: batch.serial, buffer: frame.buffer, bytes: frame.at, note });
+    return true;
+  }
+
+  // ---- what the writer answers
+
+  private message(message: FromWriter): void {
+    switch (message.kind) {
+      case 'opened':
+        this.options.log('info', 'STO-OPEN', { path: this.options.path, driver: message.driver });
+        if (message.migratedFrom !== undefined)
+          this.options.log('info', 'STO-MIGRATED', { path: this.options.path, format: message.migratedFrom });
+        if (this.state === 'failing') this.retry();
+        this.reads.repeat();
+        return;
+      case 'page':
+        this.reads.answered(message.serial, message.page);
+        return;
+      case 'unread':
+        this.complain('error', 'STO-FAILED', { reason: message.text });
+        this.reads.failed();
+        return;
+      case 'done':
+        this.stats.committed(message.applyMs, message.commitMs);
+        this.measured(message.space);
+        this.committed(message.serial);
+        return;
+      case 'failed':
+        this.failed(message.code, message.text);
+        return;
+      case 'space':
+        this.measured(message.space);
+        this.judge();
+        return;
+      case 'closed':
+        this.drained?.();
+    }
+  }
+
+  private measured(space: Space): void {
+    this.stats.space = space;
+    this.full = space.full;
+    const keys = { ack: 'persistence.ack_delay', interval: 'persistence.interval', off: 'persistence.path' };
+    this.wear.written(space.writtenBytes, keys[this.options.sync]);
+  }
+
+  private committed(serial: number): void {
+    const batch = this.posted[0];
+    if (batch === undefined || batch.serial !== serial) return;
+    this.posted.shift();
+    batch.underway = false;
+    this.stats.latency(this.options.clock.mono() - batch.postedMs);
+    for (const event of batch.events) {
+      event.place = GONE;
+      this.pendingBytes -= sizeOf(event);
+      // The event stays in its session's list for a while, so release its body now.
+      event.body = null;
+      if (event.kind === STATE && event.slot?.states.get(event.sequence) === event)
+        event.slot.states.delete(event.sequence);
+    }
+    if (this.state === 'failing') this.recovering(batch);
+    this.judge();
+    for (const event of batch.events) release(event);
+    for (const hold of batch.holds) hold.done(0);
+    if (this.state === 'closing' && this.thread.link !== null) this.drain(this.thread.link);
+    else {
+      // What is left of a large backlog does not wait for the interval.
+      if (this.pendingBytes > EARLY_BYTES) this.log.hurry();
+      this.plan();
+    }
+  }
+
+  // ---- when it cannot write
+
+  private failed(code: number, text: string): void {
+    if (this.posted.length === 0) return;
+    this.stats.failed.value++;
+    this.complain('error', 'STO-FAILED', { code, reason: text });
+    this.takeBack();
+  }
+
+  /** Reopens in-flight batches ahead of newer events and fails their holds. */
+  private takeBack(): void {
+    const holds = this.log.reopen(this.posted);
+    this.posted.length = 0;
+    if (this.state === 'closing') this.drained?.();
+    else {
+      this.state = 'failing';
+      this.compactLog();
+      this.retryLater();
+    }
+    this.judge();
+    for (const hold of holds) hold.unstored(QUOTA_EXCEEDED);
+  }
+
+  private compactLog(): void {
+    this.log.rearrange(compact);
+    this.pendingBytes = this.log.sum(sizeOf);
+    this.compactAt = Math.max(1000, this.log.length * 2);
+  }
+
+  private retryLater(): void {
+    this.retryTimer?.cancel();
+    this.retryTimer = this.options.clock.after(this.retryMs, () => this.retry());
+    this.retryMs = Math.min(RETRY_LAST_MS, this.retryMs * 2);
+  }
+
+  /** Retries: deletions first, to free space, then the rest in pieces. */
+  private retry(): void {
+    if (this.state !== 'failing' || this.posted.length > 0) return;
+    const link = this.thread.link;
+    if (link === null) {
+      this.thread.start(false);
+      return;
+    }
+    this.compactLog();
+    link.post({ kind: 'resume' });
+    const freeing = this.log.count(isDeletion);
+    if (!this.post(link, true, freeing > 0 ? freeing : BATCH_EVENTS)) this.recovered();
+  }
+
+  /** After a successful retry: sends the next piece or completes the recovery. */
+  private recovering(batch: Batch): void {
+    const link = this.thread.link;
+    if (link === null) return;
+    if (batch.emptiedLog || !this.post(link, true, BATCH_EVENTS)) this.recovered();
+  }
+
+  private recovered(): void {
+    this.state = 'running';
+    this.retryMs = RETRY_FIRST_MS;
+    this.judge();
+    this.planSoon();
+    for (const then of this.stalled.splice(0)) this.whenDurable(then);
+  }
+
+  /** Updates `accepting`. */
+  private judge(): void {
+    if (this.state === 'opening') return;
+    this.endLag();
+    const accepting = this.state === 'running' && !this.full && this.pendingBytes <= BEHIND_BYTES;
+    if (accepting === this.accepting) return;
+    this.accepting = accepting;
+    this.stats.ok.value = accepting ? 1 : 0;
+    if (this.state !== 'running') return;
+    if (accepting) this.options.log('info', 'STO-ROOM', {});
+    else this.complain('error', 'STO-FULL', { usedBytes: this.stats.usedBytes, maxBytes: this.options.maxSize });
+  }
+}

@@ -1,0 +1,107 @@
+// Compacts the open log while writes fail, keeping only the latest event per row. Pure except for the events' own
+// fields. Deletions move to the front, to free space for the rest.
+
+import type { Message } from '../../mqtt/message.ts';
+import type { StoredSubscription } from '../store.ts';
+import {
+  DONE,
+  DONE_RANGE,
+  type Event,
+  GONE,
+  INBOUND_DELETE,
+  INBOUND_PUT,
+  OPEN,
+  QUEUED,
+  RETAINED_DELETE,
+  RETAINED_PUT,
+  SESSION_DELETE,
+  STATE,
+  SUBSCRIPTION_DELETE,
+  SUBSCRIPTION_PUT,
+  WILL_DELETE,
+  WILL_PUT,
+} from './event.ts';
+
+/** The key of the row that an event affects. */
+function rowOf(event: Event): string {
+  const slot = event.slot === null ? 0 : event.slot.id;
+  switch (event.kind) {
+    case QUEUED:
+    case STATE:
+    case DONE:
+      return `q ${slot} ${event.sequence}`;
+    case INBOUND_PUT:
+    case INBOUND_DELETE:
+      return `i ${slot} ${event.sequence}`;
+    case SUBSCRIPTION_PUT:
+      return `u ${slot} ${(event.body as StoredSubscription).topicFilter}`;
+    case SUBSCRIPTION_DELETE:
+      return `u ${slot} ${event.body as string}`;
+    case RETAINED_PUT:
+      return `r ${(event.body as Message).topic}`;
+    case RETAINED_DELETE:
+      return `r ${event.body as string}`;
+    case WILL_PUT:
+    case WILL_DELETE:
+      return `w ${slot}`;
+    default:
+      return `${event.kind} ${slot} ${event.sequence}`;
+  }
+}
+
+/** Whether the event only frees space and may be committed first. A deleted will may just have been published. */
+export function isDeletion(event: Event): boolean {
+  if (event.handsOver) return false;
+  switch (event.kind) {
+    case DONE:
+    case DONE_RANGE:
+    case SESSION_DELETE:
+    case SUBSCRIPTION_DELETE:
+    case INBOUND_DELETE:
+    case RETAINED_DELETE:
+      return true;
+    default:
+      return false;
+  }
+}
+
+/** Returns the remaining events: deletions first, otherwise in their original order. O(events). */
+export function compact(events: readonly Event[]): Event[] {
+  const last = new Map<string, Event>();
+  const ended = new Set<number>();
+  const kept: Event[] = [];
+  for (let i = events.length - 1; i >= 0; i--) {
+    const event = events[i];
+    if (event.place !== OPEN) continue;
+    const slot = event.slot;
+    if (slot !== null && ended.has(slot.id)) {
+      event.place = GONE;
+      continue;
+    }
+    if (event.kind === SESSION_DELETE && slot !== null) {
+      ended.add(slot.id);
+      // A session that never reached the writer leaves nothing to delete.
+      if (!slot.written) {
+        event.place = GONE;
+        continue;
+      }
+    }
+    const row = rowOf(event);
+    const later = last.get(row);
+    if (later === undefined) {
+      last.set(row, event);
+      kept.push(event);
+    } else if (event.kind === QUEUED && later.kind === STATE) {
+      // Merge the later STATE event into the QUEUED event.
+      event.state = later.state;
+      event.packetId = later.packetId;
+      later.place = GONE;
+      slot?.states.delete(later.sequence);
+      last.set(row, event);
+      kept.push(event);
+    } else event.place = GONE;
+  }
+  kept.reverse();
+  const open = kept.filter((event) => event.place === OPEN);
+  return [...open.filter(isDeletion), ...open.filter((event) => !isDeletion(event))];
+}

@@ -1,0 +1,253 @@
+// Loads all of a store except its queued messages. Rows become packs in the writer thread, and packs a Restored in the
+// main thread. Writes only to delete expired and orphaned rows. A pack holds rows of one table: each value is a tag
+// byte (0 null, 1 number, 3 bytes) and f64, or u32 length + bytes.
+
+import { unpackArrival } from '../../mqtt/arrival.ts';
+import { unpackProperties } from '../../mqtt/codec/property.ts';
+import { type Arrival, Message, type Origin } from '../../mqtt/message.ts';
+import { FrameReader, FrameWriter, unpackOrigin } from '../format/frame.ts';
+import { MESSAGE_COLUMNS, SESSION, SUBSCRIPTION, WILL } from '../format/records.ts';
+import { bytes, KINDS, string, whole } from '../format/values.ts';
+import type {
+  QueueCursor,
+  Restored,
+  RestoredSession,
+  StoredSession,
+  StoredSubscription,
+  StoredWill,
+} from '../store.ts';
+import { type Applier, LOOSE_PUBLISHERS } from './apply.ts';
+import { type Database, type Row, safely, type Value } from './driver.ts';
+import { CURSORS } from './queue-tables.ts';
+
+/** In dependency order. */
+export const TABLES = ['session', 'subscription', 'inbound', 'will', 'queue', 'publisher', 'retained'] as const;
+export type Table = (typeof TABLES)[number];
+
+const SELECT: Record<Table, string> = {
+  session: `${SESSION.select} WHERE id > ? ORDER BY id LIMIT ?`,
+  subscription: `${SUBSCRIPTION.select} ORDER BY session, topic_filter`,
+  inbound: `SELECT ${safely(['session', 'packet_id'])} FROM inbound ORDER BY session, packet_id`,
+  will: `${WILL.select} ORDER BY session`,
+  queue: `${CURSORS} WHERE id > ? ORDER BY id LIMIT ?`,
+  publisher: `SELECT ${safely(['id', 'arrival'])} FROM publisher WHERE id > ? ORDER BY id LIMIT ?`,
+  retained:
+    `SELECT ${safely(['rowid', ...MESSAGE_COLUMNS, 'publisher'])} ` +
+    'FROM retained WHERE rowid > ? ORDER BY rowid LIMIT ?',
+};
+/** Tables with payloads are read in pages, so that a large store is not held in memory twice. */
+const STEPPED: ReadonlySet<Table> = new Set(['session', 'queue', 'publisher', 'retained']);
+const STEP = 2000;
+
+/** Deletes expired retained messages, orphaned rows and superseded sessions. Call within a transaction. */
+export function sweep(db: Database, applier: Applier, now: number): void {
+  db.exec('DELETE FROM session WHERE id NOT IN (SELECT max(id) FROM session GROUP BY client_id)');
+  for (const table of ['subscription', 'inbound', 'will']) {
+    db.exec(`DELETE FROM ${table} WHERE session NOT IN (SELECT id FROM session)`);
+  }
+  db.prepare('DELETE FROM retained WHERE expires_at > 0 AND expires_at <= ?', false).run([now]);
+  db.exec(LOOSE_PUBLISHERS);
+  applier.queues.sweep();
+}
+
+export function packValue(writer: FrameWriter, value: Value): void {
+  if (value === null) writer.u8(0);
+  else if (typeof value === 'number') {
+    writer.u8(1);
+    writer.f64(value);
+  } else {
+    writer.u8(3);
+    writer.blob(typeof value === 'string' ? Buffer.from(value) : value);
+  }
+}
+
+export function unpackValue(reader: FrameReader): Value {
+  switch (reader.u8()) {
+    case 1:
+      return reader.f64();
+    case 3:
+      return reader.blob();
+    default:
+      return null;
+  }
+}
+
+export interface Pack {
+  readonly table: Table;
+  readonly width: number;
+  readonly buffer: ArrayBuffer;
+  readonly bytes: number;
+}
+
+export function pack(table: Table, rows: readonly Row[]): Pack {
+  const writer = new FrameWriter();
+  for (const row of rows) for (const value of row) packValue(writer, value);
+  return { table, width: rows[0].length, buffer: writer.buffer, bytes: writer.at };
+}
+
+/** All rows, table by table in the order of TABLES. */
+export function* readPacks(db: Database, tables: readonly Table[] = TABLES): Iterable<Pack> {
+  for (const table of tables) {
+    const statement = db.prepare(SELECT[table], true);
+    if (!STEPPED.has(table)) {
+      const rows = statement.all([]);
+      for (let i = 0; i < rows.length; i += STEP) yield pack(table, rows.slice(i, i + STEP));
+      continue;
+    }
+    for (let last = 0; ; ) {
+      const rows = statement.all([last, STEP]);
+      if (rows.length === 0) break;
+      yield pack(table, rows);
+      last = rows[rows.length - 1][0] as number;
+    }
+  }
+}
+
+const NO_BYTES = Buffer.alloc(0);
+
+/** The MESSAGE_COLUMNS of a row from `at` on. The payload is copied. Throws RangeError if a value is damaged. */
+export function messageOf(row: Row, at: number, origin: Origin): Message {
+  const flags = whole(row[at + 2], 7);
+  const properties = bytes(row[at + 4]);
+  const payload = bytes(row[at + 1]);
+  return new Message(
+    string(row[at]),
+    payload === null ? NO_BYTES : Buffer.from(payload),
+    KINDS.upToTwo(flags & 3),
+    (flags & 4) !== 0,
+    properties === null ? null : unpackProperties(properties),
+    deadline(row[at + 3]),
+    origin,
+  );
+}
+
+/** Steady milliseconds, which may have a fraction. */
+function deadline(value: Value): number {
+  return whole(typeof value === 'number' ? Math.ceil(value) : value);
+}
+
+/** A session being assembled. */
+interface Draft {
+  readonly session: StoredSession;
+  readonly subscriptions: StoredSubscription[];
+  queue: QueueCursor | null;
+  readonly inbound: number[];
+  will: StoredWill | null;
+}
+
+/** Builds a Restored from packs given in the order of readPacks. */
+export class Restorer {
+  /** The slot of each session by client id, and of each other queue by key. */
+  readonly slots = new Map<string, number>();
+  private readonly drafts = new Map<number, Draft>();
+  private readonly queues = new Map<string, QueueCursor>();
+  private readonly retained: Message[] = [];
+  private readonly publishers = new Map<number, Arrival | null>();
+  /** The last retained message's origin, without and with its arrival. */
+  private bare: Origin | null = null;
+  private whole: Origin | null = null;
+  /** Most messages share the previous row's origin, which is then decoded once. */
+  private originBytes: Uint8Array = NO_BYTES;
+  private origin: Origin = unpackOrigin(null);
+  /** Rows skipped because of invalid values: damage that SQLite's own check misses. */
+  skipped = 0;
+  /** Includes skipped sessions: a new session with such an id would inherit their rows. */
+  highestSlot = 0;
+
+  add(pack: Pack): void {
+    const reader = new FrameReader(pack.buffer, pack.bytes);
+    const row: Row = Array(pack.width).fill(null);
+    while (reader.more) {
+      for (let i = 0; i < row.length; i++) row[i] = unpackValue(reader);
+      try {
+        this.row(pack.table, row);
+      } catch (error) {
+        if (!(error instanceof RangeError)) throw error;
+        this.skipped++;
+      }
+    }
+  }
+
+  finish(): Restored {
+    const sessions: readonly RestoredSession[] = [...this.drafts.values()];
+    return { sessions, retained: this.retained, queues: this.queues };
+  }
+
+  private row(table: Table, row: Row): void {
+    switch (table) {
+      case 'session':
+        this.session(row);
+        return;
+      case 'subscription': {
+        const { asked, ...subscription } = SUBSCRIPTION.restore(row);
+        this.draft(row).subscriptions.push(asked === null ? subscription : { ...subscription, asked });
+        return;
+      }
+      case 'inbound':
+        this.draft(row).inbound.push(whole(row[1], 0xffff));
+        return;
+      case 'will':
+        this.draft(row).will = { ...WILL.restore(row), message: this.message(row, WILL.columns.indexOf('topic')) };
+        return;
+      case 'queue':
+        this.queue(row);
+        return;
+      case 'publisher':
+        this.publishers.set(whole(row[0]), unpackArrival(string(row[1])));
+        return;
+      case 'retained':
+        this.retained.push(this.published(row));
+    }
+  }
+
+  /** The session referenced by column 0. */
+  private draft(row: Row): Draft {
+    const draft = this.drafts.get(whole(row[0]));
+    if (draft === undefined) throw new RangeError('no such session');
+    return draft;
+  }
+
+  private session(row: Row): void {
+    const id = whole(row[0], 0xffff_ffff);
+    this.highestSlot = Math.max(this.highestSlot, id);
+    const session = SESSION.restore(row);
+    this.slots.set(session.clientId, id);
+    this.drafts.set(id, { session, subscriptions: [], queue: null, inbound: [], will: null });
+  }
+
+  /** A retained message with its publisher's arrival. Consecutive ones from a publisher share an origin. */
+  private published(row: Row): Message {
+    const message = this.message(row, 1);
+    const arrival = row[7] === null ? null : (this.publishers.get(whole(row[7])) ?? null);
+    if (arrival === null) return message;
+    const { topic, payload, qos, retain, properties, expiresAt, origin } = message;
+    if (this.bare !== origin || this.whole?.arrival !== arrival) {
+      this.bare = origin;
+      this.whole = { ...origin, arrival };
+    }
+    return new Message(topic, payload, qos, retain, properties, expiresAt, this.whole);
+  }
+
+  private message(row: Row, at: number): Message {
+    const origin = bytes(row[at + 5]) ?? NO_BYTES;
+    if (Buffer.compare(origin, this.originBytes) !== 0) {
+      this.originBytes = origin;
+      this.origin = unpackOrigin(origin);
+    }
+    return messageOf(row, at, this.origin);
+  }
+
+  private queue(row: Row): void {
+    const slot = whole(row[1], 0xffff_ffff);
+    this.highestSlot = Math.max(this.highestSlot, slot);
+    const [top, count, size, sent, oldestAt] = row.slice(3).map((value) => Math.max(0, Number(value) || 0));
+    const cursor = { nextSequence: whole(top) + 1, count, bytes: size, sent, oldestAt };
+    // It has no block.
+    if (row[7] === null) return;
+    if (row[2] === null) this.draft([slot]).queue = cursor;
+    else {
+      this.slots.set(string(row[2]), slot);
+      this.queues.set(string(row[2]), cursor);
+    }
+  }
+}
