@@ -26,7 +26,8 @@ function configuration({ limits, anyOwner }: Settings, access: Access, folder: s
   return JSON.stringify({
     listeners: { tcp: { main: { bind }, side: { bind, acl_file: file('side.acl') }, outer } },
     mqtt: { sys_interval: 0, max_mqueue_len: 0, ...limits },
-    persistence: { path: file('store.db') },
+    // Short, so that all that it delays still happens before the player finds the broker quiet.
+    persistence: { path: file('store.db'), ack_delay: '4ms' },
     auth: {
       ...anonymous,
       password_file: file('main.passwd'),

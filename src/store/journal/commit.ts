@@ -6,7 +6,8 @@
 //   - at once for a hold whose source is waiting,
 //   - otherwise when a message or hold has waited for its delay, at most ack_delay,
 //   - for the steps of outgoing QoS 2, at once while they are rare, otherwise twice in ack_delay,
-//   - for changes that nobody waits for, at once while commits are rare, otherwise once in UNAWAITED_MS.
+//   - for changes that nobody waits for, at once while commits are rare, otherwise twice ack_delay after the last,
+//     by when a message would have brought one; for retained values of QoS 0 alone, VALUES_MS after it.
 // All changes so far share it.
 import type { Timer } from '../../base/clock.ts';
 import { GatewayError } from '../../base/errors.ts';
@@ -29,8 +30,8 @@ import type { Noted } from './time.ts';
 import { Wear } from './wear.ts';
 import type { MakeWriter, StoreWriter, WriterLink } from './writer.ts';
 
-/** Changes that nobody waits for are committed this often; after a quiet time, a few of them within SOON_MS. */
-const UNAWAITED_MS = 1000;
+const VALUES_MS = 1000;
+/** Commits are rare up to this burst and rate; changes that nobody waits for then get one within SOON_MS. */
 const UNAWAITED_BURST = 16;
 const UNAWAITED_A_SECOND = 0.5;
 const SOON_MS = 4;
@@ -365,11 +366,12 @@ export class Committer {
   private dueMs(nowMs: number): number {
     const { log, options } = this;
     log.stamp(nowMs);
-    if (log.urgent || (this.waits && log.changes >= BATCH_EVENTS)) return nowMs;
+    if (log.urgent || (this.waits && log.changes - log.values >= BATCH_EVENTS)) return nowMs;
     if (this.waits ? log.changes > 0 : log.length > 0) {
       // Removals make room in a full store.
       const soon = this.full || this.unawaited.available(nowMs) > 0;
-      const soonMs = Math.max(nowMs + SOON_MS, soon ? 0 : this.postedMs + UNAWAITED_MS);
+      const laterMs = this.postedMs + (log.changes > log.values ? 2 * this.ackDelayMs : VALUES_MS);
+      const soonMs = Math.max(nowMs + SOON_MS, soon ? 0 : laterMs);
       const dueMs = this.waits ? soonMs : nowMs + (options.sync === 'interval' ? options.intervalMs : OFF_MS);
       this.changesDueMs = Math.min(this.changesDueMs, dueMs);
     }

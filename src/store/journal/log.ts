@@ -49,6 +49,8 @@ export class OpenLog {
   urgent = false;
   /** Events other than messages, which have no time of their own. */
   changes = 0;
+  /** Those of them that are retained values of QoS 0. */
+  values = 0;
   /** When the first message is due. Too early once that has been elided; see recount(). */
   private messagesDueMs = NEVER;
   /** When the first of `holds` is due, and the shortest wait of those that stamp() has not seen. */
@@ -103,6 +105,7 @@ export class OpenLog {
     this.fresh++;
     if (event.kind !== QUEUED) this.changes++;
     if (!event.unawaited) this.told++;
+    else if (event.kind === RETAINED_PUT) this.values++;
     if (event.handsOver || event.kind === INBOUND_PUT) this.pinned = true;
     // Once this id is stored, a resent PUBLISH counts as a duplicate, so its message must not be written later.
     if (event.kind === INBOUND_PUT) this.join();
@@ -271,6 +274,7 @@ export class OpenLog {
     this.events = rest;
     this.grouped = grouped;
     this.changes = changes;
+    this.values = 0;
     this.recount();
     this.separate();
     // What did not fit follows at once.
