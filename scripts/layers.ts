@@ -90,6 +90,9 @@ function isPage(file: string): boolean {
   return file.startsWith('console/web/');
 }
 
+/** Code that the pages share with the gateway. It imports only types. */
+const FOR_PAGES = ['admin/client.ts', 'base/csv.ts'];
+
 const TYPE_DECLARATIONS = ['ClassDeclaration', 'TSInterfaceDeclaration', 'TSTypeAliasDeclaration'];
 
 export interface Violation {
@@ -174,7 +177,8 @@ class Check {
   /** Keeps the gateway's code out of the page bundle. */
   private pageImports(module: Module): void {
     for (const { target, at, typeOnly } of module.imports)
-      if (!typeOnly && !isPage(target)) this.add(module, at, `uses code of ${target}; pages may use its types only`);
+      if (!typeOnly && !isPage(target) && !FOR_PAGES.includes(target))
+        this.add(module, at, `uses code of ${target}; pages may use its types only`);
   }
 
   private layers(module: Module): void {

@@ -5,13 +5,16 @@ import { anchorOf } from '../site/markdown.ts';
 import { withGateway } from './sample-gateway.ts';
 import { cell, table } from './table.ts';
 
-/** The part of JSON Schema that admin/openapi/shape.ts and gateway/key-schema.ts use. */
+/** The part of JSON Schema that admin/openapi/json-schema.ts and gateway/key-schema.ts use. */
 interface Schema {
   readonly $ref?: string;
   readonly type?: string | readonly string[];
   readonly const?: unknown;
   readonly enum?: readonly unknown[];
   readonly description?: string;
+  readonly minimum?: number;
+  readonly maximum?: number;
+  readonly default?: unknown;
   readonly items?: Schema;
   readonly properties?: Readonly<Record<string, Schema>>;
   readonly required?: readonly string[];
@@ -34,7 +37,7 @@ interface Operation {
 interface OpenApi {
   readonly paths: Readonly<Record<string, Readonly<Record<string, Operation>>>>;
   readonly components: { readonly schemas: Readonly<Record<string, Schema>> };
-  readonly 'x-codes': readonly { code: number; status: number; text: string }[];
+  readonly 'x-codes': readonly { name: string; code: number; status: number; text: string }[];
 }
 
 const link = (heading: string): string => `[${heading}](#${anchorOf(heading)})`;
@@ -71,6 +74,13 @@ function oneType(type: string, schema: Schema): string {
   return typeof schema.additionalProperties === 'object' ? `map of ${typeOf(schema.additionalProperties)}` : type;
 }
 
+/** The type of a parameter with its bounds and default. Descending orders are left to its description. */
+function rangeOf(schema: Schema): string {
+  const type = typeOf({ ...schema, enum: schema.enum?.filter((value) => !String(value).startsWith('-')) });
+  const bounds = schema.minimum === undefined ? '' : `, ${schema.minimum} to ${schema.maximum}`;
+  return `${type}${bounds}${schema.default ? `, default \`${schema.default}\`` : ''}`;
+}
+
 function bodyOf({ content }: Body): string {
   return Object.entries(content)
     .map(([type, { schema }]) => (type === 'application/json' ? typeOf(schema) : `\`${type}\``))
@@ -84,7 +94,7 @@ function callSection(call: string, operation: Operation): string {
   return [
     `### ${call}\n${cell(summary)}\n`,
     `- Role: ${operation['x-role'] ?? 'none, no login required'}`,
-    ...query.map((one) => `- Query \`${one.name}\` (${typeOf(one.schema)}): ${cell(one.description ?? '')}`),
+    ...query.map((one) => `- Query \`${one.name}\` (${rangeOf(one.schema)}): ${cell(one.description ?? '')}`),
     ...(body === undefined ? [] : [`- Body${body.required === true ? '' : ' (optional)'}: ${bodyOf(body)}`]),
     ...statuses
       .filter((status) => Number(status) < 400)
@@ -125,10 +135,10 @@ export async function restMarkdown(): Promise<string> {
     ...calls,
     '## Types',
     ...Object.entries(api.components.schemas).map(([name, schema]) => typeSection(name, schema)),
-    `## Error codes\nThe field \`code\` of an ${link('Error')}.`,
+    `## Error codes\nThe fields \`code\` and \`error\` of an ${link('Error')}.`,
     table(
-      ['code', 'HTTP status', 'meaning'],
-      api['x-codes'].map(({ code, status, text }) => [String(code), String(status), cell(text)]),
+      ['code', 'HTTP status', 'error', 'meaning'],
+      api['x-codes'].map(({ name, code, status, text }) => [String(code), String(status), `\`${name}\``, cell(text)]),
     ),
   ].join('\n\n')}\n`;
 }

@@ -5,7 +5,9 @@
 //
 // Map (made by `make docs`):
 //   bridge-control.ts  Run-time bridge control for REST and console: views, documents, trials, connection tests
+//   client.ts          The typed client of the REST API, without a transport: `ctl` adds node:http
 //   document.ts        JSON documents of the REST API, and the result of applying one
+//   event-feed.ts      Live gateway events for the console and `ctl top`, as server-sent events
 //   past-control.ts    History as REST and console query it: figures, events, recorded messages, replay
 //   queue-control.ts   Queues as REST and console see and operate them
 // access/
@@ -26,17 +28,17 @@
 //   configuration.ts    REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading
 //   delayed.ts          REST: listing and cancelling delayed messages ($delayed/<seconds>/<topic>)
 //   download.ts         Streams large results as JSON Lines or CSV downloads, page by page with back-pressure
-//   drops.ts            REST: why messages were dropped: the count of each reason, and the latest cases
-//   events.ts           Live gateway events for the console and `ctl top`, as server-sent events
+//   drops.ts            REST: why messages were dropped: the count of each reason, the latest cases, and the books
+//   events.ts           REST: live gateway events, as server-sent events
 //   follow.ts           REST: the paths of live messages, as server-sent events
 //   health.ts           /healthz and /readyz: liveness and readiness
 //   history.ts          REST: metric history and past events
 //   inspect.ts          REST calls for operators, beyond NanoMQ's: permissions, store, certificates, log, audit
 //   keeping.ts          The query of a change
-//   messages.ts         Streams published messages to the console's message page as server-sent events
+//   messages.ts         REST: published messages as server-sent events
 //   mqtt-bridges.ts     REST: bridges to remote brokers: /mqtt/bridges as for NNG bridges
 //   nng-bridges.ts      REST: NNG bridges at run time (bridges.ts), by type, and rule dry runs
-//   paging.ts           Pagination: parses `page` and `limit`, and scans long lists without blocking the event loop
+//   paging.ts           Pagination: `page`, `limit`
 //   probe.ts            REST: tests a bridge's connection, before or after it is added
 //   proxy.ts            REST: the proxy's upstream pools, and taking a server out of its pool for maintenance
 //   publish.ts          REST: POST /mqtt/publish and /mqtt/publish_batch, with NanoMQ's fields
@@ -45,7 +47,7 @@
 //   recordings.ts       REST: querying, downsampling and exporting recorded messages
 //   replays.ts          REST: publishing recorded messages again: start, list and stop replays
 //   retained.ts         REST: retained messages: list, read, clear
-//   routes.ts           The single list of all HTTP routes
+//   routes.ts           The single list of all operations
 //   rules.ts            REST: rules at run time: list, put, remove, and test on a sample or on live messages
 //   security.ts         REST: the authentication and authorization sources of each listener
 //   session.ts          REST: console login and logout
@@ -57,16 +59,18 @@
 //   topics.ts           REST: per-topic traffic and rates
 //   users.ts            REST: listing, adding, changing and removing console and API users
 // http/
-//   answer.ts          Handler results and error codes
+//   answer.ts          Responses and error ids
 //   app.ts             The HTTP request pipeline: target, route, caller, query, body, handler, headers
 //   body.ts            Request bodies: bounded reading, JSON parsing, and time-limited draining of refused ones
 //   control-socket.ts  The control socket: the REST API over a Unix socket, for a local `tidegate ctl`
+//   event-stream.ts    A stream of server-sent events
 //   held-body.ts       Accounts for a request body's memory, from its first chunk to the response
 //   listening.ts       A bound node:http or node:https server: common limits, binding and shutdown
 //   open-streams.ts    Ends long-lived responses (event streams) whose reader is no longer authorized
 //   pages.ts           The built console (dist/web) and documentation (dist/docs) as a PageSource
 //   pipelining.ts      Pipelined HTTP requests (RFC 9112 section 9.3.2)
-//   route.ts           A route: method, path, required role, shapes of request and response, and handler
+//   route.ts           The declaration of an operation: role, parameters, body, response and error ids
+//   schema.ts          The valibot schemas that operations are declared with, and the check of a request against them
 //   server.ts          The HTTP server of `http_server`: REST API, events, console pages
 //   slots.ts           Concurrency slots for HTTP requests
 //   target.ts          Validates the request target before routing
@@ -76,8 +80,8 @@
 //   prometheus.ts  The registry of base/metrics.ts as Prometheus text
 //   server.ts      The `metrics` server: one Prometheus page on its own address, using plain node:http
 // openapi/
-//   openapi.ts  The OpenAPI 3.1 description, generated from the route list so that the two always agree
-//   shape.ts    Builders for REST body shapes: each yields a JSON Schema and the matching TypeScript type
+//   json-schema.ts  Converts valibot schemas to JSON Schema 2020-12, as OpenAPI 3.1 uses it
+//   openapi.ts      The OpenAPI 3.1 description, generated from the declarations of the operations
 
 import type { RuleSample, RuleStatus, RuleTrial } from '../addons/rules/rules.ts';
 import type { SparkplugAccess } from '../addons/sparkplug/sparkplug.ts';

@@ -10,6 +10,7 @@
 //   ciphers.ts         Default cipher suites of the gateway's servers
 //   clock.ts           An injectable clock, so that tests control time
 //   coalescer.ts       broker.coalesce: pauses the event loop between rounds of reads
+//   csv.ts             Writes CSV (RFC 4180) that a spreadsheet opens without running any of its text as a formula
 //   disk-room.ts       The room on the file system of a folder
 //   drops.ts           The one table of reasons why a message was not delivered, and the one call that reports it
 //   errors.ts          The table of errors: stable code, exit code and message

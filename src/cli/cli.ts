@@ -49,7 +49,7 @@
 //   top.ts           `tidegate ctl top`: live counters from the gateway's event stream
 //   topics.ts        `tidegate ctl topics` and the busiest topics in `ctl top`: per-topic rates and totals
 //   user.ts          `tidegate ctl users` and `ctl user`: console and REST API users and their roles
-//   work.ts          Helpers shared by the `tidegate ctl` subcommands: queries, paging, rows and output
+//   work.ts          Helpers shared by the `tidegate ctl` subcommands: paging, documents, changes and output
 // doctor/
 //   database.ts  `tidegate doctor` for persistence.url: whether PostgreSQL answers
 //   doctor.ts    `tidegate doctor [-c FILE]`: checks that this machine can run a configuration

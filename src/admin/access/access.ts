@@ -65,6 +65,9 @@ export function isOpen(settings: HttpSettings): boolean {
 
 const PEPPER_BYTES = 32;
 
+/** Why a caller is turned away. */
+type Refusal = Answer<'anonymous' | 'credentials' | 'token' | 'origin' | 'tooMany'>;
+
 export class WebAccess {
   readonly sessions: LoginSessions;
   readonly tokens: TokenChecker;
@@ -109,7 +112,7 @@ export class WebAccess {
   }
 
   /** The caller of a request, or the refusal. `changes`: the request is a write. */
-  async admit(asking: RequestHead, needed: Role, changes: boolean): Promise<Caller | Answer> {
+  async admit(asking: RequestHead, needed: Role, changes: boolean): Promise<Caller | Refusal> {
     if (changes && foreign(asking)) return fail('origin');
     const caller = await this.identify(asking, changes);
     if ('status' in caller) return caller;
@@ -117,12 +120,12 @@ export class WebAccess {
   }
 
   /** For writes that need no credentials (login); refuses cross-origin requests. */
-  admitPublic(asking: RequestHead): Caller | Answer {
+  admitPublic(asking: RequestHead): Caller | Refusal {
     return foreign(asking) ? fail('origin') : { username: '', role: 'viewer', via: 'open' };
   }
 
   /** The user of these credentials, or why they are refused. Used by Basic and by the login page. */
-  async checkPassword(asking: RequestHead, username: string, password: string): Promise<WebUser | Answer> {
+  async checkPassword(asking: RequestHead, username: string, password: string): Promise<WebUser | Refusal> {
     const waitSeconds = this.limiter.waitSeconds(asking.remote);
     if (waitSeconds > 0) return this.locked(waitSeconds);
     if (this.settings().authType === 'jwt') return this.refused(asking, 'credentials', 'scheme');
@@ -176,7 +179,7 @@ export class WebAccess {
     return token === null ? null : (this.sessions.find(token)?.csrf ?? null);
   }
 
-  private async identify(asking: RequestHead, changes: boolean): Promise<Caller | Answer> {
+  private async identify(asking: RequestHead, changes: boolean): Promise<Caller | Refusal> {
     const settings = this.settings();
     const { authorization, cookie } = asking.headers;
     if (asking.local === true) return { username: 'local', role: 'admin', via: 'socket' };
@@ -198,7 +201,7 @@ export class WebAccess {
   }
 
   /** Without credentials, Host must name this machine: another name that resolves to it indicates DNS rebinding. */
-  private openCaller(asking: RequestHead, settings: HttpSettings): Caller | Answer {
+  private openCaller(asking: RequestHead, settings: HttpSettings): Caller | Refusal {
     if (!isLoopback(settings.host) || !isLoopback(asking.remote))
       return fail('anonymous', undefined, '', this.challenge(asking));
     if (!isLoopback(hostName(asking.headers.host ?? '')))
@@ -206,7 +209,7 @@ export class WebAccess {
     return { username: 'local', role: 'admin', via: 'open' };
   }
 
-  private async fromBasic(asking: RequestHead, value: string): Promise<Caller | Answer> {
+  private async fromBasic(asking: RequestHead, value: string): Promise<Caller | Refusal> {
     const bytes = value.length <= MAX_CREDENTIALS ? strictBase64(value) : null;
     const text = bytes === null ? null : asText(bytes);
     const colon = text?.indexOf(':') ?? -1;
@@ -216,7 +219,7 @@ export class WebAccess {
   }
 
   /** The owner of a bearer token, or why it is refused. Used by Bearer and by the login page. */
-  async fromToken(asking: RequestHead, token: string): Promise<(Caller & TokenOwner) | Answer> {
+  async fromToken(asking: RequestHead, token: string): Promise<(Caller & TokenOwner) | Refusal> {
     const { jwt } = this.settings();
     const waitSeconds = this.limiter.waitSeconds(asking.remote);
     if (waitSeconds > 0) return this.locked(waitSeconds);
@@ -226,7 +229,7 @@ export class WebAccess {
   }
 
   /** The caller of a session cookie; null when there is no such session any more. */
-  private fromSession(asking: RequestHead, token: string, changes: boolean): Caller | Answer | null {
+  private fromSession(asking: RequestHead, token: string, changes: boolean): Caller | Refusal | null {
     const session = this.sessions.find(token);
     if (session === undefined) return null;
     if (!this.holds(session.username, session.credentials)) {
@@ -240,7 +243,7 @@ export class WebAccess {
     return { username: session.username, role: session.role, via: 'session' };
   }
 
-  private refused(asking: RequestHead, name: 'credentials' | 'token', why: string): Answer {
+  private refused(asking: RequestHead, name: 'credentials' | 'token', why: string): Refusal {
     this.failures.value++;
     const locks = this.limiter.failed(asking.remote);
     if (locks) this.log('warn', 'WEB-LOCKED', { remote: asking.remote });
@@ -248,11 +251,11 @@ export class WebAccess {
     return fail(name, undefined, '', this.challenge(asking));
   }
 
-  private lockedNow({ remote }: RequestHead): Answer {
+  private lockedNow({ remote }: RequestHead): Refusal {
     return this.locked(this.limiter.waitSeconds(remote));
   }
 
-  private locked(waitSeconds: number): Answer {
+  private locked(waitSeconds: number): Refusal {
     return fail('tooMany', undefined, '', { 'retry-after': String(waitSeconds) });
   }
 

@@ -3,18 +3,20 @@
 // payloads.
 import type { Clock } from '../../base/clock.ts';
 import type { Log } from '../../base/log.ts';
-import { component, INT, MILLISECONDS, object, TEXT, type TypeOf } from '../openapi/shape.ts';
 
 /** Per kind, so that a script publishing through the API cannot evict configuration changes. */
 const KEPT = 500;
 /** Characters of a path that are kept. */
 const PATH_CHARACTERS = 300;
 
-export const AUDIT_ENTRY = component(
-  'AuditEntry',
-  object({ time: MILLISECONDS, user: TEXT, remote: TEXT, method: TEXT, path: TEXT, status: INT }),
-);
-export type AuditEntry = TypeOf<typeof AUDIT_ENTRY>;
+export interface AuditEntry {
+  readonly time: number;
+  readonly user: string;
+  readonly remote: string;
+  readonly method: string;
+  readonly path: string;
+  readonly status: number;
+}
 
 /** setup: what admins change; use: messages, clients, switches, logins. */
 export type AuditKind = 'setup' | 'use';

@@ -1,48 +1,44 @@
 // REST: managing MQTT users, groups and roles at run time (auth.dynamic_security). List, get, put, delete, set a
-// password, import and export. Called by routes.ts. Admins only. Documents use the keys of mosquitto's dynamic
-// security; auth/ validates them, and each is applied atomically. Passwords arrive in plain text and are never
-// returned.
+// password, import and export. Admins only. Documents use the keys of mosquitto's dynamic security; auth/ validates
+// them, and each is applied atomically. Passwords arrive in plain text and are never returned.
 
+import * as v from 'valibot';
 import { RIGHTS } from '../../formats/accounts.ts';
-import type { AccountsCaller, AccountsControl, AccountsOutcome, ConsoleOptions, Json, JsonObject } from '../admin.ts';
-import { type Answer, data, done, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, param, type RouteHandler, route } from '../http/route.ts';
+import type { AccountsCaller, AccountsControl, AccountsOutcome, Json, JsonObject } from '../admin.ts';
+import { type Answer, done, fail } from '../http/answer.ts';
+import { type Call, type RouteParts, route } from '../http/route.ts';
 import {
   ANY_OBJECT,
   annotated,
   arrayOf,
+  checkedElsewhere,
   component,
+  FILLED,
   FLAG,
+  given,
   INT,
-  nullable,
-  object,
-  type Shape,
+  pointerTo,
+  type Schema,
   TEXT,
   type TypeOf,
-  words,
-} from '../openapi/shape.ts';
-import { collect, META, NAME_LIST_QUERY, readPage } from './paging.ts';
-
-type Act<Data> = (accounts: AccountsControl, call: Call) => ReturnType<RouteHandler<Data>>;
+} from '../http/schema.ts';
+import { collect, NAME_LIST_QUERY, paged } from './paging.ts';
 
 /** A kind of entry: its names, its document and the commands that change it. */
-interface Kind {
-  readonly plural: string;
+interface Kind<Row = unknown> {
   readonly text: string;
   /** The key of its name, in documents and commands. */
   readonly key: 'username' | 'groupname' | 'rolename';
-  readonly shape: Shape<JsonObject>;
+  readonly shape: Schema & { readonly entries: object };
   readonly command: 'Client' | 'Group' | 'Role';
-  /** Keys of a document that a change may hold. */
-  readonly keys: readonly string[];
   names(accounts: AccountsControl): Iterable<string>;
-  one(accounts: AccountsControl, name: string): JsonObject | undefined;
+  one(accounts: AccountsControl, name: string): Row | undefined;
 }
 
-const ACL = object({
-  acltype: words(...RIGHTS),
+const ACL = v.object({
+  acltype: v.picklist(RIGHTS),
   topic: TEXT,
-  'priority?': INT,
+  priority: v.optional(INT),
   allow: FLAG,
 });
 export type AclJson = TypeOf<typeof ACL>;
@@ -51,26 +47,32 @@ export type AclJson = TypeOf<typeof ACL>;
 export type AssignmentJson = Readonly<Partial<Record<Kind['key'], string> & { priority: number }>>;
 
 /** Requests may also give bare names; the type is that of responses. */
-function assignments(key: Kind['key']): Shape<readonly AssignmentJson[]> {
-  return arrayOf({ schema: { anyOf: [TEXT.schema, object({ [key]: TEXT, 'priority?': INT }).schema] } });
+function assignments(key: Kind['key']): Schema<readonly AssignmentJson[]> {
+  const assignment = v.union([TEXT, v.object({ [key]: TEXT, priority: v.optional(INT) })]);
+  return arrayOf(
+    v.pipe(
+      v.custom<AssignmentJson>(() => true),
+      v.metadata({ schema: assignment }),
+    ),
+  );
 }
 
 // Requests take the name from the path; responses always contain it.
 const MQTT_USER = component(
   'MqttUser',
-  object(
-    {
-      'username?': TEXT,
-      'clientid?': TEXT,
-      'clientid_pattern?': TEXT,
-      'textname?': TEXT,
-      'textdescription?': TEXT,
-      'disabled?': FLAG,
-      'has_password?': FLAG,
-      'roles?': assignments('rolename'),
-      'groups?': assignments('groupname'),
-      'password?': annotated(TEXT, { writeOnly: true }),
-    },
+  annotated(
+    v.object({
+      username: v.optional(TEXT),
+      clientid: v.optional(TEXT),
+      clientid_pattern: v.optional(TEXT),
+      textname: v.optional(TEXT),
+      textdescription: v.optional(TEXT),
+      disabled: v.optional(FLAG),
+      has_password: v.optional(FLAG),
+      roles: v.optional(assignments('rolename')),
+      groups: v.optional(assignments('groupname')),
+      password: v.optional(annotated(TEXT, { writeOnly: true })),
+    }),
     { example: { password: 'water', groups: ['pumps'] } },
   ),
 );
@@ -78,100 +80,78 @@ export type MqttUserJson = TypeOf<typeof MQTT_USER> & { readonly username: strin
 
 const MQTT_GROUP = component(
   'MqttGroup',
-  object({
-    'groupname?': TEXT,
-    'textname?': TEXT,
-    'textdescription?': TEXT,
-    'roles?': assignments('rolename'),
-    'clients?': assignments('username'),
+  v.object({
+    groupname: v.optional(TEXT),
+    textname: v.optional(TEXT),
+    textdescription: v.optional(TEXT),
+    roles: v.optional(assignments('rolename')),
+    clients: v.optional(assignments('username')),
   }),
 );
 export type MqttGroupJson = TypeOf<typeof MQTT_GROUP> & { readonly groupname: string };
 
 const MQTT_ROLE = component(
   'MqttRole',
-  object({
-    'rolename?': TEXT,
-    'textname?': TEXT,
-    'textdescription?': TEXT,
-    'allowwildcardsubs?': FLAG,
-    'acls?': arrayOf(ACL),
+  v.object({
+    rolename: v.optional(TEXT),
+    textname: v.optional(TEXT),
+    textdescription: v.optional(TEXT),
+    allowwildcardsubs: v.optional(FLAG),
+    acls: v.optional(arrayOf(ACL)),
   }),
 );
 export type MqttRoleJson = TypeOf<typeof MQTT_ROLE> & { readonly rolename: string };
 
 const DEFAULT_ACCESS = component(
   'DefaultAccess',
-  object({
-    'publishClientSend?': FLAG,
-    'publishClientReceive?': FLAG,
-    'subscribe?': FLAG,
-    'unsubscribe?': FLAG,
-    'anonymous_group?': nullable(TEXT),
+  v.object({
+    publishClientSend: v.optional(FLAG),
+    publishClientReceive: v.optional(FLAG),
+    subscribe: v.optional(FLAG),
+    unsubscribe: v.optional(FLAG),
+    anonymous_group: v.optional(v.nullable(TEXT)),
   }),
 );
 export type DefaultAccessJson = TypeOf<typeof DEFAULT_ACCESS>;
 
 /** Per request. */
 const MOST_COMMANDS = 1000;
-const TEXTS = ['textname', 'textdescription'];
-const KINDS: readonly Kind[] = [
-  {
-    plural: 'users',
-    text: 'MQTT users',
-    key: 'username',
-    shape: MQTT_USER,
-    command: 'Client',
-    keys: ['password', 'clientid', 'clientid_pattern', ...TEXTS, 'disabled', 'roles', 'groups'],
-    names: (accounts) => accounts.users(),
-    one: (accounts, name) => accounts.user(name),
-  },
-  {
-    plural: 'groups',
-    text: 'groups of MQTT users',
-    key: 'groupname',
-    shape: MQTT_GROUP,
-    command: 'Group',
-    keys: [...TEXTS, 'roles', 'clients'],
-    names: (accounts) => accounts.groups(),
-    one: (accounts, name) => accounts.group(name),
-  },
-  {
-    plural: 'roles',
-    text: 'roles of MQTT users',
-    key: 'rolename',
-    shape: MQTT_ROLE,
-    command: 'Role',
-    keys: [...TEXTS, 'allowwildcardsubs', 'acls'],
-    names: (accounts) => accounts.roles(),
-    one: (accounts, name) => accounts.role(name),
-  },
-];
 
-function callerOf({ caller, asking }: Call): AccountsCaller {
+const USERS: Kind<MqttUserJson> = {
+  text: 'MQTT users',
+  key: 'username',
+  shape: MQTT_USER,
+  command: 'Client',
+  names: (accounts) => accounts.users(),
+  one: (accounts, name) => accounts.user(name) as MqttUserJson | undefined,
+};
+const GROUPS: Kind<MqttGroupJson> = {
+  text: 'groups of MQTT users',
+  key: 'groupname',
+  shape: MQTT_GROUP,
+  command: 'Group',
+  names: (accounts) => accounts.groups(),
+  one: (accounts, name) => accounts.group(name) as MqttGroupJson | undefined,
+};
+const ROLES: Kind<MqttRoleJson> = {
+  text: 'roles of MQTT users',
+  key: 'rolename',
+  shape: MQTT_ROLE,
+  command: 'Role',
+  names: (accounts) => accounts.roles(),
+  one: (accounts, name) => accounts.role(name) as MqttRoleJson | undefined,
+};
+
+function callerOf({ caller, asking }: Call<unknown>): AccountsCaller {
   return { user: caller.username, remote: asking.remote };
 }
 
 /** The response to an atomic group of commands. */
-function outcomeOf(outcome: AccountsOutcome, missing: boolean, status = 200): Answer {
+function outcomeOf(outcome: AccountsOutcome, missing: boolean, status = 200): Answer<'account'> {
   if (!outcome.ok) return fail(outcome.why === 'invalid' ? 'value' : 'unavailable', outcome.message);
   const error = outcome.responses.find((response) => response.error !== undefined)?.error;
   if (error === undefined) return done(status);
   return missing && / not found$/.test(String(error)) ? fail('account') : fail('value', String(error));
-}
-
-async function list(kind: Kind, accounts: AccountsControl, call: Call): Promise<Answer<JsonObject[]>> {
-  const page = readPage(call.query);
-  if ('status' in page) return page;
-  const search = call.query.get('search')?.toLowerCase();
-  const names = [...kind.names(accounts)].sort();
-  const { rows, meta } = await collect(
-    names,
-    (name) => search === undefined || name.toLowerCase().includes(search),
-    (name) => kind.one(accounts, name) ?? {},
-    page,
-  );
-  return data(rows, { meta });
 }
 
 /** Lists may hold bare names: "admin" becomes { rolename: "admin" }. */
@@ -191,11 +171,11 @@ function commandsOf(kind: Kind, name: string, document: JsonObject, isNew: boole
   const keys: Record<string, Json> = {};
   for (const [key, value] of Object.entries(rest)) {
     if (key === kind.key || key === 'has_password') continue;
-    if (!kind.keys.includes(key)) return fail('value', `there is no ${key}`, `/${key}`);
+    if (!Object.hasOwn(kind.shape.entries, key)) return fail('value', `unknown key ${key}`, pointerTo(key));
     const list = LISTED.get(key);
     keys[key] = value === null ? '' : list === undefined ? value : named(value, list);
   }
-  if (disabled !== undefined && (!kind.keys.includes('disabled') || typeof disabled !== 'boolean'))
+  if (disabled !== undefined && (kind !== USERS || typeof disabled !== 'boolean'))
     return fail('value', 'disabled must be true or false', '/disabled');
   const commands: JsonObject[] = [
     { ...keys, command: `${isNew ? 'create' : 'modify'}${kind.command}`, [kind.key]: name },
@@ -205,140 +185,121 @@ function commandsOf(kind: Kind, name: string, document: JsonObject, isNew: boole
   return commands;
 }
 
-async function put(kind: Kind, accounts: AccountsControl, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body must be an object');
-  const name = param(call, 'name');
-  const isNew = kind.one(accounts, name) === undefined;
-  const commands = commandsOf(kind, name, call.body, isNew);
-  if (!Array.isArray(commands)) return commands as Answer;
-  return outcomeOf(await accounts.run(commands as JsonObject[], callerOf(call), true), false, isNew ? 201 : 200);
-}
+const OF_ACCOUNTS = {
+  role: 'admin',
+  errors: ['accounts', 'account'],
+  find: ({ accounts }: RouteParts) => accounts?.() ?? fail('accounts'),
+} as const;
 
-async function remove(kind: Kind, accounts: AccountsControl, call: Call): Promise<Answer> {
-  const command = { command: `delete${kind.command}`, [kind.key]: param(call, 'name') };
-  return outcomeOf(await accounts.run([command], callerOf(call), true), true);
-}
-
-async function setPassword(accounts: AccountsControl, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body must be an object');
-  const { password, ...others } = call.body;
-  const [unknown] = Object.keys(others);
-  if (unknown !== undefined) return fail('value', `there is no ${unknown}`, `/${unknown}`);
-  if (typeof password !== 'string' || password === '') return fail('missing', 'password', '/password');
-  const command = { command: 'setClientPassword', username: param(call, 'name'), password };
-  return outcomeOf(await accounts.run([command], callerOf(call), true), true);
-}
-
-async function putDefaults(accounts: AccountsControl, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body must be an object');
-  const { anonymous_group: group, ...access } = call.body;
-  const commands: JsonObject[] = [];
-  const acls = Object.entries(access).map(([acltype, allow]) => ({ acltype, allow }));
-  if (acls.length > 0) commands.push({ command: 'setDefaultACLAccess', acls });
-  if (group !== undefined) commands.push({ command: 'setAnonymousGroup', groupname: group ?? '' });
-  return outcomeOf(await accounts.run(commands, callerOf(call), true), false);
-}
-
-/** Runs commands in their MQTT format; each gets its own response. */
-async function run(accounts: AccountsControl, call: Call): Promise<Answer<readonly JsonObject[]>> {
-  const commands = isObject(call.body) ? call.body.commands : undefined;
-  if (!Array.isArray(commands) || commands.length > MOST_COMMANDS)
-    return fail('missing', `commands, a list of at most ${MOST_COMMANDS}`, '/commands');
-  const outcome = await accounts.run(commands as JsonObject[], callerOf(call), false);
-  return outcome.ok ? data(outcome.responses) : outcomeOf(outcome, false);
-}
-
-async function replace(accounts: AccountsControl, call: Call): Promise<Answer> {
-  return outcomeOf(await accounts.replace(JSON.stringify(call.body), callerOf(call)), false);
-}
-
-function find(kind: Kind, accounts: AccountsControl, call: Call): Answer<JsonObject> {
-  const found = kind.one(accounts, param(call, 'name'));
-  return found === undefined ? fail('account') : data(found);
-}
-
-/** A handler that fails unless dynamic security is configured. */
-function served<Data>(options: ConsoleOptions, act: Act<Data>): RouteHandler<Data> {
-  return (call) => {
-    const accounts = options.accounts?.() ?? null;
-    return accounts === null ? fail('accounts') : act(accounts, call);
-  };
-}
-
-function kindRoutes(options: ConsoleOptions, kind: Kind): ApiRoute[] {
-  const all = `/api/v4/mqtt/${kind.plural}`;
-  const one = `${all}/{name}`;
+function kindRoutes<Plural extends 'users' | 'groups' | 'roles', Row>(plural: Plural, kind: Kind<Row>) {
+  const shape = kind.shape as Schema as Schema<unknown, Row>;
+  // The compiler cannot take the parameters out of a path that is generic.
+  const nameOf = ({ params }: { params: object }): string => (params as { name: string }).name;
   return [
-    route('GET', all, {
+    route(`GET /mqtt/${plural}`, {
       text: kind.text,
-      role: 'admin',
+      ...OF_ACCOUNTS,
       query: NAME_LIST_QUERY,
-      data: arrayOf(kind.shape),
-      meta: META,
-      handle: served(options, (accounts, call) => list(kind, accounts, call)),
+      reply: paged(shape),
+      handle: ({ query, found: accounts }) =>
+        collect([...kind.names(accounts)].sort(), query.search, (name) => kind.one(accounts, name) as Row, query),
     }),
-    route('GET', one, {
+    route(`GET /mqtt/${plural}/{name}`, {
       text: 'one entry by name',
-      role: 'admin',
-      data: kind.shape,
-      handle: served(options, (accounts, call) => find(kind, accounts, call)),
+      ...OF_ACCOUNTS,
+      reply: { data: shape },
+      handle: (call) => {
+        const data = kind.one(call.found, nameOf(call));
+        return data === undefined ? fail('account') : { data };
+      },
     }),
-    route('PUT', one, {
+    route(`PUT /mqtt/${plural}/{name}`, {
       text: 'creates it, or updates the given keys',
-      role: 'admin',
-      body: kind.shape,
+      ...OF_ACCOUNTS,
+      body: checkedElsewhere(shape) as Schema<Partial<Row>, JsonObject>,
       creates: 'if-missing',
-      handle: served(options, (accounts, call) => put(kind, accounts, call)),
+      handle: async (call) => {
+        const isNew = kind.one(call.found, nameOf(call)) === undefined;
+        const commands = commandsOf(kind, nameOf(call), call.body, isNew);
+        if ('status' in commands) return commands;
+        return outcomeOf(await call.found.run(commands, callerOf(call), true), false, isNew ? 201 : 200);
+      },
     }),
-    route('DELETE', one, {
+    route(`DELETE /mqtt/${plural}/{name}`, {
       text: 'removes it',
-      role: 'admin',
-      handle: served(options, (accounts, call) => remove(kind, accounts, call)),
+      ...OF_ACCOUNTS,
+      handle: async (call) => {
+        const command = { command: `delete${kind.command}`, [kind.key]: nameOf(call) };
+        return outcomeOf(await call.found.run([command], callerOf(call), true), true);
+      },
     }),
   ];
 }
 
-export function accountRoutes(options: ConsoleOptions): ApiRoute[] {
-  const defaults = '/api/v4/mqtt/default_access';
-  const file = '/api/v4/mqtt/dynamic_security';
-  return [
-    ...KINDS.flatMap((kind) => kindRoutes(options, kind)),
-    route('PUT', '/api/v4/mqtt/users/{name}/password', {
-      text: 'sets the password and disconnects the user',
-      role: 'admin',
-      body: object({ password: TEXT }),
-      handle: served(options, setPassword),
+export const ACCOUNT_ROUTES = [
+  ...kindRoutes('users', USERS),
+  ...kindRoutes('groups', GROUPS),
+  ...kindRoutes('roles', ROLES),
+  route('PUT /mqtt/users/{name}/password', {
+    text: 'sets the password and disconnects the user',
+    ...OF_ACCOUNTS,
+    body: given(v.strictObject({ password: FILLED })),
+    handle: async (call) => {
+      const command = { command: 'setClientPassword', username: call.params.name, password: call.body.password };
+      return outcomeOf(await call.found.run([command], callerOf(call), true), true);
+    },
+  }),
+  route('GET /mqtt/default_access', {
+    text: 'default access, used when no role matches',
+    ...OF_ACCOUNTS,
+    reply: { data: DEFAULT_ACCESS },
+    handle: ({ found: accounts }) => ({ data: accounts.defaults() }),
+  }),
+  route('PUT /mqtt/default_access', {
+    text: 'updates the given keys',
+    ...OF_ACCOUNTS,
+    body: checkedElsewhere(DEFAULT_ACCESS),
+    handle: async (call) => {
+      const { anonymous_group: group, ...access } = call.body;
+      const commands: JsonObject[] = [];
+      const acls = Object.entries(access).map(([acltype, allow]) => ({ acltype, allow }));
+      if (acls.length > 0) commands.push({ command: 'setDefaultACLAccess', acls });
+      if (group !== undefined) commands.push({ command: 'setAnonymousGroup', groupname: group ?? '' });
+      return outcomeOf(await call.found.run(commands, callerOf(call), true), false);
+    },
+  }),
+  route('GET /mqtt/dynamic_security', {
+    text: 'users, groups and roles as dynamic-security.json',
+    ...OF_ACCOUNTS,
+    reply: { data: ANY_OBJECT },
+    handle: ({ found: accounts }) => ({ data: JSON.parse(accounts.text()) }),
+  }),
+  route('PUT /mqtt/dynamic_security', {
+    text: 'replaces all users, groups and roles',
+    ...OF_ACCOUNTS,
+    body: checkedElsewhere(ANY_OBJECT),
+    handle: async (call) => outcomeOf(await call.found.replace(JSON.stringify(call.body), callerOf(call)), false),
+  }),
+  route('POST /mqtt/dynamic_security/commands', {
+    text: "commands of mosquitto's dynamic security, as over MQTT",
+    ...OF_ACCOUNTS,
+    // Each command gets its own response, even one that is not an object.
+    body: v.object({
+      commands: v.pipe(
+        v.array(
+          annotated(
+            v.custom<JsonObject>(() => true),
+            { type: 'object' },
+          ),
+        ),
+        v.maxLength(MOST_COMMANDS, `a list of at most ${MOST_COMMANDS}`),
+      ),
     }),
-    route('GET', defaults, {
-      text: 'default access, used when no role matches',
-      role: 'admin',
-      data: DEFAULT_ACCESS,
-      handle: served(options, (accounts) => data(accounts.defaults())),
-    }),
-    route('PUT', defaults, {
-      text: 'updates the given keys',
-      role: 'admin',
-      body: DEFAULT_ACCESS,
-      handle: served(options, putDefaults),
-    }),
-    route('GET', file, {
-      text: 'users, groups and roles as dynamic-security.json',
-      role: 'admin',
-      data: ANY_OBJECT,
-      handle: served(options, (accounts) => data(JSON.parse(accounts.text()))),
-    }),
-    route('PUT', file, {
-      text: 'replaces all users, groups and roles',
-      role: 'admin',
-      body: ANY_OBJECT,
-      handle: served(options, replace),
-    }),
-    route('POST', `${file}/commands`, {
-      text: "commands of mosquitto's dynamic security, as over MQTT",
-      role: 'admin',
-      body: object({ commands: arrayOf(ANY_OBJECT) }),
-      data: arrayOf(ANY_OBJECT),
-      handle: served(options, run),
-    }),
-  ];
-}
+    pointer: () => '/commands',
+    reply: { data: arrayOf(ANY_OBJECT) },
+    handle: async (call) => {
+      const outcome = await call.found.run(call.body.commands, callerOf(call), false);
+      return outcome.ok ? { data: outcome.responses } : outcomeOf(outcome, false);
+    },
+  }),
+];

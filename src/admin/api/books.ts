@@ -1,18 +1,13 @@
 // The books of the whole gateway: for each receiver, offered = delivered + queued + dropped. Read from the metrics and
 // the queues, so that Prometheus, REST and the console agree.
-// Called by routes.ts (GET /api/v4/books) and events.ts (the totals).
 import type { Labels } from '../../base/metrics.ts';
 import type { ConsoleOptions } from '../admin.ts';
-import { data } from '../http/answer.ts';
-import { type ApiRoute, route } from '../http/route.ts';
-import { arrayOf, INT, object, TEXT, type TypeOf } from '../openapi/shape.ts';
 
-const ACCOUNT = object({ receiver: TEXT, offered: INT, delivered: INT, queued: INT, dropped: INT });
-export type ReceiverBookJson = TypeOf<typeof ACCOUNT>;
-type Column = Exclude<keyof ReceiverBookJson, 'receiver'>;
-
-const BOOKS = object({ received: INT, delivered: INT, queued: INT, dropped: INT, receivers: arrayOf(ACCOUNT) });
-export type BooksJson = TypeOf<typeof BOOKS>;
+type Column = 'offered' | 'delivered' | 'queued' | 'dropped';
+export type ReceiverBookJson = { receiver: string } & Record<Column, number>;
+export type BooksJson = Record<'received' | Exclude<Column, 'offered'>, number> & {
+  receivers: readonly ReceiverBookJson[];
+};
 
 /** Whether a series counts what a bridge takes in rather than what it is offered. */
 function isInbound({ type, rule = '' }: Labels): boolean {
@@ -68,7 +63,7 @@ function isUnmatchedDrop(name: string, { reason }: Labels): boolean {
 
 export function booksOf({ metrics, broker }: Pick<ConsoleOptions, 'metrics' | 'broker'>): BooksJson {
   const entries = metrics.value('tidegate_session_waiting') === undefined ? AEDES_ENTRIES : ENTRIES;
-  const rows = new Map<string, { receiver: string } & Record<Column, number>>();
+  const rows = new Map<string, ReceiverBookJson>();
   const rowOf = (receiver: string) => {
     const row = rows.get(receiver) ?? { receiver, offered: 0, delivered: 0, queued: 0, dropped: 0 };
     rows.set(receiver, row);
@@ -105,15 +100,4 @@ export function booksOf({ metrics, broker }: Pick<ConsoleOptions, 'metrics' | 'b
   const sum = (column: Column): number => ends.reduce((total, row) => total + row[column], 0);
   const delivered = sum('delivered') + deliveredByRemoved;
   return { received, delivered, queued: sum('queued'), dropped: metrics.drops.lost, receivers };
-}
-
-export function bookRoutes(options: ConsoleOptions): ApiRoute[] {
-  return [
-    route('GET', '/api/v4/books', {
-      text: 'messages received, delivered, queued and dropped, in total and for each receiver',
-      role: 'viewer',
-      data: BOOKS,
-      handle: () => data(booksOf(options)),
-    }),
-  ];
 }

@@ -1,5 +1,5 @@
-// Cleans up an incoming bridge document, so that GET output can be edited and sent back. Called by bridges.ts and
-// mqtt-bridges.ts. Does not know a block's keys: the schema reads them.
+// Cleans up an incoming bridge document, so that GET output can be edited and sent back. Does not know a block's keys:
+// the schema reads them.
 
 import type { BridgeView, Json, JsonObject } from '../admin.ts';
 import { isObject } from '../http/answer.ts';

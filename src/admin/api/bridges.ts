@@ -1,112 +1,110 @@
-// REST: bridges of one kind at run time: list, create, read, change, remove, enable, disable. Called by nng-bridges.ts
-// and mqtt-bridges.ts. A document has the keys of the bridge's block plus its `name`; validation is left to the schema.
-// A failed call changes nothing.
+// REST: bridges of one kind at run time: list, create, read, change, remove, enable, disable. A document has the keys
+// of the bridge's block plus its `name`; validation is left to the schema. A failed call changes nothing.
 
-import type { BridgeRef, BridgeView, ConsoleOptions, Json, JsonObject } from '../admin.ts';
-import { type Answer, changed, data, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, type QueryParameter, type RouteHandler, route } from '../http/route.ts';
+import * as v from 'valibot';
+import type { BridgeRef, BridgeView, NngDirection } from '../admin.ts';
+import { changed, fail } from '../http/answer.ts';
+import { type RawCall, type RouteParts, route } from '../http/route.ts';
 import {
   arrayOf,
+  check,
+  checkedElsewhere,
   component,
   FLAG,
   formerly,
   INT,
   mapOf,
-  nullable,
-  OPEN,
-  object,
-  type Shape,
+  open,
+  parameter,
+  refusal,
+  type Schema,
   TEXT,
   type TypeOf,
-} from '../openapi/shape.ts';
+} from '../http/schema.ts';
 import { wantedBlock } from './bridge-document.ts';
-import { type ChangeManner, mannerOf, TRIABLE } from './keeping.ts';
+import { CHANGE, caution } from './keeping.ts';
 
 /** A name that is safe in a configuration file, a metric label and a URL. */
-const NAME = /^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/;
+export const NAME = v.pipe(
+  TEXT,
+  v.regex(/^[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}$/, 'letters, digits, _ . or -, at most 64'),
+);
 
-/** The parts specific to one kind of bridge. */
-export interface BridgeKind {
-  readonly kind: BridgeRef['kind'];
-  /** Path of the list. */
-  readonly path: string;
-  /** Used in route descriptions. */
-  readonly words: string;
-  /** The document of one bridge. */
-  readonly body: Shape;
-  /** Finds the bridge named by the path. */
-  readonly find: (call: Call) => BridgeView | Answer;
-  /** The configuration block that a new bridge belongs in. */
-  readonly place: (document: JsonObject) => Pick<BridgeRef, 'direction'> | Answer;
-  /** The query parameters `find` reads. */
-  readonly query: readonly QueryParameter[];
-}
+export const NNG_TYPE = v.picklist(['pub', 'sub', 'push', 'pull', 'pair', 'req', 'rep'] satisfies NngDirection[]);
 
-const RULE_COUNTERS = object({ index: INT, matched: INT, forwarded: INT, bytes: INT, dropped: mapOf(INT) }, OPEN);
+/** What differs between the kinds of bridge. */
+const KINDS = {
+  mqtt: {
+    words: 'bridges to remote brokers',
+    directions: [null],
+    document: checkedElsewhere(['MqttBridge']),
+    identity: v.object({ name: NAME }),
+    query: {},
+  },
+  nng: {
+    words: 'NNG bridges',
+    directions: NNG_TYPE.options,
+    document: checkedElsewhere(NNG_TYPE.options.map((type) => `NngBridge_${type}`)),
+    identity: v.object({ type: NNG_TYPE, name: NAME }),
+    query: { type: parameter('if the name is ambiguous', NNG_TYPE) },
+  },
+};
+
+const RULE_COUNTERS = open({ index: INT, matched: INT, forwarded: INT, bytes: INT, dropped: mapOf(INT) });
 export type RuleCountersJson = TypeOf<typeof RULE_COUNTERS>;
 
 const ENDPOINT = component(
   'Endpoint',
-  object(
-    {
-      url: TEXT,
-      state: TEXT,
-      bound: nullable(TEXT),
-      last_error: nullable(TEXT),
-      'lastError?': formerly('last_error', nullable(TEXT)),
-    },
-    OPEN,
-  ),
+  open({
+    url: TEXT,
+    state: TEXT,
+    bound: v.nullable(TEXT),
+    last_error: v.nullable(TEXT),
+    lastError: v.optional(formerly('last_error', v.nullable(TEXT))),
+  }),
 );
 
-const PEER = object(
-  {
-    remote: TEXT,
-    'queued_bytes?': INT,
-    'messages_sent?': INT,
-    'messages_received?': INT,
-    'queuedBytes?': formerly('queued_bytes', INT),
-    'messagesSent?': formerly('messages_sent', INT),
-    'messagesReceived?': formerly('messages_received', INT),
-  },
-  OPEN,
-);
+const PEER = open({
+  remote: TEXT,
+  queued_bytes: v.optional(INT),
+  messages_sent: v.optional(INT),
+  messages_received: v.optional(INT),
+  queuedBytes: v.optional(formerly('queued_bytes', INT)),
+  messagesSent: v.optional(formerly('messages_sent', INT)),
+  messagesReceived: v.optional(formerly('messages_received', INT)),
+});
 
 const BRIDGE_STATUS = component(
   'BridgeStatus',
-  object(
-    {
-      name: TEXT,
-      'type?': TEXT,
-      enable: FLAG,
-      state: TEXT,
-      last_error: nullable(TEXT),
-      effective_clientid: TEXT,
-      'clientId?': formerly('effective_clientid', TEXT),
-      endpoints: arrayOf(ENDPOINT),
-      peers: arrayOf(PEER),
-      rules: arrayOf(RULE_COUNTERS),
-      /** The receiving rules of a pair. */
-      'taking?': arrayOf(RULE_COUNTERS),
-      refused: INT,
-      unmatched: INT,
-      dropped: INT,
-      'waiting?': object({ frames: INT, bytes: INT, spooled: INT }),
-      'remote?': object(
-        {
-          fetching: arrayOf(RULE_COUNTERS),
-          queued: INT,
-          /** On the wire. */
-          'sent_bytes?': INT,
-          'received_bytes?': INT,
-          'queued_bytes?': INT,
-          'queuedBytes?': formerly('queued_bytes', INT),
-        },
-        OPEN,
-      ),
-    },
-    OPEN,
-  ),
+  open({
+    name: TEXT,
+    type: v.optional(NNG_TYPE),
+    enable: FLAG,
+    state: TEXT,
+    last_error: v.nullable(TEXT),
+    effective_clientid: TEXT,
+    clientId: v.optional(formerly('effective_clientid', TEXT)),
+    endpoints: arrayOf(ENDPOINT),
+    peers: arrayOf(PEER),
+    rules: arrayOf(RULE_COUNTERS),
+    /** The receiving rules of a pair. */
+    taking: v.optional(arrayOf(RULE_COUNTERS)),
+    refused: INT,
+    unmatched: INT,
+    dropped: INT,
+    waiting: v.optional(v.object({ frames: INT, bytes: INT, spooled: INT })),
+    remote: v.optional(
+      open({
+        fetching: arrayOf(RULE_COUNTERS),
+        queued: INT,
+        /** On the wire. */
+        sent_bytes: v.optional(INT),
+        received_bytes: v.optional(INT),
+        queued_bytes: v.optional(INT),
+        queuedBytes: v.optional(formerly('queued_bytes', INT)),
+      }),
+    ),
+  }),
 );
 export type BridgeStatusJson = TypeOf<typeof BRIDGE_STATUS>;
 
@@ -123,111 +121,84 @@ export function shown(view: BridgeView): BridgeStatusJson {
   };
 }
 
-/** Validates the name of a new bridge. */
-export function wrongName(name: Json | undefined, pointer: string): Answer | null {
-  if (name === undefined) return fail('missing', 'name', pointer);
-  if (typeof name === 'string' && NAME.test(name)) return null;
-  return fail('value', 'name must be letters, digits, _ . or -, at most 64', pointer);
-}
-
-function isAnswer<T extends object>(value: T | Answer): value is Answer {
-  return 'contentType' in value;
-}
-
-async function create({ bridges }: ConsoleOptions, { kind, place }: BridgeKind, call: Call): Promise<Answer> {
-  const document = call.body;
-  if (!isObject(document)) return fail('value', 'the body must be an object');
-  const where = place(document);
-  if (isAnswer(where)) return where;
-  const { name } = document;
-  const wrong = wrongName(name, '/name');
-  if (wrong !== null) return wrong;
-  const manner = mannerOf(call);
-  if ('status' in manner) return manner;
-  // In a file, a missing `enable` may mean off; a bridge created through the API is meant to run.
-  const block = wantedBlock(document, true, null);
-  return changed(await bridges.add({ kind, ...where, name: String(name) }, block, ...manner), 'bridge', 201);
-}
-
-async function replace(
-  { bridges }: ConsoleOptions,
-  view: BridgeView,
-  call: Call,
-  manner: ChangeManner,
-): Promise<Answer> {
-  const document = call.body;
-  if (!isObject(document)) return fail('value', 'the body must be an object');
-  if (document.name !== undefined && document.name !== view.name) return fail('value', 'name cannot change', '/name');
-  if (document.type !== undefined && document.type !== view.direction)
-    return fail('value', 'type cannot change', '/type');
-  return changed(await bridges.change(view, wantedBlock(document, view.enabled, view), ...manner), 'bridge');
-}
-
-type BridgeAct<Data> = (view: BridgeView, call: Call, manner: ChangeManner) => ReturnType<RouteHandler<Data>>;
-
-/** A handler that gets the bridge its path names. */
-function onBridge<Data>({ find }: BridgeKind, act: BridgeAct<Data>): RouteHandler<Data> {
-  return (call) => {
-    const view = find(call);
-    if (isAnswer(view)) return view;
-    const manner = mannerOf(call);
-    return 'status' in manner ? manner : act(view, call, manner);
+/** Finds the bridge named by the path; `type` disambiguates a shared name. */
+export function ofBridge(kind: BridgeRef['kind']) {
+  const find = ({ bridges }: RouteParts, { params: { name }, query }: RawCall) => {
+    const { directions } = KINDS[kind];
+    const wanted = directions.filter((direction) => direction === query.get('type'));
+    const found = (wanted.length > 0 ? wanted : directions).flatMap(
+      (direction) => bridges.get({ kind, direction, name }) ?? [],
+    );
+    // An unknown type is left to the check of the query.
+    if (found.length > 1 && !query.has('type'))
+      return fail('ambiguous', `add ?type=${found.map((view) => view.direction).join(' or ?type=')}`);
+    return found.at(0) ?? fail('bridge');
   };
+  const errors: ('bridge' | 'ambiguous')[] = kind === 'nng' ? ['bridge', 'ambiguous'] : ['bridge'];
+  return { find, errors };
 }
 
-export function bridgeRoutes(options: ConsoleOptions, about: BridgeKind): ApiRoute[] {
-  const { bridges } = options;
-  const { kind, path, words, body, query } = about;
-  const one = `${path}/{name}`;
-  const changing = { ...TRIABLE, query: [...query, ...TRIABLE.query] };
-  const turn = (enable: boolean): RouteHandler =>
-    onBridge(about, async (view, _call, manner) => changed(await bridges.switch(view, enable, ...manner), 'bridge'));
+export function bridgeRoutes(kind: BridgeRef['kind']) {
+  const { words, document, identity } = KINDS[kind];
+  const query: Partial<typeof KINDS.nng.query> = KINDS[kind].query;
+  const one = { ...ofBridge(kind), query: query as Required<typeof query> };
+  const change = { ...one, ...CHANGE, query: { ...one.query, ...CHANGE.query } };
+  const turn = (verb: 'enable' | 'disable', text: string) =>
+    route(`POST /${kind}/bridges/{name}/${verb}`, {
+      text,
+      role: 'operator',
+      ...change,
+      handle: async ({ query, found: view }, { bridges }) =>
+        changed(await bridges.switch(view, verb === 'enable', ...caution(query)), 'bridge'),
+    });
   return [
-    route('GET', path, {
+    route(`GET /${kind}/bridges`, {
       text: `${words}: configuration, state, counters`,
       role: 'viewer',
-      data: arrayOf(BRIDGE_STATUS),
-      handle: () => data([...bridges.list()].filter((view) => view.kind === kind).map(shown)),
+      reply: { data: arrayOf(BRIDGE_STATUS) },
+      handle: (_, { bridges }) => ({ data: [...bridges.list()].filter((view) => view.kind === kind).map(shown) }),
     }),
-    route('POST', path, {
+    route(`POST /${kind}/bridges`, {
       text: 'creates and starts a bridge',
       role: 'admin',
-      ...TRIABLE,
-      body,
+      ...CHANGE,
+      body: document,
       creates: 'always',
-      handle: (call) => create(options, about, call),
+      handle: async ({ query, body }, { bridges }) => {
+        const named = check<Schema<unknown, { name: string; type?: NngDirection }>>(identity, body);
+        if ('id' in named) return refusal(named);
+        const ref = { kind, direction: named.value.type ?? null, name: named.value.name };
+        // In a file, a missing `enable` may mean off; a bridge created through the API is meant to run.
+        return changed(await bridges.add(ref, wantedBlock(body, true, null), ...caution(query)), 'unavailable', 201);
+      },
     }),
-    route('GET', one, {
+    route(`GET /${kind}/bridges/{name}`, {
       text: 'one entry by name',
       role: 'viewer',
-      query,
-      data: BRIDGE_STATUS,
-      handle: onBridge(about, (view) => data(shown(view))),
+      ...one,
+      reply: { data: BRIDGE_STATUS },
+      handle: ({ found: view }) => ({ data: shown(view) }),
     }),
-    route('PUT', one, {
+    route(`PUT /${kind}/bridges/{name}`, {
       text: 'replaces the configuration of a bridge',
       role: 'admin',
-      ...changing,
-      body,
-      handle: onBridge(about, (view, call, manner) => replace(options, view, call, manner)),
+      ...change,
+      body: document,
+      handle: async ({ query, body, found: view }, { bridges }) => {
+        if (body.name !== undefined && body.name !== view.name) return fail('value', 'name cannot change', '/name');
+        if (body.type !== undefined && body.type !== view.direction)
+          return fail('value', 'type cannot change', '/type');
+        return changed(await bridges.change(view, wantedBlock(body, view.enabled, view), ...caution(query)), 'bridge');
+      },
     }),
-    route('DELETE', one, {
+    route(`DELETE /${kind}/bridges/{name}`, {
       text: 'stops and removes a bridge',
       role: 'admin',
-      ...changing,
-      handle: onBridge(about, async (view, _call, manner) => changed(await bridges.remove(view, ...manner), 'bridge')),
+      ...change,
+      handle: async ({ query, found: view }, { bridges }) =>
+        changed(await bridges.remove(view, ...caution(query)), 'bridge'),
     }),
-    route('POST', `${one}/enable`, {
-      text: 'starts it',
-      role: 'operator',
-      ...changing,
-      handle: turn(true),
-    }),
-    route('POST', `${one}/disable`, {
-      text: 'stops a bridge and keeps its configuration',
-      role: 'operator',
-      ...changing,
-      handle: turn(false),
-    }),
+    turn('enable', 'starts it'),
+    turn('disable', 'stops a bridge and keeps its configuration'),
   ];
 }

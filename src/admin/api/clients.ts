@@ -1,37 +1,26 @@
-// REST: clients and subscriptions in NanoMQ's shapes, plus search, paging and kick. Called by routes.ts. Rows are built
-// only for the requested page; only admins see the will's payload.
+// REST: clients and subscriptions in NanoMQ's shapes, plus search, paging and kick. Rows are built only for the
+// requested page; only admins see the will's payload.
+
+import * as v from 'valibot';
 import type { ClientView, SubscriptionView } from '../../broker/broker.ts';
-import { isTopicName, matches, parseShare } from '../../mqtt/topic.ts';
+import { matches, parseShare } from '../../mqtt/topic.ts';
 import type { ConsoleOptions } from '../admin.ts';
-import { type Answer, data, done, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, param, type QueryParameter, route } from '../http/route.ts';
+import { done, fail } from '../http/answer.ts';
+import { type Call, route } from '../http/route.ts';
 import {
+  annotated,
   arrayOf,
   component,
   FLAG,
   INT,
   MILLISECONDS,
-  nullable,
-  object,
+  parameter,
   TEXT,
+  TOPIC_NAME,
   type TypeOf,
-  words,
-} from '../openapi/shape.ts';
-import { collect, collectSorted, META, PAGE_QUERY, readPage } from './paging.ts';
+} from '../http/schema.ts';
+import { collect, collectSorted, PAGE_QUERY, type PageJson, paged, searchIn, sortedBy } from './paging.ts';
 import { payloadFields } from './text.ts';
-
-const CLIENT_QUERY: readonly QueryParameter[] = [
-  { name: 'clientid', text: 'this client id only', type: 'string' },
-  { name: 'username', text: 'this user name only', type: 'string' },
-  { name: 'conn_state', text: 'connected or disconnected', type: 'string' },
-  { name: 'clean_start', text: 'true or false', type: 'boolean' },
-  { name: 'proto_name', text: 'MQTT or MQIsdp', type: 'string' },
-  { name: 'proto_ver', text: '3, 4 or 5', type: 'integer' },
-  { name: 'search', text: 'part of the client id, user name or address, case-insensitive', type: 'string' },
-  { name: 'listener', text: 'this listener only', type: 'string' },
-  { name: 'sort', text: 'field to sort by; prefix - for descending order', type: 'string' },
-  ...PAGE_QUERY,
-];
 
 type SortValue = (client: ClientView) => string | number;
 
@@ -54,22 +43,18 @@ const ORDERS = {
 } satisfies Record<string, SortValue>;
 export type ClientSortKey = keyof typeof ORDERS;
 
-type Order = (a: ClientView, b: ClientView) => number;
-
-/** The comparator for `sort`, null if absent; ties are ordered by client id. */
-function readOrder(sort: string | undefined): Order | null | Answer {
-  if (sort === undefined) return null;
-  const down = sort.startsWith('-');
-  const by = new Map<string, SortValue>(Object.entries(ORDERS)).get(down ? sort.slice(1) : sort);
-  if (by === undefined) return fail('query', `sort must be one of ${Object.keys(ORDERS).join(', ')}`);
-  const sign = down ? -1 : 1;
-  return (a, b) => {
-    const x = by(a);
-    const y = by(b);
-    if (x !== y) return x < y ? -sign : sign;
-    return a.clientId < b.clientId ? -1 : 1;
-  };
-}
+const CLIENT_QUERY = {
+  clientid: parameter('this client id only', TEXT),
+  username: parameter('this user name only', TEXT),
+  conn_state: parameter('in this state only', v.picklist(['connected', 'disconnected'])),
+  clean_start: parameter('with or without Clean Start only', FLAG),
+  proto_name: parameter('MQTT or MQIsdp', TEXT),
+  proto_ver: parameter('3, 4 or 5', v.fallback(INT, 0)),
+  search: searchIn('the client id, user name or address'),
+  listener: parameter('this listener only', TEXT),
+  sort: parameter('field to sort by; prefix - for descending order', sortedBy<ClientView, ClientSortKey>(ORDERS)),
+  ...PAGE_QUERY,
+};
 
 function protocolName(version: number): string {
   return version === 3 ? 'MQIsdp' : 'MQTT';
@@ -77,20 +62,20 @@ function protocolName(version: number): string {
 
 const CLIENT = component(
   'Client',
-  object({
+  v.object({
     client_id: TEXT,
-    username: nullable(TEXT),
+    username: v.nullable(TEXT),
     keepalive: INT,
-    conn_state: words('connected', 'disconnected'),
+    conn_state: v.picklist(['connected', 'disconnected']),
     clean_start: FLAG,
     proto_name: TEXT,
     proto_ver: INT,
-    'will_topic?': TEXT,
-    'will_qos?': INT,
-    'will_retain?': FLAG,
-    'will_bytes?': INT,
-    'will_msg?': TEXT,
-    'will_msg_base64?': TEXT,
+    will_topic: v.optional(TEXT),
+    will_qos: v.optional(INT),
+    will_retain: v.optional(FLAG),
+    will_bytes: v.optional(INT),
+    will_msg: v.optional(TEXT),
+    will_msg_base64: v.optional(TEXT),
     remote: TEXT,
     listener: TEXT,
     since: MILLISECONDS,
@@ -103,7 +88,7 @@ const CLIENT = component(
     recv_msg: INT,
     send_msg: INT,
     dropped: INT,
-    last_error: nullable(TEXT),
+    last_error: v.nullable(TEXT),
   }),
 );
 export type ClientJson = TypeOf<typeof CLIENT>;
@@ -137,87 +122,37 @@ function clientRow(client: ClientView, withPayload: boolean): ClientJson {
   };
 }
 
-type Test = (client: ClientView) => boolean;
-
-/** The client predicate for a query, or an error response for an invalid value. */
-function clientTest(query: ReadonlyMap<string, string>): Test | Answer {
-  const tests: Test[] = [];
-  for (const [key, value] of query) {
-    switch (key) {
-      case 'clientid':
-        tests.push((c) => c.clientId === value);
-        break;
-      case 'username':
-        tests.push((c) => c.username === value);
-        break;
-      case 'listener':
-        tests.push((c) => c.listener === value);
-        break;
-      case 'conn_state':
-        if (value !== 'connected' && value !== 'disconnected') return fail('query', `conn_state cannot be ${value}`);
-        tests.push((c) => c.connected === (value === 'connected'));
-        break;
-      case 'clean_start':
-        if (value !== 'true' && value !== 'false') return fail('query', `clean_start cannot be ${value}`);
-        tests.push((c) => c.cleanStart === (value === 'true'));
-        break;
-      case 'proto_name':
-        tests.push((c) => protocolName(c.version) === value);
-        break;
-      case 'proto_ver':
-        tests.push((c) => String(c.version) === value);
-        break;
-      case 'search': {
-        const part = value.toLowerCase();
-        tests.push(
-          (c) =>
-            c.clientId.toLowerCase().includes(part) ||
-            c.remote.includes(part) ||
-            (c.username?.toLowerCase().includes(part) ?? false),
-        );
-        break;
-      }
-    }
-  }
-  return (client) => tests.every((test) => test(client));
+/** Whether a value is the one asked for, if any is. */
+function fits<T>(wanted: T | undefined, value: T): boolean {
+  return wanted === undefined || wanted === value;
 }
 
-async function listClients(options: ConsoleOptions, call: Call, more: Test | null): Promise<Answer<ClientJson[]>> {
-  const page = readPage(call.query);
-  if ('status' in page) return page;
-  const test = clientTest(call.query);
-  if (typeof test !== 'function') return test;
-  const admin = call.caller.role === 'admin';
+/** @param user the user named by the path */
+function listClients(
+  { broker }: ConsoleOptions,
+  { query, caller }: Call<unknown, typeof CLIENT_QUERY>,
+  user?: string,
+): Promise<PageJson<ClientJson>> {
+  const { clientid, sort } = query;
   // A single id needs a lookup, not a scan.
-  const clientId = call.query.get('clientid');
-  const one = clientId === undefined ? undefined : options.broker.client(clientId);
-  const from = clientId === undefined ? options.broker.clients() : one === undefined ? [] : [one];
-  const keep: Test = more === null ? test : (client) => more(client) && test(client);
-  const order = readOrder(call.query.get('sort'));
-  if (order !== null && typeof order !== 'function') return order;
-  const row = (client: ClientView): ClientJson => clientRow(client, admin);
-  const { rows, meta } =
-    order === null ? await collect(from, keep, row, page) : await collectSorted(from, keep, order, row, page);
-  return data(rows, { meta });
-}
-
-function oneClient(options: ConsoleOptions, call: Call): Answer<ClientJson[]> {
-  const client = options.broker.client(param(call, 'id'));
-  return data(client === undefined ? [] : [clientRow(client, call.caller.role === 'admin')]);
-}
-
-function kick(options: ConsoleOptions, call: Call): Answer {
-  const dropSession = call.query.get('session');
-  if (dropSession !== undefined && dropSession !== '1' && dropSession !== '0' && dropSession !== 'true') {
-    return fail('query', 'session must be 0 or 1');
-  }
-  const gone = options.broker.kick(param(call, 'id'), dropSession === '1' || dropSession === 'true');
-  return gone ? done() : fail('client');
+  const from = clientid === undefined ? broker.clients() : [broker.client(clientid) ?? []].flat();
+  const keep = (client: ClientView): boolean =>
+    fits(user, client.username) &&
+    fits(query.username, client.username) &&
+    fits(query.listener, client.listener) &&
+    fits(query.conn_state, client.connected ? 'connected' : 'disconnected') &&
+    fits(query.clean_start, client.cleanStart) &&
+    fits(query.proto_name, protocolName(client.version)) &&
+    fits(query.proto_ver, client.version) &&
+    query.search(client.clientId, client.remote, client.username ?? '');
+  const row = (client: ClientView): ClientJson => clientRow(client, caller.role === 'admin');
+  if (sort === undefined) return collect(from, keep, row, query);
+  return collectSorted(from, keep, (a, b) => sort(a, b) || (a.clientId < b.clientId ? -1 : 1), row, query);
 }
 
 const SUBSCRIPTION = component(
   'Subscription',
-  object({
+  v.object({
     clientid: TEXT,
     topic: TEXT,
     qos: INT,
@@ -241,82 +176,69 @@ function subscriptionRow(s: SubscriptionView): SubscriptionJson {
   };
 }
 
-async function listSubscriptions(
-  options: ConsoleOptions,
-  call: Call,
-  clientId: string | undefined,
-): Promise<Answer<SubscriptionJson[]>> {
-  const page = readPage(call.query);
-  if ('status' in page) return page;
-  const topic = call.query.get('topic');
-  const search = call.query.get('search')?.toLowerCase();
-  const taken = call.query.get('matches');
-  if (taken !== undefined && !isTopicName(taken)) return fail('query', `${taken} is not a topic`);
-  const { rows, meta } = await collect(
-    options.broker.subscriptions(clientId),
-    ({ topicFilter, exclusiveFilter }) =>
-      (topic === undefined || topicFilter === topic) &&
-      (search === undefined || topicFilter.toLowerCase().includes(search)) &&
-      (taken === undefined || matches(exclusiveFilter ?? parseShare(topicFilter)?.topicFilter ?? topicFilter, taken)),
-    subscriptionRow,
-    page,
-  );
-  return data(rows, { meta });
-}
-
-const SUBSCRIPTION_QUERY: readonly QueryParameter[] = [
-  { name: 'clientid', text: 'of this client only', type: 'string' },
-  { name: 'topic', text: 'this topic filter only', type: 'string' },
-  { name: 'search', text: 'part of the topic filter, case-insensitive', type: 'string' },
-  { name: 'matches', text: 'filters that match this topic, shared ones too', type: 'string' },
-  ...PAGE_QUERY,
+export const CLIENT_ROUTES = [
+  route('GET /clients', {
+    text: 'clients and sessions',
+    role: 'viewer',
+    query: CLIENT_QUERY,
+    reply: paged(CLIENT),
+    handle: (call, parts) => listClients(parts, call),
+  }),
+  route('GET /clients/{id}', {
+    text: 'one client, or an empty list',
+    role: 'viewer',
+    reply: { data: arrayOf(CLIENT) },
+    handle: ({ params, caller }, { broker }) => {
+      const client = broker.client(params.id);
+      return { data: client === undefined ? [] : [clientRow(client, caller.role === 'admin')] };
+    },
+  }),
+  route('DELETE /clients/{id}', {
+    text: 'ends a connection; MQTT 5.0 clients receive reason 0x98',
+    role: 'operator',
+    query: {
+      session: parameter(
+        '1 or true: ends its session too',
+        annotated(v.picklist(['0', '1', 'true', 'false']), { type: 'boolean', enum: [true, false] }),
+      ),
+    },
+    errors: ['client'],
+    handle: ({ params, query: { session } }, { broker }) =>
+      broker.kick(params.id, session === '1' || session === 'true') ? done() : fail('client'),
+  }),
+  route('GET /clients/username/{username}', {
+    text: 'clients of one user',
+    role: 'viewer',
+    query: CLIENT_QUERY,
+    reply: paged(CLIENT),
+    handle: (call, parts) => listClients(parts, call, call.params.username),
+  }),
+  route('GET /subscriptions', {
+    text: 'subscriptions of all clients',
+    role: 'viewer',
+    query: {
+      clientid: parameter('of this client only', TEXT),
+      topic: parameter('this topic filter only', TEXT),
+      search: searchIn('the topic filter'),
+      matches: parameter('filters that match this topic, shared ones too', TOPIC_NAME),
+      ...PAGE_QUERY,
+    },
+    reply: paged(SUBSCRIPTION),
+    handle: ({ query }, { broker }) => {
+      const keep = ({ topicFilter, exclusiveFilter }: SubscriptionView): boolean =>
+        fits(query.topic, topicFilter) &&
+        query.search(topicFilter) &&
+        (query.matches === undefined ||
+          matches(exclusiveFilter ?? parseShare(topicFilter)?.topicFilter ?? topicFilter, query.matches));
+      return collect(broker.subscriptions(query.clientid), keep, subscriptionRow, query);
+    },
+  }),
+  route('GET /subscriptions/{id}', {
+    text: 'subscriptions of one client',
+    role: 'viewer',
+    query: PAGE_QUERY,
+    reply: paged(SUBSCRIPTION),
+    handle: ({ params, query }, { broker }) =>
+      collect(broker.subscriptions(params.id), () => true, subscriptionRow, query),
+  }),
 ];
-
-export function clientRoutes(options: ConsoleOptions): ApiRoute[] {
-  return [
-    route('GET', '/api/v4/clients', {
-      text: 'clients and sessions',
-      role: 'viewer',
-      query: CLIENT_QUERY,
-      data: arrayOf(CLIENT),
-      meta: META,
-      handle: (c) => listClients(options, c, null),
-    }),
-    route('GET', '/api/v4/clients/{id}', {
-      text: 'one client, or an empty list',
-      role: 'viewer',
-      data: arrayOf(CLIENT),
-      handle: (c) => oneClient(options, c),
-    }),
-    route('DELETE', '/api/v4/clients/{id}', {
-      text: 'ends a connection; MQTT 5.0 clients receive reason 0x98',
-      role: 'operator',
-      query: [{ name: 'session', text: '1: ends its session too', type: 'boolean' }],
-      handle: (c) => kick(options, c),
-    }),
-    route('GET', '/api/v4/clients/username/{username}', {
-      text: 'clients of one user',
-      role: 'viewer',
-      query: CLIENT_QUERY,
-      data: arrayOf(CLIENT),
-      meta: META,
-      handle: (c) => listClients(options, c, (client) => client.username === param(c, 'username')),
-    }),
-    route('GET', '/api/v4/subscriptions', {
-      text: 'subscriptions of all clients',
-      role: 'viewer',
-      query: SUBSCRIPTION_QUERY,
-      data: arrayOf(SUBSCRIPTION),
-      meta: META,
-      handle: (c) => listSubscriptions(options, c, c.query.get('clientid')),
-    }),
-    route('GET', '/api/v4/subscriptions/{id}', {
-      text: 'subscriptions of one client',
-      role: 'viewer',
-      query: PAGE_QUERY,
-      data: arrayOf(SUBSCRIPTION),
-      meta: META,
-      handle: (c) => listSubscriptions(options, c, param(c, 'id')),
-    }),
-  ];
-}

@@ -1,11 +1,13 @@
-// REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading. Called by routes.ts.
-// Secrets are never returned to any caller: passwords appear as "***", keys as their file name.
+// REST: GET /configuration and /reload in NanoMQ's shapes, the effective tree, and reloading. Secrets are never
+// returned to any caller: passwords appear as "***", keys as their file name.
+
+import * as v from 'valibot';
 import { holdsPrivateKey } from '../../base/pem.ts';
 import { snakeKeys } from '../../base/snake-keys.ts';
 import type { ListenerConfig } from '../../config/config.ts';
-import type { BridgeView, ChangeResult, ConsoleOptions, Json, JsonObject, ShownConfig } from '../admin.ts';
-import { type Answer, CODES, changed, data, fail, isObject, json } from '../http/answer.ts';
-import { type ApiRoute, type Call, param, route } from '../http/route.ts';
+import type { ChangeResult, ConsoleOptions, Json, JsonObject, ShownConfig } from '../admin.ts';
+import { type Answer, changed, fail, failWith, isObject } from '../http/answer.ts';
+import { route } from '../http/route.ts';
 import {
   ANY,
   ANY_OBJECT,
@@ -13,16 +15,16 @@ import {
   component,
   FLAG,
   formerly,
+  given,
   INT,
-  mapOf,
-  OPEN,
-  object,
-  SCALAR,
+  NUMBER,
+  open,
   TEXT,
   type TypeOf,
-} from '../openapi/shape.ts';
-import { CAUTION, KEEP, mannerOf } from './keeping.ts';
-import { bridgeNode } from './mqtt-bridges.ts';
+  whole,
+} from '../http/schema.ts';
+import { CHANGE_QUERY, caution } from './keeping.ts';
+import { bridgeNodes } from './mqtt-bridges.ts';
 
 /** The placeholder for a secret. */
 export const MASK = '***';
@@ -138,12 +140,6 @@ function httpSection({ httpServer }: ShownConfig): JsonObject {
   };
 }
 
-function bridgeNodes(bridges: Iterable<BridgeView>): JsonObject {
-  const nodes: Json[] = [];
-  for (const view of bridges) if (view.kind === 'mqtt') nodes.push(bridgeNode(view));
-  return { nodes };
-}
-
 type Section = (options: ConsoleOptions) => Json;
 const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ['basic', ({ config }) => basic(config.current(), config.view())],
@@ -169,22 +165,10 @@ const SECTIONS: ReadonlyMap<string, Section> = new Map<string, Section>([
   ['bridge', ({ bridges }) => bridgeNodes(bridges.list())],
 ]);
 
-function configuration(options: ConsoleOptions): Answer<JsonObject> {
-  const sections: Record<string, Json> = {};
-  for (const [name, section] of SECTIONS) sections[name] = section(options);
-  return data(sections);
-}
-
-function oneSection(options: ConsoleOptions, call: Call): Answer<JsonObject> {
-  const name = param(call, 'section');
-  const section = SECTIONS.get(name);
-  return section === undefined ? fail('section') : data({ [name]: section(options) });
-}
-
-function reloadValues({ config }: ConsoleOptions): Answer<JsonObject> {
+function reloadValues({ config }: ConsoleOptions): JsonObject {
   const { mqtt, auth } = config.current();
   const kilobytes = Math.floor(mqtt.maxPacketSize / 1024);
-  return data({
+  return {
     property_size: 0,
     max_packet_size: kilobytes,
     client_max_packet_size: kilobytes,
@@ -194,60 +178,64 @@ function reloadValues({ config }: ConsoleOptions): Answer<JsonObject> {
     allow_anonymous: auth.allowAnonymous,
     enable_mqtt_stream: false,
     bridge_mode: false,
-  });
+  };
 }
 
-type Setting = (value: Json) => string | number | boolean | null;
-const number: Setting = (value) => (typeof value === 'number' && Number.isFinite(value) && value > 0 ? value : null);
-const whole: Setting = (value) => (Number.isSafeInteger(value) ? number(value) : null);
-const packet: Setting = (value) => {
-  const kilobytes = whole(value);
-  return typeof kilobytes === 'number' ? kilobytes * 1024 : null;
-};
+const COUNT = v.optional(whole(1, Number.MAX_SAFE_INTEGER));
 
-/** Settings accepted by POST /reload: NanoMQ's name, our key, and a value converter (null = invalid). */
-const SETTINGS: ReadonlyMap<string, { readonly key: string; readonly read: Setting }> = new Map([
-  ['max_packet_size', { key: 'mqtt.max_packet_size', read: packet }],
-  ['client_max_packet_size', { key: 'mqtt.max_packet_size', read: packet }],
-  ['msq_len', { key: 'mqtt.max_mqueue_len', read: whole }],
-  [
-    'qos_duration',
-    { key: 'mqtt.retry_interval', read: (value) => (whole(value) === null ? null : `${String(value)}s`) },
-  ],
-  ['keepalive_backoff', { key: 'mqtt.keepalive_multiplier', read: number }],
-  ['allow_anonymous', { key: 'auth.allow_anonymous', read: (value) => (typeof value === 'boolean' ? value : null) }],
-  ['property_size', { key: '', read: whole }],
-]);
+/** The limits of POST /reload, by NanoMQ's names. */
+const LIMITS = given(
+  v.strictObject({
+    max_packet_size: COUNT,
+    client_max_packet_size: COUNT,
+    msq_len: COUNT,
+    qos_duration: COUNT,
+    keepalive_backoff: v.optional(v.pipe(NUMBER, v.finite('a number'), v.gtValue(0, 'above 0'))),
+    allow_anonymous: v.optional(FLAG),
+    // It has no meaning here; NanoMQ does not use it either.
+    property_size: COUNT,
+  }),
+);
 
-const RELOAD_REPORT = component(
+/** Our keys and values for NanoMQ's limits. */
+function keysOf(limits: TypeOf<typeof LIMITS>): Map<string, string | number | boolean> {
+  const kilobytes = limits.max_packet_size ?? limits.client_max_packet_size;
+  const values = Object.entries({
+    'mqtt.max_packet_size': kilobytes && kilobytes * 1024,
+    'mqtt.max_mqueue_len': limits.msq_len,
+    'mqtt.retry_interval': limits.qos_duration && `${limits.qos_duration}s`,
+    'mqtt.keepalive_multiplier': limits.keepalive_backoff,
+    'auth.allow_anonymous': limits.allow_anonymous,
+  });
+  return new Map(values.flatMap(([key, value]) => (value === undefined ? [] : [[key, value]])));
+}
+
+export const RELOAD_REPORT = component(
   'ReloadReport',
-  object(
-    {
-      changed: arrayOf(TEXT),
-      users_added: INT,
-      users_removed: INT,
-      users_changed: INT,
-      clients_dropped: INT,
-      need_restart: arrayOf(TEXT),
-      'warnings?': arrayOf(TEXT),
-      failed: arrayOf(TEXT),
-      'restarts?': arrayOf(TEXT),
-      'disconnects?': arrayOf(object({ client_id: TEXT, reason: TEXT })),
-      'dry_run?': FLAG,
-      'confirm_in_ms?': INT,
-      'usersAdded?': formerly('users_added', INT),
-      'usersRemoved?': formerly('users_removed', INT),
-      'usersChanged?': formerly('users_changed', INT),
-      'clientsDropped?': formerly('clients_dropped', INT),
-      'needRestart?': formerly('need_restart', arrayOf(TEXT)),
-    },
-    OPEN,
-  ),
+  open({
+    changed: arrayOf(TEXT),
+    users_added: INT,
+    users_removed: INT,
+    users_changed: INT,
+    clients_dropped: INT,
+    need_restart: arrayOf(TEXT),
+    warnings: v.optional(arrayOf(TEXT)),
+    failed: arrayOf(TEXT),
+    restarts: v.optional(arrayOf(TEXT)),
+    disconnects: v.optional(arrayOf(v.object({ client_id: TEXT, reason: TEXT }))),
+    dry_run: v.optional(FLAG),
+    confirm_in_ms: v.optional(INT),
+    usersAdded: v.optional(formerly('users_added', INT)),
+    usersRemoved: v.optional(formerly('users_removed', INT)),
+    usersChanged: v.optional(formerly('users_changed', INT)),
+    clientsDropped: v.optional(formerly('clients_dropped', INT)),
+    needRestart: v.optional(formerly('need_restart', arrayOf(TEXT))),
+  }),
 );
 export type ReloadReportJson = TypeOf<typeof RELOAD_REPORT>;
 
 /** A partly applied reload has its own code and still includes the report. */
-function reloaded(result: ChangeResult): Answer {
+function reloaded(result: ChangeResult): Answer<'partly'> {
   const report = result.ok ? result.report : undefined;
   if (report === undefined || report.dryRun === true) return changed(result, 'unavailable');
   const left = [
@@ -255,86 +243,69 @@ function reloaded(result: ChangeResult): Answer {
     ['needs a restart', names(report.needRestart)],
   ].filter(([, list]) => list !== '');
   if (left.length === 0) return changed(result, 'unavailable');
-  const { code, status, text } = CODES.partly;
-  const message = `${text}: ${left.map((words) => words.join(': ')).join('; ')}`;
-  return json({ code, message, pointer: '', data: snakeKeys(report) as Json }, status);
+  return failWith('partly', { detail: left.map((words) => words.join(': ')).join('; '), data: snakeKeys(report) });
 }
 
 function names(list: Json | undefined): string {
   return Array.isArray(list) ? list.join(', ') : '';
 }
 
-/** NanoMQ's form {"data":{...}} sets limits, optionally persisting them; an empty body rereads the file. */
-async function reload({ config }: ConsoleOptions, call: Call): Promise<Answer> {
-  const manner = mannerOf(call);
-  if ('status' in manner) return manner;
-  const [, caution] = manner;
-  if (call.body === null) return reloaded(await config.reload(caution));
-  const document = isObject(call.body) ? call.body.data : undefined;
-  if (!isObject(document)) return fail('value', 'data must be an object', '/data');
-  const values = new Map<string, string | number | boolean>();
-  for (const [name, value] of Object.entries(document)) {
-    const pointer = `/data/${name}`;
-    const setting = SETTINGS.get(name);
-    if (setting === undefined) return fail('value', `${name} cannot be set here`, pointer);
-    const read = setting.read(value);
-    if (read === null) return fail('value', `${name} has the wrong type or range`, pointer);
-    // property_size has no meaning here; NanoMQ does not use it either.
-    if (setting.key === '') continue;
-    const before = values.get(setting.key);
-    if (before !== undefined && before !== read)
-      return fail('value', 'there is one limit for both directions', pointer);
-    values.set(setting.key, read);
-  }
-  return changed(await config.set(values, ...manner), 'unavailable');
-}
-
 const UNSUPPORTED: ChangeResult = { ok: false, why: 'invalid', problems: [{ pointer: '', message: 'not supported' }] };
 
-export function configurationRoutes(options: ConsoleOptions): ApiRoute[] {
-  return [
-    route('GET', '/api/v4/configuration', {
-      text: 'the configuration in the shape of NanoMQ, without secrets',
-      role: 'viewer',
-      data: ANY_OBJECT,
-      handle: () => configuration(options),
+export const CONFIGURATION_ROUTES = [
+  route('GET /configuration', {
+    text: 'the configuration in the shape of NanoMQ, without secrets',
+    role: 'viewer',
+    reply: { data: ANY_OBJECT },
+    handle: (_, parts) => ({
+      data: Object.fromEntries([...SECTIONS].map(([name, section]) => [name, section(parts)])),
     }),
-    route('GET', '/api/v4/configuration/{section}', {
-      text: 'one section of the configuration',
-      role: 'viewer',
-      data: ANY,
-      handle: (call) => oneSection(options, call),
-    }),
-    route('GET', '/api/v4/config', {
-      text: 'the effective configuration with the keys of the file, without secrets',
-      role: 'viewer',
-      data: ANY_OBJECT,
-      handle: () => data(options.config.view()),
-    }),
-    route('GET', '/api/v4/reload', {
-      text: 'the limits that can be set while running',
-      role: 'viewer',
-      data: ANY_OBJECT,
-      handle: () => reloadValues(options),
-    }),
-    route('POST', '/api/v4/reload', {
-      text: 'sets limits until the next restart, or keeps them; with an empty body: reads the configuration file again',
-      role: 'admin',
-      query: [KEEP, ...CAUTION],
-      body: object({ data: mapOf(SCALAR) }),
-      bodyOptional: true,
-      data: RELOAD_REPORT,
-      handle: (call) => reload(options, call),
-    }),
-    route('POST', '/api/v4/reload/confirm', {
-      text: 'keeps the changes that were made with confirm_within',
-      role: 'admin',
-      handle: async () => changed((await options.config.confirm?.()) ?? UNSUPPORTED, 'unavailable'),
-    }),
-    route('POST', '/api/v4/reload/revert', {
-      text: 'takes back at once the changes that were made with confirm_within',
-      role: 'admin',
-      handle: async () => changed((await options.config.revert?.()) ?? UNSUPPORTED, 'unavailable'),
-    }),
-  ];
-}
+  }),
+  route('GET /configuration/{section}', {
+    text: 'one section of the configuration',
+    role: 'viewer',
+    reply: { data: ANY },
+    errors: ['section'],
+    find: (_, { params }) => SECTIONS.get(params.section) ?? fail('section'),
+    handle: ({ params, found: section }, parts) => ({ data: { [params.section]: section(parts) } }),
+  }),
+  route('GET /config', {
+    text: 'the effective configuration with the keys of the file, without secrets',
+    role: 'viewer',
+    reply: { data: ANY_OBJECT },
+    handle: (_, { config }) => ({ data: config.view() }),
+  }),
+  route('GET /reload', {
+    text: 'the limits that can be set while running',
+    role: 'viewer',
+    reply: { data: ANY_OBJECT },
+    handle: (_, parts) => ({ data: reloadValues(parts) }),
+  }),
+  route('POST /reload', {
+    text: 'sets limits until the next restart, or keeps them; with an empty body: reads the configuration file again',
+    role: 'admin',
+    query: CHANGE_QUERY,
+    body: v.nullable(v.object({ data: LIMITS })),
+    pointer: (found) => found || '/data',
+    reply: { data: v.optional(RELOAD_REPORT) },
+    errors: ['partly'],
+    handle: async ({ query, body }, { config }) => {
+      const [keep, care] = caution(query);
+      if (body === null) return reloaded(await config.reload(care));
+      const { max_packet_size: size, client_max_packet_size: other = size } = body.data;
+      if (size !== undefined && size !== other)
+        return fail('value', 'there is one limit for both directions', '/data/client_max_packet_size');
+      return changed(await config.set(keysOf(body.data), keep, care), 'unavailable');
+    },
+  }),
+  route('POST /reload/confirm', {
+    text: 'keeps the changes that were made with confirm_within',
+    role: 'admin',
+    handle: async (_, { config }) => changed((await config.confirm?.()) ?? UNSUPPORTED, 'unavailable'),
+  }),
+  route('POST /reload/revert', {
+    text: 'takes back at once the changes that were made with confirm_within',
+    role: 'admin',
+    handle: async (_, { config }) => changed((await config.revert?.()) ?? UNSUPPORTED, 'unavailable'),
+  }),
+];

@@ -1,13 +1,14 @@
-// REST: listing and cancelling delayed messages ($delayed/<seconds>/<topic>). Called by routes.ts.
+// REST: listing and cancelling delayed messages ($delayed/<seconds>/<topic>).
+
+import * as v from 'valibot';
 import type { DelayedView } from '../../broker/broker.ts';
 import type { ConsoleOptions } from '../admin.ts';
-import { type Answer, data, done, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, param, route } from '../http/route.ts';
-import type { TypeOf } from '../openapi/shape.ts';
-import { arrayOf, FLAG, INT, MILLISECONDS, object, TEXT } from '../openapi/shape.ts';
-import { collect, META, PAGE_QUERY, readPage } from './paging.ts';
+import { done, fail } from '../http/answer.ts';
+import { route } from '../http/route.ts';
+import { FLAG, INT, MILLISECONDS, TEXT, type TypeOf } from '../http/schema.ts';
+import { collect, PAGE_QUERY, paged, searchIn } from './paging.ts';
 
-const DELAYED = object({
+const DELAYED = v.object({
   id: INT,
   topic: TEXT,
   qos: INT,
@@ -23,39 +24,25 @@ function row({ clock }: ConsoleOptions, message: DelayedView): DelayedJson {
   return { id, topic, qos, retain, bytes, from_client_id: clientId, due_at: clock.now() + inMs };
 }
 
-async function list(options: ConsoleOptions, call: Call): Promise<Answer<DelayedJson[]>> {
-  const page = readPage(call.query);
-  if ('status' in page) return page;
-  const search = call.query.get('search')?.toLowerCase();
-  const { rows, meta } = await collect(
-    options.broker.delayedMessages?.() ?? [],
-    ({ topic }) => search === undefined || topic.toLowerCase().includes(search),
-    (message) => row(options, message),
-    page,
-  );
-  return data(rows, { meta });
-}
-
-function remove({ broker }: ConsoleOptions, call: Call): Answer {
-  const id = param(call, 'id');
-  const known = /^\d{1,15}$/.test(id) && broker.removeDelayed?.(Number(id)) === true;
-  return known ? done() : fail('message');
-}
-
-export function delayedRoutes(options: ConsoleOptions): ApiRoute[] {
-  return [
-    route('GET', '/api/v4/delayed', {
-      text: 'pending delayed messages',
-      role: 'viewer',
-      query: [{ name: 'search', text: 'part of the topic, case-insensitive', type: 'string' }, ...PAGE_QUERY],
-      data: arrayOf(DELAYED),
-      meta: META,
-      handle: (call) => list(options, call),
-    }),
-    route('DELETE', '/api/v4/delayed/{id}', {
-      text: 'cancels a delayed message',
-      role: 'operator',
-      handle: (call) => remove(options, call),
-    }),
-  ];
-}
+export const DELAYED_ROUTES = [
+  route('GET /delayed', {
+    text: 'pending delayed messages',
+    role: 'viewer',
+    query: { search: searchIn('the topic'), ...PAGE_QUERY },
+    reply: paged(DELAYED),
+    handle: ({ query }, parts) =>
+      collect(
+        parts.broker.delayedMessages?.() ?? [],
+        ({ topic }) => query.search(topic),
+        (message) => row(parts, message),
+        query,
+      ),
+  }),
+  route('DELETE /delayed/{id}', {
+    text: 'cancels a delayed message',
+    role: 'operator',
+    errors: ['message'],
+    handle: ({ params: { id } }, { broker }) =>
+      /^\d{1,15}$/.test(id) && broker.removeDelayed?.(Number(id)) === true ? done() : fail('message'),
+  }),
+];

@@ -1,27 +1,20 @@
-// Streams large results as JSON Lines or CSV downloads, page by page with back-pressure. Called by the route
-// files. Buffers one page; stops when the reader disconnects.
+// Streams large results as JSON Lines or CSV downloads, page by page with back-pressure. Buffers one page; stops when
+// the reader disconnects.
 import type { ServerResponse } from 'node:http';
+import * as v from 'valibot';
+import { csvLine } from '../../base/csv.ts';
 import { errorText } from '../../base/errors.ts';
 import type { JsonObject } from '../admin.ts';
-import { type Answer, fail } from '../http/answer.ts';
+import type { Answer } from '../http/answer.ts';
+import type { TypeOf } from '../http/schema.ts';
 
-export interface RowPage {
-  readonly rows: readonly JsonObject[];
-  /** Whether another page follows. */
-  readonly more: boolean;
+interface RowPage {
+  readonly data: readonly JsonObject[];
+  /** `next` is null on the last page. */
+  readonly meta: { readonly next: unknown };
 }
 
-const FORMULA = /^[\t\r]|^\s*[=+\-@]/;
-/** Payloads are text, so a reading of -18.5 arrives here as a string. */
-const NUMBER = /^ *[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?\s*$/;
-
-/** An RFC 4180 field; text that a spreadsheet would treat as a formula gets a leading apostrophe. */
-export function csvField(value: unknown): string {
-  if (value === null || value === undefined) return '';
-  const text = typeof value === 'object' ? JSON.stringify(value) : String(value);
-  const safe = typeof value === 'string' && FORMULA.test(text) && !NUMBER.test(text) ? `'${text}` : text;
-  return /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
-}
+export const FORMAT = v.picklist(['jsonl', 'csv']);
 
 /** Writes, and waits until the reader has room or has left. */
 export async function taken(response: ServerResponse, text: string | Uint8Array): Promise<void> {
@@ -43,21 +36,20 @@ export async function taken(response: ServerResponse, text: string | Uint8Array)
  */
 export function download(
   name: string,
-  format: string,
+  format: TypeOf<typeof FORMAT>,
   columns: readonly string[],
   next: () => Promise<RowPage>,
 ): Answer {
-  if (format !== 'jsonl' && format !== 'csv') return fail('query', 'format must be jsonl or csv');
   const line =
     format === 'jsonl'
       ? (row: JsonObject): string => `${JSON.stringify(row)}\n`
-      : (row: JsonObject): string => `${columns.map((column) => csvField(row[column])).join(',')}\r\n`;
+      : (row: JsonObject): string => csvLine(columns.map((column) => row[column]));
   const write = async (response: ServerResponse): Promise<void> => {
-    if (format === 'csv') await taken(response, `${columns.join(',')}\r\n`);
+    if (format === 'csv') await taken(response, csvLine(columns));
     for (let more = true; more && !response.destroyed; ) {
       const page = await next();
-      await taken(response, page.rows.map(line).join(''));
-      more = page.more;
+      await taken(response, page.data.map(line).join(''));
+      more = page.meta.next !== null;
     }
     response.end();
   };

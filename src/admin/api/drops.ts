@@ -1,14 +1,17 @@
-// REST: why messages were dropped: the count of each reason, and the latest cases. Called by routes.ts.
+// REST: why messages were dropped: the count of each reason, the latest cases, and the books.
+
+import * as v from 'valibot';
 import { DROP_REASONS, type DropCause, isIntended } from '../../base/drops.ts';
 import type { ConsoleOptions } from '../admin.ts';
-import { type Answer, data, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, route } from '../http/route.ts';
-import { arrayOf, FLAG, INT, MILLISECONDS, object, TEXT, type TypeOf } from '../openapi/shape.ts';
+import { type Caller, route } from '../http/route.ts';
+import { arrayOf, FLAG, INT, MILLISECONDS, parameter, TEXT, type TypeOf, whole } from '../http/schema.ts';
+import { booksOf } from './books.ts';
+import { searchIn } from './paging.ts';
 
-const REASON = object({ reason: TEXT, text: TEXT, intended: FLAG, count: INT });
+const REASON = v.object({ reason: TEXT, text: TEXT, intended: FLAG, count: INT });
 export type DropReasonJson = TypeOf<typeof REASON>;
 
-const DROP = object({
+const DROP = v.object({
   time: MILLISECONDS,
   topic: TEXT,
   source: TEXT,
@@ -21,7 +24,10 @@ const DROP = object({
 });
 export type DropJson = TypeOf<typeof DROP>;
 
-const DEFAULT_ROWS = 200;
+const RECEIVER_BOOK = v.object({ receiver: TEXT, offered: INT, delivered: INT, queued: INT, dropped: INT });
+const BOOKS = v.object({ received: INT, delivered: INT, queued: INT, dropped: INT, receivers: arrayOf(RECEIVER_BOOK) });
+
+const CAUSES = Object.keys(DROP_REASONS) as DropCause[];
 
 /** For a bridge or the webhook, these keys of its own take the place of those for clients. */
 const QUEUE_KEYS: Partial<Record<DropCause, string>> = {
@@ -59,62 +65,58 @@ export function keyOf(options: ConsoleOptions, reason: DropCause, source: string
 }
 
 /** The start of an unmatched frame may be payload, which viewers do not get. */
-export function topicFor({ caller }: Call, reason: DropCause | null, topic: string): string {
+export function topicFor(caller: Caller, reason: DropCause | null, topic: string): string {
   return reason === 'unmatched' && caller.role === 'viewer' ? '' : topic;
 }
 
-function latest(options: ConsoleOptions, call: Call): Answer<DropJson[]> {
-  const wanted = call.query.get('reason');
-  if (wanted !== undefined && !Object.hasOwn(DROP_REASONS, wanted))
-    return fail('query', 'reason is not one of those that /api/v4/drops/reasons lists');
-  const limit = call.query.get('limit') ?? String(DEFAULT_ROWS);
-  if (!/^[1-9]\d{0,8}$/.test(limit)) return fail('query', 'limit must be a positive whole number');
-  const search = call.query.get('search')?.toLowerCase() ?? '';
-  const rows = options.metrics.drops
-    .latest()
-    .filter(({ reason }) => wanted === undefined || reason === wanted)
-    .map((drop) => ({ ...drop, topic: topicFor(call, drop.reason, drop.topic) }))
-    .filter(({ topic, source, receiver }) => [topic, source, receiver].some((x) => x.toLowerCase().includes(search)))
-    .slice(0, Number(limit));
-  return data(
-    rows.map((drop) => ({
-      ...drop,
-      text: DROP_REASONS[drop.reason].text,
-      key: keyOf(options, drop.reason, drop.source, drop.receiver),
-      intended: isIntended(drop.reason),
-    })),
-  );
-}
-
-function reasons({ metrics }: ConsoleOptions): Answer<DropReasonJson[]> {
-  return data(
-    (Object.keys(DROP_REASONS) as DropCause[]).map((reason) => ({
-      reason,
-      text: DROP_REASONS[reason].text,
-      intended: isIntended(reason),
-      count: metrics.drops.count(reason),
-    })),
-  );
-}
-
-export function dropRoutes(options: ConsoleOptions): ApiRoute[] {
-  return [
-    route('GET', '/api/v4/drops', {
-      text: 'the latest dropped messages, newest first, each with its reason and the key that changes it',
-      role: 'viewer',
-      query: [
-        { name: 'reason', text: 'only this reason', type: 'string' },
-        { name: 'search', text: 'part of the topic, source or receiver, case-insensitive', type: 'string' },
-        { name: 'limit', text: `maximum number of rows, ${DEFAULT_ROWS} by default`, type: 'integer' },
-      ],
-      data: arrayOf(DROP),
-      handle: (call) => latest(options, call),
+export const DROP_ROUTES = [
+  route('GET /drops', {
+    text: 'the latest dropped messages, newest first, each with its reason and the key that changes it',
+    role: 'viewer',
+    query: {
+      reason: parameter(
+        'only this reason',
+        v.pipe(
+          TEXT,
+          v.check((reason) => Object.hasOwn(DROP_REASONS, reason), 'one that /api/v4/drops/reasons lists'),
+        ),
+      ),
+      search: searchIn('the topic, source or receiver'),
+      limit: parameter('maximum number of rows', whole(1, 999_999_999), 200),
+    },
+    reply: { data: arrayOf(DROP) },
+    handle: ({ query, caller }, parts) => ({
+      data: parts.metrics.drops
+        .latest()
+        .filter(({ reason }) => query.reason === undefined || reason === query.reason)
+        .map((drop) => ({ ...drop, topic: topicFor(caller, drop.reason, drop.topic) }))
+        .filter(({ topic, source, receiver }) => query.search(topic, source, receiver))
+        .slice(0, query.limit)
+        .map((drop) => ({
+          ...drop,
+          text: DROP_REASONS[drop.reason].text,
+          key: keyOf(parts, drop.reason, drop.source, drop.receiver),
+          intended: isIntended(drop.reason),
+        })),
     }),
-    route('GET', '/api/v4/drops/reasons', {
-      text: 'every reason for a drop, with its count since the start',
-      role: 'viewer',
-      data: arrayOf(REASON),
-      handle: () => reasons(options),
+  }),
+  route('GET /drops/reasons', {
+    text: 'every reason for a drop, with its count since the start',
+    role: 'viewer',
+    reply: { data: arrayOf(REASON) },
+    handle: (_, { metrics }) => ({
+      data: CAUSES.map((reason) => ({
+        reason,
+        text: DROP_REASONS[reason].text,
+        intended: isIntended(reason),
+        count: metrics.drops.count(reason),
+      })),
     }),
-  ];
-}
+  }),
+  route('GET /books', {
+    text: 'messages received, delivered, queued and dropped, in total and for each receiver',
+    role: 'viewer',
+    reply: { data: BOOKS },
+    handle: (_, parts) => ({ data: booksOf(parts) }),
+  }),
+];

@@ -1,10 +1,11 @@
-// /healthz and /readyz: liveness and readiness. Called by routes.ts. Public, so they reveal no names: use the API to
-// find the failing bridge, listener or file. Cheap: reads only existing flags.
+// /healthz and /readyz: liveness and readiness. Public, so they reveal no names: use the API to find the failing
+// bridge, listener or file. Cheap: reads only existing flags.
 
+import * as v from 'valibot';
 import type { BridgeView, ConsoleOptions } from '../admin.ts';
 import { type Answer, json } from '../http/answer.ts';
-import { type ApiRoute, type Call, route } from '../http/route.ts';
-import { object, TEXT } from '../openapi/shape.ts';
+import { route } from '../http/route.ts';
+import { annotated, FLAG, parameter, TEXT } from '../http/schema.ts';
 
 type Part = 'gateway' | 'listeners' | 'store' | 'bridges';
 
@@ -18,13 +19,13 @@ function bridgesUp({ bridges }: ConsoleOptions): boolean {
 }
 
 /** Ready = started and not stopping, all listeners open, store writable, all enabled bridges listening or connected. */
-function readiness(options: ConsoleOptions, call: Call): Answer {
+function readiness(options: ConsoleOptions, withBridges: boolean): Answer {
   const { metrics, ready, listening, cluster } = options;
   const parts: Record<Part, boolean> = {
     gateway: ready(),
     listeners: listening?.() ?? true,
     store: metrics.value('tidegate_store_ok') !== 0,
-    bridges: call.query.get('bridges') === 'false' || bridgesUp(options),
+    bridges: !withBridges || bridgesUp(options),
   };
   const holdsLease = cluster?.holdsLease() ?? true;
   const isReady = holdsLease && Object.values(parts).every((up) => up);
@@ -37,20 +38,19 @@ function readiness(options: ConsoleOptions, call: Call): Answer {
   return json({ status: isReady ? 'ok' : 'unavailable', ...words, ...more }, isReady ? 200 : 503);
 }
 
-export function healthRoutes(options: ConsoleOptions): ApiRoute[] {
-  return [
-    route('GET', '/healthz', {
-      text: 'the process answers',
-      role: 'public',
-      whole: object({ status: TEXT }),
-      handle: () => json({ status: 'ok' }),
-    }),
-    route('GET', '/readyz', {
-      text: 'readiness: started, listeners open, store accepting messages, bridges up',
-      role: 'public',
-      query: [{ name: 'bridges', text: 'false: ignore the state of bridges', type: 'boolean' }],
-      whole: object({ status: TEXT }, { additionalProperties: TEXT.schema }),
-      handle: (call) => readiness(options, call),
-    }),
-  ];
-}
+/** Not below /api/v4. */
+export const HEALTH_ROUTES = [
+  route('GET /healthz', {
+    text: 'the process answers',
+    role: 'public',
+    produces: v.object({ status: TEXT }),
+    handle: () => json({ status: 'ok' }),
+  }),
+  route('GET /readyz', {
+    text: 'readiness: started, listeners open, store accepting messages, bridges up',
+    role: 'public',
+    query: { bridges: parameter('false: ignore the state of bridges', v.fallback(FLAG, true), true) },
+    produces: annotated(v.object({ status: TEXT }), { additionalProperties: { type: 'string' } }),
+    handle: ({ query }, parts) => readiness(parts, query.bridges),
+  }),
+];

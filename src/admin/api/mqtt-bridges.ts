@@ -1,19 +1,31 @@
 // REST: bridges to remote brokers: /mqtt/bridges as for NNG bridges (bridges.ts), and /bridges in NanoMQ's shapes.
-// Called by routes.ts. Documents have the keys of bridges.mqtt.<name>; validation is left to the schema.
+// Documents have the keys of bridges.mqtt.<name>; validation is left to the schema.
 
-import type { BridgeRef, BridgeView, ChangeResult, ConsoleOptions, Json, JsonObject } from '../admin.ts';
-import { type Answer, changed, data, fail, isObject, refuse } from '../http/answer.ts';
-import { type ApiRoute, type Call, param, route } from '../http/route.ts';
-import { ANY_OBJECT, arrayOf, FLAG, INT, mapOf, OPEN, object, ref, TEXT, type TypeOf } from '../openapi/shape.ts';
+import * as v from 'valibot';
+import type { BridgeRef, BridgeView, Json, JsonObject } from '../admin.ts';
+import { type Answer, changed, fail, isObject } from '../http/answer.ts';
+import { route } from '../http/route.ts';
+import {
+  ANY_OBJECT,
+  arrayOf,
+  check,
+  checkedElsewhere,
+  FLAG,
+  INT,
+  mapOf,
+  open,
+  pointerTo,
+  refusal,
+  TEXT,
+} from '../http/schema.ts';
 import { wantedBlock } from './bridge-document.ts';
-import { type BridgeKind, bridgeRoutes, wrongName } from './bridges.ts';
-import { mannerOf, TRIABLE } from './keeping.ts';
+import { bridgeRoutes, NAME, ofBridge } from './bridges.ts';
+import { CHANGE, caution } from './keeping.ts';
 
-const DOCUMENT = ref('MqttBridge');
 /** NanoMQ's form: the name of the bridge, then its block. */
-const NAMED_BLOCK = mapOf(DOCUMENT);
-const NODES = object({ bridge: object({ nodes: arrayOf(ANY_OBJECT) }) });
-const REMOTE_RULE = object({ remote_topic: TEXT, 'local_topic?': TEXT, 'qos?': INT }, OPEN);
+const NAMED_BLOCK = v.pipe(ANY_OBJECT, v.metadata({ schema: mapOf(checkedElsewhere(['MqttBridge'])) }));
+const NODES = v.object({ bridge: v.object({ nodes: arrayOf(ANY_OBJECT) }) });
+const REMOTE_RULE = open({ remote_topic: TEXT, local_topic: v.optional(TEXT), qos: v.optional(INT) });
 
 function reference(name: string): BridgeRef {
   return { kind: 'mqtt', direction: null, name };
@@ -29,7 +41,7 @@ function plain(value: Json | undefined): Json {
 }
 
 /** One bridge in NanoMQ's shape, plus its state. */
-export function bridgeNode(view: BridgeView): JsonObject {
+function bridgeNode(view: BridgeView): JsonObject {
   const { config } = view;
   const connector = {
     server: plain(config.server),
@@ -56,169 +68,109 @@ export function bridgeNode(view: BridgeView): JsonObject {
   };
 }
 
-function list({ bridges }: ConsoleOptions): Answer<TypeOf<typeof NODES>> {
-  const nodes: JsonObject[] = [];
-  for (const view of bridges.list()) if (view.kind === 'mqtt') nodes.push(bridgeNode(view));
-  return data({ bridge: { nodes } });
-}
-
-function one({ bridges }: ConsoleOptions, call: Call): Answer<TypeOf<typeof NODES>> {
-  const view = bridges.get(reference(param(call, 'name')));
-  return data({ bridge: { nodes: view === undefined ? [] : [bridgeNode(view)] } });
+export function bridgeNodes(views: Iterable<BridgeView>): { nodes: JsonObject[] } {
+  return { nodes: [...views].filter(({ kind }) => kind === 'mqtt').map(bridgeNode) };
 }
 
 /** The block in {"<name>": {...}}. */
-function blockIn(body: Json, name: string): { document: JsonObject; pointer: string } | Answer {
-  if (!isObject(body)) return fail('value', 'the body must be an object');
-  const document = Object.hasOwn(body, name) ? body[name] : undefined;
-  if (document === undefined) return fail('missing', `the key ${name}`, '');
+function blockIn(body: JsonObject, name: string): { document: JsonObject } | Answer {
+  if (!Object.hasOwn(body, name)) return fail('missing', `the key ${name}`);
   if (Object.keys(body).length > 1) return fail('value', `only the key ${name} is allowed`);
-  const pointer = `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`;
-  return isObject(document) ? { document, pointer } : fail('value', `${name} must be an object`, pointer);
-}
-
-/** The response, with problem pointers prefixed by the block's pointer. */
-function outcome(result: ChangeResult, pointer: string, status: number): Answer {
-  if (result.ok || result.why !== 'invalid') return changed(result, 'bridge', status);
-  return refuse(result.problems.map((p) => ({ pointer: pointer + p.pointer, message: p.message })));
-}
-
-/** PUT {"<name>": {...}}: replaces the whole block. */
-async function replace({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
-  const name = param(call, 'name');
-  const found = blockIn(call.body, name);
-  if ('status' in found) return found;
-  const view = bridges.get(reference(name));
-  if (view === undefined) return fail('bridge');
-  const manner = mannerOf(call);
-  if ('status' in manner) return manner;
-  const block = wantedBlock(found.document, view.enabled, view);
-  return outcome(await bridges.change(view, block, ...manner), found.pointer, 200);
-}
-
-/** POST {"<name>": {...}}: creates a bridge; same body as PUT. */
-async function create({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
-  const name = isObject(call.body) ? Object.keys(call.body)[0] : undefined;
-  const found = blockIn(call.body, name ?? 'name');
-  if ('status' in found) return found;
-  const wrong = wrongName(name, found.pointer);
-  if (wrong !== null) return wrong;
-  const manner = mannerOf(call);
-  if ('status' in manner) return manner;
-  const block = wantedBlock(found.document, true, null);
-  return outcome(await bridges.add(reference(String(name)), block, ...manner), found.pointer, 201);
-}
-
-async function remove({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
-  const manner = mannerOf(call);
-  if ('status' in manner) return manner;
-  return changed(await bridges.remove(reference(param(call, 'name')), ...manner), 'bridge');
-}
-
-async function switchBridge({ bridges }: ConsoleOptions, call: Call): Promise<Answer> {
-  const document = isObject(call.body) ? call.body.data : undefined;
-  const on = isObject(document) ? document.bridge_switch : undefined;
-  if (typeof on !== 'boolean') return fail('missing', 'data.bridge_switch, true or false', '/data/bridge_switch');
-  const manner = mannerOf(call);
-  if ('status' in manner) return manner;
-  return changed(await bridges.switch(reference(param(call, 'name')), on, ...manner), 'bridge');
-}
-
-function listOf(value: Json | undefined): readonly Json[] {
-  return Array.isArray(value) ? value : [];
+  const block = check(ANY_OBJECT, body[name], name);
+  return 'id' in block ? refusal(block) : { document: block.value };
 }
 
 /** Changes the subscriptions of a running bridge: the rest of its block stays. */
-async function resubscribe(
-  { bridges }: ConsoleOptions,
-  call: Call,
-  key: 'subscription' | 'unsubscription',
-): Promise<Answer> {
-  const ref = reference(param(call, 'name'));
-  const view = bridges.get(ref);
-  if (view === undefined) return fail('bridge');
-  const document = isObject(call.body) ? call.body.data : undefined;
-  const entries = isObject(document) ? document[key] : undefined;
-  if (!Array.isArray(entries) || !entries.every(isObject))
-    return fail('missing', `data.${key}, a list`, `/data/${key}`);
+function resubscribed(view: BridgeView, rules: readonly JsonObject[], add: boolean): JsonObject {
   const named = (rule: Json): Json => (isObject(rule) ? (rule.remote_topic ?? rule.topic ?? null) : null);
-  const manner = mannerOf(call);
-  if ('status' in manner) return manner;
-  const topics = new Set(entries.map(named));
-  const others = listOf(view.config.subscription).filter((rule) => !topics.has(named(rule)));
-  const subscription = key === 'subscription' ? [...others, ...entries] : others;
-  const block = wantedBlock({ ...view.document, subscription }, view.enabled, view);
-  return changed(await bridges.change(ref, block, ...manner), 'bridge');
+  const topics = new Set(rules.map(named));
+  const others = [view.config.subscription ?? []].flat().filter((rule) => !topics.has(named(rule)));
+  return wantedBlock({ ...view.document, subscription: add ? [...others, ...rules] : others }, view.enabled, view);
 }
 
-export function mqttBridgeRoutes(options: ConsoleOptions): ApiRoute[] {
-  const about: BridgeKind = {
-    kind: 'mqtt',
-    path: '/api/v4/mqtt/bridges',
-    words: 'bridges to remote brokers',
-    body: DOCUMENT,
-    find: (call) => options.bridges.get(reference(param(call, 'name'))) ?? fail('bridge'),
-    place: () => ({ direction: null }),
-    query: [],
-  };
-  return [...bridgeRoutes(options, about), ...nanomqRoutes(options)];
-}
+const ON_BRIDGE = { role: 'admin', ...CHANGE, errors: ['bridge'] } as const;
 
-function nanomqRoutes(options: ConsoleOptions): ApiRoute[] {
-  return [
-    route('GET', '/api/v4/bridges', {
-      text: 'bridges to remote brokers',
-      role: 'viewer',
-      data: NODES,
-      handle: () => list(options),
+export const MQTT_BRIDGE_ROUTES = [
+  ...bridgeRoutes('mqtt'),
+  route('GET /bridges', {
+    text: 'bridges to remote brokers',
+    role: 'viewer',
+    reply: { data: NODES },
+    handle: (_, { bridges }) => ({ data: { bridge: bridgeNodes(bridges.list()) } }),
+  }),
+  route('GET /bridges/{name}', {
+    text: 'one bridge, if it exists',
+    role: 'viewer',
+    reply: { data: NODES },
+    handle: ({ params }, { bridges }) => ({
+      data: { bridge: bridgeNodes([bridges.get(reference(params.name)) ?? []].flat()) },
     }),
-    route('GET', '/api/v4/bridges/{name}', {
-      text: 'one bridge, if it exists',
-      role: 'viewer',
-      data: NODES,
-      handle: (call) => one(options, call),
-    }),
-    route('POST', '/api/v4/bridges', {
-      text: 'creates and starts a bridge',
-      role: 'admin',
-      ...TRIABLE,
-      body: NAMED_BLOCK,
-      creates: 'always',
-      handle: (c) => create(options, c),
-    }),
-    route('DELETE', '/api/v4/bridges/{name}', {
-      text: 'stops and removes a bridge',
-      role: 'admin',
-      ...TRIABLE,
-      handle: (c) => remove(options, c),
-    }),
-    route('PUT', '/api/v4/bridges/{name}', {
-      text: 'replaces the configuration of a bridge',
-      role: 'admin',
-      ...TRIABLE,
-      body: NAMED_BLOCK,
-      handle: (call) => replace(options, call),
-    }),
-    route('POST', '/api/v4/bridges/switch/{name}', {
-      text: 'enables or disables a bridge',
-      role: 'operator',
-      ...TRIABLE,
-      body: object({ data: object({ bridge_switch: FLAG }, OPEN) }),
-      handle: (call) => switchBridge(options, call),
-    }),
-    route('POST', '/api/v4/bridges/sub/{name}', {
-      text: 'adds subscriptions at the remote broker',
-      role: 'admin',
-      ...TRIABLE,
-      body: object({ data: object({ subscription: arrayOf(REMOTE_RULE) }) }),
-      handle: (call) => resubscribe(options, call, 'subscription'),
-    }),
-    route('POST', '/api/v4/bridges/unsub/{name}', {
-      text: 'ends subscriptions at the remote broker',
-      role: 'admin',
-      ...TRIABLE,
-      body: object({ data: object({ unsubscription: arrayOf(object({ topic: TEXT })) }) }),
-      handle: (call) => resubscribe(options, call, 'unsubscription'),
-    }),
-  ];
-}
+  }),
+  route('POST /bridges', {
+    text: 'creates and starts a bridge',
+    ...ON_BRIDGE,
+    body: NAMED_BLOCK,
+    creates: 'always',
+    handle: async ({ query, body }, { bridges }) => {
+      const [name = 'name'] = Object.keys(body);
+      const found = blockIn(body, name);
+      if ('status' in found) return found;
+      const named = check(NAME, name, 'name');
+      if ('id' in named) return refusal({ ...named, pointer: pointerTo(name) });
+      const block = wantedBlock(found.document, true, null);
+      return changed(await bridges.add(reference(name), block, ...caution(query)), 'bridge', 201, pointerTo(name));
+    },
+  }),
+  route('DELETE /bridges/{name}', {
+    text: 'stops and removes a bridge',
+    ...ON_BRIDGE,
+    handle: async ({ params, query }, { bridges }) =>
+      changed(await bridges.remove(reference(params.name), ...caution(query)), 'bridge'),
+  }),
+  route('PUT /bridges/{name}', {
+    text: 'replaces the configuration of a bridge',
+    ...ON_BRIDGE,
+    body: NAMED_BLOCK,
+    handle: async ({ params: { name }, query, body }, { bridges }) => {
+      const found = blockIn(body, name);
+      if ('status' in found) return found;
+      const view = bridges.get(reference(name));
+      if (view === undefined) return fail('bridge');
+      const block = wantedBlock(found.document, view.enabled, view);
+      return changed(await bridges.change(view, block, ...caution(query)), 'bridge', 200, pointerTo(name));
+    },
+  }),
+  route('POST /bridges/switch/{name}', {
+    text: 'enables or disables a bridge',
+    ...ON_BRIDGE,
+    role: 'operator',
+    body: v.object({ data: v.object({ bridge_switch: FLAG }) }),
+    pointer: () => '/data/bridge_switch',
+    handle: async ({ params, query, body }, { bridges }) =>
+      changed(await bridges.switch(reference(params.name), body.data.bridge_switch, ...caution(query)), 'bridge'),
+  }),
+  route('POST /bridges/sub/{name}', {
+    text: 'adds subscriptions at the remote broker',
+    ...ON_BRIDGE,
+    ...ofBridge('mqtt'),
+    body: v.object({ data: v.object({ subscription: v.array(checkedElsewhere(REMOTE_RULE)) }) }),
+    pointer: () => '/data/subscription',
+    handle: async ({ query, body, found: view }, { bridges }) =>
+      changed(
+        await bridges.change(view, resubscribed(view, body.data.subscription, true), ...caution(query)),
+        'bridge',
+      ),
+  }),
+  route('POST /bridges/unsub/{name}', {
+    text: 'ends subscriptions at the remote broker',
+    ...ON_BRIDGE,
+    ...ofBridge('mqtt'),
+    body: v.object({ data: v.object({ unsubscription: v.array(checkedElsewhere(v.object({ topic: TEXT }))) }) }),
+    pointer: () => '/data/unsubscription',
+    handle: async ({ query, body, found: view }, { bridges }) =>
+      changed(
+        await bridges.change(view, resubscribed(view, body.data.unsubscription, false), ...caution(query)),
+        'bridge',
+      ),
+  }),
+];

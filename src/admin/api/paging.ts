@@ -1,10 +1,20 @@
-// Pagination: parses `page` and `limit`, and scans long lists without blocking the event loop. Called by the route
-// files. Unsorted lists are collected only for the requested page.
+// Pagination: `page`, `limit`, `search` and `sort`, and scans long lists without blocking the event loop. Unsorted
+// lists are collected only for the requested page.
 
-import type { Answer } from '../http/answer.ts';
-import { fail } from '../http/answer.ts';
-import type { QueryParameter } from '../http/route.ts';
-import { component, FLAG, INT, OPEN, object, type TypeOf } from '../openapi/shape.ts';
+import * as v from 'valibot';
+import {
+  arrayOf,
+  component,
+  FLAG,
+  INT,
+  open,
+  parameter,
+  type Schema,
+  TEXT,
+  type TypeOf,
+  type ValuesOf,
+  whole,
+} from '../http/schema.ts';
 
 /** Default and maximum rows per page. 1,000 client rows are about 600 KB. */
 const DEFAULT_LIMIT = 1000;
@@ -14,40 +24,54 @@ const MAX_PAGE = 100_000;
 /** Items scanned before yielding to the event loop: about 1 ms. */
 const STRIDE = 2000;
 
-export const PAGE_QUERY: readonly QueryParameter[] = [
-  { name: 'page', text: 'which page, from 1', type: 'integer' },
-  { name: 'limit', text: `rows in a page, ${DEFAULT_LIMIT} by default, at most ${MAX_LIMIT}`, type: 'integer' },
-];
-
-export interface PageRequest {
-  readonly page: number;
-  readonly limit: number;
-}
+export const PAGE_QUERY = {
+  page: parameter('which page', whole(1, MAX_PAGE), 1),
+  limit: parameter('rows in a page', whole(1, MAX_LIMIT), DEFAULT_LIMIT),
+};
+type PageRequest = ValuesOf<typeof PAGE_QUERY>;
 
 export const PAGE_FIELDS = { page: INT, limit: INT, count: INT, hasnext: FLAG };
-export const META = component('Meta', object(PAGE_FIELDS, OPEN));
+const META = component('Meta', open(PAGE_FIELDS));
 export type MetaJson = TypeOf<typeof META>;
 
-/** The response of a paged list. */
 export interface PageJson<Row, Meta = MetaJson> {
   readonly data: readonly Row[];
   readonly meta: Meta;
 }
 
-function whole(text: string | undefined, fallback: number, max: number): number | null {
-  if (text === undefined) return fallback;
-  if (!/^\d{1,6}$/.test(text)) return null;
-  const value = Number(text);
-  return value >= 1 && value <= max ? value : null;
+/** The response of a list that comes in pages. */
+export function paged<Row extends Schema>(row: Row) {
+  return { data: arrayOf(row), meta: META };
 }
 
-/** Parses `page` and `limit`; returns an error response if they are invalid. */
-export function readPage(query: ReadonlyMap<string, string>): PageRequest | Answer {
-  const page = whole(query.get('page'), 1, MAX_PAGE);
-  if (page === null) return fail('query', `page must be a number from 1 to ${MAX_PAGE}`);
-  const limit = whole(query.get('limit'), DEFAULT_LIMIT, MAX_LIMIT);
-  if (limit === null) return fail('query', `limit must be a number from 1 to ${MAX_LIMIT}`);
-  return { page, limit };
+/** The parameter `search`; the handler gets a test of whether one of its texts contains it. */
+export function searchIn(what: string) {
+  const finder = (text: string) => {
+    const part = text.toLowerCase();
+    return (...texts: readonly string[]): boolean =>
+      part === '' || texts.some((one) => one.toLowerCase().includes(part));
+  };
+  return parameter(`part of ${what}, case-insensitive`, v.pipe(TEXT, v.transform(finder)), '');
+}
+
+/** The query of a paged list that can be searched by name. */
+export const NAME_LIST_QUERY = { search: searchIn('the name'), ...PAGE_QUERY };
+
+/** The value of `sort`: a key of `fields`, with - for descending order. The handler gets the comparator. */
+export function sortedBy<Thing, Key extends string>(fields: Readonly<Record<Key, (thing: Thing) => string | number>>) {
+  const keys = Object.keys(fields) as Key[];
+  return v.pipe(
+    v.picklist([...keys, ...keys.map((key) => `-${key}` as const)], `one of ${keys.join(', ')}`),
+    v.transform((sort) => {
+      const sign = sort.startsWith('-') ? -1 : 1;
+      const by = fields[sort.replace('-', '') as Key];
+      return (a: Thing, b: Thing): number => {
+        const x = by(a);
+        const y = by(b);
+        return x === y ? 0 : x < y ? -sign : sign;
+      };
+    }),
+  );
 }
 
 /** Calls `visit` for each item until it returns false, yielding periodically. O(n). */
@@ -59,18 +83,13 @@ export async function walk<T>(things: Iterable<T>, visit: (thing: T) => boolean)
   }
 }
 
-export interface PageOf<Row> {
-  readonly rows: Row[];
-  readonly meta: MetaJson;
-}
-
 /** The requested page of the items that pass `keep`; only those on it become rows. O(n), memory for one page. */
 export async function collect<T, Row>(
   things: Iterable<T>,
   keep: (thing: T) => boolean,
   row: (thing: T) => Row,
   { page, limit }: PageRequest,
-): Promise<PageOf<Row>> {
+): Promise<PageJson<Row>> {
   const rows: Row[] = [];
   const first = (page - 1) * limit;
   let found = 0;
@@ -81,7 +100,7 @@ export async function collect<T, Row>(
     }
     return true;
   });
-  return { rows, meta: { page, limit, count: found, hasnext: found > first + rows.length } };
+  return { data: rows, meta: { page, limit, count: found, hasnext: found > first + rows.length } };
 }
 
 /** Like collect(), but sorted. O(n log n), memory for all items that pass `keep`. */
@@ -91,7 +110,7 @@ export async function collectSorted<T, Row>(
   order: (a: T, b: T) => number,
   row: (thing: T) => Row,
   { page, limit }: PageRequest,
-): Promise<PageOf<Row>> {
+): Promise<PageJson<Row>> {
   const kept: T[] = [];
   await walk(things, (thing) => {
     if (keep(thing)) kept.push(thing);
@@ -100,11 +119,5 @@ export async function collectSorted<T, Row>(
   kept.sort(order);
   const first = (page - 1) * limit;
   const rows = kept.slice(first, first + limit).map(row);
-  return { rows, meta: { page, limit, count: kept.length, hasnext: kept.length > first + rows.length } };
+  return { data: rows, meta: { page, limit, count: kept.length, hasnext: kept.length > first + rows.length } };
 }
-
-/** The query parameters of a paged list that can be searched by name. */
-export const NAME_LIST_QUERY: readonly QueryParameter[] = [
-  { name: 'search', text: 'part of the name, case-insensitive', type: 'string' },
-  ...PAGE_QUERY,
-];

@@ -1,9 +1,9 @@
-// REST: querying, downsampling and exporting recorded messages. Called by routes.ts.
+// REST: querying, downsampling and exporting recorded messages.
 
-import { isShared, isTopicFilter } from '../../mqtt/topic.ts';
-import type { ConsoleOptions, Json, JsonObject, RecordingControl } from '../admin.ts';
-import { type Answer, data, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, type QueryParameter, type RouteHandler, route } from '../http/route.ts';
+import * as v from 'valibot';
+import type { Json, JsonObject, RecordingControl } from '../admin.ts';
+import { fail } from '../http/answer.ts';
+import { type RouteParts, route } from '../http/route.ts';
 import {
   ANY_OBJECT,
   arrayOf,
@@ -12,25 +12,20 @@ import {
   INT,
   MILLISECONDS,
   NUMBER,
-  nullable,
-  object,
+  parameter,
   TEXT,
+  TOPIC_FILTER,
   type TypeOf,
-} from '../openapi/shape.ts';
-import { download } from './download.ts';
-import { asked } from './history.ts';
+  whole,
+} from '../http/schema.ts';
+import { download, FORMAT } from './download.ts';
 import { payloadFields } from './text.ts';
-import { rangeQuery, readRange, readWhole, type TimeRange } from './time-range.ts';
+import { fromArchive, rangeQuery, timesOf, within } from './time-range.ts';
 
-const DEFAULT_MESSAGES = 100;
-const MOST_MESSAGES = 10_000;
-const DEFAULT_POINTS = 300;
-const MOST_POINTS = 2000;
 const MOST_TOPICS = 1000;
 const EXPORT_ROWS = 1000;
 /** Payload bytes shown in a list; exports contain the full payload. */
 const SHOWN_BYTES = 16 * 1024;
-const LONGEST_FIELD = 256;
 const COLUMNS = ['time', 'at', 'topic', 'qos', 'retain', 'payload', 'payload_base64', 'from', 'properties'];
 
 type Row = Awaited<ReturnType<RecordingControl['messages']>>['rows'][number];
@@ -43,38 +38,38 @@ interface Extra {
 
 const RECORDING = component(
   'Recording',
-  object({
+  v.object({
     topics: arrayOf(TEXT),
     keep_ms: INT,
     max_size: INT,
     missed: INT,
-    last_error: nullable(TEXT),
-    bytes: nullable(INT),
-    messages: nullable(INT),
-    topics_recorded: nullable(INT),
-    oldest: nullable(INT),
-    newest: nullable(INT),
+    last_error: v.nullable(TEXT),
+    bytes: v.nullable(INT),
+    messages: v.nullable(INT),
+    topics_recorded: v.nullable(INT),
+    oldest: v.nullable(INT),
+    newest: v.nullable(INT),
   }),
 );
 export type RecordingJson = TypeOf<typeof RECORDING>;
 
-const RECORDED_TOPIC = object({ topic: TEXT, newest: INT });
+const RECORDED_TOPIC = v.object({ topic: TEXT, newest: INT });
 export type RecordedTopicJson = TypeOf<typeof RECORDED_TOPIC>;
 
 const RECORDED_MESSAGE = component(
   'RecordedMessage',
-  object({
+  v.object({
     time: MILLISECONDS,
     at: TEXT,
     topic: TEXT,
     qos: INT,
     retain: FLAG,
-    from: nullable(TEXT),
-    username: nullable(TEXT),
+    from: v.nullable(TEXT),
+    username: v.nullable(TEXT),
     properties: ANY_OBJECT,
     bytes: INT,
-    'cut?': FLAG,
-    'payload?': TEXT,
+    cut: v.optional(FLAG),
+    payload: v.optional(TEXT),
     payload_base64: TEXT,
   }),
 );
@@ -82,10 +77,10 @@ export type RecordedMessageJson = TypeOf<typeof RECORDED_MESSAGE>;
 
 const RECORDED_SERIES = component(
   'RecordedSeries',
-  object({
+  v.object({
     topic: TEXT,
     cut: FLAG,
-    points: arrayOf(object({ time: MILLISECONDS, count: INT, min: NUMBER, max: NUMBER, mean: NUMBER, last: NUMBER })),
+    points: arrayOf(v.object({ time: MILLISECONDS, count: INT, min: NUMBER, max: NUMBER, mean: NUMBER, last: NUMBER })),
   }),
 );
 export type RecordedSeriesJson = TypeOf<typeof RECORDED_SERIES>;
@@ -108,172 +103,102 @@ function messageRow({ time, topic, qos, retain, payload, extra }: Row, shownByte
   };
 }
 
-function readFilter(query: ReadonlyMap<string, string>): string | Answer {
-  const filter = query.get('topic') ?? '#';
-  return isTopicFilter(filter) && !isShared(filter) ? filter : fail('query', `${filter} is not a topic filter`);
-}
+export const OF_RECORDING = {
+  errors: ['recording'],
+  find: ({ past }: RouteParts) => past?.()?.recording ?? fail('recording'),
+} as const;
 
-/** The call's topic filter and time range. */
-function readAsked(call: Call, nowMs: number): { readonly filter: string; readonly range: TimeRange } | Answer {
-  const filter = readFilter(call.query);
-  if (typeof filter !== 'string') return filter;
-  const range = readRange(call.query, nowMs);
-  return 'status' in range ? range : { filter, range };
-}
+const TOPIC = parameter('topic filter', TOPIC_FILTER, '#');
+const ASKED = { topic: TOPIC, ...rangeQuery() };
 
-async function status(control: RecordingControl): Promise<Answer<RecordingJson>> {
-  const { topics, keepMs, maxSize, missed, problem, sizes } = await control.status();
-  return data({
-    topics,
-    keep_ms: keepMs,
-    max_size: maxSize,
-    missed,
-    last_error: problem,
-    bytes: sizes?.bytes ?? null,
-    messages: sizes?.messages ?? null,
-    topics_recorded: sizes?.topics ?? null,
-    oldest: sizes?.oldest ?? null,
-    newest: sizes?.newest ?? null,
-  });
-}
-
-function messages(
-  control: RecordingControl,
-  call: Call,
-  nowMs: number,
-): Promise<Answer<RecordedMessageJson[]>> | Answer<RecordedMessageJson[]> {
-  const found = readAsked(call, nowMs);
-  if ('status' in found) return found;
-  const { filter, range } = found;
-  const limit = readWhole(call.query, 'limit', DEFAULT_MESSAGES, 1, MOST_MESSAGES);
-  if (typeof limit !== 'number') return limit;
-  const order = call.query.get('order') ?? 'desc';
-  if (order !== 'asc' && order !== 'desc') return fail('query', 'order must be asc or desc');
-  const after = call.query.get('after') ?? null;
-  if (after !== null && !/^\d{1,15}-\d{1,15}$/.test(after)) return fail('query', 'after must be meta.next of a page');
-  const query = { filter, ...range, limit, newestFirst: order === 'desc', after };
-  return asked(async () => {
-    const { rows, next } = await control.messages(query);
-    return data(
-      rows.map((row) => messageRow(row, SHOWN_BYTES)),
-      { meta: { next } },
-    );
-  });
-}
-
-function topics(
-  control: RecordingControl,
-  call: Call,
-): Promise<Answer<RecordedTopicJson[]>> | Answer<RecordedTopicJson[]> {
-  const filter = readFilter(call.query);
-  if (typeof filter !== 'string') return filter;
-  return asked(async () => {
-    const { rows, more } = await control.topics(filter, call.query.get('search') ?? '', MOST_TOPICS);
-    return data(
-      rows.map(({ topic, newest }) => ({ topic, newest })),
-      { meta: { more } },
-    );
-  });
-}
-
-function series(
-  control: RecordingControl,
-  call: Call,
-  nowMs: number,
-): Promise<Answer<RecordedSeriesJson[]>> | Answer<RecordedSeriesJson[]> {
-  const found = readAsked(call, nowMs);
-  if ('status' in found) return found;
-  const points = readWhole(call.query, 'points', DEFAULT_POINTS, 1, MOST_POINTS);
-  if (typeof points !== 'number') return points;
-  const field = call.query.get('field') ?? '';
-  if (field.length > LONGEST_FIELD) return fail('query', `field must be at most ${LONGEST_FIELD} characters`);
-  const query = { filter: found.filter, field, ...found.range, points };
-  return asked(async () => {
-    const lines = await control.series(query);
-    return data(lines.map(({ topic, points, cut }) => ({ topic, cut, points: points.map((point) => ({ ...point })) })));
-  });
-}
-
-function exported(control: RecordingControl, call: Call, nowMs: number): Answer {
-  const found = readAsked(call, nowMs);
-  if ('status' in found) return found;
-  const { filter, range } = found;
-  let after: string | null = null;
-  return download('recording', call.query.get('format') ?? 'jsonl', COLUMNS, async () => {
-    const page = await control.messages({ filter, ...range, limit: EXPORT_ROWS, newestFirst: false, after });
-    after = page.next;
-    return { rows: page.rows.map((row) => messageRow(row, Number.POSITIVE_INFINITY)), more: after !== null };
-  });
-}
-
-const TOPIC: QueryParameter = { name: 'topic', text: 'topic filter, # by default', type: 'string' };
-
-const MESSAGES_QUERY: readonly QueryParameter[] = [
-  TOPIC,
-  ...rangeQuery(),
-  { name: 'limit', text: `rows, ${DEFAULT_MESSAGES} by default, at most ${MOST_MESSAGES}`, type: 'integer' },
-  { name: 'order', text: 'desc (newest first, the default) or asc', type: 'string' },
-  { name: 'after', text: 'meta.next of the previous page', type: 'string' },
+export const RECORDING_ROUTES = [
+  route('GET /recording', {
+    text: 'what is recorded, and how much there is',
+    role: 'viewer',
+    ...OF_RECORDING,
+    reply: { data: RECORDING },
+    handle: async ({ found: recording }) => {
+      const { topics, keepMs, maxSize, missed, problem, sizes } = await recording.status();
+      const { bytes = null, messages = null, topics: recorded = null, oldest = null, newest = null } = sizes ?? {};
+      const settings = { topics, keep_ms: keepMs, max_size: maxSize };
+      return {
+        data: { ...settings, missed, last_error: problem, bytes, messages, topics_recorded: recorded, oldest, newest },
+      };
+    },
+  }),
+  route('GET /recording/topics', {
+    text: 'topics with recorded messages',
+    role: 'operator',
+    ...OF_RECORDING,
+    query: { topic: TOPIC, search: parameter('part of the topic, case-insensitive', TEXT, '') },
+    reply: { data: arrayOf(RECORDED_TOPIC), meta: v.object({ more: FLAG }) },
+    handle: ({ query, found: recording }) =>
+      fromArchive(async () => {
+        const { rows, more } = await recording.topics(query.topic, query.search, MOST_TOPICS);
+        return { data: rows.map(({ topic, newest }) => ({ topic, newest })), meta: { more } };
+      }),
+  }),
+  route('GET /recording/messages', {
+    text: 'recorded messages',
+    role: 'operator',
+    ...OF_RECORDING,
+    query: {
+      ...ASKED,
+      limit: parameter('rows', whole(1, 10_000), 100),
+      order: parameter('desc: newest first', v.picklist(['asc', 'desc']), 'desc'),
+      after: parameter(
+        'meta.next of the previous page',
+        v.pipe(TEXT, v.regex(/^\d{1,15}-\d{1,15}$/, 'meta.next of a page')),
+      ),
+    },
+    reply: { data: arrayOf(RECORDED_MESSAGE), meta: v.object({ next: v.nullable(TEXT) }) },
+    handle: ({ query, found: recording }, { clock }) =>
+      within(timesOf(query, clock.now()), async (range) => {
+        const { topic: filter, limit, order, after = null } = query;
+        const { rows, next } = await recording.messages({
+          filter,
+          ...range,
+          limit,
+          newestFirst: order === 'desc',
+          after,
+        });
+        return { data: rows.map((row) => messageRow(row, SHOWN_BYTES)), meta: { next } };
+      }),
+  }),
+  route('GET /recording/series', {
+    text: 'downsampled values from recorded payloads: count, min, max, mean and last of each step, at most 10 topics',
+    role: 'operator',
+    ...OF_RECORDING,
+    query: {
+      ...ASKED,
+      field: parameter(
+        'path into JSON payloads such as data.temperature; absent: the payload is a number',
+        v.pipe(TEXT, v.maxLength(256, 'at most 256 characters')),
+        '',
+      ),
+      points: parameter('steps', whole(1, 2000), 300),
+    },
+    reply: { data: arrayOf(RECORDED_SERIES) },
+    handle: ({ query, found: recording }, { clock }) =>
+      within(timesOf(query, clock.now()), async (range) => ({
+        data: await recording.series({ filter: query.topic, field: query.field, ...range, points: query.points }),
+      })),
+  }),
+  route('GET /recording/export', {
+    text: 'recorded messages as a file, oldest first',
+    role: 'operator',
+    ...OF_RECORDING,
+    query: { ...ASKED, format: parameter('of the file', FORMAT, 'jsonl') },
+    produces: 'application/x-ndjson',
+    handle: ({ query, found: recording }, { clock }) =>
+      within(timesOf(query, clock.now()), (range) => {
+        let after: string | null = null;
+        return download('recording', query.format, COLUMNS, async () => {
+          const asked = { filter: query.topic, ...range, limit: EXPORT_ROWS, newestFirst: false, after };
+          const { rows, next } = await recording.messages(asked);
+          after = next;
+          return { data: rows.map((row) => messageRow(row, Number.POSITIVE_INFINITY)), meta: { next } };
+        });
+      }),
+  }),
 ];
-
-const SERIES_QUERY: readonly QueryParameter[] = [
-  TOPIC,
-  ...rangeQuery(),
-  {
-    name: 'field',
-    text: 'path into JSON payloads such as data.temperature; absent: the payload is a number',
-    type: 'string',
-  },
-  { name: 'points', text: `steps, ${DEFAULT_POINTS} by default, at most ${MOST_POINTS}`, type: 'integer' },
-];
-
-type Act<Data> = (control: RecordingControl, call: Call, nowMs: number) => ReturnType<RouteHandler<Data>>;
-
-/** Makes handlers that fail if the gateway has no recording. */
-export function withRecording({ past, clock }: ConsoleOptions): <Data>(act: Act<Data>) => RouteHandler<Data> {
-  const control = past?.()?.recording ?? null;
-  return (act) => (call) => (control === null ? fail('recording') : act(control, call, clock.now()));
-}
-
-export function recordingRoutes(options: ConsoleOptions): ApiRoute[] {
-  const using = withRecording(options);
-  const path = '/api/v4/recording';
-  return [
-    route('GET', path, {
-      text: 'what is recorded, and how much there is',
-      role: 'viewer',
-      data: RECORDING,
-      handle: using(status),
-    }),
-    route('GET', `${path}/topics`, {
-      text: 'topics with recorded messages',
-      role: 'operator',
-      query: [TOPIC, { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' }],
-      data: arrayOf(RECORDED_TOPIC),
-      meta: object({ more: FLAG }),
-      handle: using(topics),
-    }),
-    route('GET', `${path}/messages`, {
-      text: 'recorded messages',
-      role: 'operator',
-      query: MESSAGES_QUERY,
-      data: arrayOf(RECORDED_MESSAGE),
-      meta: object({ next: nullable(TEXT) }),
-      handle: using(messages),
-    }),
-    route('GET', `${path}/series`, {
-      text: 'downsampled values from recorded payloads: count, min, max, mean and last of each step, at most 10 topics',
-      role: 'operator',
-      query: SERIES_QUERY,
-      data: arrayOf(RECORDED_SERIES),
-      handle: using(series),
-    }),
-    route('GET', `${path}/export`, {
-      text: 'recorded messages as a file, oldest first',
-      role: 'operator',
-      query: [TOPIC, ...rangeQuery(), { name: 'format', text: 'jsonl (the default) or csv', type: 'string' }],
-      produces: 'application/x-ndjson',
-      handle: using(exported),
-    }),
-  ];
-}

@@ -1,97 +1,84 @@
-// The single list of all HTTP routes. Built by http/server.ts; served by http/app.ts, described by openapi/openapi.ts,
-// tested as a whole.
-
-import type { WebAccess } from '../access/access.ts';
-import type { Audit } from '../access/audit.ts';
-import type { ConsoleOptions } from '../admin.ts';
+// The single list of all operations.
+import type { ClusterControl } from '../admin.ts';
 import { json } from '../http/answer.ts';
 import { type ApiRoute, route } from '../http/route.ts';
-import type { ProcessMetrics } from '../metrics/process.ts';
+import { ANY_OBJECT } from '../http/schema.ts';
 import { describe } from '../openapi/openapi.ts';
-import { ANY_OBJECT } from '../openapi/shape.ts';
-import { accountRoutes } from './accounts.ts';
-import { bookRoutes } from './books.ts';
-import { clientRoutes } from './clients.ts';
-import { clusterRoutes, guarded } from './cluster.ts';
-import { configurationRoutes } from './configuration.ts';
-import { delayedRoutes } from './delayed.ts';
-import { dropRoutes } from './drops.ts';
-import { type EventFeed, eventRoutes } from './events.ts';
-import { followRoutes } from './follow.ts';
-import { healthRoutes } from './health.ts';
-import { historyRoutes } from './history.ts';
-import { adminRoutes } from './inspect.ts';
-import { messageRoutes } from './messages.ts';
-import { mqttBridgeRoutes } from './mqtt-bridges.ts';
-import { nngRoutes } from './nng-bridges.ts';
-import { probeRoutes } from './probe.ts';
-import { proxyRoutes } from './proxy.ts';
-import { publishRoutes } from './publish.ts';
-import { queueRoutes } from './queues.ts';
-import { quotaRoutes } from './quotas.ts';
-import { recordingRoutes } from './recordings.ts';
-import { replayRoutes } from './replays.ts';
-import { retainedRoutes } from './retained.ts';
-import { ruleRoutes } from './rules.ts';
-import { securityRoutes } from './security.ts';
-import { sessionRoutes } from './session.ts';
-import { settingRoutes } from './settings.ts';
-import { sparkplugRoutes } from './sparkplug.ts';
-import { statusRoutes } from './status.ts';
-import { topicRoutes } from './topics.ts';
-import { userRoutes } from './users.ts';
+import { ACCOUNT_ROUTES } from './accounts.ts';
+import { CLIENT_ROUTES } from './clients.ts';
+import { CLUSTER_ROUTES, guarded } from './cluster.ts';
+import { CONFIGURATION_ROUTES } from './configuration.ts';
+import { DELAYED_ROUTES } from './delayed.ts';
+import { DROP_ROUTES } from './drops.ts';
+import { EVENT_ROUTES } from './events.ts';
+import { FOLLOW_ROUTES } from './follow.ts';
+import { HEALTH_ROUTES } from './health.ts';
+import { HISTORY_ROUTES } from './history.ts';
+import { INSPECT_ROUTES } from './inspect.ts';
+import { MESSAGE_ROUTES } from './messages.ts';
+import { MQTT_BRIDGE_ROUTES } from './mqtt-bridges.ts';
+import { NNG_ROUTES } from './nng-bridges.ts';
+import { PROBE_ROUTES } from './probe.ts';
+import { PROXY_ROUTES } from './proxy.ts';
+import { PUBLISH_ROUTES } from './publish.ts';
+import { QUEUE_ROUTES } from './queues.ts';
+import { QUOTA_ROUTES } from './quotas.ts';
+import { RECORDING_ROUTES } from './recordings.ts';
+import { REPLAY_ROUTES } from './replays.ts';
+import { RETAINED_ROUTES } from './retained.ts';
+import { RULE_ROUTES } from './rules.ts';
+import { SECURITY_ROUTES } from './security.ts';
+import { SESSION_ROUTES } from './session.ts';
+import { SETTING_ROUTES } from './settings.ts';
+import { SPARKPLUG_ROUTES } from './sparkplug.ts';
+import { PROMETHEUS_ROUTE, STATUS_ROUTES } from './status.ts';
+import { TOPIC_ROUTES } from './topics.ts';
+import { USER_ROUTES } from './users.ts';
 
-/** The routes' dependencies, each created once by http/server.ts. */
-export interface RouteParts {
-  readonly options: ConsoleOptions;
-  readonly access: WebAccess;
-  readonly audit: Audit;
-  readonly feed: EventFeed;
-  readonly process: ProcessMetrics;
-}
+const OPERATIONS = [
+  ...INSPECT_ROUTES,
+  ...STATUS_ROUTES,
+  ...CLUSTER_ROUTES,
+  ...CLIENT_ROUTES,
+  ...PUBLISH_ROUTES,
+  ...MESSAGE_ROUTES,
+  ...FOLLOW_ROUTES,
+  ...DROP_ROUTES,
+  ...QUEUE_ROUTES,
+  ...CONFIGURATION_ROUTES,
+  ...MQTT_BRIDGE_ROUTES,
+  ...NNG_ROUTES,
+  ...PROBE_ROUTES,
+  ...RULE_ROUTES,
+  ...RETAINED_ROUTES,
+  ...DELAYED_ROUTES,
+  ...QUOTA_ROUTES,
+  ...TOPIC_ROUTES,
+  ...SPARKPLUG_ROUTES,
+  ...HISTORY_ROUTES,
+  ...RECORDING_ROUTES,
+  ...REPLAY_ROUTES,
+  ...EVENT_ROUTES,
+  ...SECURITY_ROUTES,
+  ...USER_ROUTES,
+  ...ACCOUNT_ROUTES,
+  ...PROXY_ROUTES,
+  ...SETTING_ROUTES,
+  ...SESSION_ROUTES,
+];
 
-/** No bridge or rule schemas: for tests without a configuration. */
-const NO_DOCUMENTS = {};
+/** The request and response types of each operation below /api/v4, by its id. */
+export type Operations = { [Types in NonNullable<(typeof OPERATIONS)[number]['types']> as Types['id']]: Types };
 
-export function allRoutes({ options, access, audit, feed, process }: RouteParts): readonly ApiRoute[] {
-  const routes: ApiRoute[] = [
-    ...healthRoutes(options),
-    ...adminRoutes(options, audit),
-    ...statusRoutes(options, process, () => routes),
-    ...clusterRoutes(options),
-    ...clientRoutes(options),
-    ...publishRoutes(options),
-    ...messageRoutes(options),
-    ...followRoutes(options),
-    ...dropRoutes(options),
-    ...bookRoutes(options),
-    ...queueRoutes(options, audit),
-    ...configurationRoutes(options),
-    ...mqttBridgeRoutes(options),
-    ...nngRoutes(options),
-    ...probeRoutes(options),
-    ...ruleRoutes(options),
-    ...retainedRoutes(options),
-    ...delayedRoutes(options),
-    ...quotaRoutes(options),
-    ...topicRoutes(options),
-    ...sparkplugRoutes(options),
-    ...historyRoutes(options),
-    ...recordingRoutes(options),
-    ...replayRoutes(options),
-    ...eventRoutes(feed),
-    ...securityRoutes(options),
-    ...userRoutes(options),
-    ...accountRoutes(options),
-    ...proxyRoutes(options),
-    ...settingRoutes(options),
-    ...sessionRoutes(access, audit),
-    route('GET', '/openapi.json', {
-      text: 'this description',
-      role: 'viewer',
-      whole: ANY_OBJECT,
-      handle: () => json(describe(routes, options.version, options.documents?.() ?? NO_DOCUMENTS)),
-    }),
-  ];
-  return routes.map((one) => guarded(one, options.cluster));
+const DESCRIPTION = route('GET /openapi.json', {
+  text: 'this description',
+  role: 'viewer',
+  produces: ANY_OBJECT,
+  handle: (_, { routes, version, documents }) => json(describe(routes(), version, documents?.())),
+});
+
+/** All routes with their whole paths. */
+export function allRoutes(cluster?: ClusterControl): readonly ApiRoute[] {
+  const below = OPERATIONS.map((one) => ({ ...one, path: `/api/v4${one.path}`.replace(/\/$/, '') }));
+  return [...HEALTH_ROUTES, ...below, PROMETHEUS_ROUTE, DESCRIPTION].map((one) => guarded(one, cluster));
 }

@@ -1,25 +1,25 @@
-// REST: lists configuration keys with description and default; validates and sets keys. Called by routes.ts. A change
-// lasts until the next restart unless it is kept; it is validated by the schema and applied atomically. Secrets can be
-// set here but are never shown.
+// REST: lists configuration keys with description and default; validates and sets keys. A change lasts until the next
+// restart unless it is kept; it is validated by the schema and applied atomically. Secrets can be set here but are
+// never shown.
 
-import type { ConsoleOptions, JsonObject } from '../admin.ts';
-import { type Answer, changed, data, done, fail, isObject } from '../http/answer.ts';
-import { type ApiRoute, type Call, route } from '../http/route.ts';
+import * as v from 'valibot';
+import { changed, done, isObject } from '../http/answer.ts';
+import { route } from '../http/route.ts';
 import {
   ANY,
-  ANY_OBJECT,
+  annotated,
   arrayOf,
   component,
   FLAG,
+  given,
   mapOf,
-  nullable,
-  OPEN,
-  object,
+  open,
   SCALAR,
   TEXT,
   type TypeOf,
-} from '../openapi/shape.ts';
-import { CAUTION, KEEP, mannerOf } from './keeping.ts';
+} from '../http/schema.ts';
+import { RELOAD_REPORT } from './configuration.ts';
+import { CHANGE_QUERY, caution } from './keeping.ts';
 
 /** Maximum keys per call, and characters per value. */
 const MAX_KEYS = 256;
@@ -29,81 +29,60 @@ const KEY = /^[A-Za-z0-9_-]{1,64}(\.[A-Za-z0-9_-]{1,64}){0,11}$/;
 /** A secret, or a URL with credentials, as GET /config shows it. */
 const MASKED = /^\*{3}$|[:/]\*{3}@/;
 
-type Values = Map<string, string | number | boolean>;
+const VALUE = v.pipe(
+  SCALAR,
+  v.check((value) => String(value).length <= MAX_VALUE, `at most ${MAX_VALUE} characters`),
+  v.check((value) => !MASKED.test(String(value)), 'the real secret, not ***'),
+);
+
+/** As a Map, in which "constructor" is a key like any other. */
+const VALUES = v.pipe(
+  v.custom<Readonly<Record<string, TypeOf<typeof SCALAR>>>>(isObject, 'an object of keys'),
+  v.metadata({ schema: mapOf(SCALAR) }),
+  v.transform((values) => new Map(Object.entries(values))),
+  v.minSize(1, 'at least one key'),
+  v.maxSize(MAX_KEYS, `at most ${MAX_KEYS} keys`),
+  v.map(v.pipe(TEXT, v.regex(KEY, 'a key of the configuration')), VALUE),
+);
 
 const KEY_INFO = component(
   'Key',
-  object(
-    {
-      key: TEXT,
-      type: TEXT,
-      text: TEXT,
-      unit: nullable(TEXT),
-      restart: FLAG,
-      secret: FLAG,
-      'default?': ANY,
-    },
-    OPEN,
-  ),
+  open({
+    key: TEXT,
+    type: TEXT,
+    text: TEXT,
+    unit: v.nullable(TEXT),
+    restart: FLAG,
+    secret: FLAG,
+    default: v.optional(ANY),
+  }),
 );
 export type KeyInfo = TypeOf<typeof KEY_INFO>;
 
-const KEPT_FILE = object({ file: nullable(TEXT) });
-export type KeptFileJson = TypeOf<typeof KEPT_FILE>;
-
-function readValues(document: JsonObject): Values | Answer {
-  const { values } = document;
-  if (!isObject(values)) return fail('missing', 'values, an object of keys', '/values');
-  const entries = Object.entries(values);
-  if (entries.length === 0) return fail('missing', 'at least one key', '/values');
-  if (entries.length > MAX_KEYS) return fail('value', `more than ${MAX_KEYS} keys`, '/values');
-  const read: Values = new Map();
-  for (const [key, value] of entries) {
-    const pointer = `/values/${key}`;
-    if (!KEY.test(key)) return fail('value', 'unknown key', pointer);
-    if (typeof value !== 'string' && typeof value !== 'number' && typeof value !== 'boolean') {
-      return fail('value', 'only single values can be set', pointer);
-    }
-    if (String(value).length > MAX_VALUE) return fail('value', `longer than ${MAX_VALUE} characters`, pointer);
-    if (MASKED.test(String(value))) return fail('value', 'replace *** with the real secret', pointer);
-    read.set(key, value);
-  }
-  return read;
-}
-
-async function set({ config }: ConsoleOptions, call: Call): Promise<Answer> {
-  if (!isObject(call.body)) return fail('value', 'the body must be an object');
-  const { check = false } = call.body;
-  if (typeof check !== 'boolean') return fail('value', 'check must be true or false', '/check');
-  const values = readValues(call.body);
-  if ('status' in values) return values;
-  const manner = mannerOf(call);
-  if ('status' in manner) return manner;
-  if (!check) return changed(await config.set(values, ...manner), 'unavailable');
-  return config.check === undefined ? done() : changed(await config.check(values), 'unavailable');
-}
-
-export function settingRoutes(options: ConsoleOptions): ApiRoute[] {
-  return [
-    route('GET', '/api/v4/config/keys', {
-      text: 'every key of the configuration: type, text, default',
-      role: 'viewer',
-      data: arrayOf(KEY_INFO),
-      handle: () => data((options.config.keys?.() ?? []).map((key) => ({ ...key }))),
+export const SETTING_ROUTES = [
+  route('GET /config/keys', {
+    text: 'every key of the configuration: type, text, default',
+    role: 'viewer',
+    reply: { data: arrayOf(KEY_INFO) },
+    handle: (_, { config }) => ({ data: config.keys?.() ?? [] }),
+  }),
+  route('GET /config/kept', {
+    text: 'the file that kept changes are written to, null where nothing can be kept',
+    role: 'viewer',
+    reply: { data: v.object({ file: v.nullable(TEXT) }) },
+    handle: (_, { config }) => ({ data: { file: config.keptFile?.() ?? null } }),
+  }),
+  route('POST /config', {
+    text: 'sets keys until the next restart or keeps them, or only checks them',
+    role: 'admin',
+    query: CHANGE_QUERY,
+    body: annotated(given(v.object({ check: v.optional(FLAG, false), values: VALUES })), {
+      example: { values: { 'log.level': 'debug' } },
     }),
-    route('GET', '/api/v4/config/kept', {
-      text: 'the file that kept changes are written to, null where nothing can be kept',
-      role: 'viewer',
-      data: KEPT_FILE,
-      handle: () => data({ file: options.config.keptFile?.() ?? null }),
-    }),
-    route('POST', '/api/v4/config', {
-      text: 'sets keys until the next restart or keeps them, or only checks them',
-      role: 'admin',
-      query: [KEEP, ...CAUTION],
-      body: object({ values: mapOf(SCALAR), 'check?': FLAG }, { example: { values: { 'log.level': 'debug' } } }),
-      data: ANY_OBJECT,
-      handle: (call) => set(options, call),
-    }),
-  ];
-}
+    reply: { data: v.optional(RELOAD_REPORT) },
+    handle: async ({ query, body }, { config }) => {
+      if (!body.check) return changed(await config.set(body.values, ...caution(query)), 'unavailable');
+      return config.check === undefined ? done() : changed(await config.check(body.values), 'unavailable');
+    },
+  }),
+];

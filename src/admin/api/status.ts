@@ -1,13 +1,14 @@
-// REST: NanoMQ's status calls: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus. Called by routes.ts. Shapes
-// follow NanoMQ 0.25 (its REST documentation); extra members come last.
+// REST: NanoMQ's status calls: /, /brokers, /nodes, /topic-tree, /metrics, /prometheus. Shapes follow NanoMQ 0.25 (its
+// REST documentation); extra members come last.
 import { version as nodeVersion } from 'node:process';
+import * as v from 'valibot';
 import type { SubscriptionView } from '../../broker/broker.ts';
 import type { ConsoleOptions, JsonObject } from '../admin.ts';
-import { type Answer, data, json } from '../http/answer.ts';
-import { type ApiRoute, route } from '../http/route.ts';
-import { type ProcessMetrics, residentBytes } from '../metrics/process.ts';
+import { type Answer, json } from '../http/answer.ts';
+import { type ApiRoute, type RouteParts, route } from '../http/route.ts';
+import { ANY_OBJECT, arrayOf, FLAG, INT, NUMBER, TEXT, type TypeOf } from '../http/schema.ts';
+import { residentBytes } from '../metrics/process.ts';
 import { PROMETHEUS_TYPE, renderMetrics, total } from '../metrics/prometheus.ts';
-import { ANY_OBJECT, arrayOf, FLAG, INT, NUMBER, nullable, object, TEXT, type TypeOf } from '../openapi/shape.ts';
 import { walk } from './paging.ts';
 import { dateText, uptimeText } from './text.ts';
 
@@ -15,52 +16,37 @@ import { dateText, uptimeText } from './text.ts';
 const MAX_TREE_NODES = 20_000;
 const MAX_TREE_IDS = 50_000;
 
-const INDEX_ENTRY = object({ path: TEXT, name: TEXT, method: TEXT, descr: TEXT });
+const INDEX_ENTRY = v.object({ path: TEXT, name: TEXT, method: TEXT, descr: TEXT });
 
-const NODE = object({
+const NODE = v.object({
   connections: INT,
   node_status: TEXT,
   uptime: TEXT,
   version: TEXT,
   name: TEXT,
   ready: FLAG,
-  degraded: arrayOf(object({ part: TEXT, problem: TEXT })),
-  confirm_in_ms: nullable(INT),
+  degraded: arrayOf(v.object({ part: TEXT, problem: TEXT })),
+  confirm_in_ms: v.nullable(INT),
   node_version: TEXT,
   memory: INT,
   cpu: NUMBER,
 });
 export type NodeJson = TypeOf<typeof NODE>;
 
-function brokers({ clock, version }: ConsoleOptions, process: ProcessMetrics): Answer<JsonObject[]> {
-  return data([
-    {
-      datetime: dateText(clock.now()),
-      node_status: 'Running',
-      sysdescr: 'Tidegate',
-      uptime: uptimeText(process.uptimeMs()),
-      version,
-    },
-  ]);
-}
-
-function nodes(options: ConsoleOptions, process: ProcessMetrics): Answer<NodeJson[]> {
-  const { metrics, version, nodeName, ready, degraded, config } = options;
-  return data([
-    {
-      connections: total(metrics, 'clients_connected'),
-      node_status: 'Running',
-      uptime: uptimeText(process.uptimeMs()),
-      version,
-      name: nodeName,
-      ready: ready(),
-      degraded: (degraded?.() ?? []).map(({ part, problem }) => ({ part, problem })),
-      confirm_in_ms: config.confirmInMs?.() ?? null,
-      node_version: nodeVersion,
-      memory: residentBytes(),
-      cpu: process.cpuPercent() / 100,
-    },
-  ]);
+function nodeRow({ metrics, version, nodeName, ready, degraded, config, process }: RouteParts): NodeJson {
+  return {
+    connections: total(metrics, 'clients_connected'),
+    node_status: 'Running',
+    uptime: uptimeText(process.uptimeMs()),
+    version,
+    name: nodeName,
+    ready: ready(),
+    degraded: (degraded?.() ?? []).map(({ part, problem }) => ({ part, problem })),
+    confirm_in_ms: config.confirmInMs?.() ?? null,
+    node_version: nodeVersion,
+    memory: residentBytes(),
+    cpu: process.cpuPercent() / 100,
+  };
 }
 
 interface TreeNode {
@@ -86,7 +72,7 @@ function plant(root: TreeNode, subscription: SubscriptionView, room: { nodes: nu
 }
 
 /** One array for each level of the tree of topic filters, the root first and an empty one last. */
-async function topicTree({ broker }: ConsoleOptions): Promise<Answer<JsonObject[][]>> {
+async function topicTree({ broker }: ConsoleOptions): Promise<{ data: JsonObject[][]; cut?: true }> {
   const root: TreeNode = { children: new Map(), clientIds: [] };
   const room = { nodes: MAX_TREE_NODES, ids: MAX_TREE_IDS };
   let cut = false;
@@ -108,31 +94,16 @@ async function topicTree({ broker }: ConsoleOptions): Promise<Answer<JsonObject[
     row = next;
   }
   levels.push([]);
-  return data(levels, cut ? { cut: true } : {});
-}
-
-function metricsPage({ metrics }: ConsoleOptions, process: ProcessMetrics): Answer {
-  return json({
-    metrics: [],
-    cpuinfo: `${process.cpuPercent().toFixed(2)}%`,
-    memory: String(residentBytes()),
-    connections: total(metrics, 'clients_connected'),
-  });
-}
-
-/** The highest values seen at scrape time, for NanoMQ's `_max` series. */
-class Highest {
-  private readonly values = new Map<string, number>();
-
-  of(name: string, value: number): number {
-    const highest = Math.max(value, this.values.get(name) ?? 0);
-    this.values.set(name, highest);
-    return highest;
-  }
+  return cut ? { data: levels, cut } : { data: levels };
 }
 
 /** The Prometheus page with NanoMQ's metric names. The gateway's own page is /metrics. */
-function nanomqPage({ metrics }: ConsoleOptions, process: ProcessMetrics, highest: Highest): Answer {
+function nanomqPage({ metrics, process, highest }: RouteParts): Answer {
+  const peak = (name: string, value: number): number => {
+    const most = Math.max(value, highest.get(name) ?? 0);
+    highest.set(name, most);
+    return most;
+  };
   const lines: string[] = [];
   const add = (name: string, type: 'gauge' | 'counter', text: string, value: number): void => {
     lines.push(`# HELP nanomq_${name} ${text}`, `# TYPE nanomq_${name} ${type}`, `nanomq_${name} ${value}`);
@@ -145,88 +116,85 @@ function nanomqPage({ metrics }: ConsoleOptions, process: ProcessMetrics, highes
   ] as const) {
     const value = total(metrics, family);
     add(`${name}_count`, 'gauge', `${text}.`, value);
-    add(`${name}_max`, 'gauge', `${text}, the highest number seen.`, highest.of(name, value));
+    add(`${name}_max`, 'gauge', `${text}, the highest number seen.`, peak(name, value));
   }
   add('messages_received', 'counter', 'Messages received.', total(metrics, 'publish_received_total'));
   add('messages_sent', 'counter', 'Messages sent.', total(metrics, 'publish_sent_total'));
   add('messages_dropped', 'counter', 'Messages dropped.', total(metrics, 'publish_dropped_total'));
   const memory = residentBytes();
   add('memory_usage', 'gauge', 'Bytes of memory.', memory);
-  add('memory_usage_max', 'gauge', 'Bytes of memory, the highest number seen.', highest.of('memory', memory));
+  add('memory_usage_max', 'gauge', 'Bytes of memory, the highest number seen.', peak('memory', memory));
   add('cpu_usage', 'gauge', 'Percent of one processor.', process.cpuPercent());
   add('cpu_usage_max', 'gauge', 'Percent of one processor, the highest seen.', process.cpuPercentMax);
   return { status: 200, contentType: PROMETHEUS_TYPE, body: `${lines.join('\n')}\n` };
 }
 
 /** NanoMQ's list of calls. */
-function index(routes: readonly ApiRoute[]): Answer<TypeOf<typeof INDEX_ENTRY>[]> {
+function index(routes: readonly ApiRoute[]): TypeOf<typeof INDEX_ENTRY>[] {
   const listed = routes.filter(({ path }) => path.startsWith('/api/v4'));
-  return data(
-    listed.map(({ path, method, text }) => {
-      const short = path.slice('/api/v4'.length) || '/';
-      return {
-        path: short.replaceAll('{', ':').replaceAll('}', ''),
-        name: `${method.toLowerCase()}_${short.replaceAll(/[^a-z]+/g, '_').replace(/^_|_$/g, '') || 'root'}`,
-        method,
-        descr: text,
-      };
-    }),
-  );
+  return listed.map(({ path, method, text }) => {
+    const short = path.slice('/api/v4'.length) || '/';
+    return {
+      path: short.replaceAll('{', ':').replaceAll('}', ''),
+      name: `${method.toLowerCase()}_${short.replaceAll(/[^a-z]+/g, '_').replace(/^_|_$/g, '') || 'root'}`,
+      method,
+      descr: text,
+    };
+  });
 }
 
-/** @param all returns the complete route list, for the index */
-export function statusRoutes(
-  options: ConsoleOptions,
-  process: ProcessMetrics,
-  all: () => readonly ApiRoute[],
-): ApiRoute[] {
-  const highest = new Highest();
-  return [
-    route('GET', '/api/v4', {
-      text: 'lists all calls',
-      role: 'viewer',
-      data: arrayOf(INDEX_ENTRY),
-      handle: () => index(all()),
-    }),
-    route('GET', '/api/v4/brokers', {
-      text: 'version and uptime',
-      role: 'viewer',
-      data: arrayOf(ANY_OBJECT),
-      handle: () => brokers(options, process),
-    }),
-    route('GET', '/api/v4/nodes', {
-      text: 'the one node: connections, memory, processor',
-      role: 'viewer',
-      data: arrayOf(NODE),
-      handle: () => nodes(options, process),
-    }),
-    route('GET', '/api/v4/topic-tree', {
-      text: 'topic filters as a tree, level by level',
-      role: 'viewer',
-      data: arrayOf(arrayOf(ANY_OBJECT)),
-      handle: () => topicTree(options),
-    }),
-    route('GET', '/api/v4/metrics', {
-      text: 'processor, memory and connections',
-      role: 'viewer',
-      whole: object({ metrics: arrayOf(ANY_OBJECT), cpuinfo: TEXT, memory: TEXT, connections: INT }),
-      handle: () => metricsPage(options, process),
-    }),
-    route('GET', '/api/v4/prometheus', {
-      text: 'metrics for Prometheus under the names of NanoMQ',
-      role: 'viewer',
-      produces: 'text/plain',
-      handle: () => nanomqPage(options, process, highest),
-    }),
-    route('GET', '/metrics', {
-      text: 'all metrics for Prometheus',
-      role: 'viewer',
-      produces: 'text/plain',
-      handle: () => ({
-        status: 200,
-        contentType: PROMETHEUS_TYPE,
-        body: renderMetrics(options.metrics),
+export const STATUS_ROUTES = [
+  route('GET /', {
+    text: 'lists all calls',
+    role: 'viewer',
+    reply: { data: arrayOf(INDEX_ENTRY) },
+    handle: (_, { routes }) => ({ data: index(routes()) }),
+  }),
+  route('GET /brokers', {
+    text: 'version and uptime',
+    role: 'viewer',
+    reply: { data: arrayOf(ANY_OBJECT) },
+    handle: (_, { clock, version, process }) => {
+      const [datetime, uptime] = [dateText(clock.now()), uptimeText(process.uptimeMs())];
+      return { data: [{ datetime, node_status: 'Running', sysdescr: 'Tidegate', uptime, version }] };
+    },
+  }),
+  route('GET /nodes', {
+    text: 'the one node: connections, memory, processor',
+    role: 'viewer',
+    reply: { data: arrayOf(NODE) },
+    handle: (_, parts) => ({ data: [nodeRow(parts)] }),
+  }),
+  route('GET /topic-tree', {
+    text: 'topic filters as a tree, level by level',
+    role: 'viewer',
+    reply: { data: arrayOf(arrayOf(ANY_OBJECT)), cut: v.optional(FLAG) },
+    handle: (_, parts) => topicTree(parts),
+  }),
+  route('GET /metrics', {
+    text: 'processor, memory and connections',
+    role: 'viewer',
+    produces: v.object({ metrics: arrayOf(ANY_OBJECT), cpuinfo: TEXT, memory: TEXT, connections: INT }),
+    handle: (_, { metrics, process }) =>
+      json({
+        metrics: [],
+        cpuinfo: `${process.cpuPercent().toFixed(2)}%`,
+        memory: String(residentBytes()),
+        connections: total(metrics, 'clients_connected'),
       }),
-    }),
-  ];
-}
+  }),
+  route('GET /prometheus', {
+    text: 'metrics for Prometheus under the names of NanoMQ',
+    role: 'viewer',
+    produces: 'text/plain',
+    handle: (_, parts) => nanomqPage(parts),
+  }),
+];
+
+/** Not below /api/v4. */
+export const PROMETHEUS_ROUTE = route('GET /metrics', {
+  text: 'all metrics for Prometheus',
+  role: 'viewer',
+  produces: 'text/plain',
+  handle: (_, { metrics }) => ({ status: 200, contentType: PROMETHEUS_TYPE, body: renderMetrics(metrics) }),
+});

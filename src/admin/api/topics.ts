@@ -1,11 +1,11 @@
-// REST: per-topic traffic and rates. Called by routes.ts. The engine does the counting; this file keeps no state and
-// works only on request.
+// REST: per-topic traffic and rates. The engine does the counting; this file keeps no state and works only on request.
 
+import * as v from 'valibot';
 import type { TopicView } from '../../broker/router/router.ts';
 import { isTopicFilter, matches } from '../../mqtt/topic.ts';
 import type { ConsoleOptions } from '../admin.ts';
-import { type Answer, data, fail } from '../http/answer.ts';
-import { type ApiRoute, type Call, param, type QueryParameter, route } from '../http/route.ts';
+import { type Answer, fail } from '../http/answer.ts';
+import { route } from '../http/route.ts';
 import {
   arrayOf,
   component,
@@ -13,12 +13,12 @@ import {
   INT,
   MILLISECONDS,
   NUMBER,
-  nullable,
-  object,
+  parameter,
   TEXT,
   type TypeOf,
-} from '../openapi/shape.ts';
-import { collectSorted, PAGE_FIELDS, PAGE_QUERY, readPage } from './paging.ts';
+  type ValuesOf,
+} from '../http/schema.ts';
+import { collectSorted, PAGE_FIELDS, PAGE_QUERY, type PageJson, searchIn, sortedBy } from './paging.ts';
 import { payloadFields } from './text.ts';
 
 /** Bytes of a payload that a list shows. */
@@ -26,18 +26,18 @@ const PREVIEW_BYTES = 64;
 
 /** Rates are per second. */
 const RATES = { messages: INT, bytes: INT, messages_rate: NUMBER, bytes_rate: NUMBER };
-const TOTALS = object(RATES);
+const TOTALS = v.object(RATES);
 export type TotalsJson = TypeOf<typeof TOTALS>;
 
-const TRAFFIC = component('Traffic', object({ topic: TEXT, ...RATES }));
+const TRAFFIC = component('Traffic', v.object({ topic: TEXT, ...RATES }));
 export type TrafficJson = TypeOf<typeof TRAFFIC>;
 
-const TOPIC_VALUE = component('TopicValue', object({ topic: TEXT, ...RATES, value: nullable(TEXT) }));
+const TOPIC_VALUE = component('TopicValue', v.object({ topic: TEXT, ...RATES, value: v.nullable(TEXT) }));
 export type TopicValueJson = TypeOf<typeof TOPIC_VALUE>;
 
 const TOPIC_META = component(
   'TopicMeta',
-  object({
+  v.object({
     ...PAGE_FIELDS,
     /** The averaging window of the rates. */
     window_ms: INT,
@@ -52,57 +52,44 @@ export type TopicMetaJson = TypeOf<typeof TOPIC_META>;
 
 const LAST_MESSAGE = component(
   'LastMessage',
-  object({
+  v.object({
     time: MILLISECONDS,
     topic: TEXT,
     qos: INT,
     retain: FLAG,
-    from: nullable(TEXT),
+    from: v.nullable(TEXT),
     bytes: INT,
     cut: FLAG,
     newer: INT,
-    'payload?': TEXT,
+    payload: v.optional(TEXT),
     payload_base64: TEXT,
   }),
 );
 export type LastMessageJson = TypeOf<typeof LAST_MESSAGE>;
 
-type Order = (a: TopicView, b: TopicView) => number;
+const QUERY = {
+  filter: parameter('topic filter', v.pipe(TEXT, v.check(isTopicFilter, 'is not a topic filter')), '#'),
+  prefix: parameter('topic prefix', TEXT, ''),
+  search: searchIn('the topic'),
+  // Ties keep first-seen order: most values are 0, and comparing topics is slow.
+  sort: parameter(
+    'field to sort by; prefix - for descending order',
+    sortedBy({
+      topic: (view: TopicView) => view.topic,
+      messages: (view) => view.messages,
+      bytes: (view) => view.bytes,
+      messages_rate: (view) => view.messageRate,
+      bytes_rate: (view) => view.byteRate,
+    }),
+    'topic',
+  ),
+  ...PAGE_QUERY,
+};
 
-/** Sortable fields other than the topic. */
-const NUMBERS: ReadonlyMap<string, (view: TopicView) => number> = new Map<string, (view: TopicView) => number>([
-  ['messages', (view) => view.messages],
-  ['bytes', (view) => view.bytes],
-  ['messages_rate', (view) => view.messageRate],
-  ['bytes_rate', (view) => view.byteRate],
-]);
-
-function byTopic(a: TopicView, b: TopicView): number {
-  return a.topic < b.topic ? -1 : 1;
-}
-
-/** The comparator for `sort`. Ties keep first-seen order: most values are 0, and comparing topics is slow. */
-function readOrder(sort = 'topic'): Order | Answer {
-  const sign = sort.startsWith('-') ? -1 : 1;
-  const name = sign < 0 ? sort.slice(1) : sort;
-  if (name === 'topic') return (a, b) => sign * byTopic(a, b);
-  const by = NUMBERS.get(name);
-  if (by === undefined) return fail('query', `sort must be one of topic, ${[...NUMBERS.keys()].join(', ')}`);
-  return (a, b) => sign * (by(a) - by(b));
-}
-
-/** The query's topic predicate; topics that begin with $ need an explicit filter or prefix [MQTT-4.7.2-1]. */
-function readTest(query: ReadonlyMap<string, string>): ((view: TopicView) => boolean) | Answer {
-  const prefix = query.get('prefix') ?? '';
-  const search = query.get('search')?.toLowerCase() ?? '';
-  const filter = query.get('filter') ?? '#';
-  if (!isTopicFilter(filter)) return fail('query', `${filter} is not a topic filter`);
-  const hidden = filter === '#' && !prefix.startsWith('$');
-  return ({ topic }) => {
-    if (hidden && topic.startsWith('$')) return false;
-    if (!topic.startsWith(prefix) || (filter !== '#' && !matches(filter, topic))) return false;
-    return search === '' || topic.toLowerCase().includes(search);
-  };
+/** Topics that begin with $ need an explicit filter or prefix [MQTT-4.7.2-1]. */
+function isAsked({ filter, prefix, search }: ValuesOf<typeof QUERY>, topic: string): boolean {
+  const filtered = filter === '#' ? !topic.startsWith('$') || prefix.startsWith('$') : matches(filter, topic);
+  return filtered && topic.startsWith(prefix) && search(topic);
 }
 
 /** Three decimals, so that one message in 15 minutes is still non-zero. */
@@ -131,53 +118,29 @@ function preview({ broker }: ConsoleOptions, topic: string): string | null {
   return `${/[\p{Cc}\uFFFD]/u.test(line) ? `0x${bytes.toString('hex')}` : line}${cut ? '…' : ''}`;
 }
 
-function lastMessage({ broker }: ConsoleOptions, topic: string): Answer<LastMessageJson> {
-  const last = broker.lastMessage?.(topic, Number.POSITIVE_INFINITY) ?? null;
-  if (last === null) return fail('last');
-  const { time, qos, retain, bytes, newer, payload } = last;
-  const cut = bytes > payload.length;
-  return data({
-    time,
-    topic,
-    qos,
-    retain,
-    from: last.clientId,
-    bytes,
-    cut,
-    newer,
-    ...payloadFields(payload, 'payload'),
-  });
-}
-
 function trafficRow(view: TopicView): TrafficJson {
   return { topic: view.topic, ...numbers(view) };
 }
 
-async function list<Row extends TrafficJson>(
-  options: ConsoleOptions,
-  call: Call,
+async function list<Row>(
+  { broker, past }: ConsoleOptions,
+  query: ValuesOf<typeof QUERY>,
   row: (view: TopicView) => Row,
-): Promise<Answer<Row[]>> {
-  const { broker, past } = options;
-  const page = readPage(call.query);
-  if ('status' in page) return page;
-  const order = readOrder(call.query.get('sort'));
-  if (typeof order !== 'function') return order;
-  const test = readTest(call.query);
-  if (typeof test !== 'function') return test;
+): Promise<PageJson<Row, TopicMetaJson> | Answer> {
   const traffic = broker.traffic?.();
   if (traffic === undefined) return fail('unavailable', 'this broker engine has no per-topic counters');
   const sum = { topic: '', messages: 0, bytes: 0, messageRate: 0, byteRate: 0 };
   const keep = (view: TopicView): boolean => {
-    if (!test(view)) return false;
+    if (!isAsked(query, view.topic)) return false;
     sum.messages += view.messages;
     sum.bytes += view.bytes;
     sum.messageRate += view.messageRate;
     sum.byteRate += view.byteRate;
     return true;
   };
-  const { rows, meta } = await collectSorted(traffic.topics, keep, order, row, page);
-  return data(rows, {
+  const { data, meta } = await collectSorted(traffic.topics, keep, query.sort, row, query);
+  return {
+    data,
     meta: {
       ...meta,
       window_ms: Math.round(traffic.windowMs),
@@ -185,45 +148,37 @@ async function list<Row extends TrafficJson>(
       topics_limit: traffic.limit,
       others: numbers(traffic.others),
       recording: (past?.()?.recording ?? null) !== null,
-    } satisfies TopicMetaJson,
-  });
+    },
+  };
 }
 
-const QUERY: readonly QueryParameter[] = [
-  { name: 'filter', text: 'topic filter, # by default', type: 'string' },
-  { name: 'prefix', text: 'topic prefix', type: 'string' },
-  { name: 'search', text: 'part of the topic, case-insensitive', type: 'string' },
-  {
-    name: 'sort',
-    text: 'topic, messages, bytes, messages_rate or bytes_rate; prefix - for descending order',
-    type: 'string',
-  },
-  ...PAGE_QUERY,
+export const TOPIC_ROUTES = [
+  route('GET /topics', {
+    text: 'topics that are published to, with counts and rates',
+    role: 'viewer',
+    query: QUERY,
+    reply: { data: arrayOf(TRAFFIC), meta: TOPIC_META },
+    handle: ({ query }, parts) => list(parts, query, trafficRow),
+  }),
+  route('GET /values', {
+    text: 'topics with counts, rates and the beginning of their last message',
+    role: 'operator',
+    query: QUERY,
+    reply: { data: arrayOf(TOPIC_VALUE), meta: TOPIC_META },
+    handle: ({ query }, parts) =>
+      list(parts, query, (view) => ({ ...trafficRow(view), value: preview(parts, view.topic) })),
+  }),
+  route('GET /values/{topic}', {
+    text: 'the last message of a topic, retained or not',
+    role: 'operator',
+    reply: { data: LAST_MESSAGE },
+    errors: ['last'],
+    handle: ({ params: { topic } }, { broker }) => {
+      const last = broker.lastMessage?.(topic, Number.POSITIVE_INFINITY) ?? null;
+      if (last === null) return fail('last');
+      const { time, qos, retain, clientId: from, bytes, newer, payload } = last;
+      const cut = bytes > payload.length;
+      return { data: { time, topic, qos, retain, from, bytes, cut, newer, ...payloadFields(payload, 'payload') } };
+    },
+  }),
 ];
-
-export function topicRoutes(options: ConsoleOptions): ApiRoute[] {
-  return [
-    route('GET', '/api/v4/topics', {
-      text: 'topics that are published to, with counts and rates',
-      role: 'viewer',
-      query: QUERY,
-      data: arrayOf(TRAFFIC),
-      meta: TOPIC_META,
-      handle: (call) => list(options, call, trafficRow),
-    }),
-    route('GET', '/api/v4/values', {
-      text: 'topics with counts, rates and the beginning of their last message',
-      role: 'operator',
-      query: QUERY,
-      data: arrayOf(TOPIC_VALUE),
-      meta: TOPIC_META,
-      handle: (call) => list(options, call, (view) => ({ ...trafficRow(view), value: preview(options, view.topic) })),
-    }),
-    route('GET', '/api/v4/values/{topic}', {
-      text: 'the last message of a topic, retained or not',
-      role: 'operator',
-      data: LAST_MESSAGE,
-      handle: (call) => lastMessage(options, param(call, 'topic')),
-    }),
-  ];
-}

@@ -1,10 +1,9 @@
-// Handler results and error codes. Made by the route files, sent by app.ts. Codes below 200 are NanoMQ's (its REST
-// documentation, "code"); every failure carries {code, message, pointer}. Independent of the HTTP server.
+// Responses and error ids. Codes below 200 are NanoMQ's (its REST documentation, "code"); several ids may share one.
+// Independent of the HTTP server.
 
 import type { ServerResponse } from 'node:http';
 import { snakeKeys } from '../../base/snake-keys.ts';
-import type { ApiProblem, ChangeResult, Json, JsonObject } from '../admin.ts';
-import { annotated, arrayOf, component, INT, object, TEXT, type TypeOf } from '../openapi/shape.ts';
+import type { ApiProblem, ChangeResult, JsonObject } from '../admin.ts';
 
 interface CodeRow {
   readonly code: number;
@@ -13,7 +12,7 @@ interface CodeRow {
   readonly text: string;
 }
 
-/** All error codes. Listed in docs/guides/rest-api.md; a test keeps the two in sync. */
+/** All errors, by id. */
 export const CODES = {
   internal: { code: 101, status: 500, text: 'the call failed inside the gateway' },
   section: { code: 101, status: 404, text: 'no such section' },
@@ -59,43 +58,41 @@ export const CODES = {
   partly: { code: 209, status: 200, text: 'reloaded, but not fully applied' },
   readers: { code: 205, status: 503, text: 'too many event streams are open' },
 } as const satisfies Record<string, CodeRow>;
-export type CodeName = keyof typeof CODES;
+export type ErrorId = keyof typeof CODES;
+/** What any operation may answer without declaring it. */
+type CommonError = 'missing' | 'value' | 'query' | 'role' | 'exists' | 'unavailable';
 
-const PROBLEM = component('Problem', object({ pointer: TEXT, message: TEXT }));
-export type ProblemJson = TypeOf<typeof PROBLEM>;
+/** The body of a failure. `message` is the id's text and the detail. */
+export type FailureJson = {
+  readonly code: number;
+  readonly error: ErrorId;
+  readonly message: string;
+  readonly detail?: string;
+  readonly pointer: string;
+  readonly problems?: readonly ApiProblem[];
+};
 
-export const FAILURE = component(
-  'Error',
-  object({
-    code: annotated(INT, { description: 'stable number of the failure: x-codes' }),
-    message: TEXT,
-    pointer: annotated(TEXT, { description: 'JSON pointer to what is wrong in the body' }),
-    'problems?': arrayOf(PROBLEM),
-  }),
-);
-export type FailureJson = TypeOf<typeof FAILURE>;
+/** A response. `Id`: the errors that it may be, beyond the common ones. */
+export type Answer<Id extends ErrorId = never> = AnswerOr<Id | CommonError>;
 
-/** `Data` is the type of the body's `data`. An answer without it, such as a failure, suits every route. */
-export interface Answer<Data = never> {
+export interface AnswerOr<Id> {
   readonly status: number;
   readonly contentType: string;
   readonly body: string | Uint8Array;
   readonly headers?: Readonly<Record<string, string>>;
   /** Takes over the response after its headers are sent; `body` is not used. */
   readonly stream?: (response: ServerResponse, lastEventId: string | null) => void;
-  /** Never set; carries the type. */
-  readonly data?: Data;
+  readonly error?: Id;
+}
+
+export function isAnswer(value: unknown): value is Answer<ErrorId> {
+  return typeof value === 'object' && value !== null && 'contentType' in value;
 }
 
 const JSON_TYPE = 'application/json; charset=utf-8';
 
-export function json(value: Json, status = 200, headers?: Readonly<Record<string, string>>): Answer {
+export function json(value: object, status = 200, headers?: Readonly<Record<string, string>>): Answer {
   return { status, contentType: JSON_TYPE, body: JSON.stringify(value), headers };
-}
-
-/** {"code":0,"data":...}, plus any extra top-level members. */
-export function data<Data extends Json>(value: Data, more?: JsonObject): Answer<Data> {
-  return json({ code: 0, data: value, ...more });
 }
 
 /** {"code":0}. */
@@ -108,39 +105,45 @@ export function done(status = 200): Answer {
  * @param detail appended to the code's text
  * @param pointer JSON pointer (RFC 6901) into the body, "" for the whole body
  */
-export function fail(
-  name: CodeName,
+export function fail<Id extends ErrorId>(
+  id: Id,
   detail?: string,
   pointer = '',
   headers?: Readonly<Record<string, string>>,
-): Answer {
-  const row = CODES[name];
-  const message = detail === undefined ? row.text : `${row.text}: ${detail}`;
-  return json({ code: row.code, message, pointer }, row.status, headers);
+): AnswerOr<Id> {
+  return { ...failWith(id, { detail, pointer }), headers };
 }
 
-/** The response to an invalid document: the first problem is the message, and up to 20 are listed. */
-export function refuse(problems: readonly ApiProblem[]): Answer {
-  const first = problems[0];
-  const row = CODES.value;
-  const message = first === undefined ? row.text : `${row.text}: ${first.message}`;
-  const listed = problems.slice(0, 20).map(({ pointer, message }) => ({ pointer, message }));
-  return json({ code: row.code, message, pointer: first?.pointer ?? '', problems: listed }, row.status);
+/** A failure with further members, such as `problems` or `data`. */
+export function failWith<Id extends ErrorId>(
+  id: Id,
+  more: { readonly detail?: string; readonly [member: string]: unknown },
+): AnswerOr<Id> {
+  const { code, status, text } = CODES[id];
+  const message = more.detail === undefined ? text : `${text}: ${more.detail}`;
+  return { ...json({ code, error: id, message, pointer: '', ...more }, status), error: id };
+}
+
+/**
+ * The response to an invalid document: the first problem is the message, and up to 20 are listed.
+ * @param at the pointer of the document within the body
+ */
+export function refuse(problems: readonly ApiProblem[], at = ''): Answer {
+  const listed = problems.slice(0, 20).map(({ pointer, message }) => ({ pointer: at + pointer, message }));
+  return failWith('value', { detail: listed[0]?.message, pointer: listed[0]?.pointer ?? '', problems: listed });
 }
 
 /** The response to a change of a named item: `done` with `status` on success. */
-export function changed(result: ChangeResult, missing: CodeName, status = 200): Answer {
+export function changed<Id extends ErrorId>(result: ChangeResult, missing: Id, status = 200, at = ''): Answer<Id> {
   if (result.ok)
-    return result.report === undefined
-      ? done(status)
-      : json({ code: 0, data: snakeKeys(result.report) as Json }, status);
+    return result.report === undefined ? done(status) : json({ code: 0, data: snakeKeys(result.report) }, status);
   if (result.why === 'missing') return fail(missing);
   if (result.why === 'exists') return fail('exists');
   if (result.why === 'unavailable') return fail('unavailable', result.message);
-  return refuse(result.problems);
+  return refuse(result.problems, at);
 }
 
 /** Whether a parsed document is an object, not an array. */
-export function isObject(value: Json | undefined): value is JsonObject {
+export function isObject(value: unknown): value is JsonObject {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -1,19 +1,18 @@
-// The HTTP request pipeline: target, route, caller, query, body, handler, headers. Called by server.ts. Routing uses
-// hono, which is loaded only here; this file writes the response itself, to control every header byte. Every failure is
-// sent as {code, message, pointer}; details of internal errors are never shown to the caller.
+// The HTTP request pipeline: target, route, caller, query, body, handler, headers. hono routes; this file writes
+// the response itself, to control every header byte. The router and the operations are loaded at the first request.
+// Every failure is sent as a FailureJson; details of internal errors are never shown to the caller.
 import type { IncomingHttpHeaders, IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import { errorText } from '../../base/errors.ts';
 import { hasMoreValues, MOST_VALUES } from '../../base/json.ts';
 import { ownerOf } from '../../base/networks.ts';
-import type { ConsoleOptions, Json } from '../admin.ts';
-import type { RouteParts } from '../api/routes.ts';
-import { type Answer, fail } from './answer.ts';
+import type { Json } from '../admin.ts';
+import { type Answer, type ErrorId, fail } from './answer.ts';
 import { type BodyFault, bodyLimit, discardBody, parseJson, readBody } from './body.ts';
 import { HeldBody } from './held-body.ts';
 import { OpenStreams } from './open-streams.ts';
-import type { ApiRoute, Call, Caller, RequestHead } from './route.ts';
+import type { ApiRoute, Caller, RawCall, RequestHead, RouteParts } from './route.ts';
 import { Rooms } from './slots.ts';
 import { type RequestTarget, readQuery, readTarget } from './target.ts';
 
@@ -61,12 +60,6 @@ const PUBLIC_BODY_MS = 5000;
 
 const BUSY = fail('unavailable', 'too many requests at once', '', { 'retry-after': '1' });
 
-/** A route with the set of its query parameter names. */
-interface Served {
-  readonly route: ApiRoute;
-  readonly known: ReadonlySet<string>;
-}
-
 function askingOf({ socket, headers }: IncomingMessage, locals: WeakSet<Socket>): RequestHead {
   const secure = socket instanceof TLSSocket;
   if (locals.has(socket)) return { headers, remote: 'local', secure, local: true };
@@ -75,7 +68,7 @@ function askingOf({ socket, headers }: IncomingMessage, locals: WeakSet<Socket>)
 }
 
 /** Writes a response. HEAD gets only the headers (Node omits the body). */
-export function send(response: ServerResponse, answer: Answer<unknown>, lastEventId: string | null): void {
+export function send(response: ServerResponse, answer: Answer<ErrorId>, lastEventId: string | null): void {
   if (response.headersSent || response.destroyed) return;
   const headers: Record<string, string | number> = {
     ...SECURITY_HEADERS,
@@ -98,7 +91,7 @@ export function send(response: ServerResponse, answer: Answer<unknown>, lastEven
 
 export class App {
   private readonly parts: RouteParts;
-  private readonly options: ConsoleOptions;
+  private routes: readonly ApiRoute[] = [];
   /** Bounds the requests with a pending response, and thus their memory. Excludes event streams. */
   private readonly rooms = new Rooms();
   private readonly counted = new WeakMap<ServerResponse, () => void>();
@@ -106,31 +99,29 @@ export class App {
   /** Connections accepted on the control socket. */
   readonly locals = new WeakSet<Socket>();
 
-  constructor(parts: RouteParts) {
-    this.parts = parts;
-    this.options = parts.options;
-    this.streams = new OpenStreams(parts.options.clock);
-    parts.options.metrics.read(
+  constructor(parts: Omit<RouteParts, 'routes'>) {
+    this.parts = { ...parts, routes: () => this.routes };
+    this.streams = new OpenStreams(parts.clock);
+    parts.metrics.read(
       { name: 'tidegate_http_requests_running', text: 'Requests in progress.', type: 'gauge', unit: 'items' },
       () => this.rooms.running,
     );
   }
 
   /** Loads the router and returns the request listener for a node:http server. */
-  async listener(routes: readonly ApiRoute[]): Promise<RequestListener> {
+  async listener(): Promise<RequestListener> {
+    this.routes = (await import('../api/routes.ts')).allRoutes(this.parts.cluster);
     const { Hono } = await import('hono');
     const { getRequestListener } = await import('@hono/node-server');
     const { RESPONSE_ALREADY_SENT } = await import('@hono/node-server/utils/response');
     type Bindings = { Bindings: { incoming: IncomingMessage; outgoing: ServerResponse } };
     const app = new Hono<Bindings>({ strict: false });
     const methods = new Map<string, string[]>();
-    for (const route of routes) {
-      const served = { route, known: new Set(route.query.map(({ name }) => name)) };
+    for (const route of this.routes) {
       const path = route.path.replaceAll('{', ':').replaceAll('}', '');
       methods.set(path, [...(methods.get(path) ?? []), route.method]);
       app.on(route.method, path, async (c) => {
-        const params = new Map<string, string>(Object.entries(c.req.param()));
-        await this.serve(served, params, c.env.incoming, c.env.outgoing);
+        await this.serve(route, c.req.param(), c.env.incoming, c.env.outgoing);
         return RESPONSE_ALREADY_SENT;
       });
     }
@@ -164,7 +155,7 @@ export class App {
       this.finish(fail('escape'), incoming, outgoing);
       return;
     }
-    const leave = this.rooms.enter(target.path, this.options.settings().maxRequests);
+    const leave = this.rooms.enter(target.path, this.parts.settings().maxRequests);
     if (leave === null) {
       this.finish(BUSY, incoming, outgoing);
       return;
@@ -185,15 +176,15 @@ export class App {
   }
 
   private async serve(
-    { route, known }: Served,
-    params: ReadonlyMap<string, string>,
+    route: ApiRoute,
+    params: RawCall['params'],
     incoming: IncomingMessage,
     outgoing: ServerResponse,
   ): Promise<void> {
     const asking = askingOf(incoming, this.locals);
     let caller: Caller = { username: '', role: 'viewer', via: 'open' };
-    let answer: Answer<unknown>;
-    const body = new HeldBody(this.options.ledger);
+    let answer: Answer<ErrorId>;
+    const body = new HeldBody(this.parts.ledger);
     try {
       const admitted = await this.admit(asking, route);
       if ('status' in admitted) {
@@ -201,7 +192,7 @@ export class App {
         return;
       }
       caller = admitted;
-      answer = await this.answer(route, known, params, asking, caller, incoming, body);
+      answer = await this.answer(route, params, asking, caller, incoming, body);
     } catch (error) {
       answer = this.internal(error);
     } finally {
@@ -216,7 +207,7 @@ export class App {
     this.finish(answer, incoming, outgoing);
   }
 
-  private async admit(asking: RequestHead, route: ApiRoute): Promise<Caller | Answer> {
+  private async admit(asking: RequestHead, route: ApiRoute): Promise<Caller | Answer<ErrorId>> {
     if (route.role !== 'public') return this.parts.access.admit(asking, route.role, route.method !== 'GET');
     // Logging in is a write too: a cross-origin page must not do it for the user.
     if (route.method !== 'GET') return this.parts.access.admitPublic(asking);
@@ -225,14 +216,13 @@ export class App {
 
   private async answer(
     route: ApiRoute,
-    known: ReadonlySet<string>,
-    params: ReadonlyMap<string, string>,
+    params: RawCall['params'],
     asking: RequestHead,
     caller: Caller,
     incoming: IncomingMessage,
     held: HeldBody,
-  ): Promise<Answer<unknown>> {
-    const query = readQuery(readTarget(incoming.url ?? '')?.query ?? '', known);
+  ): Promise<Answer<ErrorId>> {
+    const query = readQuery(readTarget(incoming.url ?? '')?.query ?? '', new Set(Object.keys(route.query ?? {})));
     if (typeof query === 'string') return fail('query', query);
     let body: Json = null;
     if (route.body !== undefined) {
@@ -241,7 +231,7 @@ export class App {
       if (bytes === 'too-large') return fail('tooLarge');
       if (bytes === 'slow') return fail('slow');
       if (bytes === 'gone') return fail('json', 'the connection ended before the body did');
-      if (bytes.length > 0 || route.bodyOptional !== true) {
+      if (bytes.length > 0 || route.body.type !== 'nullable') {
         if (caller.role === 'viewer' && hasMoreValues(bytes))
           return fail('tooLarge', `more than ${MOST_VALUES} JSON values`);
         const parsed = parseJson(bytes);
@@ -249,8 +239,7 @@ export class App {
         body = parsed.value;
       }
     }
-    const call: Call = { params, query, body, caller, asking };
-    return route.handle(call);
+    return route.handle({ params, query, body, caller, asking }, this.parts);
   }
 
   /** Unauthenticated callers get a small body limit, a short timeout and a share of the slots. */
@@ -260,7 +249,7 @@ export class App {
     incoming: IncomingMessage,
     held: HeldBody,
   ): Promise<Buffer | BodyFault | 'busy'> {
-    const { clock, settings } = this.options;
+    const { clock, settings } = this.parts;
     const limit = bodyLimit(settings());
     if (role !== 'public') return readBody(incoming, limit, { clock, ms: 0 }, held.room);
     const leave = this.rooms.enterUnknown(ownerOf(remote), settings().maxRequests);
@@ -274,7 +263,7 @@ export class App {
   }
 
   /** Sends a wrong-method or unknown-path error, but only to callers who may see the API. */
-  private async turnAway(answer: Answer<unknown>, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
+  private async turnAway(answer: Answer<ErrorId>, incoming: IncomingMessage, outgoing: ServerResponse): Promise<void> {
     const admitted = await this.parts.access.admit(askingOf(incoming, this.locals), 'viewer', false);
     this.finish('status' in admitted ? admitted : answer, incoming, outgoing);
   }
@@ -296,7 +285,7 @@ export class App {
   }
 
   private async page({ decoded }: RequestTarget, asked: IncomingHttpHeaders): Promise<Answer | null> {
-    const { pages } = this.options;
+    const { pages } = this.parts;
     if (pages === null && decoded === '/') return NO_PAGES;
     if (decoded === '/docs' && (await pages?.page('/docs/')) !== undefined) return movedTo('docs/');
     const page = await pages?.page(decoded);
@@ -313,18 +302,18 @@ export class App {
     return { status: same ? 304 : 200, contentType: page.contentType, body: packed ?? page.body, headers };
   }
 
-  private finish(answer: Answer<unknown>, incoming: IncomingMessage, outgoing: ServerResponse): void {
+  private finish(answer: Answer<ErrorId>, incoming: IncomingMessage, outgoing: ServerResponse): void {
     if (answer.stream !== undefined) this.release(outgoing);
     const { method, headers } = incoming;
     const lastEventId = headers['last-event-id'];
     // HEAD on a stream returns only the headers.
     const sent = method === 'HEAD' ? { ...answer, stream: undefined } : answer;
     send(outgoing, sent, typeof lastEventId === 'string' ? lastEventId : null);
-    discardBody(incoming, this.options.clock);
+    discardBody(incoming, this.parts.clock);
   }
 
-  private internal(error: unknown): Answer {
-    this.options.log('error', 'WEB-FAILED', { error: errorText(error) });
+  private internal(error: unknown): Answer<'internal'> {
+    this.parts.log('error', 'WEB-FAILED', { error: errorText(error) });
     return fail('internal');
   }
 }

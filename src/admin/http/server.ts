@@ -12,8 +12,7 @@ import { isLoopback, isOpen, WebAccess } from '../access/access.ts';
 import { Audit } from '../access/audit.ts';
 import { LoginFile } from '../access/stored-logins.ts';
 import type { ConsoleOptions, HttpSettings } from '../admin.ts';
-import { EventFeed } from '../api/events.ts';
-import { allRoutes } from '../api/routes.ts';
+import { EventFeed } from '../event-feed.ts';
 import type { ProcessMetrics } from '../metrics/process.ts';
 import { fail } from './answer.ts';
 import { App, send } from './app.ts';
@@ -21,7 +20,6 @@ import { announcesMore, bodyLimit } from './body.ts';
 import { ControlSocket } from './control-socket.ts';
 import { addressText, Listening, SERVER_OPTIONS } from './listening.ts';
 import { oneAtATime } from './pipelining.ts';
-import type { ApiRoute } from './route.ts';
 
 /** Maximum connections, about 20 KB each; at the limit the oldest idle one is closed. */
 const MAX_CONNECTIONS = 512;
@@ -31,8 +29,6 @@ const SILENT_MS = 60_000;
 const KEEP_LOGINS_MS = 5000;
 
 export class HttpServer implements Service {
-  /** All routes; openapi/openapi.ts and tests read them. */
-  readonly routes: readonly ApiRoute[];
   private readonly options: ConsoleOptions;
   private readonly access: WebAccess;
   private readonly feed: EventFeed;
@@ -51,9 +47,8 @@ export class HttpServer implements Service {
     const { loginsFile = null } = options;
     this.logins = loginsFile === null ? null : new LoginFile(loginsFile, log);
     const audit = new Audit(clock, log);
-    const parts = { options, access: this.access, audit, feed: this.feed, process };
-    this.routes = allRoutes(parts);
-    this.app = new App(parts);
+    const { access, feed } = this;
+    this.app = new App({ ...options, access, audit, feed, process, streams: new Map(), highest: new Map() });
     options.followAccounts?.((by, done) => audit.keep('setup', by.user, by.remote, 'MQTT', done, 200));
   }
 
@@ -77,7 +72,7 @@ export class HttpServer implements Service {
     this.refuseOpenServer(settings);
     if (settings.authType === 'jwt' && settings.jwt !== null) this.access.tokens.prepare(settings.jwt);
     await this.takeUpLogins();
-    const listener = oneAtATime(this.whenAsked(() => this.app.listener(this.routes)));
+    const listener = oneAtATime(this.whenAsked(() => this.app.listener()));
     const server =
       settings.tls === null ? createServer(SERVER_OPTIONS, listener) : await this.tlsServer(settings.tls, listener);
     server.timeout = SILENT_MS;
@@ -156,7 +151,7 @@ export class HttpServer implements Service {
     }
   }
 
-  /** Loads the router lazily, saving 40 ms and 9 MB if the console is never opened. */
+  /** Loads the router and the operations lazily, saving 40 ms and 9 MB if the console is never opened. */
   private whenAsked(load: () => Promise<RequestListener>): RequestListener {
     let loading: Promise<RequestListener> | null = null;
     return (incoming, outgoing) => {

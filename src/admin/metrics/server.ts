@@ -8,7 +8,7 @@ import type { Metrics } from '../../base/metrics.ts';
 import type { Service } from '../../base/service.ts';
 import { WebAccess } from '../access/access.ts';
 import type { HttpSettings, MatchesHash, MetricsSettings } from '../admin.ts';
-import { type Answer, fail } from '../http/answer.ts';
+import { type Answer, type ErrorId, fail } from '../http/answer.ts';
 import { send } from '../http/app.ts';
 import { discardBody } from '../http/body.ts';
 import { addressText, Listening, SERVER_OPTIONS } from '../http/listening.ts';
@@ -74,7 +74,7 @@ export class MetricsServer implements Service {
     await listening?.close(deadlineMs);
   }
 
-  private async answer(incoming: IncomingMessage): Promise<Answer> {
+  private async answer(incoming: IncomingMessage): Promise<Answer<ErrorId>> {
     const path = (incoming.url ?? '').split('?', 1)[0];
     if (path !== '/metrics' && path !== '/') return fail('path');
     if (incoming.method !== 'GET' && incoming.method !== 'HEAD') return fail('method', undefined, '', { allow: 'GET' });
@@ -89,12 +89,12 @@ export class MetricsServer implements Service {
     return { status: 200, contentType: PROMETHEUS_TYPE, body: renderMetrics(this.options.metrics) };
   }
 
-  private internal(error: unknown): Answer {
+  private internal(error: unknown): Answer<ErrorId> {
     this.options.log('error', 'WEB-FAILED', { error: errorText(error) });
     return fail('internal');
   }
 
-  private finish(answer: Answer, incoming: IncomingMessage, outgoing: ServerResponse): void {
+  private finish(answer: Answer<ErrorId>, incoming: IncomingMessage, outgoing: ServerResponse): void {
     // No request here should have a body.
     if (!incoming.complete) outgoing.shouldKeepAlive = false;
     discardBody(incoming, this.options.clock);

@@ -1,55 +1,38 @@
-// The OpenAPI 3.1 description, generated from the route list so that the two always agree. Called by api/routes.ts.
+// The OpenAPI 3.1 description, generated from the declarations of the operations.
 
+import * as v from 'valibot';
 import type { Json, JsonObject } from '../admin.ts';
-import { KEPT } from '../api/keeping.ts';
-import { CODES, FAILURE } from '../http/answer.ts';
+import { CODES, type ErrorId, type FailureJson } from '../http/answer.ts';
 import type { ApiRoute } from '../http/route.ts';
-import { annotated, component, componentsOf, INT, OPEN, object, type Shape } from './shape.ts';
+import { annotated, arrayOf, component, INT, open, type Schema, TEXT } from '../http/schema.ts';
+import { JsonSchemas } from './json-schema.ts';
 
-const DONE = component('Done', object({ code: annotated(INT, { const: 0 }) }, OPEN));
+const DONE = component('Done', open({ code: annotated(INT, { const: 0 }) }));
 
-/** A route's possible error statuses, derived from its inputs and role. */
-function failuresOf(route: ApiRoute): readonly number[] {
-  const found = [500, ...(route.fails ?? [])];
-  if (route.role !== 'public') found.push(401, 403, 429);
-  if (route.body !== undefined || route.query.length > 0) found.push(400);
-  if (route.body !== undefined) found.push(408, 413);
-  if (route.path.includes('{')) found.push(404);
-  if (route.creates === 'always') found.push(409);
-  return [...found, 503].sort((x, y) => x - y);
+const FAILURE = component(
+  'Error',
+  v.object({
+    code: annotated(INT, { description: 'stable number of the failure: x-codes' }),
+    error: annotated(TEXT, { description: 'stable id of the failure: the name in x-codes' }),
+    message: TEXT,
+    detail: v.optional(annotated(TEXT, { description: 'the part of the message that the id does not stand for' })),
+    pointer: annotated(TEXT, { description: 'JSON pointer to what is wrong in the body' }),
+    problems: v.optional(arrayOf(component('Problem', v.object({ pointer: TEXT, message: TEXT })))),
+  }) satisfies Schema<unknown, Omit<FailureJson, 'error'>>,
+);
+
+/** The errors that a route declares, and those that follow from its role and inputs. */
+function errorsOf({ errors = [], role, query, body, creates }: ApiRoute): readonly ErrorId[] {
+  const found: ErrorId[] = ['internal', 'unavailable', ...errors];
+  if (role !== 'public') found.push('anonymous', 'credentials', 'token', 'role', 'origin', 'tooMany');
+  if (query !== undefined) found.push('query');
+  if (body !== undefined) found.push('json', 'missing', 'value', 'slow', 'tooLarge');
+  if (creates === 'always') found.push('exists');
+  return [...new Set(found)].filter((id) => CODES[id].status >= 400);
 }
 
-const STATUS_TEXTS: ReadonlyMap<number, string> = new Map([
-  [400, 'a value, the body or a query parameter is wrong'],
-  [401, 'credentials are missing or wrong'],
-  [403, 'the role does not allow it, or the request comes from a page of another origin'],
-  [404, 'not found'],
-  [408, 'the body did not arrive in time'],
-  [409, 'this name already exists, or the present state does not allow it'],
-  [413, 'the body is too large'],
-  [429, 'too many failed logins'],
-  [500, 'the call failed inside the gateway'],
-  [503, 'not possible right now'],
-]);
-
-function jsonContent({ schema }: Shape): JsonObject {
-  return { 'application/json': { schema } };
-}
-
-function failure(description: string): JsonObject {
-  return { description, content: jsonContent(FAILURE) };
-}
-
-/** The shape of a successful response. */
-function successShape({ data, meta, whole }: ApiRoute): Shape {
-  if (whole !== undefined) return whole;
-  if (data === undefined) return DONE;
-  return object({ code: INT, [isOptional(data) ? 'data?' : 'data']: data, ...(meta === undefined ? {} : { meta }) });
-}
-
-/** `data` may be absent, as when a change is not kept. */
-function isOptional(data: Shape): boolean {
-  return data === KEPT || data.schema.additionalProperties === true;
+function jsonContent(schemas: JsonSchemas, schema: Schema): JsonObject {
+  return { 'application/json': { schema: schemas.of(schema) } };
 }
 
 /** The names between braces. */
@@ -60,20 +43,28 @@ function pathParameters(path: string): string[] {
     .map((part) => part.slice(1, -1));
 }
 
-function answersOf(route: ApiRoute): JsonObject {
-  const { produces, creates } = route;
-  const content = produces === undefined ? jsonContent(successShape(route)) : { [produces]: { schema: {} } };
+function answersOf(schemas: JsonSchemas, route: ApiRoute): JsonObject {
+  const { reply, produces = reply === undefined ? DONE : v.object({ code: INT, ...reply }), creates } = route;
+  const content = typeof produces === 'string' ? { [produces]: { schema: {} } } : jsonContent(schemas, produces);
+  const failure = jsonContent(schemas, FAILURE);
   const answers: Record<string, Json> = { [creates === 'always' ? '201' : '200']: { description: 'done', content } };
   if (creates === 'if-missing') answers['201'] = { description: 'added', content };
-  for (const status of failuresOf(route)) answers[String(status)] = failure(STATUS_TEXTS.get(status) ?? 'failed');
+  const errors = errorsOf(route);
+  for (const status of new Set(errors.map((id) => CODES[id].status))) {
+    const ids = errors.filter((id) => CODES[id].status === status);
+    answers[status] = { description: ids.map((id) => CODES[id].text).join('; '), 'x-errors': ids, content: failure };
+  }
   if (route.path === '/readyz') answers['503'] = { description: 'not ready', content };
-  return { ...answers, default: failure('failed') };
+  return { ...answers, default: { description: 'failed', content: failure } };
 }
 
-function operation(route: ApiRoute): JsonObject {
+function operation(schemas: JsonSchemas, route: ApiRoute): JsonObject {
   const parameters: Json[] = [
     ...pathParameters(route.path).map((name) => ({ name, in: 'path', required: true, schema: { type: 'string' } })),
-    ...route.query.map(({ name, text, type }) => ({ name, in: 'query', description: text, schema: { type } })),
+    ...Object.entries(route.query ?? {}).map(([name, entry]) => {
+      const { description, ...schema } = schemas.of(entry);
+      return { name, in: 'query', description, required: entry.type !== 'optional', schema };
+    }),
   ];
   return {
     summary: route.text,
@@ -81,16 +72,10 @@ function operation(route: ApiRoute): JsonObject {
     parameters,
     ...(route.body === undefined
       ? {}
-      : { requestBody: { required: route.bodyOptional !== true, content: jsonContent(route.body) } }),
+      : { requestBody: { required: route.body.type !== 'nullable', content: jsonContent(schemas, route.body) } }),
     ...(route.role === 'public' ? { security: [] } : { 'x-role': route.role }),
-    responses: answersOf(route),
+    responses: answersOf(schemas, route),
   };
-}
-
-/** The components that the routes refer to, in alphabetical order. */
-function namedSchemas(routes: readonly ApiRoute[]): JsonObject {
-  const shapes = [FAILURE, ...routes.map(successShape), ...routes.flatMap(({ body }) => body ?? [])];
-  return Object.fromEntries(Object.entries(componentsOf(shapes)).sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 /**
@@ -103,10 +88,12 @@ export function describe(
   documents: Readonly<Record<string, JsonObject>> = {},
 ): JsonObject {
   const paths: Record<string, Record<string, Json>> = Object.create(null);
+  const schemas = new JsonSchemas();
   for (const route of routes) {
     paths[route.path] ??= Object.create(null);
-    paths[route.path][route.method.toLowerCase()] = operation(route);
+    paths[route.path][route.method.toLowerCase()] = operation(schemas, route);
   }
+  const named = Object.entries(schemas.components).sort(([a], [b]) => (a < b ? -1 : 1));
   return {
     openapi: '3.1.0',
     info: {
@@ -118,7 +105,7 @@ export function describe(
     security: [{ basic: [] }, { bearer: [] }, { session: [] }],
     paths,
     components: {
-      schemas: { ...namedSchemas(routes), ...documents },
+      schemas: { ...Object.fromEntries(named), ...documents },
       securitySchemes: {
         basic: { type: 'http', scheme: 'basic' },
         bearer: { type: 'http', scheme: 'bearer', bearerFormat: 'JWT' },

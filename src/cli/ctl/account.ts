@@ -1,17 +1,28 @@
 // `tidegate ctl mqtt`: manages MQTT users, groups and roles at run time. Uses the terms of mosquitto's dynamic
-// security. Called by ctl.ts. Passwords come from a prompt or standard input, never from the command line. The gateway
-// does the validation.
+// security. Passwords come from a prompt or standard input, never from the command line. The gateway does the
+// validation.
 import { type Command, Option } from 'commander';
-import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../admin/api/accounts.ts';
+import type { JsonObject } from '../../admin/admin.ts';
+import type { AclJson, AssignmentJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../admin/api/accounts.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { RIGHTS } from '../../formats/accounts.ts';
 import { askPassword } from '../secret.ts';
-import { type Column, column, facts, type TableRow } from './table.ts';
-import { type Adder, collect, documentOf, rowOf, rowsOf, say, show, showPages, type Work } from './work.ts';
+import { type Column, column, facts } from './table.ts';
+import {
+  type Adder,
+  collect,
+  documentOf,
+  type ListOptions,
+  SEARCH_OPTION,
+  say,
+  show,
+  showPages,
+  type Work,
+} from './work.ts';
 
 /** Formats assignments with their priorities: "admin (5), reader". */
-function names(list: unknown, key: string): string {
-  return rowsOf(list)
+function names(list: readonly AssignmentJson[] = [], key: keyof AssignmentJson): string {
+  return list
     .map((use) => `${String(use[key])}${use.priority === undefined ? '' : ` (${String(use.priority)})`}`)
     .join(', ');
 }
@@ -31,7 +42,7 @@ const GROUPS: readonly Column<MqttGroupJson>[] = [
 ];
 const ROLES: readonly Column<MqttRoleJson>[] = [
   column('ROLE', 'rolename'),
-  { title: 'ENTRIES', right: true, value: (row) => rowsOf(row.acls).length },
+  { title: 'ENTRIES', right: true, value: (row) => row.acls?.length ?? 0 },
   column('TEXT', 'textname'),
 ];
 const ENTRIES: readonly Column<AclJson>[] = [
@@ -41,9 +52,6 @@ const ENTRIES: readonly Column<AclJson>[] = [
   column('PRIORITY', 'priority', true),
 ];
 
-interface ListOptions {
-  readonly search?: string;
-}
 interface SetOptions {
   readonly password?: boolean;
   readonly clientid?: string;
@@ -57,12 +65,8 @@ interface EntryOptions {
   readonly priority?: string;
 }
 
-function path(kind: string, name: string): string {
-  return `/mqtt/${kind}/${encodeURIComponent(name)}`;
-}
-
 /** Parses "name" or "name:priority"; the name itself may contain colons. */
-function uses(list: readonly string[] | undefined, key: string): TableRow[] | undefined {
+function uses(list: readonly string[] | undefined, key: keyof AssignmentJson): AssignmentJson[] | undefined {
   return list?.map((word) => {
     const parts = /^(.+):(-?\d{1,9})$/.exec(word);
     return parts === null ? { [key]: word } : { [key]: parts[1], priority: Number(parts[2]) };
@@ -70,40 +74,31 @@ function uses(list: readonly string[] | undefined, key: string): TableRow[] | un
 }
 
 /** Runs one dynamic security command. Throws CLI-FAILED with the reason if it is refused. */
-async function command(work: Work, request: TableRow): Promise<void> {
-  const { data } = await work.client.call('POST', '/mqtt/dynamic_security/commands', { commands: [request] });
-  const { error } = rowsOf(data)[0] ?? {};
+async function command(work: Work, request: JsonObject): Promise<void> {
+  const { data } = await work.call('POST /mqtt/dynamic_security/commands', { body: { commands: [request] } });
+  const { error } = data[0];
   if (error !== undefined) throw new GatewayError('CLI-FAILED', String(error));
-}
-
-async function list<Row>(
-  work: Work,
-  kind: string,
-  columns: readonly Column<Row>[],
-  { search }: ListOptions,
-): Promise<void> {
-  await showPages(work, `/mqtt/${kind}`, { search }, columns);
 }
 
 async function set(work: Work, name: string, options: SetOptions): Promise<void> {
   const password = options.password === false ? undefined : (await askPassword(work.io)).toString();
-  await work.client.call('PUT', path('users', name), {
+  const body = {
     password,
     clientid: options.clientid,
     clientid_pattern: options.clientidPattern,
     textname: options.text,
     roles: uses(options.role, 'rolename'),
     groups: uses(options.group, 'groupname'),
-  });
+  };
+  await work.call('PUT /mqtt/users/{name}', { name, body });
   say(work, { username: name }, 'done\n');
 }
 
 function addUser(mqtt: Command, add: Adder): void {
   const user = mqtt.command('user').description('one MQTT user');
   add(user, 'show <name>', 'a user, its roles and groups', async (work, _, [name]) => {
-    const { data } = await work.client.call('GET', path('users', name));
-    const row = rowOf(data) as MqttUserJson;
-    say(work, data, facts(USERS.map(({ title, value }) => [title.toLowerCase(), value(row)])));
+    const { data } = await work.call('GET /mqtt/users/{name}', { name });
+    say(work, data, facts(USERS.map(({ title, value }) => [title.toLowerCase(), value(data)])));
   });
   add<SetOptions>(
     user,
@@ -119,7 +114,7 @@ function addUser(mqtt: Command, add: Adder): void {
     .option('--text <text>', 'description');
   add(user, 'password <name>', 'change the password and disconnect the user', async (work, _, [name]) => {
     const password = (await askPassword(work.io)).toString();
-    await work.client.call('PUT', `${path('users', name)}/password`, { password });
+    await work.call('PUT /mqtt/users/{name}/password', { name, body: { password } });
     say(work, { username: name }, 'done\n');
   });
   for (const [word, text] of [
@@ -134,9 +129,9 @@ function addUser(mqtt: Command, add: Adder): void {
   addRemove(user, add, 'users', 'username');
 }
 
-function addRemove(parent: Command, add: Adder, kind: string, key: string): void {
+function addRemove(parent: Command, add: Adder, kind: 'users' | 'groups' | 'roles', key: string): void {
   add(parent, 'remove <name>', 'remove it', async (work, _, [name]) => {
-    await work.client.call('DELETE', path(kind, name));
+    await work.call(`DELETE /mqtt/${kind}/{name}`, { name });
     say(work, { [key]: name, removed: true }, 'removed\n');
   });
 }
@@ -144,11 +139,12 @@ function addRemove(parent: Command, add: Adder, kind: string, key: string): void
 function addGroup(mqtt: Command, add: Adder): void {
   const group = mqtt.command('group').description('one group');
   add<SetOptions>(group, 'set <name>', 'add or update a group', async (work, options, [name]) => {
-    await work.client.call('PUT', path('groups', name), {
+    const body = {
       textname: options.text,
       roles: uses(options.role, 'rolename'),
       clients: uses(options.member, 'username'),
-    });
+    };
+    await work.call('PUT /mqtt/groups/{name}', { name, body });
     say(work, { groupname: name }, 'done\n');
   })
     .option('--role <name[:priority]>', 'replace its roles; may be repeated', collect)
@@ -160,12 +156,12 @@ function addGroup(mqtt: Command, add: Adder): void {
 function addRole(mqtt: Command, add: Adder): void {
   const role = mqtt.command('role').description('one role');
   add(role, 'show <name>', 'the entries of a role, in evaluation order', async (work, _, [name]) => {
-    const { data } = await work.client.call('GET', path('roles', name));
+    const { data } = await work.call('GET /mqtt/roles/{name}', { name });
     if (work.json) say(work, data, '');
-    else show(work, rowOf<MqttRoleJson>(data).acls ?? [], ENTRIES);
+    else show(work, data.acls ?? [], ENTRIES);
   });
   add<SetOptions>(role, 'set <name>', 'add a role, or change its description', async (work, { text }, [name]) => {
-    await work.client.call('PUT', path('roles', name), { textname: text });
+    await work.call('PUT /mqtt/roles/{name}', { name, body: { textname: text } });
     say(work, { rolename: name }, 'done\n');
   }).option('--text <text>', 'description');
   addRemove(role, add, 'roles', 'rolename');
@@ -179,7 +175,7 @@ function addRole(mqtt: Command, add: Adder): void {
       if (answer !== 'allow' && answer !== 'deny')
         throw new GatewayError('CLI-USAGE', `${answer}: allow or deny expected`);
       const allow = answer === 'allow';
-      const more = priority === undefined ? {} : { priority: Number(priority) };
+      const more: JsonObject = priority === undefined ? {} : { priority: Number(priority) };
       await command(work, { command: 'addRoleACL', rolename, acltype, topic, allow, ...more });
       say(work, { rolename, acltype, topic, allow }, 'done\n');
     },
@@ -198,7 +194,7 @@ function addWhole(mqtt: Command, add: Adder): void {
     access,
   );
   add(mqtt, 'export', 'everything as dynamic-security.json, including password hashes', async (work) => {
-    const { data } = await work.client.call('GET', '/mqtt/dynamic_security');
+    const { data } = await work.call('GET /mqtt/dynamic_security');
     work.io.stdout.write(`${JSON.stringify(data, null, 2)}\n`);
   });
   add(
@@ -206,7 +202,7 @@ function addWhole(mqtt: Command, add: Adder): void {
     'import <file>',
     'replace all users, groups and roles with those of a dynamic-security.json',
     async (work, _, [file]) => {
-      await work.client.call('PUT', '/mqtt/dynamic_security', await documentOf(file, work.io));
+      await work.call('PUT /mqtt/dynamic_security', { body: await documentOf(file, work.io) });
       say(work, { imported: true }, 'imported\n');
     },
   );
@@ -219,9 +215,9 @@ async function access(work: Work, _: object, changes: readonly string[]): Promis
     if (kind === undefined) throw new GatewayError('CLI-USAGE', `${word}: <type>=allow or <type>=deny expected`);
     body[kind] = kind === 'anonymous_group' ? answer : answer === 'allow' ? true : answer === 'deny' ? false : answer;
   }
-  if (changes.length > 0) await work.client.call('PUT', '/mqtt/default_access', body);
-  const { data } = await work.client.call('GET', '/mqtt/default_access');
-  const shown = Object.entries(rowOf(data)).map(([kind, value]): [string, unknown] => [
+  if (changes.length > 0) await work.call('PUT /mqtt/default_access', { body });
+  const { data } = await work.call('GET /mqtt/default_access');
+  const shown = Object.entries(data).map(([kind, value]): [string, unknown] => [
     kind,
     value === true ? 'allow' : value === false ? 'deny' : (value ?? '-'),
   ]);
@@ -231,16 +227,15 @@ async function access(work: Work, _: object, changes: readonly string[]): Promis
 /** Adds `mqtt` with its subcommands. */
 export function addAccountCommands(ctl: Command, add: Adder): void {
   const mqtt = ctl.command('mqtt').description('MQTT users, groups and roles that are managed at run time');
-  const search = ['--search <text>', 'part of the name'] as const;
-  add<ListOptions>(mqtt, 'users', 'all users', (work, options) => list(work, 'users', USERS, options)).option(
-    ...search,
-  );
-  add<ListOptions>(mqtt, 'groups', 'all groups', (work, options) => list(work, 'groups', GROUPS, options)).option(
-    ...search,
-  );
-  add<ListOptions>(mqtt, 'roles', 'all roles', (work, options) => list(work, 'roles', ROLES, options)).option(
-    ...search,
-  );
+  add<ListOptions>(mqtt, 'users', 'all users', (work, { search }) =>
+    showPages(work, (page) => work.call('GET /mqtt/users', { search, ...page }), USERS),
+  ).option(...SEARCH_OPTION);
+  add<ListOptions>(mqtt, 'groups', 'all groups', (work, { search }) =>
+    showPages(work, (page) => work.call('GET /mqtt/groups', { search, ...page }), GROUPS),
+  ).option(...SEARCH_OPTION);
+  add<ListOptions>(mqtt, 'roles', 'all roles', (work, { search }) =>
+    showPages(work, (page) => work.call('GET /mqtt/roles', { search, ...page }), ROLES),
+  ).option(...SEARCH_OPTION);
   addUser(mqtt, add);
   addGroup(mqtt, add);
   addRole(mqtt, add);

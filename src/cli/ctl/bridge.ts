@@ -1,73 +1,65 @@
-// `tidegate ctl bridge`: adds, changes, shows, toggles and removes bridges at run time. Called by ctl.ts. The gateway
-// validates bridge documents and reports each error with its location.
+// `tidegate ctl bridge`: adds, changes, shows, toggles and removes bridges at run time. The gateway validates bridge
+// documents and reports each error with its location.
 import type { Command } from 'commander';
-import { GatewayError } from '../../base/errors.ts';
+import type { NngDirection } from '../../admin/admin.ts';
+import type { InputOf } from '../../admin/client.ts';
 import type { Context } from '../command.ts';
-import type { Reply } from './client.ts';
+import { refusalOf } from './client.ts';
 import { type ConnectOptions, connectBridge } from './probe.ts';
 import { facts } from './table.ts';
 import {
   type Adder,
   cautionOptions,
+  changeQuery,
   documentOf,
   KEEP_OPTION,
   type KeepOptions,
-  keepQuery,
-  outcome,
-  rowOf,
   say,
   sayChanged,
   type Work,
 } from './work.ts';
 
 interface BridgeOptions extends KeepOptions {
-  readonly type?: string;
+  readonly type?: NngDirection | typeof REMOTE;
 }
 
 /** The `--type` of an MQTT bridge; all other types are NNG. */
 const REMOTE = 'mqtt';
 
-/** REST path of a bridge; `remote` = an MQTT bridge. */
-function bridgePath(remote: boolean, name: string, options: BridgeOptions, verb: string): string {
-  const asked = keepQuery(options, { type: remote ? undefined : options.type });
-  return `/${remote ? 'mqtt' : 'nng'}/bridges/${encodeURIComponent(name)}${verb}${asked}`;
-}
-
-interface BridgeCall {
-  readonly method: string;
-  readonly verb?: string;
-  readonly body?: unknown;
-}
-
-/** Calls the API for the NNG bridge of this name, falling back to the MQTT bridge. */
-async function callBridge(work: Work, name: string, options: BridgeOptions, call: BridgeCall): Promise<Reply> {
-  const { method, verb = '', body } = call;
-  if (options.type !== REMOTE) {
-    const reply = await work.client.ask(method, bridgePath(false, name, options, verb), body);
-    if (reply.status !== 404 || options.type !== undefined) return succeeded(reply);
+/** Makes a call for the NNG bridge of this name, falling back to the MQTT bridge. */
+async function onBridge<Reply>(
+  name: string,
+  options: BridgeOptions,
+  call: (kind: 'nng' | 'mqtt', input: InputOf<'DELETE /nng/bridges/{name}'>) => Promise<Reply>,
+): Promise<Reply> {
+  const input = { name, ...changeQuery(options) };
+  try {
+    if (options.type !== REMOTE) return await call('nng', { ...input, type: options.type });
+  } catch (error) {
+    if (refusalOf(error).status !== 404 || options.type !== undefined) throw error;
   }
-  return work.client.call(method, bridgePath(true, name, options, verb), body);
+  return call('mqtt', input);
 }
 
-function succeeded(reply: Reply): Reply {
-  if (reply.status >= 400 || reply.code !== 0) throw new GatewayError('CLI-FAILED', reply.message);
-  return reply;
-}
-
-async function turn(work: Work, name: string, on: boolean, options: BridgeOptions): Promise<void> {
-  const verb = on ? '/enable' : '/disable';
-  const { data } = await callBridge(work, name, options, { method: 'POST', verb });
-  sayChanged(work, { name, enable: on }, on ? 'enabled' : 'disabled', data);
+async function turn(work: Work, name: string, verb: 'enable' | 'disable', options: BridgeOptions): Promise<void> {
+  const reply = await onBridge(name, options, (kind, input) =>
+    work.call(`POST /${kind}/bridges/{name}/${verb}`, input),
+  );
+  sayChanged(work, { name, enable: verb === 'enable' }, `${verb}d`, reply);
 }
 
 /** Creates a bridge from a document; its `type`, or --type, selects the kind. */
 async function addBridge(work: Work, options: BridgeOptions, file: string): Promise<void> {
-  const document = rowOf(await documentOf(file, work.io));
+  const document = { ...(await documentOf(file, work.io)) };
   const { type = options.type, ...block } = document;
   const remote = type === REMOTE || (type === undefined && document.server !== undefined);
-  const path = `/${remote ? 'mqtt' : 'nng'}/bridges${keepQuery(options)}`;
-  const { data } = await work.client.call('POST', path, remote ? block : { type, ...block });
-  say(work, data, outcome('created', data));
+  const body = remote ? block : { type, ...block };
+  sayChanged(
+    work,
+    {},
+    'created',
+    await work.call(`POST /${remote ? 'mqtt' : 'nng'}/bridges`, { ...changeQuery(options), body }),
+  );
 }
 
 /** Adds the subcommands of `bridge`. */
@@ -91,14 +83,18 @@ export function addBridgeCommands(ctl: Command, add: Adder, context: Context): v
       'replace the configuration of a bridge; same format as `bridge show`',
       async (work, options, [name, file]) => {
         const body = await documentOf(file, work.io);
-        const { data } = await callBridge(work, name, options, { method: 'PUT', body });
-        sayChanged(work, { name, changed: true }, 'changed', data);
+        const reply = await onBridge(name, options, (kind, input) =>
+          work.call(`PUT /${kind}/bridges/{name}`, { ...input, body }),
+        );
+        sayChanged(work, { name, changed: true }, 'changed', reply);
       },
     ),
   );
   which(
     add<BridgeOptions>(bridge, 'show <name>', 'one bridge in full, as JSON', async (work, options, [name]) => {
-      const { data } = await callBridge(work, name, options, { method: 'GET' });
+      const { data } = await onBridge(name, options, (kind, { type }) =>
+        work.call(`GET /${kind}/bridges/{name}`, { name, type }),
+      );
       say(work, data, `${JSON.stringify(data, null, 2)}\n`);
     }),
   );
@@ -107,8 +103,9 @@ export function addBridgeCommands(ctl: Command, add: Adder, context: Context): v
     'test <file>',
     'what a rule would do with a message or a frame; nothing is sent',
     async (work, _, [file]) => {
-      const { data } = await work.client.call('POST', '/nng/test', await documentOf(file, work.io));
-      say(work, data, facts(Object.entries(rowOf(data))));
+      const body = await documentOf<InputOf<'POST /nng/test'>['body']>(file, work.io);
+      const { data } = await work.call('POST /nng/test', { body });
+      say(work, data, facts(Object.entries(data)));
     },
   );
   add<ConnectOptions>(
@@ -122,12 +119,14 @@ export function addBridgeCommands(ctl: Command, add: Adder, context: Context): v
     .option('--publish <topic>', 'also publish an empty message to this topic at the remote broker');
   change(
     add<BridgeOptions>(bridge, 'remove <name>', 'stop and remove a bridge', async (work, options, [name]) => {
-      const { data } = await callBridge(work, name, options, { method: 'DELETE' });
-      sayChanged(work, { name, removed: true }, 'removed', data);
+      const reply = await onBridge(name, options, (kind, input) => work.call(`DELETE /${kind}/bridges/{name}`, input));
+      sayChanged(work, { name, removed: true }, 'removed', reply);
     }),
   );
-  change(add<BridgeOptions>(bridge, 'enable <name>', 'start a bridge', (work, o, [name]) => turn(work, name, true, o)));
   change(
-    add<BridgeOptions>(bridge, 'disable <name>', 'stop a bridge', (work, o, [name]) => turn(work, name, false, o)),
+    add<BridgeOptions>(bridge, 'enable <name>', 'start a bridge', (work, o, [name]) => turn(work, name, 'enable', o)),
+  );
+  change(
+    add<BridgeOptions>(bridge, 'disable <name>', 'stop a bridge', (work, o, [name]) => turn(work, name, 'disable', o)),
   );
 }

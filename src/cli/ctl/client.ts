@@ -1,10 +1,20 @@
-// The REST client of `tidegate ctl`: resolves address and credentials, makes the calls. Called by ctl.ts and top.ts.
-// The address comes from --url, TIDEGATE_URL, a configuration's http_server, or the local gateway's control socket;
-// credentials likewise, with passwords preferably from a file. Certificates are always verified: --cafile sets the CA,
-// and verification cannot be disabled.
+// The REST client of `tidegate ctl`: resolves address and credentials, makes the calls. The address comes from --url,
+// TIDEGATE_URL, a configuration's http_server, or the local gateway's control socket; credentials likewise, with
+// passwords preferably from a file. Certificates are always verified: --cafile sets the CA, and verification cannot be
+// disabled.
 import { readFile } from 'node:fs/promises';
 import { type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
+import {
+  type ApiCall,
+  ApiError,
+  type ApiRequest,
+  type InputArgument,
+  type OperationId,
+  readFailure,
+  readReply,
+  requestOf,
+} from '../../admin/client.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { SYSTEM_TLS } from '../../base/system-tls.ts';
@@ -38,26 +48,12 @@ export interface CtlOptions {
 
 export type Env = Readonly<Record<string, string | undefined>>;
 
-/** A parsed response. `data` is its data field, or the whole document if it has none. */
-export interface Reply {
-  readonly status: number;
-  readonly code: number;
-  readonly message: string;
-  readonly data: unknown;
-  readonly meta: Readonly<Record<string, unknown>>;
-  readonly headers: IncomingMessage['headers'];
-}
-
 interface Target {
   readonly base: URL;
   /** Path of a control socket; null: over TCP. */
   readonly socket: string | null;
   readonly authorization: string | null;
   readonly ca: string | null;
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Reads a secret from a file, without the trailing newline. */
@@ -171,50 +167,40 @@ export class CtlClient {
     return socket === null ? base.origin : `unix:${socket}`;
   }
 
-  /**
-   * Calls a path under /api/v4. Throws GatewayError CLI-FAILED on no response or an error response.
-   * @param known non-zero codes to treat as success
-   */
-  async call(method: string, path: string, body?: unknown, known: readonly number[] = []): Promise<Reply> {
-    const reply = await this.ask(method, path, body);
-    if (reply.status >= 400 || (reply.code !== 0 && !known.includes(reply.code))) throw failure(reply);
+  /** Throws GatewayError CLI-FAILED on no response, or on an error response with its ApiError as the cause. */
+  readonly call: ApiCall = async (id, ...[input]) => {
+    const response = await this.send(requestOf(id, input), false);
+    const reply = readReply<typeof id>(response.statusCode ?? 0, await readAll(response));
+    if (reply instanceof ApiError) throw failure(reply);
     return reply;
-  }
-
-  /** Like call(), but returns error responses instead of throwing. */
-  async ask(method: string, path: string, body?: unknown): Promise<Reply> {
-    const text = body === undefined ? null : JSON.stringify(body);
-    const response = await this.send(method, path, text);
-    return replyOf(response, await readAll(response));
-  }
+  };
 
   /** Like call(), for a response that is read as a stream. */
-  async download(method: string, path: string): Promise<IncomingMessage> {
-    const response = await this.send(method, path, null);
-    if (response.statusCode !== 200) throw failure(replyOf(response, await readAll(response)));
+  async stream<Id extends OperationId>(id: Id, ...[input]: InputArgument<Id>): Promise<IncomingMessage> {
+    const response = await this.send(requestOf(id, input), true);
+    const { statusCode: status = 0 } = response;
+    if (status !== 200) throw failure(readFailure(status, await readAll(response)));
     // A slow reader, such as a pager, is not a timeout.
     response.setTimeout(0);
     return response;
   }
 
   /** Sends a request; resolves when the response headers arrive. */
-  async send(method: string, path: string, body: string | null, live = false): Promise<IncomingMessage> {
+  private async send({ method, target: path, body }: ApiRequest, streamed: boolean): Promise<IncomingMessage> {
     const { base, authorization } = this.target;
-    const headers: Record<string, string> = { accept: live ? 'text/event-stream' : 'application/json' };
-    headers.host = base.host;
+    const headers: Record<string, string> = { accept: streamed ? '*/*' : 'application/json', host: base.host };
     if (authorization !== null) headers.authorization = authorization;
-    if (body !== null) {
+    if (body !== undefined) {
       headers['content-type'] = 'application/json';
       headers['content-length'] = String(Buffer.byteLength(body));
     }
-    const url = new URL(`/api/v4${path}`, base);
     try {
       const socket = await this.connect();
       return await new Promise((resolve, reject) => {
-        const options = { method, path: url.pathname + url.search, headers, createConnection: () => socket };
+        const options = { method, path, headers, createConnection: () => socket };
         const sent = request(options, resolve).on('error', reject);
-        if (!live) sent.setTimeout(ANSWER_MS, () => sent.destroy(new Error('timed out')));
-        sent.end(body ?? undefined);
+        sent.setTimeout(ANSWER_MS, () => sent.destroy(new Error('timed out')));
+        sent.end(body);
       });
     } catch (error) {
       const cause = error instanceof GatewayError ? (error.cause ?? error) : error;
@@ -252,30 +238,16 @@ function readAll(response: IncomingMessage): Promise<string> {
   });
 }
 
-function replyOf(response: IncomingMessage, text: string): Reply {
-  const status = response.statusCode ?? 0;
-  let document: unknown = null;
-  try {
-    document = JSON.parse(text);
-  } catch {
-    // Not a gateway's response; the HTTP status is enough.
-  }
-  const fields = isRecord(document) ? document : {};
-  const { code, message, data, meta } = fields;
-  return {
-    status,
-    code: typeof code === 'number' ? code : status < 400 && isRecord(document) ? 0 : -1,
-    message: typeof message === 'string' ? message : `HTTP status ${status}`,
-    data: data === undefined ? fields : data,
-    meta: isRecord(meta) ? meta : {},
-    headers: response.headers,
-  };
-}
-
-function failure(reply: Reply): GatewayError {
+function failure(reply: ApiError): GatewayError {
   const hint =
     reply.status === 401
       ? ' (--user with --password-file, TIDEGATE_USER and TIDEGATE_PASSWORD, or run as root or the user of the gateway)'
       : '';
-  return new GatewayError('CLI-FAILED', `${reply.message}${hint}`);
+  return new GatewayError('CLI-FAILED', `${reply.message}${hint}`, reply);
+}
+
+/** The error response behind a failed call; rethrows anything else. */
+export function refusalOf(error: unknown): ApiError {
+  if (error instanceof GatewayError && error.cause instanceof ApiError) return error.cause;
+  throw error;
 }

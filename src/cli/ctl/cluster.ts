@@ -1,16 +1,16 @@
-// `tidegate ctl cluster`: who owns the broker, and the hand-over. Called by ctl.ts. Uses the REST API.
+// `tidegate ctl cluster`: who owns the broker, and the hand-over. Uses the REST API.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Command } from 'commander';
 import type { ClusterJson } from '../../admin/api/cluster.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { facts } from './table.ts';
-import { type Adder, query, rowOf, say } from './work.ts';
+import { type Adder, say } from './work.ts';
 
 const POLL_MS = 200;
 const POLLS = 150;
 
-function statusText(status: Partial<ClusterJson>): string {
-  const { broker = '-', owner = null, epoch, lease_left_ms: leftMs = 0, nodes = [], problem = null } = status;
+function statusText(status: ClusterJson): string {
+  const { broker, owner, epoch, lease_left_ms: leftMs, nodes, problem } = status;
   return facts([
     ['broker', broker],
     ['this node', `${status.node} (${status.role})`],
@@ -22,19 +22,17 @@ function statusText(status: Partial<ClusterJson>): string {
 
 export function addClusterCommands(ctl: Command, add: Adder): void {
   const cluster = add(ctl, 'cluster', 'the owner and standbys of a broker in PostgreSQL', async (work) => {
-    const { data } = await work.client.call('GET', '/cluster');
-    say(work, data, statusText(rowOf<ClusterJson>(data)));
+    const { data } = await work.call('GET /cluster');
+    say(work, data, statusText(data));
   });
   const text = 'let a standby take over, and wait until it has the lease';
   add<{ to?: string }>(cluster, 'hand-over', text, async (work, { to }) => {
-    const { data } = await work.client.call('POST', `/cluster/handover${query({ to })}`);
-    const { successor } = rowOf<{ successor: string }>(data);
+    const { successor } = (await work.call('POST /cluster/handover', { to })).data;
     for (let n = 0; n < POLLS; n++) {
       await pause(POLL_MS);
       // The API closes for a moment when this gateway changes its role.
-      const now = await work.client.call('GET', '/cluster').catch(() => null);
-      if (now !== null && rowOf<ClusterJson>(now.data).owner === successor)
-        return say(work, now.data, `${successor} owns the broker\n`);
+      const now = await work.call('GET /cluster').catch(() => null);
+      if (now !== null && now.data.owner === successor) return say(work, now.data, `${successor} owns the broker\n`);
     }
     throw new GatewayError('CLI-FAILED', `${successor} has not taken over; see its log`);
   }).option('--to <node>', 'the standby; default: this gateway if it is one, else any');

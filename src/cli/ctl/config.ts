@@ -1,9 +1,8 @@
-// `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions` and `access`. Called by ctl.ts. Each uses the REST API,
-// which enforces permissions.
+// `tidegate ctl config`, `set`, `log`, `audit`, `subscriptions` and `access`. Each uses the REST API, which enforces
+// permissions.
 import type { Command } from 'commander';
 import type { AuditEntry } from '../../admin/access/audit.ts';
 import type { SubscriptionJson } from '../../admin/api/clients.ts';
-import type { ReloadReportJson } from '../../admin/api/configuration.ts';
 import type { LogLineJson } from '../../admin/api/inspect.ts';
 import type { ListenerJson } from '../../admin/api/security.ts';
 import { GatewayError } from '../../base/errors.ts';
@@ -12,16 +11,17 @@ import { type Column, column, facts, fieldsText } from './table.ts';
 import {
   type Adder,
   cautionOptions,
+  changeQuery,
   KEEP_OPTION,
   type KeepOptions,
-  keepQuery,
+  LIMIT_OPTION,
+  type ListOptions,
   outcome,
-  query,
-  rowOf,
   say,
   showList,
   showPages,
   type Work,
+  wholeNumber,
 } from './work.ts';
 
 /** Flattens blocks into key-value pairs; lists and empty blocks count as values. */
@@ -40,7 +40,7 @@ function isWithin(key: string, wanted: string): boolean {
 }
 
 async function showConfig(work: Work, wanted: string): Promise<void> {
-  const { data } = await work.client.call('GET', '/config');
+  const { data } = await work.call('GET /config');
   const found: [string, unknown][] = [];
   flat(data, '', found);
   const shown = found.filter(([key]) => isWithin(key, wanted));
@@ -59,25 +59,23 @@ async function setKeys(work: Work, { check, ...options }: SetOptions, pairs: rea
     if (at < 1) throw new GatewayError('CLI-USAGE', `set expects key=value, not "${pair}"`);
     values[pair.slice(0, at)] = pair.slice(at + 1);
   }
-  const path = `/config${keepQuery(options)}`;
-  const { data } = await work.client.call('POST', path, { values, check: check === true });
-  const report = rowOf<ReloadReportJson>(data);
-  const { need_restart: needRestart } = report;
-  const waits =
-    Array.isArray(needRestart) && needRestart.length > 0 ? `, needs a restart: ${needRestart.join(' ')}` : '';
-  if (check === true) say(work, data, 'valid\n');
-  else say(work, data, options.dryRun === true ? reloadText(report) : outcome(`set${waits}`, data));
+  const reply = await work.call('POST /config', { ...changeQuery(options), body: { values, check: check === true } });
+  const { data: report } = reply;
+  const needRestart = report?.need_restart ?? [];
+  const waits = needRestart.length > 0 ? `, needs a restart: ${needRestart.join(' ')}` : '';
+  if (check === true) say(work, report ?? reply, 'valid\n');
+  else say(work, report ?? reply, options.dryRun === true ? reloadText(report) : outcome(`set${waits}`, report));
 }
 
 const TIME: Column<LogLineJson | AuditEntry> = {
   title: 'TIME',
-  value: ({ time }) => (typeof time === 'number' ? new Date(time).toISOString() : time),
+  value: ({ time }) => new Date(time).toISOString(),
 };
 const LOG_COLUMNS: readonly Column<LogLineJson>[] = [
   TIME,
   column('LEVEL', 'level'),
   column('ID', 'msgid'),
-  { title: 'TEXT', value: (row) => `${row.text} ${fieldsText(rowOf(row.fields))}`.trimEnd() },
+  { title: 'TEXT', value: (row) => `${row.text} ${fieldsText(row.fields)}`.trimEnd() },
 ];
 const AUDIT_COLUMNS: readonly Column<AuditEntry>[] = [
   TIME,
@@ -102,7 +100,7 @@ const ACCESS_COLUMNS: readonly Column<ListenerJson>[] = [
 interface SubscriptionOptions {
   readonly client?: string;
   readonly topic?: string;
-  readonly limit: string;
+  readonly limit: number;
 }
 
 function addSetting(ctl: Command, add: Adder): void {
@@ -120,17 +118,24 @@ function addSetting(ctl: Command, add: Adder): void {
 /** Adds the subcommands. */
 export function addConfigCommands(ctl: Command, add: Adder): void {
   addSetting(ctl, add);
-  add<{ limit: string }>(ctl, 'log', 'the last log lines, the newest last', (work, { limit }) =>
-    showList(work, `/log${query({ limit })}`, LOG_COLUMNS),
-  ).option('--limit <lines>', 'maximum number of lines', '200');
+  add<ListOptions>(ctl, 'log', 'the last log lines, the newest last', (work, { limit }) =>
+    showList(work, work.call('GET /log', { limit }), LOG_COLUMNS),
+  ).option('--limit <lines>', 'maximum number of lines', wholeNumber, 200);
   add(ctl, 'audit', 'changes made through console and API, the newest first', (work) =>
-    showList(work, '/audit', AUDIT_COLUMNS),
+    showList(work, work.call('GET /audit'), AUDIT_COLUMNS),
   );
   add<SubscriptionOptions>(ctl, 'subscriptions', 'who subscribes to what', (work, { client, topic, limit }) =>
-    showPages(work, '/subscriptions', { clientid: client, topic }, SUBSCRIPTION_COLUMNS, Number(limit)),
+    showPages(
+      work,
+      (page) => work.call('GET /subscriptions', { clientid: client, topic, ...page }),
+      SUBSCRIPTION_COLUMNS,
+      limit,
+    ),
   )
     .option('--client <id>', 'of this client')
     .option('--topic <filter>', 'of this topic filter')
-    .option('--limit <rows>', 'maximum number of rows', '100000');
-  add(ctl, 'access', 'listeners and their authentication', (work) => showList(work, '/access', ACCESS_COLUMNS));
+    .option(...LIMIT_OPTION, 100_000);
+  add(ctl, 'access', 'listeners and their authentication', (work) =>
+    showList(work, work.call('GET /access'), ACCESS_COLUMNS),
+  );
 }

@@ -1,15 +1,13 @@
-// `tidegate ctl`: inspects and controls a running gateway through its REST API. Called by cli/cli.ts. Prints tables, or
-// JSON with --json. Exit codes: 0 success, 1 refused or unreachable, 64 usage error, 78 invalid configuration.
+// `tidegate ctl`: inspects and controls a running gateway through its REST API. Prints tables, or JSON with --json.
+// Exit codes: 0 success, 1 refused or unreachable, 64 usage error, 78 invalid configuration.
 
 import { type Command, Option } from 'commander';
-import type { BridgeStatusJson } from '../../admin/api/bridges.ts';
 import type { ClientJson } from '../../admin/api/clients.ts';
 import type { DelayedJson } from '../../admin/api/delayed.ts';
-import type { ExplainedJson } from '../../admin/api/inspect.ts';
-import type { UpstreamJson, UpstreamServerJson } from '../../admin/api/proxy.ts';
+import type { UpstreamServerJson } from '../../admin/api/proxy.ts';
 import type { QuotaJson } from '../../admin/api/quotas.ts';
 import type { RetainedJson } from '../../admin/api/retained.ts';
-import type { NodeJson } from '../../admin/api/status.ts';
+import type { DataOf, InputOf } from '../../admin/client.ts';
 import { GatewayError } from '../../base/errors.ts';
 import type { Context } from '../command.ts';
 import { addAccountCommands } from './account.ts';
@@ -33,10 +31,8 @@ import {
   type Adder,
   collect,
   confirmFacts,
-  fetchRows,
-  query,
-  rowOf,
-  rowsOf,
+  LIMIT_OPTION,
+  type ListOptions,
   say,
   show,
   showList,
@@ -46,8 +42,8 @@ import {
 } from './work.ts';
 
 async function status(work: Work): Promise<void> {
-  const node = (await fetchRows<NodeJson>(work, '/nodes'))[0] ?? {};
-  const nng = await fetchRows<BridgeStatusJson>(work, '/nng/bridges');
+  const node = (await work.call('GET /nodes')).data[0];
+  const { data: nng } = await work.call('GET /nng/bridges');
   const broken = nng.filter(({ state }) => state === 'error' || state === 'retrying').map(({ name }) => name);
   const text = facts([
     ['gateway', work.client.address],
@@ -56,7 +52,7 @@ async function status(work: Work): Promise<void> {
     ['uptime', uptimeText(node.uptime)],
     ['connections', node.connections],
     ['memory', sizeText(node.memory)],
-    ['processor', `${(Number(node.cpu ?? 0) * 100).toFixed(1)} %`],
+    ['processor', `${(node.cpu * 100).toFixed(1)} %`],
     ['NNG bridges', `${nng.length}, with errors: ${broken.length === 0 ? 'none' : broken.join(' ')}`],
     ...(node.degraded ?? []).map(({ part, problem }) => ['degraded', `${part}: ${problem}`] as const),
     ...confirmFacts(node.confirm_in_ms),
@@ -79,19 +75,19 @@ const CLIENT_COLUMNS: readonly Column<ClientJson>[] = [
   column('DROPPED', 'dropped', true),
 ];
 
-interface ListOptions {
-  readonly search?: string;
-  readonly state?: string;
-  readonly limit: number;
-}
+type ClientOptions = ListOptions & { readonly state?: ClientJson['conn_state'] };
 
-async function clients(work: Work, options: ListOptions): Promise<void> {
-  const values = { search: options.search, conn_state: options.state };
-  await showPages(work, '/clients', values, CLIENT_COLUMNS, options.limit);
+function clients(work: Work, { search, state, limit }: ClientOptions): Promise<void> {
+  return showPages(
+    work,
+    (page) => work.call('GET /clients', { search, conn_state: state, ...page }),
+    CLIENT_COLUMNS,
+    limit,
+  );
 }
 
 async function kick(work: Work, clientId: string, session: boolean): Promise<void> {
-  await work.client.call('DELETE', `/clients/${encodeURIComponent(clientId)}${session ? '?session=1' : ''}`);
+  await work.call('DELETE /clients/{id}', { id: clientId, session: session ? '1' : undefined });
   say(work, { client_id: clientId, kicked: true }, 'disconnected\n');
 }
 
@@ -99,13 +95,13 @@ const BRIDGE_COLUMNS: readonly Column[] = [
   column('NAME', 'name'),
   column('KIND', 'kind'),
   column('STATE', 'state'),
-  { title: 'ADDRESS', value: (row) => row[`${String(row.type)}_url`] ?? rowOf(row.connector).server },
+  { title: 'ADDRESS', value: (row) => row[`${String(row.type)}_url`] ?? Object(row.connector).server },
   column('ERROR', 'last_error'),
 ];
 
 async function bridges(work: Work): Promise<void> {
-  const nng = await fetchRows<BridgeStatusJson>(work, '/nng/bridges');
-  const mqtt = rowsOf(rowOf(rowOf((await work.client.call('GET', '/bridges')).data).bridge).nodes);
+  const { data: nng } = await work.call('GET /nng/bridges');
+  const mqtt = (await work.call('GET /bridges')).data.bridge.nodes;
   const rows = [
     ...nng.map((row): TableRow => ({ ...row, kind: `nng ${String(row.type)}` })),
     ...mqtt.map((row): TableRow => ({ ...row, kind: 'mqtt' })),
@@ -120,21 +116,16 @@ const RETAINED_COLUMNS: readonly Column<RetainedJson>[] = [
   { title: 'PAYLOAD', value: (row) => row.payload ?? row.payload_base64 ?? (row.cut === true ? '...' : '') },
 ];
 
-interface RetainedOptions {
-  readonly filter?: string;
-  readonly search?: string;
-  readonly clear?: string;
-  readonly limit: number;
-}
+type RetainedOptions = ListOptions & { readonly filter?: string; readonly clear?: string };
 
 async function retained(work: Work, options: RetainedOptions): Promise<void> {
   if (options.clear !== undefined) {
-    await work.client.call('DELETE', `/retained/${encodeURIComponent(options.clear)}`);
+    await work.call('DELETE /retained/{topic}', { topic: options.clear });
     say(work, { topic: options.clear, cleared: true }, 'cleared\n');
     return;
   }
   const { filter, search, limit } = options;
-  await showPages(work, '/retained', { filter, search }, RETAINED_COLUMNS, limit);
+  await showPages(work, (page) => work.call('GET /retained', { filter, search, ...page }), RETAINED_COLUMNS, limit);
 }
 
 const DELAYED_COLUMNS: readonly Column<DelayedJson>[] = [
@@ -146,19 +137,15 @@ const DELAYED_COLUMNS: readonly Column<DelayedJson>[] = [
   { title: 'DUE', value: (row) => new Date(row.due_at).toISOString() },
 ];
 
-interface DelayedOptions {
-  readonly search?: string;
-  readonly remove?: string;
-  readonly limit: number;
-}
+type DelayedOptions = ListOptions & { readonly remove?: string };
 
 async function delayed(work: Work, { search, remove, limit }: DelayedOptions): Promise<void> {
   if (remove !== undefined) {
-    await work.client.call('DELETE', `/delayed/${encodeURIComponent(remove)}`);
+    await work.call('DELETE /delayed/{id}', { id: remove });
     say(work, { id: remove, removed: true }, 'removed\n');
     return;
   }
-  await showPages(work, '/delayed', { search }, DELAYED_COLUMNS, limit);
+  await showPages(work, (page) => work.call('GET /delayed', { search, ...page }), DELAYED_COLUMNS, limit);
 }
 
 const QUOTA_COLUMNS: readonly Column<QuotaJson>[] = [
@@ -171,13 +158,9 @@ const QUOTA_COLUMNS: readonly Column<QuotaJson>[] = [
 ];
 
 /** Formats the non-zero entries: "publishes 100, bytes 2000". */
-function namedValues(value: unknown): string {
-  const all = Object.entries(rowOf(value)).filter(([, count]) => count !== 0);
+function namedValues(values: Readonly<Record<string, number>>): string {
+  const all = Object.entries(values).filter(([, count]) => count !== 0);
   return all.map(([name, count]) => `${name} ${String(count)}`).join(', ');
-}
-
-async function quotas(work: Work): Promise<void> {
-  await showList(work, '/quotas', QUOTA_COLUMNS);
 }
 
 const UPSTREAM_COLUMNS: readonly Column<UpstreamServerJson & { upstream: string }>[] = [
@@ -204,30 +187,23 @@ async function upstreams(work: Work, { drain, undrain }: UpstreamOptions, pool: 
   if (server !== undefined) {
     if (pool === '') throw new GatewayError('CLI-USAGE', 'draining a server requires the name of its pool');
     const body = { server, drain: drain !== undefined };
-    await work.client.call('POST', `/proxy/upstreams/${encodeURIComponent(pool)}/drain`, body);
+    await work.call('POST /proxy/upstreams/{name}/drain', { name: pool, body });
     say(work, { upstream: pool, ...body }, drain === undefined ? 'takes clients again\n' : 'drained\n');
     return;
   }
-  const pools = await fetchRows<UpstreamJson>(work, '/proxy/upstreams');
+  const { data: pools } = await work.call('GET /proxy/upstreams');
   const wanted = pools.filter(({ name }) => pool === '' || name === pool);
   if (pool !== '' && wanted.length === 0) throw new GatewayError('CLI-FAILED', `there is no upstream named ${pool}`);
   const rows = wanted.flatMap(({ name, servers }) => servers.map((row) => ({ upstream: name, ...row })));
   show(work, rows, UPSTREAM_COLUMNS);
 }
 
-const ACTIONS = ['publish', 'subscribe', 'deliver', 'connect'];
+const ACTIONS = ['publish', 'subscribe', 'deliver', 'connect'] as const;
 
-interface ExplainOptions {
-  readonly clientid?: string;
-  readonly topic?: string;
-  readonly action?: string;
-  readonly username?: string;
-  readonly address?: string;
-  readonly listener?: string;
-}
+type ExplainOptions = Partial<InputOf<'GET /access/explain'>>;
 
-function identityText({ username, listener, address }: Partial<ExplainedJson['as']> = {}): string {
-  const user = username === null || username === undefined ? 'no user name' : `user ${username}`;
+function identityText({ username, listener, address }: DataOf<'GET /access/explain'>['as']): string {
+  const user = username === null ? 'no user name' : `user ${username}`;
   const through = listener === '' ? 'any listener' : `listener ${listener}`;
   return `${user}, ${through}, ${address === '' ? 'any address' : `address ${address}`}`;
 }
@@ -240,17 +216,17 @@ async function explain(
   context: Context,
 ): Promise<void> {
   const clientid = client || options.clientid;
-  const action = verb || options.action;
+  const word = verb || options.action;
+  const action = ACTIONS.find((known) => known === word);
   const topic = about || options.topic;
   if (clientid === undefined || (topic === undefined && action !== 'connect'))
     throw new GatewayError(
       'CLI-USAGE',
       'explain needs a client id and connect, or publish, subscribe, deliver and a topic',
     );
-  if (action !== undefined && !ACTIONS.includes(action))
-    throw new GatewayError('CLI-USAGE', `${action}: publish, subscribe, deliver or connect expected`);
-  const { data } = await work.client.call('GET', `/access/explain${query({ ...options, clientid, action, topic })}`);
-  const { allowed, rule, connected, as } = rowOf<ExplainedJson>(data);
+  if (action !== word) throw new GatewayError('CLI-USAGE', `${word}: publish, subscribe, deliver or connect expected`);
+  const { data } = await work.call('GET /access/explain', { ...options, clientid, action, topic });
+  const { allowed, rule, connected, as } = data;
   const verdict: [string, unknown] = [allowed === true ? 'allowed' : 'denied', rule];
   // For a client that is not connected, show which identity was assumed.
   const judged: [string, unknown] = ['not connected', `judged as ${identityText(as)}`];
@@ -267,17 +243,17 @@ function adder(ctl: Command, context: Context, env: Env): Adder {
         .flatMap((word) => (Array.isArray(word) ? word.map(String) : [word === undefined ? '' : String(word)]));
       const options = ctl.opts<CtlOptions>();
       const client = await CtlClient.open(options, env);
-      await run({ client, io: context.io, json: options.json === true }, command.opts(), args);
+      await run({ client, call: client.call, io: context.io, json: options.json === true }, command.opts(), args);
     });
   };
 }
 
 function addLists(ctl: Command, add: Adder): void {
   add(ctl, 'status', 'show the status of the gateway', status);
-  add<ListOptions>(ctl, 'clients', 'clients and sessions', clients)
+  add(ctl, 'clients', 'clients and sessions', clients)
     .option('--search <text>', 'part of the client id, user or address')
     .option('--state <state>', 'connected or disconnected')
-    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 100_000);
+    .option(...LIMIT_OPTION, 100_000);
   add<{ session?: boolean }>(ctl, 'kick <clientid>', 'disconnect a client', (work, options, [id]) =>
     kick(work, id, options.session === true),
   ).option('--session', 'end its session too');
@@ -292,12 +268,14 @@ function addLists(ctl: Command, add: Adder): void {
     .option('--filter <filter>', 'topic filter')
     .option('--search <text>', 'part of the topic')
     .option('--clear <topic>', 'clear the retained message of this topic')
-    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 100_000);
-  add(ctl, 'quotas', 'quotas, and how often they were exceeded', quotas);
+    .option(...LIMIT_OPTION, 100_000);
+  add(ctl, 'quotas', 'quotas, and how often they were exceeded', (work) =>
+    showList(work, work.call('GET /quotas'), QUOTA_COLUMNS),
+  );
   add<DelayedOptions>(ctl, 'delayed', 'pending delayed messages', delayed)
     .option('--search <text>', 'part of the topic')
     .option('--remove <id>', 'cancel this message')
-    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 100_000);
+    .option(...LIMIT_OPTION, 100_000);
 }
 
 /** Adds `ctl` and its subcommands to the program. */

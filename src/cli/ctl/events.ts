@@ -1,20 +1,10 @@
-// `tidegate ctl events`: a gateway's event history across restarts. Called by ctl.ts. Rows and kinds are those of GET
-// /api/v4/happenings.
+// `tidegate ctl events`: a gateway's event history across restarts. Rows and kinds are those of GET /api/v4/happenings.
 import type { Command } from 'commander';
 import type { HappeningJson } from '../../admin/api/history.ts';
 import { type Column, column, fieldsText } from './table.ts';
-import { type Adder, query, rowsOf, show, type Work, wholeNumber } from './work.ts';
+import { type Adder, LIMIT_OPTION, type ListOptions, showCursor, type Work } from './work.ts';
 
-/** Rows per request; the gateway's maximum. */
-const PAGE_ROWS = 1000;
-
-interface EventOptions {
-  readonly from: string;
-  readonly to?: string;
-  readonly kind?: string;
-  readonly search?: string;
-  readonly limit: number;
-}
+type EventOptions = ListOptions & { readonly from: string; readonly to?: string; readonly kind?: string };
 
 const COLUMNS: readonly Column<HappeningJson>[] = [
   column('TIME', 'at'),
@@ -24,19 +14,10 @@ const COLUMNS: readonly Column<HappeningJson>[] = [
   { title: 'DETAILS', value: ({ fields: { id: _, ...fields } }) => fieldsText(fields) },
 ];
 
-/** Newest first; each page continues from the previous page's last row. */
-async function events(work: Work, { from, to, kind, search, limit }: EventOptions): Promise<void> {
-  const rows: HappeningJson[] = [];
-  let before: string | undefined;
-  while (rows.length < limit) {
-    const size = String(Math.min(PAGE_ROWS, limit - rows.length));
-    const asked = query({ from, to, kinds: kind, search, limit: size, before });
-    const { data, meta } = await work.client.call('GET', `/happenings${asked}`);
-    rows.push(...rowsOf<HappeningJson>(data));
-    if (typeof meta.next !== 'number') break;
-    before = String(meta.next);
-  }
-  show(work, rows, COLUMNS);
+function events(work: Work, { from, to, kind: kinds, search, limit: most }: EventOptions): Promise<void> {
+  const load = (limit: number, before?: number) =>
+    work.call('GET /happenings', { from, to, kinds, search, limit, before });
+  return showCursor(work, load, COLUMNS, most);
 }
 
 /** Adds `events`. */
@@ -46,5 +27,5 @@ export function addEventsCommand(ctl: Command, add: Adder): void {
     .option('--to <time>', 'latest time, now by default')
     .option('--kind <kinds>', 'gateway, configuration, bridge, alarm, login, clients; with commas')
     .option('--search <text>', 'part of the text or of a detail')
-    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 100);
+    .option(...LIMIT_OPTION, 100);
 }

@@ -1,23 +1,18 @@
-// `tidegate ctl follow`, `drops` and `books`: where messages go, and why some do not arrive. Called by ctl.ts.
+// `tidegate ctl follow`, `drops` and `books`: where messages go, and why some do not arrive.
 import type { Command } from 'commander';
-import type { BooksJson, ReceiverBookJson } from '../../admin/api/books.ts';
+import type { ReceiverBookJson } from '../../admin/api/books.ts';
 import type { DropJson } from '../../admin/api/drops.ts';
 import type { PathJson, PathStepJson } from '../../admin/api/follow.ts';
+import type { InputOf } from '../../admin/client.ts';
 import { sentEvents } from './event-stream.ts';
 import { type Column, column, facts, printable, table } from './table.ts';
-import { type Adder, query, rowOf, say, showList, type Work, wholeNumber } from './work.ts';
+import { type Adder, LIMIT_OPTION, say, showList, type Work, wholeNumber } from './work.ts';
 
 interface FollowOptions {
   readonly client?: string;
   readonly bridge?: string;
   readonly seconds: number;
   readonly count: number;
-}
-
-interface DropOptions {
-  readonly reason?: string;
-  readonly search?: string;
-  readonly limit: number;
 }
 
 const DROP_COLUMNS: readonly Column<DropJson>[] = [
@@ -64,8 +59,8 @@ function pathText({ time, source, topic, qos, retain, bytes, payload, steps, omi
 
 async function follow(work: Work, options: FollowOptions, [topic]: readonly string[]): Promise<void> {
   const { client, bridge, seconds, count } = options;
-  const asked = query({ topic: topic || undefined, client, bridge, seconds: String(seconds), limit: String(count) });
-  for await (const { name, data } of sentEvents(work.client, `/follow${asked}`)) {
+  const asked = { topic: topic || undefined, client, bridge, seconds, limit: count };
+  for await (const { name, data } of sentEvents(await work.client.stream('GET /follow', asked))) {
     const value = JSON.parse(data);
     if (name === 'path') say(work, value, pathText(value));
     else if (name === 'open') work.io.stderr.write(`following for ${seconds} s\n`);
@@ -74,8 +69,8 @@ async function follow(work: Work, options: FollowOptions, [topic]: readonly stri
 }
 
 async function books(work: Work): Promise<void> {
-  const { data } = await work.client.call('GET', '/books');
-  const { receivers = [], ...totals } = rowOf<BooksJson>(data);
+  const { data } = await work.call('GET /books');
+  const { receivers, ...totals } = data;
   say(work, data, `${facts(Object.entries(totals))}\n${table(BOOK_COLUMNS, receivers)}`);
 }
 
@@ -86,12 +81,11 @@ export function addFollowCommands(ctl: Command, add: Adder): void {
     .option('--bridge <name>', 'only messages from or for this bridge')
     .option('--seconds <n>', 'stop after this time, at most 600', wholeNumber, 60)
     .option('--count <n>', 'stop after this many messages, at most 10000', wholeNumber, 1000);
-  add<DropOptions>(ctl, 'drops', 'the latest dropped messages and why, newest first', (work, options) => {
-    const { reason, search, limit } = options;
-    return showList(work, `/drops${query({ reason, search, limit: String(limit) })}`, DROP_COLUMNS);
-  })
+  add<InputOf<'GET /drops'>>(ctl, 'drops', 'the latest dropped messages and why, newest first', (work, options) =>
+    showList(work, work.call('GET /drops', options), DROP_COLUMNS),
+  )
     .option('--reason <reason>', 'only this reason')
     .option('--search <text>', 'part of the topic, source or receiver')
-    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 50);
+    .option(...LIMIT_OPTION, 50);
   add(ctl, 'books', 'messages offered, delivered, queued and dropped, for each receiver', books);
 }

@@ -1,23 +1,24 @@
-// `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document. Called by bridge.ts. Exit code 1
-// if a step fails. Changes nothing.
+// `tidegate ctl bridge connect`: tests the connection of a bridge or bridge document. Exit code 1 if a step fails.
+// Changes nothing.
 
-import type { BridgeStatusJson } from '../../admin/api/bridges.ts';
 import type { ProbeStepJson } from '../../admin/api/probe.ts';
+import type { InputOf } from '../../admin/client.ts';
 import { GatewayError } from '../../base/errors.ts';
 import type { Context } from '../command.ts';
-import { column } from './table.ts';
-import { documentOf, fetchRows, rowOf, rowsOf, show, type Work } from './work.ts';
+import { column, type TableRow } from './table.ts';
+import { documentOf, show, type Work } from './work.ts';
+
+type Probed = InputOf<'POST /test_connection'>['body'];
 
 export interface ConnectOptions {
-  readonly type?: string;
+  readonly type?: Probed['type'];
   readonly file?: string;
   readonly publish?: string;
 }
 
 /** The type of an existing bridge; "mqtt" unless it is an NNG bridge. */
-async function typeOf(work: Work, name: string): Promise<string> {
-  const nng = (await fetchRows<BridgeStatusJson>(work, '/nng/bridges')).find((row) => row.name === name);
-  return nng === undefined ? 'mqtt' : String(nng.type);
+async function typeOf(work: Work, name: string): Promise<Probed['type']> {
+  return (await work.call('GET /nng/bridges')).data.find((row) => row.name === name)?.type ?? 'mqtt';
 }
 
 function wordsOf({ text, certificate }: ProbeStepJson): string {
@@ -34,18 +35,12 @@ export async function connectBridge(
 ): Promise<void> {
   const { file, publish } = options;
   if (name === '' && file === undefined) throw new GatewayError('CLI-USAGE', 'connect requires a name or --file');
-  const whole = file === undefined ? null : rowOf(await documentOf(file, work.io));
+  const whole = file === undefined ? null : await documentOf<Partial<Probed> & TableRow>(file, work.io);
   const { type: told, name: called, ...document } = whole ?? {};
   const known = options.type ?? told ?? (document.server === undefined ? undefined : 'mqtt');
   const type = known ?? (await typeOf(work, name));
-  const about = name === '' ? called : name;
-  const body = { type, document: whole === null ? null : document, publish_to: publish ?? null };
-  const { data } = await work.client.call(
-    'POST',
-    '/test_connection',
-    about === undefined ? body : { ...body, name: about },
-  );
-  const steps = rowsOf<ProbeStepJson>(data);
+  const body = { type, name: name || called, document: whole && document, publish_to: publish };
+  const { data: steps } = await work.call('POST /test_connection', { body });
   show<ProbeStepJson>(work, steps, [
     column('STEP', 'step'),
     column('OUTCOME', 'outcome'),

@@ -1,20 +1,20 @@
-// `tidegate ctl queue`: lists queues; shows, exports, purges, retries and moves their messages. Called by ctl.ts.
+// `tidegate ctl queue`: lists queues; shows, exports, purges, retries and moves their messages.
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Command } from 'commander';
-import type { QueuedMessageJson, QueueJson, QueueMovedJson, QueuePurgedJson } from '../../admin/api/queues.ts';
+import type { QueuedMessageJson, QueueJson } from '../../admin/api/queues.ts';
+import type { ReplyOf } from '../../admin/client.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { type Column, column, durationText, sizeColumn } from './table.ts';
 import {
   type Adder,
-  fetchRows,
+  LIMIT_OPTION,
+  type ListOptions,
   printExport,
-  query,
-  rowOf,
+  SEARCH_OPTION,
   say,
   showList,
   showPages,
   type Work,
-  wholeNumber,
 } from './work.ts';
 
 /** The gateway needs two looks this far apart to know a rate. */
@@ -55,27 +55,24 @@ const MESSAGES: readonly Column<QueuedMessageJson>[] = [
 ];
 const DEAD_LETTERS = [...MESSAGES.slice(0, -1), column<QueuedMessageJson>('REASON', 'reason'), ...MESSAGES.slice(-1)];
 
-function pathOf(name: string, options?: DeadOption): string {
-  const part = options === undefined ? '' : options.dead === true ? '/dead-letters' : '/messages';
-  return `/queues/${encodeURIComponent(name)}${part}`;
+function partOf({ dead }: DeadOption): 'messages' | 'dead-letters' {
+  return dead === true ? 'dead-letters' : 'messages';
 }
 
-async function list(work: Work, { search, limit }: { search?: string; limit: number }): Promise<void> {
-  const first = await fetchRows<QueueJson>(work, `/queues${query({ search })}`);
+async function list(work: Work, { search, limit }: ListOptions): Promise<void> {
+  const { data: first } = await work.call('GET /queues', { search });
   const unknown = (row: QueueJson): boolean => row.messages > 0 && row.bytes_per_second === null;
   if (first.some((row) => row.state === 'online' && unknown(row))) await pause(SAMPLE_MS);
-  await showPages(work, '/queues', { search }, QUEUES, limit);
+  await showPages(work, (page) => work.call('GET /queues', { search, ...page }), QUEUES, limit);
 }
 
-async function purge(work: Work, path: string): Promise<void> {
-  const { data } = await work.client.call('DELETE', path);
-  say(work, data, `${rowOf<QueuePurgedJson>(data).purged} dropped\n`);
+function sayPurged(work: Work, { data }: ReplyOf<'DELETE /queues/{name}'>): void {
+  say(work, data, `${data.purged} dropped\n`);
 }
 
 /** Fails if the target had no room for any. */
-async function move(work: Work, path: string, body?: object): Promise<void> {
-  const { data } = await work.client.call('POST', path, body);
-  const { moved = 0, left = 0, running } = rowOf<QueueMovedJson>(data);
+function sayMoved(work: Work, { data }: ReplyOf<'POST /queues/{name}/move'>): void {
+  const { moved, left, running } = data;
   if (moved === 0 && left > 0 && running !== true)
     throw new GatewayError('CLI-FAILED', 'nothing was moved: the queue that would take the messages is full');
   const rest = running === true ? `, ${left} follow in the background` : left > 0 ? `, ${left} left` : '';
@@ -86,30 +83,38 @@ async function move(work: Work, path: string, body?: object): Promise<void> {
 export function addQueueCommands(ctl: Command, add: Adder): void {
   const queue = ctl.command('queue').description('the queues of bridges, the webhook and sessions');
   const dead = ['--dead', 'its dead letters instead'] as const;
-  add<{ search?: string; limit: number }>(queue, 'list', 'depth, age, and time until full or empty', list, true)
-    .option('--search <text>', 'part of the name')
-    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 100_000);
+  add(queue, 'list', 'depth, age, and time until full or empty', list, true)
+    .option(...SEARCH_OPTION)
+    .option(...LIMIT_OPTION, 100_000);
   add<DeadOption & { limit: number }>(queue, 'peek <name>', 'show the first messages', (work, options, [name]) =>
-    showList(work, `${pathOf(name, options)}?limit=${options.limit}`, options.dead === true ? DEAD_LETTERS : MESSAGES),
+    showList(
+      work,
+      work.call(`GET /queues/{name}/${partOf(options)}`, { name, limit: options.limit }),
+      options.dead === true ? DEAD_LETTERS : MESSAGES,
+    ),
   )
     .option(...dead)
-    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 20);
-  add<DeadOption>(queue, 'export <name>', 'all messages on standard output, as JSON lines', (work, options, [name]) =>
-    printExport(work, `${pathOf(name, options)}/export`),
+    .option(...LIMIT_OPTION, 20);
+  add<DeadOption>(
+    queue,
+    'export <name>',
+    'all messages on standard output, as JSON lines',
+    async (work, options, [name]) =>
+      printExport(work, await work.client.stream(`GET /queues/{name}/${partOf(options)}/export`, { name })),
   ).option(...dead);
-  add<DeadOption>(queue, 'purge <name>', 'drop the waiting messages', (work, options, [name]) =>
-    purge(work, pathOf(name, options)),
+  add<DeadOption>(queue, 'purge <name>', 'drop the waiting messages', async (work, options, [name]) =>
+    sayPurged(work, await work.call(`DELETE /queues/{name}/${partOf(options)}`, { name })),
   ).option(...dead);
-  add(queue, 'retry <name>', 'put the dead letters at the end of the queue', (work, _, [name]) =>
-    move(work, `${pathOf(name, { dead: true })}/retry`),
+  add(queue, 'retry <name>', 'put the dead letters at the end of the queue', async (work, _, [name]) =>
+    sayMoved(work, await work.call('POST /queues/{name}/dead-letters/retry', { name })),
   );
   add(
     queue,
     'move <name> <to>',
     'hand the messages over to another bridge, such as a renamed one',
-    (work, _, [name, to]) => move(work, `${pathOf(name)}/move`, { to }),
+    async (work, _, [name, to]) => sayMoved(work, await work.call('POST /queues/{name}/move', { name, body: { to } })),
   );
-  add(queue, 'delete <name>', 'delete a queue whose receiver is not configured', (work, _, [name]) =>
-    purge(work, pathOf(name)),
+  add(queue, 'delete <name>', 'delete a queue whose receiver is not configured', async (work, _, [name]) =>
+    sayPurged(work, await work.call('DELETE /queues/{name}', { name })),
   );
 }

@@ -1,14 +1,11 @@
-// `tidegate ctl reload`, `confirm` and `revert`, and the report that `ctl set` shares with them. Called by
-// ctl.ts and config.ts. Each uses the REST API, which enforces permissions.
+// `tidegate ctl reload`, `confirm` and `revert`, and the report that `ctl set` shares with them. Each uses the REST
+// API, which enforces permissions.
 import type { Command } from 'commander';
 import type { ReloadReportJson } from '../../admin/api/configuration.ts';
 import { facts } from './table.ts';
-import { type Adder, type CautionOptions, cautionOptions, confirmFacts, keepQuery, rowOf, say } from './work.ts';
+import { type Adder, type CautionOptions, cautionOptions, changeQuery, confirmFacts, say } from './work.ts';
 
-/** Response code of a reload that partly failed or needs a restart. */
-const NOT_ALL = 209;
-
-export function reloadText(report: Partial<ReloadReportJson>): string {
+export function reloadText(report: Partial<ReloadReportJson> = {}): string {
   const list = (names: readonly string[] = []): string => (names.length > 0 ? names.join(' ') : '-');
   const { dry_run: isDry = false, restarts = [], disconnects = [], warnings = [] } = report;
   const whole = list(report.failed) === '-' && list(report.need_restart) === '-';
@@ -31,18 +28,17 @@ export function addReloadCommands(ctl: Command, add: Adder, exit: (code: number)
   const text = 'reload the configuration, all or nothing; exit 1 if it is not fully applied';
   cautionOptions(
     add<CautionOptions>(ctl, 'reload', text, async (work, options) => {
-      const path = `/reload${keepQuery(options)}`;
-      const { data, code } = await work.client.call('POST', path, undefined, [NOT_ALL]);
-      say(work, data, reloadText(rowOf<ReloadReportJson>(data)));
-      if (code === NOT_ALL) exit(1);
+      const reply = await work.call('POST /reload', changeQuery(options));
+      say(work, reply.data ?? reply, reloadText(reply.data));
+      if (reply.code !== 0) exit(1);
     }),
   );
   add(ctl, 'confirm', 'keep the changes that were made with --confirm-within', async (work) => {
-    await work.client.call('POST', '/reload/confirm');
+    await work.call('POST /reload/confirm');
     say(work, { confirmed: true }, 'confirmed\n');
   });
   add(ctl, 'revert', 'take back at once the changes that were made with --confirm-within', async (work) => {
-    await work.client.call('POST', '/reload/revert');
+    await work.call('POST /reload/revert');
     say(work, { reverted: true }, 'reverted\n');
   });
 }

@@ -1,18 +1,17 @@
-// `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time. Called by ctl.ts. The gateway validates
-// rule documents and reports each error with its location.
+// `tidegate ctl rule`: lists, shows, puts, removes and tests rules at run time. The gateway validates rule documents
+// and reports each error with its location.
 import type { Command } from 'commander';
-import type { RuleStatusJson } from '../../admin/api/rules.ts';
+import type { LiveOutcomeJson, RuleStatusJson } from '../../admin/api/rules.ts';
 import { GatewayError } from '../../base/errors.ts';
+import type { Qos } from '../../mqtt/packet.ts';
 import { type Column, column, facts } from './table.ts';
 import {
   type Adder,
   cautionOptions,
+  changeQuery,
   documentOf,
   KEEP_OPTION,
   type KeepOptions,
-  keepQuery,
-  rowOf,
-  rowsOf,
   say,
   sayChanged,
   showList,
@@ -42,9 +41,6 @@ const COLUMNS: readonly Column<RuleStatusJson>[] = [
   { title: 'LAST ERROR', value: (rule) => rule.last_error?.text },
 ];
 
-const path = (name: string, options: KeepOptions = {}): string =>
-  `/rules/${encodeURIComponent(name)}${keepQuery(options)}`;
-
 /** Tests a rule given by name or as a document file. */
 async function test(work: Work, options: TestOptions, which: string): Promise<void> {
   const isFile = which === '-' || /[./\\]/.test(which);
@@ -54,14 +50,13 @@ async function test(work: Work, options: TestOptions, which: string): Promise<vo
     throw new GatewayError('CLI-USAGE', 'either --topic (with --payload) or --live SECONDS is required');
   const body =
     live === undefined
-      ? { rule, topic, payload: payload ?? '', qos: Number(qos) }
+      ? { rule, topic, payload: payload ?? '', qos: Number(qos) as Qos }
       : { rule, live: { seconds: Number(live), count: Number(count) } };
-  const { data } = await work.client.call('POST', '/rules/test', body);
-  const results = Array.isArray(data) ? rowsOf(data) : [rowOf(data)];
+  const { data } = await work.call('POST /rules/test', { body });
+  const results: readonly Partial<LiveOutcomeJson>[] = 'outcome' in data ? [data] : data;
   const told = results.map(({ payload_base64: _, from, ...fields }) => {
-    const source = rowOf(from);
-    const shown = from === undefined ? [] : [['from', `${String(source.topic)} ${String(source.payload ?? '')}`]];
-    return facts([...shown, ...Object.entries(fields)] as [string, unknown][]);
+    const source = from === undefined ? [] : [['from', `${from.topic} ${from.payload ?? ''}`] as const];
+    return facts([...source, ...Object.entries(fields)]);
   });
   say(work, data, told.length === 0 ? 'no message arrived\n' : told.join('\n'));
 }
@@ -69,9 +64,9 @@ async function test(work: Work, options: TestOptions, which: string): Promise<vo
 /** Adds the subcommands of `rule`. */
 export function addRuleCommands(ctl: Command, add: Adder): void {
   const rule = ctl.command('rule').description('rules inside the gateway');
-  add(rule, 'list', 'all rules with their counters', (work) => showList(work, '/rules', COLUMNS));
+  add(rule, 'list', 'all rules with their counters', (work) => showList(work, work.call('GET /rules'), COLUMNS));
   add(rule, 'show <name>', 'one rule in full, as JSON', async (work, _, [name]) => {
-    const { data } = await work.client.call('GET', path(name));
+    const { data } = await work.call('GET /rules/{name}', { name });
     say(work, data, `${JSON.stringify(data, null, 2)}\n`);
   });
   const put = add<KeepOptions>(
@@ -79,13 +74,14 @@ export function addRuleCommands(ctl: Command, add: Adder): void {
     'put <name> <file>',
     'add or replace a rule from a JSON document; - reads standard input',
     async (work, options, [name, file]) => {
-      const { data } = await work.client.call('PUT', path(name, options), await documentOf(file, work.io));
-      sayChanged(work, { name, changed: true }, 'in force', data);
+      const body = await documentOf(file, work.io);
+      const reply = await work.call('PUT /rules/{name}', { name, ...changeQuery(options), body });
+      sayChanged(work, { name, changed: true }, 'in force', reply);
     },
   );
   const remove = add<KeepOptions>(rule, 'remove <name>', 'remove a rule', async (work, options, [name]) => {
-    const { data } = await work.client.call('DELETE', path(name, options));
-    sayChanged(work, { name, removed: true }, 'removed', data);
+    const reply = await work.call('DELETE /rules/{name}', { name, ...changeQuery(options) });
+    sayChanged(work, { name, removed: true }, 'removed', reply);
   });
   for (const command of [put, remove]) cautionOptions(command).option(...KEEP_OPTION);
   add<TestOptions>(

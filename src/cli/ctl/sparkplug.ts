@@ -1,17 +1,11 @@
-// `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications. Called by ctl.ts. The rows are those of
+// `tidegate ctl sparkplug`: edge nodes, devices, metrics and host applications. The rows are those of
 // /api/v4/sparkplug.
 import type { Command } from 'commander';
 import type { HostRow, NodeRow } from '../../addons/sparkplug/sparkplug.ts';
-import type { LatestMetricJson, SparkplugStatusJson } from '../../admin/api/sparkplug.ts';
+import type { LatestMetricJson } from '../../admin/api/sparkplug.ts';
 import { GatewayError } from '../../base/errors.ts';
 import { type Column, column } from './table.ts';
-import { type Adder, rowOf, say, show, showPages, type Work } from './work.ts';
-
-const SEARCH = ['--search <text>', 'part of the name'] as const;
-
-interface Search {
-  readonly search?: string;
-}
+import { type Adder, type ListOptions, SEARCH_OPTION, say, show, showPages, type Work } from './work.ts';
 
 function time<Row>(title: string, key: NoInfer<keyof Row>): Column<Row> {
   return { title, value: (row) => (row[key] === null ? null : new Date(Number(row[key])).toJSON()) };
@@ -48,34 +42,32 @@ const HOSTS: readonly Column<HostRow>[] = [
   column('OWN', 'own'),
 ];
 
-function pathOf([group, node]: readonly string[]): string {
-  return `/sparkplug/nodes/${encodeURIComponent(group)}/${encodeURIComponent(node)}`;
+function nodes(work: Work, { search }: ListOptions): Promise<void> {
+  return showPages(work, (page) => work.call('GET /sparkplug/nodes', { search, ...page }), NODES);
 }
 
-async function nodes(work: Work, { search }: Search): Promise<void> {
-  await showPages(work, '/sparkplug/nodes', { search }, NODES);
-}
-
-async function metrics(work: Work, { search }: Search, ids: readonly string[]): Promise<void> {
-  await showPages(work, `${pathOf(ids)}/metrics`, { search, device: ids[2] }, METRICS);
+function metrics(work: Work, { search }: ListOptions, [group, node, device]: readonly string[]): Promise<void> {
+  const load = (page: object) =>
+    work.call('GET /sparkplug/nodes/{group}/{node}/metrics', { group, node, device, search, ...page });
+  return showPages(work, load, METRICS);
 }
 
 async function hosts(work: Work): Promise<void> {
-  const status = rowOf<SparkplugStatusJson>((await work.client.call('GET', '/sparkplug')).data);
-  if (status.enabled !== true) throw new GatewayError('CLI-FAILED', 'sparkplug.enable is not set');
-  show(work, status.hosts ?? [], HOSTS);
+  const { data } = await work.call('GET /sparkplug');
+  if (!data.enabled) throw new GatewayError('CLI-FAILED', 'sparkplug.enable is not set');
+  show(work, data.hosts, HOSTS);
 }
 
-async function rebirth(work: Work, _: object, ids: readonly string[]): Promise<void> {
-  await work.client.call('POST', `${pathOf(ids)}/rebirth`);
+async function rebirth(work: Work, _: object, [group, node]: readonly string[]): Promise<void> {
+  await work.call('POST /sparkplug/nodes/{group}/{node}/rebirth', { group, node });
   say(work, { requested: true }, 'rebirth requested\n');
 }
 
 /** Adds `sparkplug` and its subcommands. */
 export function addSparkplugCommands(ctl: Command, add: Adder): void {
   const parent = ctl.command('sparkplug').description('Sparkplug B edge nodes, devices and host applications');
-  add<Search>(parent, 'nodes', 'edge nodes and devices with their state', nodes).option(...SEARCH);
-  add<Search>(parent, 'metrics <group> <node> [device]', 'latest values by name', metrics).option(...SEARCH);
+  add(parent, 'nodes', 'edge nodes and devices with their state', nodes).option(...SEARCH_OPTION);
+  add(parent, 'metrics <group> <node> [device]', 'latest values by name', metrics).option(...SEARCH_OPTION);
   add(parent, 'hosts', 'host applications by their STATE', hosts);
   add(parent, 'rebirth <group> <node>', 'ask an edge node to publish its births again', rebirth);
 }

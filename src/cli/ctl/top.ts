@@ -1,7 +1,7 @@
-// `tidegate ctl top`: live counters from the gateway's event stream. Called by ctl.ts. On a terminal it redraws every
-// two seconds; otherwise it prints one line (or JSON document) per sample.
+// `tidegate ctl top`: live counters from the gateway's event stream. On a terminal it redraws every two seconds;
+// otherwise it prints one line (or JSON document) per sample.
 
-import type { StatsJson } from '../../admin/api/events.ts';
+import type { StatsJson } from '../../admin/event-feed.ts';
 import type { Io } from '../command.ts';
 import type { CtlClient } from './client.ts';
 import { sentEvents } from './event-stream.ts';
@@ -61,7 +61,7 @@ function lineOf(before: StatsJson | null, now: StatsJson): string {
 export async function top(client: CtlClient, options: TopOptions, io: Io): Promise<void> {
   let before: StatsJson | null = null;
   let seen = 0;
-  for await (const { data: text } of sentEvents(client, '/events?kinds=stats')) {
+  for await (const { data: text } of sentEvents(await client.stream('GET /events', { kinds: 'stats' }))) {
     const now: StatsJson = JSON.parse(text);
     if (options.json) io.stdout.write(`${text}\n`);
     // Cursor home, draw, then clear the rest: avoids flicker.

@@ -1,17 +1,17 @@
-// `tidegate ctl topics` and the busiest topics in `ctl top`: per-topic rates and totals. Called by ctl.ts and top.ts.
-// The gateway computes the rates over the last few seconds.
+// `tidegate ctl topics` and the busiest topics in `ctl top`: per-topic rates and totals. The gateway computes the rates
+// over the last few seconds.
 import type { Command } from 'commander';
 import type { TopicMetaJson, TopicValueJson, TotalsJson, TrafficJson } from '../../admin/api/topics.ts';
+import type { InputOf } from '../../admin/client.ts';
 import { GatewayError } from '../../base/errors.ts';
 import type { CtlClient } from './client.ts';
 import { type Column, column, sizeColumn, sizeText, table } from './table.ts';
-import { type Adder, query, rowOf, rowsOf, say, wholeNumber } from './work.ts';
+import { type Adder, LIMIT_OPTION, say } from './work.ts';
 
 /** Rows per request; the gateway's maximum. */
 const PAGE_ROWS = 10_000;
 
-function perSecond(value: unknown): string {
-  const number = typeof value === 'number' ? value : 0;
+function perSecond(number: number): string {
   return number === 0 ? '0' : number.toFixed(number < 10 ? 2 : 0);
 }
 
@@ -29,36 +29,26 @@ const COLUMNS: readonly Column<TopicRow>[] = [
   sizeColumn('BYTES', 'bytes'),
 ];
 
-interface TopicOptions {
-  readonly filter?: string;
-  readonly prefix?: string;
-  readonly search?: string;
-  readonly values?: boolean;
-  readonly sort: string;
-  readonly limit: number;
-}
+type TopicOptions = InputOf<'GET /topics'> & { readonly limit: number; readonly values?: boolean };
 
 /** Deduplicates by topic, since rows may move between pages. */
-async function list(
-  client: CtlClient,
-  options: TopicOptions,
-): Promise<{ rows: TopicRow[]; meta: Partial<TopicMetaJson> }> {
-  const { filter, prefix, search, sort, limit } = options;
-  const path = options.values === true ? '/values' : '/topics';
+async function list(client: CtlClient, options: TopicOptions): Promise<{ rows: TopicRow[]; meta: TopicMetaJson }> {
+  const { values, limit: most, ...asked } = options;
+  const limit = Math.max(1, Math.min(most, PAGE_ROWS));
   const found = new Map<string, TopicRow>();
-  let meta: Partial<TopicMetaJson> = {};
-  for (let page = 1; page === 1 || found.size < limit; page++) {
-    const paged = { page: String(page), limit: String(Math.max(1, Math.min(limit, PAGE_ROWS))) };
-    const reply = await client.call('GET', `${path}${query({ filter, prefix, search, sort, ...paged })}`);
-    meta = reply.meta;
-    for (const row of rowsOf<TopicRow>(reply.data)) found.set(row.topic, row);
-    if (meta.hasnext !== true) break;
+  for (let page = 1; ; page++) {
+    const { data, meta } = await client.call(values === true ? 'GET /values' : 'GET /topics', {
+      ...asked,
+      page,
+      limit,
+    });
+    for (const row of data) found.set(row.topic, row);
+    if (!meta.hasnext || found.size >= most) return { rows: [...found.values()].slice(0, most), meta };
   }
-  return { rows: [...found.values()].slice(0, limit), meta };
 }
 
-function sumLine(title: string, sum: Partial<TotalsJson>): string {
-  const rates = `${perSecond(sum.messages_rate)} messages and ${sizeText(Math.round(Number(sum.bytes_rate)))} a second`;
+function sumLine(title: string, sum: TotalsJson): string {
+  const rates = `${perSecond(sum.messages_rate)} messages and ${sizeText(Math.round(sum.bytes_rate))} a second`;
   return `${title}: ${rates}, ${String(sum.messages)} messages in all\n`;
 }
 
@@ -66,14 +56,9 @@ function sumLine(title: string, sum: Partial<TotalsJson>): string {
 export function addTopicCommand(ctl: Command, add: Adder): void {
   add<TopicOptions>(ctl, 'topics', 'traffic per topic, busiest first', async (work, options) => {
     const { rows, meta } = await list(work.client, options);
-    const others = rowOf<TotalsJson>(meta.others);
-    const rest = Number(others.messages) > 0 ? sumLine('topics not counted individually', others) : '';
+    const rest = meta.others.messages > 0 ? sumLine('topics not counted individually', meta.others) : '';
     const columns = options.values === true ? [...COLUMNS, column<TopicRow>('LAST VALUE', 'value')] : COLUMNS;
-    say(
-      work,
-      rows,
-      `${table(columns, rows)}${sumLine(`${String(meta.count)} topics`, rowOf<TotalsJson>(meta.sum))}${rest}`,
-    );
+    say(work, rows, `${table(columns, rows)}${sumLine(`${meta.count} topics`, meta.sum)}${rest}`);
   })
     .option('--values', "with the beginning of each topic's last message")
     .option('--filter <filter>', 'topic filter; "$SYS/#" for the gateway\'s own')
@@ -84,7 +69,7 @@ export function addTopicCommand(ctl: Command, add: Adder): void {
       'topic, messages, bytes, messages_rate or bytes_rate; prefix - for descending order',
       '-messages_rate',
     )
-    .option('--limit <rows>', 'maximum number of rows', wholeNumber, 50);
+    .option(...LIMIT_OPTION, 50);
 }
 
 /** A table of the topics with the highest message rates; empty if there are none or the request fails. */

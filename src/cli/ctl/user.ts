@@ -1,10 +1,10 @@
-// `tidegate ctl users` and `ctl user`: console and REST API users and their roles. Called by ctl.ts. Passwords come
-// from a prompt or standard input, never from the command line, where others could see them.
+// `tidegate ctl users` and `ctl user`: console and REST API users and their roles. Passwords come from a prompt or
+// standard input, never from the command line, where others could see them.
 import { type Command, Option } from 'commander';
 import type { WebUserJson } from '../../admin/api/users.ts';
 import { askPassword } from '../secret.ts';
 import { type Column, column } from './table.ts';
-import { type Adder, KEEP_OPTION, type KeepOptions, keepQuery, sayChanged, showList } from './work.ts';
+import { type Adder, KEEP_OPTION, type KeepOptions, sayChanged, showList } from './work.ts';
 
 const COLUMNS: readonly Column<WebUserJson>[] = [
   column('USER', 'username'),
@@ -13,17 +13,13 @@ const COLUMNS: readonly Column<WebUserJson>[] = [
 ];
 
 interface UserOptions extends KeepOptions {
-  readonly role?: string;
+  readonly role?: WebUserJson['role'];
   readonly password?: boolean;
-}
-
-function path(name: string, options: KeepOptions): string {
-  return `/users/${encodeURIComponent(name)}${keepQuery(options)}`;
 }
 
 /** Adds `users` and the subcommands of `user`. */
 export function addUserCommands(ctl: Command, add: Adder): void {
-  add(ctl, 'users', 'users of console and REST API', (work) => showList(work, '/users', COLUMNS));
+  add(ctl, 'users', 'users of console and REST API', (work) => showList(work, work.call('GET /users'), COLUMNS));
   const user = ctl.command('user').description('change who may use console and REST API');
   add<UserOptions>(
     user,
@@ -31,8 +27,12 @@ export function addUserCommands(ctl: Command, add: Adder): void {
     'add a user, or change a password or role; the password is prompted for or read from standard input',
     async (work, options, [name]) => {
       const password = options.password === false ? undefined : (await askPassword(work.io)).toString();
-      const { data } = await work.client.call('PUT', path(name, options), { role: options.role, password });
-      sayChanged(work, { username: name }, 'done', data);
+      const reply = await work.call('PUT /users/{name}', {
+        name,
+        keep: options.keep,
+        body: { role: options.role, password },
+      });
+      sayChanged(work, { username: name }, 'done', reply);
     },
   )
     .addOption(
@@ -41,7 +41,7 @@ export function addUserCommands(ctl: Command, add: Adder): void {
     .option('--no-password', 'keep the current password')
     .option(...KEEP_OPTION);
   add<KeepOptions>(user, 'remove <name>', 'remove a user', async (work, options, [name]) => {
-    const { data } = await work.client.call('DELETE', path(name, options));
-    sayChanged(work, { username: name, removed: true }, 'removed', data);
+    const reply = await work.call('DELETE /users/{name}', { name, keep: options.keep });
+    sayChanged(work, { username: name, removed: true }, 'removed', reply);
   }).option(...KEEP_OPTION);
 }

@@ -1,10 +1,12 @@
-// Helpers shared by the `tidegate ctl` subcommands: queries, paging, rows and output. Used by ctl.ts and its
-// subcommands; client.ts sends the requests.
+// Helpers shared by the `tidegate ctl` subcommands: paging, documents, changes and output.
 import { readFile } from 'node:fs/promises';
+import type { IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import { type Command, InvalidArgumentError, type OptionValues } from 'commander';
 import type { KeptJson } from '../../admin/api/keeping.ts';
+import type { PageJson } from '../../admin/api/paging.ts';
+import type { ApiCall, InputOf } from '../../admin/client.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { systemErrorText } from '../../base/system-error.ts';
 import { decodeText, parseJsonText } from '../../base/user-text.ts';
@@ -19,17 +21,9 @@ const PAGE_ROWS = 1000;
 /** The context of a subcommand. */
 export interface Work {
   readonly client: CtlClient;
+  readonly call: ApiCall;
   readonly io: Io;
   readonly json: boolean;
-}
-
-/** The objects in a list. `Row` is the type that the route declares; it is not verified. */
-export function rowsOf<Row = TableRow>(data: unknown): Row[] {
-  return Array.isArray(data) ? data.filter((row) => typeof row === 'object' && row !== null) : [];
-}
-
-export function rowOf<Row = TableRow>(data: unknown): Partial<NoInfer<Row>> {
-  return typeof data === 'object' && data !== null && !Array.isArray(data) ? { ...data } : {};
 }
 
 export function say({ io, json }: Work, data: unknown, text: string): void {
@@ -40,44 +34,50 @@ export function show<Row>(work: Work, rows: readonly NoInfer<Row>[], columns: re
   say(work, rows, table(columns, rows));
 }
 
-/** The rows of a list that is not paged. */
-export async function fetchRows<Row>(work: Work, path: string): Promise<Row[]> {
-  return rowsOf((await work.client.call('GET', path)).data);
-}
-
 /** Prints a list that is not paged. */
-export async function showList<Row>(work: Work, path: string, columns: readonly Column<Row>[]): Promise<void> {
-  show(work, await fetchRows<Row>(work, path), columns);
-}
-
-export function query(values: Readonly<Record<string, string | undefined>>): string {
-  const found = new URLSearchParams();
-  for (const [name, value] of Object.entries(values)) if (value !== undefined) found.set(name, value);
-  const text = found.toString();
-  return text === '' ? '' : `?${text}`;
+export async function showList<Row>(
+  work: Work,
+  reply: Promise<{ readonly data: readonly Row[] }>,
+  columns: readonly Column<NoInfer<Row>>[],
+): Promise<void> {
+  show(work, (await reply).data, columns);
 }
 
 /** Prints all pages of a list, up to `limit` rows. */
 export async function showPages<Row>(
   work: Work,
-  path: string,
-  values: Record<string, string | undefined>,
+  load: (page: { page: number; limit: number }) => Promise<PageJson<Row>>,
   columns: readonly Column<Row>[],
   limit = Number.POSITIVE_INFINITY,
 ): Promise<void> {
   const rows: Row[] = [];
   for (let page = 1; rows.length < limit; page++) {
-    const asked = query({ ...values, page: String(page), limit: String(PAGE_ROWS) });
-    const reply = await work.client.call('GET', path + asked);
-    rows.push(...rowsOf<Row>(reply.data));
-    if (reply.meta.hasnext !== true) break;
+    const { data, meta } = await load({ page, limit: PAGE_ROWS });
+    rows.push(...data);
+    if (!meta.hasnext) break;
   }
   show(work, rows.slice(0, limit), columns);
 }
 
+/** Prints up to `limit` rows of a list whose pages each name the next. */
+export async function showCursor<Row, Cursor>(
+  work: Work,
+  load: (limit: number, cursor?: Cursor) => Promise<PageJson<Row, { next: Cursor | null }>>,
+  columns: readonly Column<NoInfer<Row>>[],
+  limit: number,
+): Promise<void> {
+  const rows: Row[] = [];
+  for (let cursor: Cursor | undefined; rows.length < limit; ) {
+    const { data, meta } = await load(Math.min(PAGE_ROWS, limit - rows.length), cursor);
+    rows.push(...data);
+    if (meta.next === null) break;
+    cursor = meta.next;
+  }
+  show(work, rows, columns);
+}
+
 /** Streams an export to standard output unchanged, with no size limit. */
-export async function printExport({ client, io }: Work, path: string): Promise<void> {
-  const response = await client.download('GET', path);
+export async function printExport({ io }: Work, response: IncomingMessage): Promise<void> {
   try {
     await pipeline(response, io.stdout, { end: false });
   } catch (error) {
@@ -85,8 +85,8 @@ export async function printExport({ client, io }: Work, path: string): Promise<v
   }
 }
 
-/** Reads a JSON document from a file, or from standard input for "-". */
-export async function documentOf(file: string, io: Io): Promise<unknown> {
+/** Reads a JSON document from a file, or from standard input for "-". The gateway checks that it is a `Document`. */
+export async function documentOf<Document = TableRow>(file: string, io: Io): Promise<NoInfer<Document>> {
   let text: string;
   try {
     text = decodeText(file === '-' ? await buffer(io.stdin) : await readFile(file));
@@ -94,7 +94,7 @@ export async function documentOf(file: string, io: Io): Promise<unknown> {
     throw new GatewayError('CLI-FAILED', `${file}: ${systemErrorText(error)}`, error);
   }
   try {
-    return parseJsonText(text);
+    return parseJsonText(text) as Document;
   } catch (error) {
     throw new GatewayError('CLI-FAILED', `${file} is not JSON: ${errorText(error)}`, error);
   }
@@ -122,15 +122,14 @@ export interface KeepOptions extends CautionOptions {
   readonly keep?: boolean;
 }
 
-/** The query of a change: `values`, and the options that were given. */
-export function keepQuery(options: KeepOptions, values: Parameters<typeof query>[0] = {}): string {
-  const [keep, dryRun] = [options.keep, options.dryRun].map((flag) => (flag === true ? 'true' : undefined));
-  return query({ ...values, dry_run: dryRun, confirm_within: options.confirmWithin, keep });
+/** The query of a change: the options that were given. */
+export function changeQuery({ keep, dryRun, confirmWithin }: KeepOptions): Omit<InputOf<'POST /reload'>, 'body'> {
+  return { keep, dry_run: dryRun, confirm_within: confirmWithin };
 }
 
 /** A result such as "created", plus where the change was saved and whether it must be confirmed. */
-export function outcome(word: string, data: unknown): string {
-  const { kept, note, dry_run: isDry, restarts = [], warnings = [], confirm_in_ms: leftMs } = rowOf<KeptJson>(data);
+export function outcome(word: string, data: KeptJson = {}): string {
+  const { kept, note, dry_run: isDry, restarts = [], warnings = [], confirm_in_ms: leftMs } = data;
   const warned = warnings.map((warning) => `warning: ${warning}`);
   const lines = isDry
     ? [`not ${word}, this was a dry run`, `would restart: ${restarts.join(' ') || '-'}`, ...warned]
@@ -143,8 +142,8 @@ export function outcome(word: string, data: unknown): string {
 }
 
 /** Reports a change: as JSON `fields` and the response's `data`, else the outcome(). */
-export function sayChanged(work: Work, fields: TableRow, word: string, data: unknown): void {
-  say(work, { ...fields, ...rowOf(data) }, outcome(word, data));
+export function sayChanged(work: Work, fields: TableRow, word: string, reply: { readonly data?: KeptJson }): void {
+  say(work, { ...fields, ...(reply.data ?? reply) }, outcome(word, reply.data));
 }
 
 /** Parses a non-negative integer, for --limit and --count. */
@@ -168,3 +167,11 @@ export type Adder = <Options extends OptionValues>(
 ) => Command;
 
 export const KEEP_OPTION = ['--keep', 'write it to tidegate.d, so that it survives a restart'] as const;
+export const LIMIT_OPTION = ['--limit <rows>', 'maximum number of rows', wholeNumber] as const;
+export const SEARCH_OPTION = ['--search <text>', 'part of the name'] as const;
+
+/** The options of a list. */
+export interface ListOptions {
+  readonly search?: string;
+  readonly limit: number;
+}

@@ -1,12 +1,10 @@
 // `tidegate doctor`, gateway: asks the gateways that run on this machine what is degraded, and whether they run the
-// files as they are now. Called by doctor.ts. Changes nothing: the reload is a dry run.
+// files as they are now. Changes nothing: the reload is a dry run.
 
-import type { ReloadReportJson } from '../../admin/api/configuration.ts';
-import type { NodeJson } from '../../admin/api/status.ts';
+import { ApiError } from '../../admin/client.ts';
 import { errorText } from '../../base/errors.ts';
-import { CtlClient } from '../ctl/client.ts';
+import { CtlClient, refusalOf } from '../ctl/client.ts';
 import type { LocalGateway } from '../ctl/local.ts';
-import { rowOf, rowsOf } from '../ctl/work.ts';
 import { type Finding, Findings } from './finding.ts';
 
 export async function checkRunning(gateways: readonly LocalGateway[]): Promise<Finding[]> {
@@ -26,7 +24,7 @@ export async function checkRunning(gateways: readonly LocalGateway[]): Promise<F
 }
 
 async function ask(client: CtlClient, who: string, found: Findings): Promise<void> {
-  const [node] = rowsOf<Partial<NodeJson>>((await client.call('GET', '/nodes')).data);
+  const [node] = (await client.call('GET /nodes')).data;
   found.ok(`${who} runs version ${node.version}${node.ready === true ? '' : ', and is starting or stopping'}`);
   for (const { part, problem } of node.degraded ?? [])
     found.warn(`${part}: ${problem}`, 'remove the cause; the gateway then recovers by itself');
@@ -34,9 +32,10 @@ async function ask(client: CtlClient, who: string, found: Findings): Promise<voi
     found.warn(`${who} has changes that are not confirmed`, '`tidegate ctl confirm`, or they are taken back');
   // An older version would take the dry run for a reload.
   if (node.degraded === undefined || node.ready !== true) return;
-  const reply = await client.ask('POST', '/reload?dry_run=true');
-  const { changed = [], need_restart: pending = [] } = rowOf<ReloadReportJson>(reply.data);
-  if (reply.code !== 0) found.warn(`${who} would refuse a reload: ${reply.message}`, 'correct that before a restart');
+  const reply = await client.call('POST /reload', { dry_run: true }).catch(refusalOf);
+  if (reply instanceof ApiError)
+    return found.warn(`${who} would refuse a reload: ${reply.message}`, 'correct that before a restart');
+  const { changed = [], need_restart: pending = [] } = reply.data ?? {};
   if (changed.length > 0) found.warn(`${who} differs from its files: ${changed.join(' ')}`, '`tidegate ctl reload`');
   if (pending.length > 0) found.warn(`${who} needs a restart for: ${pending.join(' ')}`, 'restart it');
 }

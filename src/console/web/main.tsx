@@ -3,10 +3,11 @@
 // Map (made by `make docs`):
 // chinese/
 //   admin.ts      The texts of what admins set up, in Chinese: connections of bridges, TLS, certificates
-//   answers.ts    What the gateway answers, in Chinese: refusals, problems of fields, steps of a test
+//   answers.ts    What the gateway answers, in Chinese: details of refusals, problems of fields, steps of a test
 //   bridges.ts    The texts of the pages for bridges and rules in Chinese
 //   chinese.ts    The texts of the pages in Chinese, by the English ones
 //   drops.ts      The texts of the Drops and Follow pages, and the reasons for drops, in Chinese
+//   errors.ts     The errors of the REST API in Chinese, by id
 //   history.ts    The texts of what looks back, in Chinese: recording, events, charts of the past
 //   queues.ts     The texts of the Queues page in Chinese
 //   sparkplug.ts  The texts of the Sparkplug page and preview in Chinese
@@ -20,7 +21,7 @@
 // lib/
 //   accounts.ts         MQTT users, groups and roles: conversion to and from name lists in forms
 //   answers.ts          Translates gateway messages into Chinese
-//   api.ts              REST API client and login state
+//   api.ts              The REST client over fetch, and the login state
 //   bars.ts             A distribution as bars, one per bucket, from the first non-empty bucket to the last
 //   binary.ts           Payloads that are CBOR or MessagePack, as JSON text
 //   bridge-doc.ts       Converts between a bridge's document and form state, and maps problems to fields
@@ -111,13 +112,13 @@
 //   table.tsx        A table with a row of column headings; the children are the rows of its body
 //   toast.tsx        Toast notifications for successes and failures
 import { render } from 'preact';
-import 'uplot/dist/uPlot.min.css';
-import './style.css';
 import { whoAmI } from './lib/api.ts';
 import { startRoute } from './lib/route.ts';
 import { startTheme } from './lib/theme.ts';
 import { language } from './lib/words.ts';
 import { App } from './ui/shell.tsx';
+import 'uplot/dist/uPlot.min.css';
+import './style.css';
 
 startTheme();
 startRoute();

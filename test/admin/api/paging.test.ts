@@ -32,7 +32,7 @@ describe('walk', () => {
       (i) => i,
       { page: 1, limit: 10 },
     );
-    expect(page.rows).toEqual([0, 2, 4, 6, 8, 10, 12, 14, 16, 18]);
+    expect(page.data).toEqual([0, 2, 4, 6, 8, 10, 12, 14, 16, 18]);
   });
 });
 

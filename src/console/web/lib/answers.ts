@@ -49,7 +49,7 @@ export function inChinese(text: string): string {
   const patterns = compile();
   const whole = translate(text, patterns);
   if (whole !== null) return whole;
-  // "a value is wrong: qos: 0 to 2 expected": code, key, sentence.
+  // "qos: 0 to 2 expected": key, sentence.
   const colon = text.search(PARTS);
   if (!text.includes(': ') || colon < 0) return text;
   const parts = text.split(': ');

@@ -1,8 +1,7 @@
 // Converts between a bridge's document and form state, and maps problems to fields. Pure; used by the bridge form and
 // its tests.
 
-import type { NngDirection } from '../../../admin/admin.ts';
-import type { ProblemJson } from '../../../admin/http/answer.ts';
+import type { ApiProblem, NngDirection } from '../../../admin/admin.ts';
 import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './form-doc.ts';
 import { waysOf } from './tracks.ts';
 import type { Bridge, Rule } from './types.ts';
@@ -218,7 +217,7 @@ export function ruleDocument(type: Direction, rule: RuleForm): Record<string, un
 }
 
 /** The document to send, or a problem that prevents sending it. */
-export function bridgeDocument(form: BridgeForm): { document: Record<string, unknown> } | { problem: ProblemJson } {
+export function bridgeDocument(form: BridgeForm): { document: Record<string, unknown> } | { problem: ApiProblem } {
   const other = otherKeys(form.more);
   if ('problem' in other) return other;
   const urls = listOf(form.urls);
@@ -264,6 +263,6 @@ export function fieldOf(pointer: string): string {
 }
 
 /** The first problem of each field. */
-export function byField(problems: readonly ProblemJson[]): ReadonlyMap<string, string> {
+export function byField(problems: readonly ApiProblem[]): ReadonlyMap<string, string> {
   return firstByField(problems, fieldOf);
 }

@@ -1,9 +1,8 @@
-// Helpers shared by both bridge forms: other keys as JSON, and problems by field. Used by bridge-doc.ts and
-// remote-doc.ts.
-import type { ProblemJson } from '../../../admin/http/answer.ts';
+// Helpers shared by both bridge forms: other keys as JSON, and problems by field.
+import type { ApiProblem } from '../../../admin/admin.ts';
 
 /** Parses the keys that have no form field, or returns the problem. */
-export function otherKeys(text: string): { more: Record<string, unknown> } | { problem: ProblemJson } {
+export function otherKeys(text: string): { more: Record<string, unknown> } | { problem: ApiProblem } {
   let more: unknown = {};
   if (text.trim() !== '') {
     try {
@@ -20,7 +19,7 @@ export function otherKeys(text: string): { more: Record<string, unknown> } | { p
 
 /** The first problem of each field, located by its pointer. */
 export function firstByField(
-  problems: readonly ProblemJson[],
+  problems: readonly ApiProblem[],
   fieldOf: (pointer: string) => string,
 ): ReadonlyMap<string, string> {
   const found = new Map<string, string>();

@@ -1,13 +1,14 @@
 // The state of a form: its values, the problems shown at its fields, and the props that bind an input to one key.
 import { useState } from 'preact/hooks';
-import type { ProblemJson } from '../../../admin/http/answer.ts';
-import { ApiError, textOf } from './api.ts';
+import type { ApiProblem } from '../../../admin/admin.ts';
+import { ApiError } from '../../../admin/client.ts';
+import { textOf } from './api.ts';
 
 /** Messages by the path of their field, e.g. "forwards/0/qos"; "" is the form as a whole. */
 export type Problems = ReadonlyMap<string, string>;
 
 /** Assigns the problems of a document to the fields of its form. */
-export type ByField = (problems: readonly ProblemJson[]) => Problems;
+export type ByField = (problems: readonly ApiProblem[]) => Problems;
 
 export interface Binding<V> {
   readonly value: V;
@@ -49,7 +50,7 @@ export function useForm<T>(initial: T, problems?: Problems): Form<T> {
 /** The problems to show for a failed request. */
 export function problemsOf(error: unknown, byField: ByField): Problems {
   if (!(error instanceof ApiError)) return new Map([['', textOf(error)]]);
-  return byField(error.problems.length > 0 ? error.problems : [{ pointer: error.pointer, message: error.message }]);
+  return byField(error.problems.length > 0 ? error.problems : [{ pointer: error.pointer, message: textOf(error) }]);
 }
 
 /** Options that are labelled with their own values. */

@@ -1,9 +1,8 @@
-// Metric history and past events, prepared for the charts. Used by pages/overview.tsx and pages/events.tsx.
+// Metric history and past events, prepared for the charts.
 
-import type { HappeningJson, HistoryJson } from '../../../admin/api/history.ts';
+import type { HistoryJson } from '../../../admin/api/history.ts';
 import type { Mark } from '../ui/chart.tsx';
-import { call, fetchData, query } from './api.ts';
-import type { CursorPage } from './delayed.ts';
+import { call } from './api.ts';
 import type { SampleSeries } from './rates.ts';
 
 /** Chart ranges; `live` is ten minutes: stored history followed by this page's own samples. */
@@ -35,7 +34,7 @@ export async function loadHistory(range: Range): Promise<History> {
   const { ms, stepMs } = SPANS[range];
   // Relative to the gateway's clock, which may differ from the browser's.
   const from = `-${ms / 60_000}m`;
-  const { times, values } = await fetchData<HistoryJson>(`/history${query({ from, step: stepMs })}`);
+  const { times, values } = (await call('GET /history', { from, step: stepMs })).data;
   return withGaps(times, values, stepMs);
 }
 
@@ -82,21 +81,6 @@ function withGaps(times: readonly number[], values: HistoryJson['values'], stepM
   return { times: seconds, values: out };
 }
 
-export type EventPage = CursorPage<HappeningJson, number>;
-
-/** The REST API's event query. */
-export interface EventsAsked {
-  readonly from: string;
-  readonly kinds?: string;
-  readonly search?: string;
-  readonly before?: number;
-  readonly limit?: number;
-}
-
-export function loadEvents(asked: EventsAsked): Promise<EventPage> {
-  return call<EventPage>('GET', `/happenings${query({ ...asked })}`);
-}
-
 const MARKED = 'gateway,configuration,bridge,alarm';
 const COLOURS: Readonly<Record<string, string>> = {
   gateway: 'good',
@@ -108,7 +92,7 @@ const COLOURS: Readonly<Record<string, string>> = {
 /** Event markers for the charts of a range. */
 export async function loadMarks(range: Range): Promise<Mark[]> {
   const from = range === 'live' ? '-10m' : `-${range}`;
-  const { data } = await loadEvents({ from, kinds: MARKED, limit: 200 });
+  const { data } = await call('GET /happenings', { from, kinds: MARKED, limit: 200 });
   return data.map(({ time, kind, text, fields }) => {
     const who = typeof fields.bridge === 'string' ? `${fields.bridge}: ` : '';
     return { time: time / 1000, colour: COLOURS[kind] ?? 'muted', text: who + text };

@@ -2,7 +2,9 @@
 // open only while their page is shown. Streams are closed while the tab is hidden, because a browser allows only six
 // connections per host.
 import { useEffect, useState } from 'preact/hooks';
-import type { StatsJson } from '../../../admin/api/events.ts';
+import type { DataOf, InputArgument, InputOf, OperationId, ReplyOf } from '../../../admin/client.ts';
+import type { StatsJson } from '../../../admin/event-feed.ts';
+import { call, urlOf } from './api.ts';
 import { SampleSeries } from './rates.ts';
 import { createStore } from './store.ts';
 import { tracksOf } from './tracks.ts';
@@ -184,8 +186,8 @@ function openLive(): Stream {
     const silent = heardAt.get() !== 0 && Date.now() - heardAt.get() >= SILENT_MS;
     link.set(silent && state !== 'lost' ? 'stale' : state);
   };
-  const handlers = { ...told, stats: takeStats, bridges: takeBridges } as Handlers;
-  return new Stream(`/api/v4/events?kinds=${kinds}`, handlers, onLink).start();
+  const handlers = { ...told, stats: takeStats, bridges: takeBridges };
+  return new Stream(urlOf('GET /events', { kinds }), handlers, onLink).start();
 }
 
 export interface Fetched<T> {
@@ -214,4 +216,15 @@ export function useLoaded<T>(load: () => Promise<T>, key: string, everyMs = 0): 
     };
   }, [key, everyMs, turn]);
   return { ...state, reload: () => setTurn((n) => n + 1) };
+}
+
+/** The response of an operation, loaded as by useLoaded(): again whenever the input changes. */
+export function useReply<Id extends OperationId>(id: Id, input: InputOf<Id>, everyMs = 0): Fetched<ReplyOf<Id>> {
+  return useLoaded(() => call(id, ...([input] as InputArgument<Id>)), JSON.stringify([id, input]), everyMs);
+}
+
+/** Like useReply(), for its `data` alone. */
+export function useData<Id extends OperationId>(id: Id, input: InputOf<Id>, everyMs = 0): Fetched<DataOf<Id>> {
+  const { value, ...rest } = useReply(id, input, everyMs);
+  return { ...rest, value: value && ((value as { data?: unknown }).data as DataOf<Id>) };
 }

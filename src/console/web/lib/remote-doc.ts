@@ -1,6 +1,6 @@
 // Converts between an MQTT bridge's document and form state, and maps problems to fields. Pure; used by the form.
 
-import type { ProblemJson } from '../../../admin/http/answer.ts';
+import type { ApiProblem } from '../../../admin/admin.ts';
 import { firstByField, numberOrText, otherKeys, otherKeysText, without } from './form-doc.ts';
 import { emptyTls, isSecure, TLS_FIELDS, type TlsForm, tlsBlock, tlsForm } from './tls-doc.ts';
 import type { Bridge, Rule } from './types.ts';
@@ -209,7 +209,7 @@ function sslBlock({ tls }: RemoteForm): Record<string, unknown> {
 }
 
 /** The document to send, or a problem that prevents sending it. */
-export function remoteDocument(form: RemoteForm): { document: Record<string, unknown> } | { problem: ProblemJson } {
+export function remoteDocument(form: RemoteForm): { document: Record<string, unknown> } | { problem: ApiProblem } {
   const other = otherKeys(form.more);
   if ('problem' in other) return other;
   const clientid = form.clientid.trim() || (form.durable ? durableId(form) : '');
@@ -248,6 +248,6 @@ function fieldOf(pointer: string): string {
 }
 
 /** The first problem of each field. */
-export function problemsByField(problems: readonly ProblemJson[]): ReadonlyMap<string, string> {
+export function problemsByField(problems: readonly ApiProblem[]): ReadonlyMap<string, string> {
   return firstByField(problems, fieldOf);
 }

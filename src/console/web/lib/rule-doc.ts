@@ -1,7 +1,7 @@
 // Converts between a rule's document and form state, and maps problems to fields. Pure; used by the rule form and its
 // tests.
 
-import type { ProblemJson } from '../../../admin/http/answer.ts';
+import type { ApiProblem } from '../../../admin/admin.ts';
 import { firstByField } from './form-doc.ts';
 import type { RuleRow } from './types.ts';
 
@@ -114,7 +114,7 @@ function fieldOf(pointer: string): string {
 }
 
 /** The first problem of each field. */
-export function ruleProblems(problems: readonly ProblemJson[]): ReadonlyMap<string, string> {
+export function ruleProblems(problems: readonly ApiProblem[]): ReadonlyMap<string, string> {
   return firstByField(problems, fieldOf);
 }
 

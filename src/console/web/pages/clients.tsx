@@ -1,11 +1,11 @@
 // Clients page: search, sorting, paging, details and disconnect. Details show subscriptions, in-flight and queued
 // messages, and the last error.
 import { useEffect, useState } from 'preact/hooks';
-import type { ClientJson, ClientSortKey, SubscriptionJson } from '../../../admin/api/clients.ts';
-import type { MetaJson, PageJson } from '../../../admin/api/paging.ts';
-import { call, can, escaped, fetchData, query } from '../lib/api.ts';
+import type { ClientJson, ClientSortKey } from '../../../admin/api/clients.ts';
+import type { MetaJson } from '../../../admin/api/paging.ts';
+import { call, can } from '../lib/api.ts';
 import { bytes, count, date, duration } from '../lib/format.ts';
-import { useLoaded } from '../lib/live.ts';
+import { useData, useReply } from '../lib/live.ts';
 import { go, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
@@ -78,11 +78,7 @@ function SortHead({
 }
 
 function Subscriptions({ clientId }: { readonly clientId: string }) {
-  const list = useLoaded(
-    () => fetchData<readonly SubscriptionJson[]>(`/subscriptions${query({ clientid: clientId, limit: 500 })}`),
-    clientId,
-    EVERY_MS,
-  );
+  const list = useData('GET /subscriptions', { clientid: clientId, limit: 500 }, EVERY_MS);
   if (list.value === null) return <Failed error={list.error} />;
   if (list.value.length === 0) return <Empty>{t('No subscriptions.')}</Empty>;
   return (
@@ -115,7 +111,7 @@ function expiry(seconds: number): string {
 }
 
 function ClientDialog({ clientId, onClose, onKick }: { clientId: string; onClose: () => void; onKick: () => void }) {
-  const loaded = useLoaded(() => fetchData<readonly ClientJson[]>(`/clients/${escaped(clientId)}`), clientId, 2000);
+  const loaded = useData('GET /clients/{id}', { id: clientId }, 2000);
   const client = loaded.value?.[0];
   return (
     <Dialog title={clientId === '' ? t('Client') : clientId} onClose={onClose} wide>
@@ -179,7 +175,7 @@ function Kick({ clientId, onClose, onDone }: { clientId: string; onClose: () => 
       action={t('Disconnect')}
       onClose={onClose}
       onYes={async () => {
-        await call('DELETE', `/clients/${escaped(clientId)}${query({ session: session ? 1 : undefined })}`);
+        await call('DELETE /clients/{id}', { id: clientId, session: session ? '1' : undefined });
         tell(t('{n} is disconnected.', { n: clientId }));
         onDone();
       }}
@@ -285,8 +281,8 @@ export function ClientsPage() {
   const [kicking, setKicking] = useState<string | null>(null);
   const open = useStore(place).rest;
   const settled = useSettled(search);
-  const asked = query({ search: settled, conn_state: state, sort, page, limit: PAGE });
-  const list = useLoaded(() => call<PageJson<ClientJson>>('GET', `/clients${asked}`), asked, EVERY_MS);
+  const asked = { search: settled, conn_state: state || undefined, sort: sort as ClientSortKey, page, limit: PAGE };
+  const list = useReply('GET /clients', asked, EVERY_MS);
   const from = (set: () => void) => () => {
     setPage(1);
     set();

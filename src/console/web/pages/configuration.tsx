@@ -3,10 +3,11 @@
 
 import { useMemo, useState } from 'preact/hooks';
 import type { KeyInfo } from '../../../admin/api/settings.ts';
-import { call, can, fetchData } from '../lib/api.ts';
+import type { ReplyOf } from '../../../admin/client.ts';
+import { call, can } from '../lib/api.ts';
 import { bytes, duration } from '../lib/format.ts';
 import { keeping, kept } from '../lib/keep.ts';
-import { useLoaded } from '../lib/live.ts';
+import { useData, useLoaded } from '../lib/live.ts';
 import { place } from '../lib/route.ts';
 import { KeyBook, type Setting, settings, unsetSettings } from '../lib/settings.ts';
 import { useStore } from '../lib/store.ts';
@@ -107,17 +108,13 @@ interface Outcome {
   readonly report?: ChangeReport;
 }
 
-/** Adds the probation to the path of a change, if it is wanted. */
-function cautious(path: string, wanted: boolean): string {
-  return wanted ? `${path}${path.includes('?') ? '&' : '?'}confirm_within=2m` : path;
-}
-
-interface ReloadReply {
-  readonly data?: ChangeReport;
+/** The time to confirm a change in, if it is on probation. */
+function confirmWithin(probation: boolean): string | undefined {
+  return probation ? '2m' : undefined;
 }
 
 /** Shows what has not taken effect, or `done` if everything has. */
-function tellApplied({ data }: ReloadReply, done: string): void {
+function tellApplied({ data }: ReplyOf<'POST /reload'>, done: string): void {
   const { failed = [], need_restart: pending = [] } = data ?? {};
   if (failed.length > 0) tell(t('Could not be applied: {n}', { n: failed.join(', ') }), true);
   if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
@@ -135,8 +132,8 @@ function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
   const keep = useStore(keeping) === true;
   const [outcome, setOutcome] = useState<Outcome | null>(null);
   const send = (check: boolean): void => {
-    const body = { values: Object.fromEntries(staged), ...(check ? { check: true } : {}) };
-    call<ReloadReply>('POST', check ? '/config' : cautious(kept('/config'), probation), body).then(
+    const query = check ? {} : { keep: kept(), confirm_within: confirmWithin(probation) };
+    call('POST /config', { ...query, body: { values: Object.fromEntries(staged), check } }).then(
       (reply) => {
         setOutcome(check ? { good: true, text: t('These values are valid.'), report: reply.data } : null);
         if (!check) {
@@ -172,7 +169,7 @@ function StagedBar({ staged, probation, onDone, onDrop }: StagedProps) {
 
 /** All keys, with their texts in the language of the page. */
 async function loadKeys(): Promise<readonly KeyInfo[]> {
-  const rows = await fetchData<readonly KeyInfo[]>('/config/keys');
+  const { data: rows } = await call('GET /config/keys');
   if (language.get() !== 'zh') return rows;
   const { KEY_TEXTS } = await import('../chinese/keys/keys.ts');
   return rows.map((row) => ({ ...row, text: KEY_TEXTS[row.text] ?? row.text }));
@@ -214,14 +211,14 @@ function Section({
 }
 
 function reloadFile(probation: boolean): Promise<void> {
-  return call<ReloadReply>('POST', cautious('/reload', probation)).then(
+  return call('POST /reload', { confirm_within: confirmWithin(probation) }).then(
     (reply) => tellApplied(reply, t('Configuration file reloaded.')),
     (error: unknown) => tell(problemsText(error), true),
   );
 }
 
 export function ConfigurationPage() {
-  const config = useLoaded(() => fetchData<Readonly<Record<string, unknown>>>('/config'), 'config');
+  const config = useData('GET /config', {});
   const keys = useLoaded(loadKeys, 'keys');
   // A link may name a key, which may well have its default value.
   const [search, setSearch] = useState(place.get().rest);
@@ -236,7 +233,7 @@ export function ConfigurationPage() {
     return [...present, ...unsetSettings(present, book)];
   }, [config.value, keys.value]);
   const previewFile = (): void =>
-    void call<ReloadReply>('POST', '/reload?dry_run=true').then(
+    void call('POST /reload', { dry_run: true }).then(
       ({ data }) => setPreview(data ?? {}),
       (error: unknown) => tell(problemsText(error), true),
     );

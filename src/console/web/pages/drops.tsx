@@ -1,10 +1,8 @@
 // Drops page: the latest dropped messages with their reasons, and the books of each receiver.
 import { useState } from 'preact/hooks';
-import type { BooksJson } from '../../../admin/api/books.ts';
-import type { DropJson, DropReasonJson } from '../../../admin/api/drops.ts';
-import { fetchData, query } from '../lib/api.ts';
+import type { DropJson } from '../../../admin/api/drops.ts';
 import { clock, count, date } from '../lib/format.ts';
-import { useLoaded } from '../lib/live.ts';
+import { useData } from '../lib/live.ts';
 import { hrefOf } from '../lib/route.ts';
 import { isTopicFilter } from '../lib/topic-filter.ts';
 import { t } from '../lib/words.ts';
@@ -24,7 +22,7 @@ export function KeyLink({ name }: { readonly name: string }) {
 }
 
 function Reasons({ chosen, onChoose }: { readonly chosen: string; readonly onChoose: (reason: string) => void }) {
-  const { value } = useLoaded(() => fetchData<readonly DropReasonJson[]>('/drops/reasons'), 'reasons', REFRESH_MS);
+  const { value } = useData('GET /drops/reasons', {}, REFRESH_MS);
   const seen = (value ?? []).filter((one) => one.count > 0);
   if (seen.length === 0) return null;
   seen.sort((a, b) => Number(a.intended) - Number(b.intended) || b.count - a.count);
@@ -77,7 +75,7 @@ function DropRow({ drop }: { readonly drop: DropJson }) {
 }
 
 function Books() {
-  const { value, error } = useLoaded(() => fetchData<BooksJson>('/books'), 'books', REFRESH_MS);
+  const { value, error } = useData('GET /books', {}, REFRESH_MS);
   const heads = [t('Receiver'), ...[t('Offered'), t('Delivered'), t('Queued'), t('Dropped')].map(numeric)];
   return (
     <Panel title={t('Receivers')} flush>
@@ -101,8 +99,7 @@ function Books() {
 export function DropsPage() {
   const [reason, setReason] = useState('');
   const [search, setSearch] = useState('');
-  const asked = query({ reason, search });
-  const { value: rows, error } = useLoaded(() => fetchData<readonly DropJson[]>(`/drops${asked}`), asked, REFRESH_MS);
+  const { value: rows, error } = useData('GET /drops', { reason, search }, REFRESH_MS);
   const heads = [t('Time'), numeric(t('Messages')), t('Topic'), t('Source'), t('Receiver'), t('Reason'), t('Key')];
   return (
     <>
@@ -117,7 +114,9 @@ export function DropsPage() {
         flush
       >
         <Failed error={error} />
-        {rows?.length === 0 && <Empty>{asked === '' ? t('Nothing has been dropped.') : t('No drop matches.')}</Empty>}
+        {rows?.length === 0 && (
+          <Empty>{reason + search === '' ? t('Nothing has been dropped.') : t('No drop matches.')}</Empty>
+        )}
         {rows !== null && rows.length > 0 && (
           <ScrollTable label={t('Latest drops')} heads={heads} look="drops" tall>
             {rows.map((drop, i) => (

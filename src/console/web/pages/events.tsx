@@ -2,11 +2,10 @@
 // authors, bridges, alarms and client totals; filters by kind and text.
 import { useState } from 'preact/hooks';
 import type { HappeningJson } from '../../../admin/api/history.ts';
-import { query } from '../lib/api.ts';
+import { call, urlOf } from '../lib/api.ts';
 import { usePages } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
 import { date, short } from '../lib/format.ts';
-import { loadEvents } from '../lib/history.ts';
 import { t } from '../lib/words.ts';
 import {
   Badge,
@@ -42,8 +41,8 @@ export function EventsPage() {
   const [search, setSearch] = useState('');
   const asked = { from: `-${since}`, kinds: kind === 'all' ? undefined : kind, search };
   const { rows, error, more } = usePages(
-    (before?: number) => loadEvents({ ...asked, before, limit: PAGE }),
-    query(asked),
+    (before?: number) => call('GET /happenings', { ...asked, before, limit: PAGE }),
+    JSON.stringify(asked),
     search === '' ? 0 : PATIENCE_MS,
   );
   return (
@@ -52,7 +51,7 @@ export function EventsPage() {
         <SearchBox label={t('Text or field')} value={search} onValue={setSearch} />
         <SelectField label={t('Kind')} value={kind} onValue={setKind} options={KINDS.map((one) => [one, t(one)])} />
         <Choice label={t('Since')} value={since} onValue={setSince} options={literalOptions(SINCE)} />
-        <ExportLinks path="/happenings" filter={asked} />
+        <ExportLinks file={(format) => urlOf('GET /happenings', { ...asked, format })} />
       </div>
       <Failed error={error} />
       <Scroll look="panel flush log-box" label={t('Events')}>

@@ -1,7 +1,8 @@
 // Follow page: the path of each live message, from its source through rights, checks and rules to every receiver.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { PathJson, PathStepJson } from '../../../admin/api/follow.ts';
-import { query } from '../lib/api.ts';
+import type { InputOf } from '../../../admin/client.ts';
+import { urlOf } from '../lib/api.ts';
 import { fromBase64, hexByte } from '../lib/bytes.ts';
 import { bytes, clock, count, short } from '../lib/format.ts';
 import { bridges } from '../lib/live.ts';
@@ -87,7 +88,7 @@ function Path({ path }: { readonly path: PathJson }) {
 }
 
 /** Follows while `asked` is not null. The stream is not reopened: its end is the bound on its cost. */
-function usePaths(asked: { readonly query: string } | null) {
+function usePaths(asked: InputOf<'GET /follow'> | null) {
   const [paths, setPaths] = useState<readonly Shown[]>([]);
   const [run, setRun] = useState<Run>('idle');
   const [skipped, setSkipped] = useState(0);
@@ -97,7 +98,7 @@ function usePaths(asked: { readonly query: string } | null) {
     if (asked === null) return;
     setPaths([]);
     setSkipped(0);
-    const source = new EventSource(`/api/v4/follow${asked.query}`);
+    const source = new EventSource(urlOf('GET /follow', asked));
     const waiting: Shown[] = [];
     const end = (how: Run): void => {
       source.close();
@@ -126,7 +127,7 @@ export function FollowPage() {
   const [client, setClient] = useState('');
   const [bridge, setBridge] = useState('');
   const valid = (filter: string): boolean => filter === '' || (isTopicFilter(filter) && !filter.startsWith('$share/'));
-  const ask = () => ({ query: query({ topic, client, bridge, seconds: SECONDS }) });
+  const ask = () => ({ topic, client, bridge, seconds: SECONDS });
   // A link that names a topic starts at once.
   const [asked, setAsked] = useState(rest !== '' && valid(rest) ? ask : null);
   const { paths, run, skipped } = usePaths(asked);

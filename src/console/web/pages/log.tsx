@@ -1,7 +1,7 @@
 // Log page: recent and live lines, filtered by level and text. The stream closes with the page.
 import { useEffect, useState } from 'preact/hooks';
 import type { LogLineJson } from '../../../admin/api/inspect.ts';
-import { fetchData } from '../lib/api.ts';
+import { call, urlOf } from '../lib/api.ts';
 import { clock, short } from '../lib/format.ts';
 import { Stream } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
@@ -27,13 +27,13 @@ function fieldsText(fields: LogLineJson['fields']): string {
 function useLogLines(): readonly LogLineJson[] {
   const [lines, setLines] = useState<readonly LogLineJson[]>([]);
   useEffect(() => {
-    fetchData<readonly LogLineJson[]>('/log?limit=500').then(
-      (past) => setLines((now) => [...now, ...[...past].reverse()].slice(0, KEPT)),
+    call('GET /log', { limit: 500 }).then(
+      ({ data: past }) => setLines((now) => [...now, ...[...past].reverse()].slice(0, KEPT)),
       () => {},
     );
-    const stream = new Stream('/api/v4/events?kinds=log', {
+    const stream = new Stream(urlOf('GET /events', { kinds: 'log' }), {
       log: (line: LogLineJson) => setLines((now) => [line, ...now].slice(0, KEPT)),
-    } as Readonly<Record<string, (data: never) => void>>).start();
+    }).start();
     return () => stream.stop();
   }, []);
   return lines;

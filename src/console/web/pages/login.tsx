@@ -1,6 +1,7 @@
 // Login by user and password, or by token if the gateway accepts tokens. Shown by shell.tsx while no user is logged in.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { ApiError, login } from '../lib/api.ts';
+import { ApiError } from '../../../admin/client.ts';
+import { login } from '../lib/api.ts';
 import { useForm } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
 import { Mark } from '../ui/icons.tsx';
@@ -10,8 +11,8 @@ import { Switches } from '../ui/switches.tsx';
 function reasonOf(error: unknown): string {
   if (!(error instanceof ApiError)) return String(error);
   if (error.status === 0) return t('The gateway cannot be reached.');
-  if (error.code === 103) return t('Wrong user name or password.');
-  if (error.code === 116) return t('The token is not valid or has expired.');
+  if (error.id === 'credentials') return t('Wrong user name or password.');
+  if (error.id === 'token') return t('The token is not valid or has expired.');
   if (error.status === 429) return t('Too many failed logins. Try again in half a minute.');
   return error.message;
 }

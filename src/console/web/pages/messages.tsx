@@ -2,7 +2,9 @@
 // Publishing: publish.tsx.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { LiveMessage } from '../../../admin/api/messages.ts';
-import { can } from '../lib/api.ts';
+import type { InputOf } from '../../../admin/client.ts';
+import { csvLine } from '../../../base/csv.ts';
+import { can, urlOf } from '../lib/api.ts';
 import { asText, fromBase64 } from '../lib/bytes.ts';
 import { bytes, clock, count, short } from '../lib/format.ts';
 import { Stream, type StreamState } from '../lib/live.ts';
@@ -31,12 +33,9 @@ function refusal(filter: string, filters: readonly string[]): string | null {
 }
 
 /** The query for these filters. They are comma-separated, so one that contains a comma is passed separately. */
-function askedFor(filters: readonly string[]): string {
-  const alone = filters.find((one) => one.includes(','));
-  const others = filters.filter((one) => one !== alone);
-  const parts = alone === undefined ? [] : [`topic=${encodeURIComponent(alone)}`];
-  if (others.length > 0) parts.push(`topics=${others.map(encodeURIComponent).join(',')}`);
-  return parts.join('&');
+function askedFor(filters: readonly string[]): InputOf<'GET /mqtt/messages'> {
+  const topic = filters.find((one) => one.includes(','));
+  return { topic, topics: filters.filter((one) => one !== topic).join() };
 }
 
 interface Shown extends LiveMessage {
@@ -61,14 +60,14 @@ function useMessages(
   useEffect(() => {
     if (filters.length === 0) return;
     const stream = new Stream(
-      `/api/v4/mqtt/messages?${askedFor(filters)}&retained=${retained}`,
+      urlOf('GET /mqtt/messages', { ...askedFor(filters), retained }),
       {
         message: (message: LiveMessage) => {
           if (!halted.current) waiting.current.push({ ...message, id: next.current++ });
           if (waiting.current.length > KEPT) waiting.current.shift();
         },
         skipped: (told: { count: number }) => setSkipped((n) => n + told.count),
-      } as Readonly<Record<string, (data: never) => void>>,
+      },
       setLink,
     ).start();
     const timer = setInterval(() => {
@@ -90,7 +89,7 @@ function useMessages(
   return { list, skipped, link, clear };
 }
 
-const COLUMNS = [
+const COLUMNS: readonly (keyof LiveMessage)[] = [
   'time',
   'topic',
   'qos',
@@ -103,22 +102,13 @@ const COLUMNS = [
   'payload_base64',
 ];
 
-/** An RFC 4180 field; text that a spreadsheet would treat as a formula gets a leading apostrophe. */
-function csvField(value: unknown): string {
-  const text = value === null || value === undefined ? '' : String(value);
-  const safe = typeof value === 'string' && /^[=+\-@\t\r]/.test(text) ? `'${text}` : text;
-  return /[",\r\n]/.test(safe) ? `"${safe.replaceAll('"', '""')}"` : safe;
-}
-
 /** Downloads the page's messages, oldest first. */
 function save(list: readonly Shown[], format: 'jsonl' | 'csv'): void {
-  const rows = [...list].reverse().map(({ id: _, ...message }) => message as Readonly<Record<string, unknown>>);
+  const rows = [...list].reverse().map(({ id: _, ...message }) => message as LiveMessage);
   const text =
     format === 'jsonl'
       ? rows.map((row) => `${JSON.stringify(row)}\n`).join('')
-      : [COLUMNS, ...rows.map((row) => COLUMNS.map((name) => row[name]))]
-          .map((fields) => `${fields.map(csvField).join(',')}\r\n`)
-          .join('');
+      : [COLUMNS, ...rows.map((row) => COLUMNS.map((name) => row[name]))].map(csvLine).join('');
   const link = document.createElement('a');
   link.href = URL.createObjectURL(new Blob([text], { type: format === 'csv' ? 'text/csv' : 'application/x-ndjson' }));
   link.download = `messages.${format}`;

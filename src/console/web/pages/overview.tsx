@@ -1,12 +1,10 @@
 // Overview page: current and recent traffic, gateway health, bridges and recent events.
 
 import { useState } from 'preact/hooks';
-import type { StatsJson } from '../../../admin/api/events.ts';
-import type { NodeJson } from '../../../admin/api/status.ts';
-import { fetchData } from '../lib/api.ts';
+import type { StatsJson } from '../../../admin/event-feed.ts';
 import { bytes, clock, count, duration, percent } from '../lib/format.ts';
 import { type History, linesOf, loadHistory, loadMarks, RANGES, type Range, refreshMs } from '../lib/history.ts';
-import { bridges, type Happening, happenings, series, stats, useLoaded } from '../lib/live.ts';
+import { bridges, type Happening, happenings, series, stats, useData, useLoaded } from '../lib/live.ts';
 import { hrefOf } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { directionOf } from '../lib/tracks.ts';
@@ -214,7 +212,7 @@ function Happenings() {
 
 export function OverviewPage() {
   const now = useStore(stats);
-  const node = useLoaded(() => fetchData<readonly NodeJson[]>('/nodes'), 'node');
+  const node = useData('GET /nodes', {});
   const about = node.value?.[0];
   return (
     <>

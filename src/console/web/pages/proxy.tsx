@@ -1,9 +1,9 @@
 // Proxy page: pools with server health, routes, and draining servers.
 
 import type { UpstreamJson } from '../../../admin/api/proxy.ts';
-import { call, can, escaped, fetchData } from '../lib/api.ts';
+import { call, can } from '../lib/api.ts';
 import { count } from '../lib/format.ts';
-import { useLoaded } from '../lib/live.ts';
+import { type Fetched, useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel } from '../ui/parts.tsx';
 import { numeric, ScrollTable, Table } from '../ui/table.tsx';
@@ -104,8 +104,10 @@ function ServerRow({
 function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onChanged: () => void }) {
   const drain = (server: string, on: boolean): void => {
     const done = on ? t('{n} gets no new connections.', { n: server }) : t('{n} is back in its pool.', { n: server });
-    const path = `/proxy/upstreams/${escaped(pool.name)}/drain`;
-    void attempt(() => call('POST', path, { server, drain: on }), done).then(onChanged);
+    void attempt(
+      () => call('POST /proxy/upstreams/{name}/drain', { name: pool.name, body: { server, drain: on } }),
+      done,
+    ).then(onChanged);
   };
   return (
     <Panel
@@ -143,8 +145,8 @@ function Pool({ pool, onChanged }: { readonly pool: UpstreamJson; readonly onCha
 }
 
 export function ProxyPage() {
-  const pools = useLoaded(() => fetchData<readonly UpstreamJson[]>('/proxy/upstreams'), 'pools', EVERY_MS);
-  const config = useLoaded(() => fetchData<{ proxy?: Readonly<Record<string, Proxy>> }>('/config'), 'config');
+  const pools = useData('GET /proxy/upstreams', {}, EVERY_MS);
+  const config: Fetched<{ proxy?: Readonly<Record<string, Proxy>> }> = useData('GET /config', {});
   return (
     <>
       <Failed error={pools.error} />

@@ -1,6 +1,8 @@
 // The publish form, with all MQTT 5 publisher properties and browser-stored templates. Publishes through the API. Part
 // of messages.tsx.
 import { useState } from 'preact/hooks';
+import type { InputOf } from '../../../admin/client.ts';
+import type { Qos } from '../../../mqtt/packet.ts';
 import { call } from '../lib/api.ts';
 import { encodeText, fromBase64, fromHex, toBase64 } from '../lib/bytes.ts';
 import { type Binding, type Form, type Problems, useForm } from '../lib/form.ts';
@@ -37,7 +39,9 @@ function decoded({ form, payload }: Fields): Uint8Array | null {
 }
 
 /** The request body, or the errors by field. */
-function bodyOf(fields: Fields): { readonly body: Record<string, unknown> } | { readonly problems: Problems } {
+function bodyOf(
+  fields: Fields,
+): { readonly body: InputOf<'POST /mqtt/publish'>['body'] } | { readonly problems: Problems } {
   const raw = decoded(fields);
   if (raw === null)
     return { problems: new Map([['payload', fields.form === 'hex' ? t('Not valid hex.') : t('Not valid Base64.')]]) };
@@ -53,7 +57,13 @@ function bodyOf(fields: Fields): { readonly body: Record<string, unknown> } | { 
     ...(Object.keys(user).length === 0 ? {} : { user_properties: user }),
   };
   const { topic, qos, retain } = fields;
-  const message = { topic, payload: toBase64(raw), decoding: 'base64', qos: Number(qos), retain: retain !== '' };
+  const message = {
+    topic,
+    payload: toBase64(raw),
+    decoding: 'base64',
+    qos: Number(qos) as Qos,
+    retain: retain !== '',
+  } as const;
   return { body: Object.keys(properties).length === 0 ? message : { ...message, properties } };
 }
 
@@ -148,7 +158,7 @@ export function Publish() {
     const made = bodyOf(fields);
     setProblems('problems' in made ? made.problems : undefined);
     if ('body' in made)
-      void attempt(() => call('POST', '/mqtt/publish', made.body), t('Published to {n}.', { n: fields.topic }));
+      void attempt(() => call('POST /mqtt/publish', made), t('Published to {n}.', { n: fields.topic }));
   };
   return (
     <Panel title={t('Publish')}>

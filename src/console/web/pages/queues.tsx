@@ -1,10 +1,10 @@
 // Queues page: depth, age and forecast of each queue; its first messages and dead letters, and what to do with them.
 import { useState } from 'preact/hooks';
-import type { PageJson } from '../../../admin/api/paging.ts';
-import type { QueuedMessageJson, QueueJson, QueueMovedJson, QueuePurgedJson } from '../../../admin/api/queues.ts';
-import { call, can, escaped, fetchData, query, textOf } from '../lib/api.ts';
+import type { QueuedMessageJson, QueueJson } from '../../../admin/api/queues.ts';
+import type { ReplyOf } from '../../../admin/client.ts';
+import { call, can, textOf, urlOf } from '../lib/api.ts';
 import { bytes, count, date, duration, short } from '../lib/format.ts';
-import { useLoaded } from '../lib/live.ts';
+import { useData, useLoaded, useReply } from '../lib/live.ts';
 import { go, hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
@@ -38,13 +38,13 @@ function oldest({ messages, oldest_age_ms: ageMs }: QueueJson): string {
   return messages === 0 ? '–' : duration(ageMs);
 }
 
-function tellMoved({ data: { moved, left, running } }: { data: QueueMovedJson }): void {
+function tellMoved({ data: { moved, left, running } }: ReplyOf<'POST /queues/{name}/move'>): void {
   const values = { moved: count(moved), left: count(left) };
   if (running) tell(t('{moved} moved; {left} follow in the background.', values));
   else tell(t('{moved} moved, {left} left.', values), left > 0);
 }
 
-function tellPurged({ data }: { data: QueuePurgedJson }): void {
+function tellPurged({ data }: ReplyOf<'DELETE /queues/{name}'>): void {
   tell(t('{n} dropped.', { n: count(data.purged) }));
 }
 
@@ -55,7 +55,7 @@ interface ActionProps {
 
 function MoveDialog({ queue, onChanged, onClose }: ActionProps & { readonly onClose: () => void }) {
   const kind = /^(?:mqtt|nng:\w+):/.exec(queue.name)?.[0] ?? '';
-  const { value } = useLoaded(() => fetchData<readonly QueueJson[]>(`/queues${query({ search: kind })}`), kind);
+  const { value } = useData('GET /queues', { search: kind });
   const targets = (value ?? [])
     .filter(({ name, state }) => name.startsWith(kind) && name !== queue.name && state !== 'unclaimed')
     .map(({ name }) => [name, name] as const);
@@ -63,7 +63,7 @@ function MoveDialog({ queue, onChanged, onClose }: ActionProps & { readonly onCl
   const to = chosen ?? targets[0]?.[0];
   const move = async (): Promise<void> => {
     if (to === undefined) return;
-    tellMoved(await call('POST', `/queues/${escaped(queue.name)}/move`, { to }));
+    tellMoved(await call('POST /queues/{name}/move', { name: queue.name, body: { to } }));
     onChanged();
     go('queues');
   };
@@ -104,24 +104,25 @@ function MessageTable({ rows, dead }: { readonly rows: readonly QueuedMessageJso
 }
 
 function Messages({ queue, contents, onChanged }: ActionProps & { readonly contents: Contents }) {
-  const path = `/queues/${escaped(queue.name)}/${contents}`;
+  const { name } = queue;
   const dead = contents === 'dead-letters';
   const total = dead ? queue.dead_letters : queue.messages;
-  const { value: rows, error } = useLoaded(() => fetchData<readonly QueuedMessageJson[]>(path), `${path} ${total}`);
+  const { value, error } = useLoaded(() => call(`GET /queues/{name}/${contents}`, { name }), String(total));
+  const rows = value?.data ?? null;
   const [purging, setPurging] = useState(false);
   const purge = async (): Promise<void> => {
-    tellPurged(await call('DELETE', path));
+    tellPurged(await call(`DELETE /queues/{name}/${contents}`, { name }));
     onChanged();
     if (queue.state === 'unclaimed') go('queues');
   };
   const retry = (): void =>
-    void call<{ data: QueueMovedJson }>('POST', `${path}/retry`)
+    void call('POST /queues/{name}/dead-letters/retry', { name })
       .then(tellMoved, (problem: unknown) => tell(textOf(problem), true))
       .then(onChanged);
   const tools = total > 0 && (
     <>
       {dead && <Button onClick={retry}>{t('Retry all')}</Button>}
-      <a class="button" href={`/api/v4${path}/export`} download>
+      <a class="button" href={urlOf(`GET /queues/{name}/${contents}/export`, { name })} download>
         {t('Export')}
       </a>
       <Button icon="trash" onClick={() => setPurging(true)}>
@@ -144,14 +145,13 @@ function Messages({ queue, contents, onChanged }: ActionProps & { readonly conte
 }
 
 function QueueDetail({ name }: { readonly name: string }) {
-  const path = `/queues/${escaped(name)}`;
-  const { value: queue, error, reload } = useLoaded(() => fetchData<QueueJson>(path), path, REFRESH_MS);
+  const { value: queue, error, reload } = useData('GET /queues/{name}', { name }, REFRESH_MS);
   const [contents, setContents] = useState<Contents>('messages');
   const [dialog, setDialog] = useState<'move' | 'delete' | null>(null);
   if (queue === null) return <Failed error={error} />;
   const close = (): void => setDialog(null);
   const remove = async (): Promise<void> => {
-    tellPurged(await call('DELETE', path));
+    tellPurged(await call('DELETE /queues/{name}', { name }));
     go('queues');
   };
   const unclaimed = queue.state === 'unclaimed';
@@ -214,8 +214,7 @@ function QueueDetail({ name }: { readonly name: string }) {
 
 function QueueList() {
   const [search, setSearch] = useState('');
-  const asked = query({ search, limit: LISTED });
-  const { value, error } = useLoaded(() => call<PageJson<QueueJson>>('GET', `/queues${asked}`), asked, REFRESH_MS);
+  const { value, error } = useReply('GET /queues', { search, limit: LISTED }, REFRESH_MS);
   const figures = [t('Messages'), t('Size'), t('Oldest message'), t('Dead letters')].map(numeric);
   return (
     <>

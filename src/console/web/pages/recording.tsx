@@ -1,19 +1,19 @@
 // Recording: what is recorded, messages of the past by topic filter and time, a field of them as a chart, all of them
 // as a file. Publishing them again: replays.tsx.
 import { useEffect, useState } from 'preact/hooks';
-import type { RecordedMessageJson, RecordedSeriesJson, RecordingJson } from '../../../admin/api/recordings.ts';
-import { ApiError, call, can, fetchData, query } from '../lib/api.ts';
-import { type CursorPage, usePages } from '../lib/delayed.ts';
+import type { RecordingJson } from '../../../admin/api/recordings.ts';
+import { ApiError } from '../../../admin/client.ts';
+import { call, can, urlOf } from '../lib/api.ts';
+import { usePages } from '../lib/delayed.ts';
 import { literalOptions } from '../lib/form.ts';
 import { bytes, count, date, duration, short } from '../lib/format.ts';
-import { useLoaded } from '../lib/live.ts';
+import { useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { SwitchOn } from '../ui/changes.tsx';
 import { Chart } from '../ui/chart.tsx';
 import { Alert, Button, Choice, Empty, ExportLinks, Facts, Failed, Panel, TextField } from '../ui/parts.tsx';
 import { Payload } from '../ui/payload.tsx';
-import type { RecordingQuery } from './replays.tsx';
-import { Replays } from './replays.tsx';
+import { type RecordingQuery, Replays } from './replays.tsx';
 
 const SINCE = ['10m', '1h', '24h', '7d'] as const;
 type Since = (typeof SINCE)[number];
@@ -44,11 +44,7 @@ function StatusFacts({ now }: { readonly now: RecordingJson }) {
 
 export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
   const [open, setOpen] = useState<number | null>(null);
-  const load = (after?: string) =>
-    call<CursorPage<RecordedMessageJson, string>>(
-      'GET',
-      `/recording/messages${query({ ...wanted, limit: PAGE, after })}`,
-    );
+  const load = (after?: string) => call('GET /recording/messages', { ...wanted, limit: PAGE, after });
   const key = JSON.stringify([wanted.topic, wanted.from]);
   const { rows: loaded, error, more } = usePages(load, key, PATIENCE_MS);
   const rows = loaded ?? [];
@@ -94,8 +90,7 @@ export function Messages({ wanted }: { readonly wanted: RecordingQuery }) {
 
 /** Plots the first topics of a filter in one chart, each point at its own time. */
 export function Series({ wanted, field }: { readonly wanted: RecordingQuery; readonly field: string }) {
-  const asked = query({ ...wanted, field, points: POINTS });
-  const lines = useLoaded(() => fetchData<readonly RecordedSeriesJson[]>(`/recording/series${asked}`), asked);
+  const lines = useData('GET /recording/series', { ...wanted, field, points: POINTS });
   const found = (lines.value ?? []).filter(({ points }) => points.length > 0).slice(0, COLOURS.length);
   if (found.length === 0)
     return lines.value === null ? <Failed error={lines.error} /> : <Empty>{t('No numbers found.')}</Empty>;
@@ -107,7 +102,7 @@ export function Series({ wanted, field }: { readonly wanted: RecordingQuery; rea
   return (
     <>
       <Chart
-        key={asked}
+        key={JSON.stringify([wanted, field])}
         label={field === '' ? t('Payload') : field}
         times={times.map((time) => time / 1000)}
         format={(value) => (Math.abs(value) >= 10_000 ? count(value) : String(Number(value.toPrecision(4))))}
@@ -136,7 +131,7 @@ function Nothing({ hasFile, onDone }: { readonly hasFile: boolean; readonly onDo
 }
 
 export function RecordingPage() {
-  const status = useLoaded(() => fetchData<RecordingJson>('/recording'), 'recording', STATUS_MS);
+  const status = useData('GET /recording', {}, STATUS_MS);
   const [topic, setTopic] = useState('#');
   const [since, setSince] = useState<Since>('1h');
   const [field, setField] = useState('');
@@ -160,7 +155,7 @@ export function RecordingPage() {
           <div class="bar">
             <TextField label={t('Topic filter')} value={topic} onValue={setTopic} mono />
             <Choice label={t('Since')} value={since} onValue={setSince} options={literalOptions(SINCE)} />
-            <ExportLinks path="/recording/export" filter={{ ...wanted }} />
+            <ExportLinks file={(format) => urlOf('GET /recording/export', { ...wanted, format })} />
           </div>
           <Panel title={t('As a chart')}>
             <div class="bar">

@@ -1,9 +1,9 @@
 // Starts a replay of the recording page's selection and lists running and finished replays. Part of recording.tsx.
 import { useState } from 'preact/hooks';
 import type { ReplayJson } from '../../../admin/api/replays.ts';
-import { call, fetchData } from '../lib/api.ts';
+import { call } from '../lib/api.ts';
 import { count, date } from '../lib/format.ts';
-import { useLoaded } from '../lib/live.ts';
+import { useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel, SelectField, TextField } from '../ui/parts.tsx';
 
@@ -33,7 +33,7 @@ function ReplayRow({ one, onStop }: { readonly one: ReplayJson; readonly onStop:
 }
 
 export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
-  const list = useLoaded(() => fetchData<readonly ReplayJson[]>('/recording/replays'), 'replays', LOOK_MS);
+  const list = useData('GET /recording/replays', {}, LOOK_MS);
   const [prefix, setPrefix] = useState('replay/');
   const [speed, setSpeed] = useState<Speed>('1');
   const [error, setError] = useState<unknown>(null);
@@ -47,7 +47,7 @@ export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
     list.reload();
   };
   const start = (): Promise<void> =>
-    act(() => call('POST', '/recording/replays', { ...wanted, prefix, speed: Number(speed) }));
+    act(() => call('POST /recording/replays', { body: { ...wanted, prefix, speed: Number(speed) } }));
   const shown = [...(list.value ?? [])].reverse();
   return (
     <Panel title={t('Publish again')}>
@@ -78,7 +78,7 @@ export function Replays({ wanted }: { readonly wanted: RecordingQuery }) {
             <ReplayRow
               key={one.id}
               one={one}
-              onStop={() => void act(() => call('DELETE', `/recording/replays/${one.id}`))}
+              onStop={() => void act(() => call('DELETE /recording/replays/{id}', { id: String(one.id) }))}
             />
           ))}
         </ul>

@@ -2,15 +2,14 @@
 import { useState } from 'preact/hooks';
 import type { NodeRow } from '../../../addons/sparkplug/sparkplug.ts';
 import type { PageJson } from '../../../admin/api/paging.ts';
-import type { SparkplugStatusJson } from '../../../admin/api/sparkplug.ts';
-import { call, can, escaped, fetchData, query } from '../lib/api.ts';
+import { call, can } from '../lib/api.ts';
 import { count, date } from '../lib/format.ts';
-import { useLoaded } from '../lib/live.ts';
+import { useData, useLoaded } from '../lib/live.ts';
 import { hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Button, Empty, Failed, Panel, SearchBox } from '../ui/parts.tsx';
-import { MetricTable, type ShownMetric } from '../ui/sparkplug.tsx';
+import { MetricTable } from '../ui/sparkplug.tsx';
 import { numeric, ScrollTable } from '../ui/table.tsx';
 import { attempt } from '../ui/toast.tsx';
 
@@ -34,11 +33,9 @@ function problemText(problem: string | null): string {
 }
 
 /** The first rows of a list, its search box and its footer notes. */
-function useListing<Row>(path: string, label: string, device?: string) {
+function useListing<Row>(load: (query: { search: string; limit: number }) => Promise<PageJson<Row>>, label: string) {
   const [search, setSearch] = useState('');
-  const asked = `${path}${query({ search, device, limit: ROWS })}`;
-  const load = () => call<PageJson<Row>>('GET', asked);
-  const { value, error } = useLoaded(load, asked, EVERY_MS);
+  const { value, error } = useLoaded(() => load({ search, limit: ROWS }), search, EVERY_MS);
   const total = value?.meta.count;
   const notes = (
     <>
@@ -93,9 +90,11 @@ function NodeTable({ rows, chosen }: { readonly rows: readonly NodeRow[]; readon
 
 function Metrics({ name }: { readonly name: string }) {
   const [group, node, device] = name.split('/');
-  const path = `/sparkplug/nodes/${escaped(group)}/${escaped(node)}`;
-  const { rows, box, notes } = useListing<ShownMetric>(`${path}/metrics`, t('Name of a metric'), device);
-  const rebirth = (): void => void attempt(() => call('POST', `${path}/rebirth`), t('Rebirth requested.'));
+  const load = (query: object) =>
+    call('GET /sparkplug/nodes/{group}/{node}/metrics', { group, node, device, ...query });
+  const { rows, box, notes } = useListing(load, t('Name of a metric'));
+  const rebirth = (): void =>
+    void attempt(() => call('POST /sparkplug/nodes/{group}/{node}/rebirth', { group, node }), t('Rebirth requested.'));
   const tools = (
     <>
       {box}
@@ -111,7 +110,7 @@ function Metrics({ name }: { readonly name: string }) {
 }
 
 function Hosts() {
-  const { value } = useLoaded(() => fetchData<SparkplugStatusJson>('/sparkplug'), 'hosts', EVERY_MS);
+  const { value } = useData('GET /sparkplug', {}, EVERY_MS);
   if (value === null || value.hosts.length === 0) return null;
   return (
     <div class="bar">
@@ -128,7 +127,7 @@ function Hosts() {
 
 export function SparkplugPage() {
   const { rest } = useStore(place);
-  const { rows, box, notes } = useListing<NodeRow>('/sparkplug/nodes', t('Group, node or device'));
+  const { rows, box, notes } = useListing((query) => call('GET /sparkplug/nodes', query), t('Group, node or device'));
   const chosen = rest === '' && rows.length > 0 ? nameOf(rows[0]) : rest;
   return (
     <>

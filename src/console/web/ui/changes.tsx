@@ -3,11 +3,11 @@
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ReloadReportJson } from '../../../admin/api/configuration.ts';
-import type { NodeJson } from '../../../admin/api/status.ts';
-import { ApiError, call, can, fetchData, textOf } from '../lib/api.ts';
+import { ApiError } from '../../../admin/client.ts';
+import { call, can, textOf } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
 import { kept } from '../lib/keep.ts';
-import { useLoaded } from '../lib/live.ts';
+import { useData } from '../lib/live.ts';
 import { hrefOf } from '../lib/route.ts';
 import { answerText, t } from '../lib/words.ts';
 import { KeepCheck } from './keep-check.tsx';
@@ -56,13 +56,13 @@ export function SwitchOn({ label, values, onDone, children }: SwitchOnProps) {
   const [shown, setShown] = useState<{ readonly asked: string; readonly report: ChangeReport } | null>(null);
   const [problem, setProblem] = useState<string | null>(null);
   const warned = shown?.asked === asked ? shown.report : null;
-  const post = async (path: string): Promise<ChangeReport> =>
-    (await call<{ data?: ChangeReport }>('POST', path, { values })).data ?? {};
+  const post = async (query: { dry_run?: true; keep?: true }): Promise<ChangeReport> =>
+    (await call('POST /config', { ...query, body: { values } })).data ?? {};
   const send = async (): Promise<void> => {
     setProblem(null);
-    const report = await post('/config?dry_run=true');
+    const report = await post({ dry_run: true });
     if (warned === null && (report.clients_dropped ?? 0) > 0) return setShown({ asked, report });
-    const { need_restart: pending = [] } = await post(kept('/config'));
+    const { need_restart: pending = [] } = await post({ keep: kept() });
     if (pending.length > 0) tell(t('Requires a restart: {n}', { n: pending.join(', ') }), true);
     onDone();
   };
@@ -84,10 +84,10 @@ export function SwitchOn({ label, values, onDone, children }: SwitchOnProps) {
 
 /** Renders nothing while all is well. `onReverted` is called when changes have been taken back from here. */
 export function GatewayAlarms({ onReverted }: { readonly onReverted?: () => void }) {
-  const nodes = useLoaded(() => fetchData<readonly NodeJson[]>('/nodes'), 'alarms', LOOK_MS);
+  const nodes = useData('GET /nodes', {}, LOOK_MS);
   const { degraded = [], confirm_in_ms: leftMs = null } = nodes.value?.[0] ?? {};
   const decide = (what: 'confirm' | 'revert', done: string): void =>
-    void attempt(() => call('POST', `/reload/${what}`), done).then(() => {
+    void attempt(() => call(`POST /reload/${what}`), done).then(() => {
       nodes.reload();
       if (what === 'revert') onReverted?.();
     });

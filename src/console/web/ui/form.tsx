@@ -2,7 +2,6 @@
 import type { ComponentChildren, ComponentProps } from 'preact';
 import { useState } from 'preact/hooks';
 import type { KeptJson } from '../../../admin/api/keeping.ts';
-import { call } from '../lib/api.ts';
 import { type Binding, literalOptions } from '../lib/form.ts';
 import { t } from '../lib/words.ts';
 import { KeepCheck } from './keep-check.tsx';
@@ -72,16 +71,14 @@ export interface Removing {
 
 interface RemoveProps extends Removing {
   readonly title: string;
-  /** The REST path to DELETE, built when the user confirms. */
-  readonly path: () => string;
+  readonly remove: () => Promise<{ readonly code: number; readonly data?: KeptJson }>;
   /** The consequences. */
   readonly children: ComponentChildren;
 }
 
-export function ConfirmRemove({ title, path, onClose, onRemoved, children }: RemoveProps) {
-  const remove = async (): Promise<void> => onRemoved((await call<{ data?: KeptJson }>('DELETE', path())).data);
+export function ConfirmRemove({ title, remove, onClose, onRemoved, children }: RemoveProps) {
   return (
-    <Confirm title={title} action={t('Remove')} onClose={onClose} onYes={remove}>
+    <Confirm title={title} action={t('Remove')} onClose={onClose} onYes={async () => onRemoved((await remove()).data)}>
       <p>{children}</p>
     </Confirm>
   );

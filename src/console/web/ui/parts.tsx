@@ -1,7 +1,7 @@
 // Basic components of all pages: buttons, badges, fields, panels, notices. They load no data.
 import type { ButtonHTMLAttributes, ComponentChildren } from 'preact';
 import { useEffect, useId, useRef, useState } from 'preact/hooks';
-import { query, textOf } from '../lib/api.ts';
+import { textOf } from '../lib/api.ts';
 import { answerText, t } from '../lib/words.ts';
 import { Icon } from './icons.tsx';
 
@@ -350,9 +350,8 @@ export function Confirm({
   );
 }
 
-/** Download links for the rows of the API route `path` that match `filter`. */
-export function ExportLinks({ path, filter }: { readonly path: string; readonly filter: Parameters<typeof query>[0] }) {
-  const file = (format: string): string => `/api/v4${path}${query({ ...filter, format })}`;
+/** Download links for a list. @param file its address in a format */
+export function ExportLinks({ file }: { readonly file: (format: 'jsonl' | 'csv') => string }) {
   return (
     <>
       <a class="button" href={file('jsonl')} download>

@@ -2,12 +2,10 @@
 
 import type { ComponentType } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { UpstreamJson } from '../../../admin/api/proxy.ts';
 import type { MeJson } from '../../../admin/api/session.ts';
-import type { SparkplugStatusJson } from '../../../admin/api/sparkplug.ts';
-import { fetchData, left, logout, me, reachable, textOf } from '../lib/api.ts';
+import { left, logout, me, reachable, textOf } from '../lib/api.ts';
 import { duration } from '../lib/format.ts';
-import { heardAt, Live, link, useLoaded } from '../lib/live.ts';
+import { heardAt, Live, link, useData } from '../lib/live.ts';
 import { hrefOf, place } from '../lib/route.ts';
 import { useStore } from '../lib/store.ts';
 import { language, t } from '../lib/words.ts';
@@ -124,8 +122,8 @@ function Header({ user }: { readonly user: MeJson }) {
 function Console({ user, active }: { readonly user: MeJson; readonly active: boolean }) {
   const at = useStore(place);
   const main = useRef<HTMLElement>(null);
-  const proxy = useLoaded(() => fetchData<readonly UpstreamJson[]>('/proxy/upstreams'), 'proxy');
-  const sparkplug = useLoaded(() => fetchData<SparkplugStatusJson>('/sparkplug'), 'sparkplug');
+  const proxy = useData('GET /proxy/upstreams', {});
+  const sparkplug = useData('GET /sparkplug', {});
   const pages = pagesOf(user, (proxy.value ?? []).length > 0, sparkplug.value?.enabled === true);
   const current = pages.find(({ id }) => id === at.page) ?? pages[0];
   useEffect(() => {

@@ -1,10 +1,8 @@
 // Sparkplug B metrics as a table, and one message decoded. The gateway decodes it, because only the gateway knows the
 // names that a birth gave its aliases.
 import type { MetricRow } from '../../../addons/sparkplug/sparkplug.ts';
-import type { DecodedJson } from '../../../admin/api/sparkplug.ts';
-import { call } from '../lib/api.ts';
 import { date } from '../lib/format.ts';
-import { useLoaded } from '../lib/live.ts';
+import { useData } from '../lib/live.ts';
 import { t } from '../lib/words.ts';
 import { Badge, Failed } from './parts.tsx';
 import { numeric, ScrollTable } from './table.tsx';
@@ -61,11 +59,9 @@ export interface Received {
 }
 
 export function SparkplugMessage({ base64, topic, time = 0 }: Received) {
-  const body = { payload_base64: base64, topic, time };
-  const load = () => call<{ data: DecodedJson }>('POST', '/sparkplug/decode', body);
-  const { value, error } = useLoaded(load, JSON.stringify(body));
+  const { value, error } = useData('POST /sparkplug/decode', { body: { payload_base64: base64, topic, time } });
   if (value === null || error !== null) return <Failed error={error} />;
-  const { message } = value.data;
+  const { message } = value;
   if (message === null) return <p class="note">{t('Not valid {n}.', { n: 'Sparkplug B' })}</p>;
   const metrics = message.metrics.map((metric) => ({ ...metric, timestamp: metric.timestamp ?? message.timestamp }));
   return (

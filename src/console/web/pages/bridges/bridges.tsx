@@ -1,6 +1,7 @@
 // Bridges page: flow diagrams with live rates; add, edit, switch, remove; a rule test bench.
 import { useState } from 'preact/hooks';
-import { call, can, escaped, fetchData } from '../../lib/api.ts';
+import type { InputOf } from '../../../../admin/client.ts';
+import { call, can } from '../../lib/api.ts';
 import { bridgeForm, type Direction, emptyRule, type RuleForm } from '../../lib/bridge-doc.ts';
 import { bindForm, literalOptions } from '../../lib/form.ts';
 import { keeping, kept } from '../../lib/keep.ts';
@@ -37,9 +38,9 @@ function current(bridge: Bridge, live: readonly BridgeActivity[] | null): Bridge
   return live?.find(same) ?? bridge;
 }
 
-/** The REST path of a bridge, with an optional action. */
-function pathOf({ kind, type, name }: Bridge, verb = ''): string {
-  return `/${kind}/bridges/${escaped(name)}${verb}${kind === 'nng' ? `?type=${type ?? ''}` : ''}`;
+/** What a call needs to change a bridge. */
+function inputOf({ type, name }: Bridge): InputOf<'DELETE /nng/bridges/{name}'> {
+  return { name, type: type ?? undefined, keep: kept() };
 }
 
 function edited(bridge: Bridge): Edited {
@@ -73,8 +74,8 @@ function BridgeCard({ bridge, live, onEdit, onRemove, onChanged }: CardProps) {
   const [testing, setTesting] = useState(false);
   const flip = (on: boolean): void => {
     const done = on ? t('Bridge {n} is on.', { n: bridge.name }) : t('Bridge {n} is off.', { n: bridge.name });
-    const target = kept(pathOf(bridge, on ? '/enable' : '/disable'));
-    void attempt(() => call('POST', target), done).then(onChanged);
+    const id = `POST /${bridge.kind}/bridges/{name}/${on ? 'enable' : 'disable'}` as const;
+    void attempt(() => call(id, inputOf(bridge)), done).then(onChanged);
   };
   return (
     <Panel
@@ -155,8 +156,8 @@ function Bench() {
 
 /** Fetches the bridges of one kind, including state that the stream has not reported yet. */
 async function load(kind: Bridge['kind']): Promise<readonly Bridge[]> {
-  const rows = await fetchData<readonly Bridge[]>(`/${kind}/bridges`);
-  const list = rows.map((bridge) => ({ ...bridge, kind, type: kind === 'nng' ? bridge.type : null }));
+  const { data: rows } = await call(`GET /${kind}/bridges`);
+  const list = rows.map((bridge) => ({ ...bridge, kind, type: bridge.type ?? null }));
   adoptBridges(kind, list);
   return list;
 }
@@ -166,7 +167,7 @@ function RemoveBridge({ bridge, onClose, onRemoved }: Removing & { readonly brid
   return (
     <ConfirmRemove
       title={t('Remove bridge {n}?', { n: bridge.name })}
-      path={() => kept(pathOf(bridge))}
+      remove={() => call(`DELETE /${bridge.kind}/bridges/{name}`, inputOf(bridge))}
       onClose={onClose}
       onRemoved={(data) => {
         if (data?.note !== undefined)

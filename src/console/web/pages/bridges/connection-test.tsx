@@ -1,8 +1,8 @@
 // Test connection: step-by-step results of connecting to a bridge's peer. Used in the bridge forms and cards. The form
 // receives the failed steps and shows each at its field.
 import { useEffect, useState } from 'preact/hooks';
+import type { ApiProblem, NngDirection } from '../../../../admin/admin.ts';
 import type { ProbeStepJson } from '../../../../admin/api/probe.ts';
-import type { ProblemJson } from '../../../../admin/http/answer.ts';
 import { call } from '../../lib/api.ts';
 import { date } from '../../lib/format.ts';
 import { answerText, t } from '../../lib/words.ts';
@@ -64,15 +64,15 @@ export function Steps({ steps }: { readonly steps: readonly ProbeStepJson[] }) {
 
 /** The test target: a document or an existing bridge. */
 export interface Tested {
-  readonly type: string;
+  readonly type: NngDirection | 'mqtt';
   readonly name: string;
   /** Builds the current document; null = test the existing bridge. */
-  readonly document: (() => { document: Record<string, unknown> } | { problem: ProblemJson }) | null;
+  readonly document: (() => { document: Record<string, unknown> } | { problem: ApiProblem }) | null;
 }
 
 interface ConnectionTestProps {
   readonly tested: Tested;
-  readonly onProblems?: (problems: readonly ProblemJson[]) => void;
+  readonly onProblems?: (problems: readonly ApiProblem[]) => void;
 }
 
 /** @param onProblems receives the errors, with pointers into the document */
@@ -91,11 +91,11 @@ export function ConnectionTest({ tested, onProblems }: ConnectionTestProps) {
     setError(null);
     const body = {
       type: tested.type,
-      ...(tested.name === '' ? {} : { name: tested.name }),
-      document: made === null ? null : made.document,
-      ...(topic.trim() === '' ? {} : { publish_to: topic.trim() }),
+      name: tested.name || undefined,
+      document: made?.document,
+      publish_to: topic.trim() || undefined,
     };
-    call<{ data: readonly ProbeStepJson[] }>('POST', '/test_connection', body).then(
+    call('POST /test_connection', { body }).then(
       ({ data }) => {
         setSteps(data);
         setBusy(false);

@@ -1,5 +1,4 @@
-// Parts shared by all bridge forms: rule list, other keys, errors and buttons. Used by nng-form.tsx and
-// mqtt-form.tsx.
+// Parts shared by all bridge forms: rule list, other keys, errors and buttons.
 import type { ComponentChildren, ComponentType } from 'preact';
 import { useState } from 'preact/hooks';
 import { call } from '../../lib/api.ts';
@@ -101,8 +100,7 @@ interface FrameProps<T> extends Omit<BridgeFormProps<T>, 'form'> {
   readonly onValues: (values: T) => void;
   readonly document: NonNullable<Tested['document']>;
   readonly byField: ByField;
-  /** The API path of the bridge being edited, below its collection; null for a new bridge. */
-  readonly existing: string | null;
+  readonly isNew: boolean;
   readonly moreHint: string;
   readonly autocomplete?: 'off';
   /** The fields beside the name. */
@@ -111,7 +109,7 @@ interface FrameProps<T> extends Omit<BridgeFormProps<T>, 'form'> {
 }
 
 export function BridgeFrame<T extends Framed>(props: FrameProps<T>) {
-  const { type, values, document, byField, existing, moreHint, autocomplete, onClose, children } = props;
+  const { type, values, document, byField, isNew, moreHint, autocomplete, onClose, children } = props;
   const [problems, setProblems] = useState<Problems>(new Map());
   const { busy, save } = useSave(props, (error) => setProblems(problemsOf(error, byField)));
   const form = bindForm(values, props.onValues, problems);
@@ -119,18 +117,23 @@ export function BridgeFrame<T extends Framed>(props: FrameProps<T>) {
   const onSubmit = (event: Event): void => {
     event.preventDefault();
     const made = document();
-    const path = type === 'mqtt' ? '/mqtt/bridges' : '/nng/bridges';
+    if ('problem' in made) {
+      setProblems(byField([made.problem]));
+      return;
+    }
+    const kind = type === 'mqtt' ? type : 'nng';
+    const change = { keep: kept(), body: made.document };
+    const which = { name: values.name, type: type === 'mqtt' ? undefined : type };
     const n = values.name;
-    if ('problem' in made) setProblems(byField([made.problem]));
-    else if (existing === null) save(call('POST', kept(path), made.document), t('Bridge {n} added.', { n }));
-    else save(call('PUT', kept(`${path}/${existing}`), made.document), t('Bridge {n} changed.', { n }));
+    if (isNew) save(call(`POST /${kind}/bridges`, change), t('Bridge {n} added.', { n }));
+    else save(call(`PUT /${kind}/bridges/{name}`, { ...which, ...change }), t('Bridge {n} changed.', { n }));
   };
   return (
     <form class="bridge-form" onSubmit={onSubmit} noValidate autocomplete={autocomplete}>
       <div class="dialog-body">
         <div class="fields">
           {props.direction}
-          <TextField label={t('Name')} {...field('name')} disabled={existing !== null} mono />
+          <TextField label={t('Name')} {...field('name')} disabled={!isNew} mono />
           <props.connection {...form} />
         </div>
         {children(form)}

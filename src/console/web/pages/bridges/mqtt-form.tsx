@@ -1,7 +1,6 @@
 // The form for a bridge to a remote broker: address, credentials and rules. Errors from the gateway are shown at their
 // field.
 import { useState } from 'preact/hooks';
-import { escaped } from '../../lib/api.ts';
 import { bindForm, type Form, literalOptions } from '../../lib/form.ts';
 import {
   durableId,
@@ -140,7 +139,7 @@ export function RemoteBridgeForm({ form: initial, ...frame }: BridgeFormProps<Re
       onValues={setValues}
       document={() => remoteDocument(values)}
       byField={problemsByField}
-      existing={initial && escaped(initial.name)}
+      isNew={initial === null}
       autocomplete="off"
       moreHint={t('ssl, will, conn_properties, max_send_queue_len, retry_qos_0, hybrid_servers etc.')}
       connection={Connection}

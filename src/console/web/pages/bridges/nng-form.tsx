@@ -2,7 +2,6 @@
 // field.
 import { useState } from 'preact/hooks';
 import type { NngDirection } from '../../../../admin/admin.ts';
-import { escaped } from '../../lib/api.ts';
 import {
   type BridgeForm,
   bridgeDocument,
@@ -168,7 +167,7 @@ export function NngBridgeForm({
       onValues={setValues}
       document={() => bridgeDocument(values)}
       byField={byField}
-      existing={initial && `${escaped(initial.name)}?type=${initial.type}`}
+      isNew={initial === null}
       moreHint={t('send_buffer, overflow, recv_max_size, reconnect_max, clientid, driver, tls etc.')}
       connection={Connection}
       {...frame}

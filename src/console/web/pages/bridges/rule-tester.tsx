@@ -1,9 +1,10 @@
 // Dry run of a bridge rule on one message or frame, shown byte by byte. The gateway evaluates it (POST /nng/test);
 // nothing is sent.
 import { useEffect, useState } from 'preact/hooks';
+import type { ApiProblem } from '../../../../admin/admin.ts';
 import type { NngOutcomeJson } from '../../../../admin/api/nng-bridges.ts';
-import type { ProblemJson } from '../../../../admin/http/answer.ts';
-import { ApiError, call, textOf } from '../../lib/api.ts';
+import { ApiError, type InputOf } from '../../../../admin/client.ts';
+import { call, textOf } from '../../lib/api.ts';
 import { DEFAULT_DELIMITER, type Direction, type RuleForm, ruleDocument } from '../../lib/bridge-doc.ts';
 import { asText, encodeText, fromBase64, fromHex, toBase64 } from '../../lib/bytes.ts';
 import { delayed } from '../../lib/delayed.ts';
@@ -15,7 +16,7 @@ import { Alert, Badge, Check, Choice, TextField } from '../../ui/parts.tsx';
 
 interface Tried {
   readonly outcome: NngOutcomeJson | null;
-  readonly problem: ProblemJson | null;
+  readonly problem: ApiProblem | null;
 }
 
 interface Trial {
@@ -29,7 +30,7 @@ function inputBytes(trial: Trial): Uint8Array | null {
   return trial.form === 'hex' ? fromHex(trial.input) : encodeText(trial.input);
 }
 
-function bodyOf(type: Direction, rule: RuleForm, trial: Trial, bytes: Uint8Array): Record<string, unknown> {
+function bodyOf(type: Direction, rule: RuleForm, trial: Trial, bytes: Uint8Array): InputOf<'POST /nng/test'>['body'] {
   const document = { type, rule: ruleDocument(type, rule) };
   if (type === 'sub') return { ...document, frame_base64: toBase64(bytes) };
   return { ...document, topic: trial.topic, payload_base64: toBase64(bytes), retain: trial.retain };
@@ -48,7 +49,7 @@ function useOutcome(type: Direction, rule: RuleForm, trial: Trial): Tried {
       return;
     }
     return delayed(DELAY_MS, (current) => {
-      call<{ data: NngOutcomeJson }>('POST', '/nng/test', bodyOf(type, rule, trial, bytes)).then(
+      call('POST /nng/test', { body: bodyOf(type, rule, trial, bytes) }).then(
         ({ data }) => current() && setTried({ outcome: data, problem: null }),
         (error: unknown) => {
           const pointer = error instanceof ApiError ? error.pointer : '';

@@ -1,7 +1,7 @@
 // The form for a rule: source, expressions, destination, and a test of the draft. Errors from the gateway are shown at
-// their field. Used by rules.tsx.
+// their field.
 import { useState } from 'preact/hooks';
-import { call, escaped } from '../../lib/api.ts';
+import { call } from '../../lib/api.ts';
 import { bindForm, type Form, type Problems, problemsOf } from '../../lib/form.ts';
 import { kept } from '../../lib/keep.ts';
 import { draftDocument, emptyDraft, type RuleDraft, ruleProblems, type SetRow } from '../../lib/rule-doc.ts';
@@ -144,7 +144,7 @@ export function RuleDialog({
       return;
     }
     const notice = isNew ? t('Rule {n} added.', { n: name }) : t('Rule {n} changed.', { n: name });
-    save(call('PUT', kept(`/rules/${escaped(name)}`), draftDocument(draft)), notice);
+    save(call('PUT /rules/{name}', { name, keep: kept(), body: draftDocument(draft) }), notice);
   };
   return (
     <Dialog title={isNew ? t('Add a rule') : t('Rule {n}', { n: draft.name })} onClose={onClose} wide>

@@ -1,10 +1,10 @@
 // Rules page: each rule's source, condition, output, destination and counters. Add, edit, switch, remove, and test on a
 // sample or on live messages.
 import { useState } from 'preact/hooks';
-import { call, can, escaped, fetchData } from '../../lib/api.ts';
+import { call, can } from '../../lib/api.ts';
 import { count, date } from '../../lib/format.ts';
 import { keeping, kept } from '../../lib/keep.ts';
-import { useLoaded } from '../../lib/live.ts';
+import { useData } from '../../lib/live.ts';
 import { draftDocument, draftOf, type RuleDraft } from '../../lib/rule-doc.ts';
 import { useStore } from '../../lib/store.ts';
 import type { RuleRow } from '../../lib/types.ts';
@@ -82,7 +82,7 @@ function RuleCard({
   const flip = (on: boolean): void => {
     const done = on ? t('Rule {n} is on.', { n: name }) : t('Rule {n} is off.', { n: name });
     const document = { ...draftDocument(draftOf(rule)), enable: on };
-    void attempt(() => call('PUT', kept(`/rules/${escaped(name)}`), document), done).then(onChanged);
+    void attempt(() => call('PUT /rules/{name}', { name, keep: kept(), body: document }), done).then(onChanged);
   };
   return (
     <Panel
@@ -125,7 +125,7 @@ interface Edited {
 }
 
 export function RulesPage() {
-  const list = useLoaded(() => fetchData<readonly RuleRow[]>('/rules'), 'rules', EVERY_MS);
+  const list = useData('GET /rules', {}, EVERY_MS);
   const [editing, setEditing] = useState<Edited | null>(null);
   const [removing, setRemoving] = useState<RuleRow | null>(null);
   const keep = useStore(keeping);
@@ -164,7 +164,7 @@ export function RulesPage() {
       {removing !== null && (
         <ConfirmRemove
           title={t('Remove rule {n}?', { n: removing.name })}
-          path={() => kept(`/rules/${escaped(removing.name)}`)}
+          remove={() => call('DELETE /rules/{name}', { name: removing.name, keep: kept() })}
           onClose={() => setRemoving(null)}
           onRemoved={() => {
             tell(t('Rule {n} removed.', { n: removing.name }));

@@ -2,7 +2,8 @@
 // (POST /rules/test); nothing is published.
 import { useEffect, useState } from 'preact/hooks';
 import type { LiveOutcomeJson, RuleOutcomeJson } from '../../../../admin/api/rules.ts';
-import { ApiError, call, textOf } from '../../lib/api.ts';
+import type { Qos } from '../../../../mqtt/packet.ts';
+import { call, textOf } from '../../lib/api.ts';
 import { asText, encodeText, fromBase64, toBase64 } from '../../lib/bytes.ts';
 import { delayed } from '../../lib/delayed.ts';
 import { literalOptions } from '../../lib/form.ts';
@@ -37,20 +38,16 @@ function useOutcome(rule: Subject, sample: Sample): Tried {
       rule,
       topic: sample.topic,
       payload_base64: toBase64(encodeText(sample.payload)),
-      qos: Number(sample.qos),
+      qos: Number(sample.qos) as Qos,
     };
     return delayed(DELAY_MS, (current) => {
-      call<{ data: RuleOutcomeJson }>('POST', '/rules/test', body).then(
-        ({ data }) => current() && setTried({ outcome: data, problem: null }),
-        (error: unknown) => current() && setTried({ outcome: null, problem: problemOf(error) }),
+      call('POST /rules/test', { body }).then(
+        ({ data }) => current() && 'outcome' in data && setTried({ outcome: data, problem: null }),
+        (error: unknown) => current() && setTried({ outcome: null, problem: textOf(error) }),
       );
     });
   }, [key]);
   return tried;
-}
-
-function problemOf(error: unknown): string {
-  return error instanceof ApiError ? error.message : textOf(error);
 }
 
 function shown(base64: string | undefined): string {
@@ -93,9 +90,9 @@ function Live({ rule }: { readonly rule: Subject }) {
   });
   const watch = (): void => {
     setState({ busy: true, seen: null, problem: null });
-    call<{ data: readonly LiveOutcomeJson[] }>('POST', '/rules/test', { rule, live: LIVE }).then(
-      ({ data }) => setState({ busy: false, seen: data, problem: null }),
-      (error: unknown) => setState({ busy: false, seen: null, problem: problemOf(error) }),
+    call('POST /rules/test', { body: { rule, live: LIVE } }).then(
+      ({ data }) => setState({ busy: false, seen: 'outcome' in data ? [] : data, problem: null }),
+      (error: unknown) => setState({ busy: false, seen: null, problem: textOf(error) }),
     );
   };
   return (

@@ -2,9 +2,8 @@
 // are none.
 
 import type { CertificateJson } from '../../../../admin/api/inspect.ts';
-import { fetchData } from '../../lib/api.ts';
 import { date } from '../../lib/format.ts';
-import { useLoaded } from '../../lib/live.ts';
+import { useData } from '../../lib/live.ts';
 import { answerText, t } from '../../lib/words.ts';
 import { Badge } from '../../ui/parts.tsx';
 
@@ -31,7 +30,7 @@ function Alarm({ certificate, nowMs }: { readonly certificate: CertificateJson; 
 }
 
 export function Certificates() {
-  const list = useLoaded(() => fetchData<readonly CertificateJson[]>('/certificates'), 'certificates', LOOK_MS);
+  const list = useData('GET /certificates', {}, LOOK_MS);
   const nowMs = Date.now();
   const bad = (list.value ?? []).filter(
     ({ error, valid_to: end }) => error !== undefined || (end !== undefined && end - nowMs < SOON_MS),

@@ -1,10 +1,10 @@
-// Dialogs for adding or editing an MQTT user, group or role. Used by mqtt-users.tsx. Errors from the gateway are shown
-// below the fields.
+// Dialogs for adding or editing an MQTT user, group or role. Errors from the gateway are shown below the fields.
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { AclJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../../admin/api/accounts.ts';
+import { ApiError, type InputOf } from '../../../../admin/client.ts';
 import { ACL_TYPES, namesOf, usesOf } from '../../lib/accounts.ts';
-import { ApiError, call, escaped } from '../../lib/api.ts';
+import { call } from '../../lib/api.ts';
 import { bindForm } from '../../lib/form.ts';
 import { t } from '../../lib/words.ts';
 import { type Closing, SaveFooter, SecretField, useSave } from '../../ui/form.tsx';
@@ -62,7 +62,7 @@ export function MqttUserDialog({ user, ...closing }: Closing & { readonly user: 
   const [groups, setGroups] = useState(namesOf(user?.groups).join('\n'));
   const [enabled, setEnabled] = useState(user?.disabled !== true);
   const send = (name: string): Promise<unknown> =>
-    put(`/mqtt/users/${escaped(name)}`, user === null, {
+    put('users', name, user === null, {
       ...(password === '' ? {} : { password }),
       ...(clientId === (user?.clientid ?? '') ? {} : { clientid: clientId.trim() }),
       roles: usesOf(roles, 'rolename', user?.roles),
@@ -100,7 +100,7 @@ export function MqttGroupDialog({ group, ...closing }: Closing & { readonly grou
   const [roles, setRoles] = useState(namesOf(group?.roles).join('\n'));
   const [members, setMembers] = useState(namesOf(group?.clients).join('\n'));
   const send = (name: string): Promise<unknown> =>
-    put(`/mqtt/groups/${escaped(name)}`, group === null, {
+    put('groups', name, group === null, {
       roles: usesOf(roles, 'rolename', group?.roles),
       clients: usesOf(members, 'username', group?.clients),
     });
@@ -188,7 +188,7 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
     (role?.acls ?? [EMPTY_ACL]).map((acl) => ({ ...acl, priority: String(acl.priority ?? '') })),
   );
   const send = (name: string): Promise<unknown> =>
-    put(`/mqtt/roles/${escaped(name)}`, role === null, {
+    put('roles', name, role === null, {
       acls: acls.map(({ priority, topic, ...acl }) => ({
         ...acl,
         topic: topic.trim(),
@@ -220,17 +220,19 @@ export function MqttRoleDialog({ role, ...closing }: Closing & { readonly role: 
 }
 
 /** PUT also overwrites, so a new entry is looked up first: the list on the page may be filtered or cut short. */
-async function put(path: string, isNew: boolean, body: object): Promise<void> {
-  if (isNew && (await exists(path))) throw new Error(t('This name is taken.'));
-  await call('PUT', path, body);
+async function put<Kind extends 'users' | 'groups' | 'roles'>(
+  kind: Kind,
+  name: string,
+  isNew: boolean,
+  body: InputOf<`PUT /mqtt/${Kind}/{name}`>['body'],
+): Promise<void> {
+  const path = `/mqtt/${kind as 'users'}/{name}` as const;
+  const found = isNew ? await call(`GET ${path}`, { name }).catch(unlessMissing) : null;
+  if (found !== null) throw new Error(t('This name is taken.'));
+  await call(`PUT ${path}`, { name, body: body as object });
 }
 
-async function exists(path: string): Promise<boolean> {
-  try {
-    await call('GET', path);
-    return true;
-  } catch (error) {
-    if (error instanceof ApiError && error.status === 404) return false;
-    throw error;
-  }
+function unlessMissing(error: unknown): null {
+  if (error instanceof ApiError && error.id === 'account') return null;
+  throw error;
 }

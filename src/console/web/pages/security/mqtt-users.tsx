@@ -1,20 +1,14 @@
 // MQTT users page: users, groups, roles and default access. Admins only. Requires auth.dynamic_security, and offers
 // to switch that on.
 import { useState } from 'preact/hooks';
-import type {
-  AssignmentJson,
-  DefaultAccessJson,
-  MqttGroupJson,
-  MqttRoleJson,
-  MqttUserJson,
-} from '../../../../admin/api/accounts.ts';
+import type { AssignmentJson, MqttGroupJson, MqttRoleJson, MqttUserJson } from '../../../../admin/api/accounts.ts';
+import { ApiError } from '../../../../admin/client.ts';
 import { namesOf } from '../../lib/accounts.ts';
-import { ApiError, call, escaped, fetchData, query } from '../../lib/api.ts';
-import { useLoaded } from '../../lib/live.ts';
+import { call } from '../../lib/api.ts';
+import { useData, useLoaded } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { SwitchOn } from '../../ui/changes.tsx';
-import type { Closing, Removing } from '../../ui/form.tsx';
-import { ConfirmRemove } from '../../ui/form.tsx';
+import { type Closing, ConfirmRemove, type Removing } from '../../ui/form.tsx';
 import { Badge, Button, Choice, Empty, Failed, IconButton, Panel, SearchBox, Switch } from '../../ui/parts.tsx';
 import { ScrollTable } from '../../ui/table.tsx';
 import { attempt } from '../../ui/toast.tsx';
@@ -23,8 +17,6 @@ import { aclWords, MqttGroupDialog, MqttRoleDialog, MqttUserDialog } from './mqt
 type Kind = 'users' | 'groups' | 'roles';
 type Row = MqttUserJson | MqttGroupJson | MqttRoleJson;
 
-/** The error code of a gateway without auth.dynamic_security. */
-const NOT_CONFIGURED = 210;
 const DRAWN = 200;
 
 function nameOf(row: Row): string {
@@ -40,7 +32,9 @@ function Names({ list }: { readonly list: readonly AssignmentJson[] | undefined 
 function UserCells({ user, onChanged }: { readonly user: MqttUserJson; readonly onChanged: () => void }) {
   const flip = (on: boolean): void => {
     const done = on ? t('{n} may log in.', { n: user.username }) : t('{n} may not log in.', { n: user.username });
-    void attempt(() => call('PUT', `/mqtt/users/${escaped(user.username)}`, { disabled: !on }), done).then(onChanged);
+    void attempt(() => call('PUT /mqtt/users/{name}', { name: user.username, body: { disabled: !on } }), done).then(
+      onChanged,
+    );
   };
   return (
     <>
@@ -125,7 +119,7 @@ function AccountTable({
 
 /** Default access, used when no role matches. */
 function DefaultAccess() {
-  const loaded = useLoaded(() => fetchData<DefaultAccessJson>('/mqtt/default_access'), 'defaults');
+  const loaded = useData('GET /mqtt/default_access', {});
   const flags = Object.entries(loaded.value ?? {}).filter(([, value]) => typeof value === 'boolean');
   const words: Readonly<Record<string, string>> = {
     publishClientSend: t('publish'),
@@ -134,7 +128,7 @@ function DefaultAccess() {
     unsubscribe: t('unsubscribe'),
   };
   const flip = (name: string, on: boolean): void => {
-    void attempt(() => call('PUT', '/mqtt/default_access', { [name]: on }), t('Saved.')).then(loaded.reload);
+    void attempt(() => call('PUT /mqtt/default_access', { body: { [name]: on } }), t('Saved.')).then(loaded.reload);
   };
   return (
     <Panel title={t('When no role matches')}>
@@ -155,7 +149,7 @@ function RemoveDialog({ kind, row, onClose, onRemoved }: Removing & { readonly k
   return (
     <ConfirmRemove
       title={t('Remove {n}?', { n: nameOf(row) })}
-      path={() => `/mqtt/${kind}/${escaped(nameOf(row))}`}
+      remove={() => call(`DELETE /mqtt/${kind}/{name}`, { name: nameOf(row) })}
       onClose={onClose}
       onRemoved={onRemoved}
     >
@@ -186,14 +180,13 @@ export function MqttUsersPage() {
   const [kind, setKind] = useState<Kind>('users');
   const [search, setSearch] = useState('');
   const list = useLoaded(
-    () => fetchData<readonly Row[]>(`/mqtt/${kind}${query({ search, limit: DRAWN })}`).then((rows) => ({ kind, rows })),
+    () => call(`GET /mqtt/${kind}`, { search, limit: DRAWN }).then(({ data: rows }) => ({ kind, rows })),
     `${kind}/${search}`,
     10_000,
   );
   const [editing, setEditing] = useState<{ row: Row | null } | null>(null);
   const [removing, setRemoving] = useState<Row | null>(null);
-  if (list.error instanceof ApiError && list.error.code === NOT_CONFIGURED)
-    return <NotConfigured onDone={list.reload} />;
+  if (list.error instanceof ApiError && list.error.id === 'accounts') return <NotConfigured onDone={list.reload} />;
   // Do not render stale rows of the previously selected kind.
   const rows = list.value?.kind === kind ? list.value.rows : [];
   const closing = { onClose: () => setEditing(null), onSaved: list.reload };

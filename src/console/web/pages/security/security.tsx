@@ -1,12 +1,12 @@
 // Security page: authentication and authorization per listener, permission check, audit log.
 import { useState } from 'preact/hooks';
-import type { AuditEntry } from '../../../../admin/access/audit.ts';
 import type { ExplainedJson } from '../../../../admin/api/inspect.ts';
 import type { ListenerJson } from '../../../../admin/api/security.ts';
-import { fetchData, query, textOf } from '../../lib/api.ts';
+import type { InputOf } from '../../../../admin/client.ts';
+import { call, textOf } from '../../lib/api.ts';
 import { useForm } from '../../lib/form.ts';
 import { date } from '../../lib/format.ts';
-import { useLoaded } from '../../lib/live.ts';
+import { type Fetched, useData } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { Alert, Badge, Button, Empty, Failed, Panel, SearchBox, SelectField, TextField } from '../../ui/parts.tsx';
 import { ScrollTable } from '../../ui/table.tsx';
@@ -26,7 +26,14 @@ function JudgedAs({ verdict }: { readonly verdict: ExplainedJson }) {
   );
 }
 
-const EMPTY_QUESTION = { clientid: '', username: '', topic: '', action: 'publish', address: '', listener: '' };
+const EMPTY_QUESTION: Required<InputOf<'GET /access/explain'>> = {
+  clientid: '',
+  username: '',
+  topic: '',
+  action: 'publish',
+  address: '',
+  listener: '',
+};
 
 function Explain() {
   const { values, field } = useForm(EMPTY_QUESTION);
@@ -34,8 +41,8 @@ function Explain() {
   const [problem, setProblem] = useState<string | null>(null);
   const submit = (event: Event): void => {
     event.preventDefault();
-    fetchData<ExplainedJson>(`/access/explain${query(values)}`).then(
-      (found) => {
+    call('GET /access/explain', values).then(
+      ({ data: found }) => {
         setVerdict(found);
         setProblem(null);
       },
@@ -198,7 +205,7 @@ function Rules({ auth }: { readonly auth: AuthConfig }) {
 }
 
 function Audit() {
-  const list = useLoaded(() => fetchData<readonly AuditEntry[]>('/audit'), 'audit', 5000);
+  const list = useData('GET /audit', {}, 5000);
   const rows = list.value ?? [];
   return (
     <Panel title={t('Changes made in the console and through the API')}>
@@ -232,8 +239,8 @@ function Audit() {
 }
 
 export function SecurityPage() {
-  const access = useLoaded(() => fetchData<readonly ListenerJson[]>('/access'), 'access', 10_000);
-  const config = useLoaded(() => fetchData<{ auth?: AuthConfig }>('/config'), 'config');
+  const access = useData('GET /access', {}, 10_000);
+  const config: Fetched<{ auth?: AuthConfig }> = useData('GET /config', {});
   const rows = access.value ?? [];
   return (
     <>

@@ -1,10 +1,11 @@
 // Security page: listing, adding, editing and removing console and API users. Admins only.
 import { useState } from 'preact/hooks';
 import type { Role } from '../../../../admin/admin.ts';
-import type { WebUserJson, WebUsersJson } from '../../../../admin/api/users.ts';
-import { ApiError, call, escaped, me, textOf } from '../../lib/api.ts';
+import type { WebUserJson } from '../../../../admin/api/users.ts';
+import { ApiError, type InputOf, type ReplyOf } from '../../../../admin/client.ts';
+import { call, me, textOf } from '../../lib/api.ts';
 import { kept } from '../../lib/keep.ts';
-import { useLoaded } from '../../lib/live.ts';
+import { useReply } from '../../lib/live.ts';
 import { t } from '../../lib/words.ts';
 import { type Closing, ConfirmRemove, SaveFooter, SecretField, useSave } from '../../ui/form.tsx';
 import { KeepCheck } from '../../ui/keep-check.tsx';
@@ -33,10 +34,10 @@ function roles(): readonly (readonly [Role, string])[] {
 }
 
 /** PUT also overwrites, so the name of a new user is looked up first. */
-async function putUser(name: string, isNew: boolean, body: object): Promise<void> {
-  if (isNew && (await call<WebUsersJson>('GET', '/users')).data.some(({ username }) => username === name))
+async function putUser(name: string, isNew: boolean, body: InputOf<'PUT /users/{name}'>['body']): Promise<void> {
+  if (isNew && (await call('GET /users')).data.some(({ username }) => username === name))
     throw new Error(t('This name is taken.'));
-  await call('PUT', kept(`/users/${escaped(name)}`), body);
+  await call('PUT /users/{name}', { name, keep: kept(), body });
 }
 
 /** @param user null for a new one */
@@ -80,7 +81,7 @@ function UserDialog({ user, onClose, onSaved }: Closing & { readonly user: WebUs
 }
 
 /** Explains how access works when there are no users or they do not apply. */
-function Note({ users }: { readonly users: WebUsersJson }) {
+function Note({ users }: { readonly users: ReplyOf<'GET /users'> }) {
   if (users.auth_type === 'jwt')
     return (
       <p class="note">
@@ -124,7 +125,7 @@ function UserRow({ user, onEdit, onRemove }: RowProps) {
 }
 
 export function WebUsers() {
-  const list = useLoaded(() => call<WebUsersJson>('GET', '/users'), 'webusers', 10_000);
+  const list = useReply('GET /users', {}, 10_000);
   const [editing, setEditing] = useState<{ user: WebUserJson | null } | null>(null);
   const [removing, setRemoving] = useState<WebUserJson | null>(null);
   const users = list.value;
@@ -159,7 +160,7 @@ export function WebUsers() {
       {removing !== null && (
         <ConfirmRemove
           title={t('Remove user {n}?', { n: removing.username })}
-          path={() => kept(`/users/${escaped(removing.username)}`)}
+          remove={() => call('DELETE /users/{name}', { name: removing.username, keep: kept() })}
           onClose={() => setRemoving(null)}
           onRemoved={list.reload}
         >

@@ -1,11 +1,8 @@
 // Details of one topic: traffic, retained value and subscribers. For a topic filter, only its subscribers.
 import { useEffect, useRef, useState } from 'preact/hooks';
-import type { SubscriptionJson } from '../../../../admin/api/clients.ts';
-import type { PageJson } from '../../../../admin/api/paging.ts';
-import type { RetainedJson } from '../../../../admin/api/retained.ts';
-import { call, can, escaped, fetchData, query } from '../../lib/api.ts';
+import { call, can } from '../../lib/api.ts';
 import { bytes, count, date } from '../../lib/format.ts';
-import { useLoaded } from '../../lib/live.ts';
+import { useData, useReply } from '../../lib/live.ts';
 import { SampleSeries } from '../../lib/rates.ts';
 import { hrefOf } from '../../lib/route.ts';
 import type { TopicNode } from '../../lib/topic-tree.ts';
@@ -87,7 +84,7 @@ function TrafficFacts({ node, time }: { readonly node: TopicNode; readonly time:
 
 function Value({ topic, onCleared }: { readonly topic: string; readonly onCleared: () => void }) {
   const [asking, setAsking] = useState(false);
-  const loaded = useLoaded(() => fetchData<RetainedJson>(`/retained/${escaped(topic)}`), topic, VALUE_MS);
+  const loaded = useData('GET /retained/{topic}', { topic }, VALUE_MS);
   const message = loaded.value;
   if (message === null) return loaded.error === null ? null : <Empty>{t('No retained message.')}</Empty>;
   return (
@@ -116,7 +113,7 @@ function Value({ topic, onCleared }: { readonly topic: string; readonly onCleare
           action={t('Clear')}
           onClose={() => setAsking(false)}
           onYes={async () => {
-            await call('DELETE', `/retained/${escaped(topic)}`);
+            await call('DELETE /retained/{topic}', { topic });
             onCleared();
             loaded.reload();
           }}
@@ -132,10 +129,9 @@ function Value({ topic, onCleared }: { readonly topic: string; readonly onCleare
 
 /** Subscribers matching a topic, including shared and wildcard ones; for a filter, its exact subscribers. */
 function Subscribers({ topic, wild }: { readonly topic: string; readonly wild: boolean }) {
-  const asked = wild ? { topic, limit: SHOWN } : { matches: topic, limit: SHOWN };
-  const loaded = useLoaded(
-    () => call<PageJson<SubscriptionJson>>('GET', `/subscriptions${query(asked)}`),
-    topic,
+  const loaded = useReply(
+    'GET /subscriptions',
+    { ...(wild ? { topic } : { matches: topic }), limit: SHOWN },
     SUBSCRIBERS_MS,
   );
   if (loaded.value === null) return <Failed error={loaded.error} />;

@@ -1,8 +1,8 @@
 // A topic's recorded messages, and a chart of one numeric field. Part of detail.tsx; renders nothing if the topic
 // has no recording.
 import { useState } from 'preact/hooks';
-import type { RecordedMessageJson, RecordedTopicJson } from '../../../../admin/api/recordings.ts';
-import { call, fetchData, query } from '../../lib/api.ts';
+import type { RecordedMessageJson } from '../../../../admin/api/recordings.ts';
+import { call } from '../../lib/api.ts';
 import { literalOptions } from '../../lib/form.ts';
 import { leavesOf } from '../../lib/json-leaves.ts';
 import { useLoaded } from '../../lib/live.ts';
@@ -15,16 +15,10 @@ type Since = (typeof SINCE)[number];
 
 /** The newest recorded message; null where there is none, or no recording. */
 async function newestOf(topic: string): Promise<RecordedMessageJson | null> {
-  const { data: topics } = await call<{ data: readonly RecordedTopicJson[] }>(
-    'GET',
-    `/recording/topics${query({ topic })}`,
-  );
+  const { data: topics } = await call('GET /recording/topics', { topic });
   const newest = topics[0]?.newest;
   if (newest === undefined) return null;
-  const found = await fetchData<readonly RecordedMessageJson[]>(
-    `/recording/messages${query({ topic, from: newest, limit: 1 })}`,
-  );
-  return found[0] ?? null;
+  return (await call('GET /recording/messages', { topic, from: String(newest), limit: 1 })).data[0] ?? null;
 }
 
 /** Paths of the numbers in a payload. */

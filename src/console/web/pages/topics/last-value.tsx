@@ -2,7 +2,7 @@
 // the message cached by the gateway, then follows live ones.
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { LastMessageJson } from '../../../../admin/api/topics.ts';
-import { escaped, fetchData } from '../../lib/api.ts';
+import { call, urlOf } from '../../lib/api.ts';
 import { asText, fromBase64 } from '../../lib/bytes.ts';
 import { bytes, count, date } from '../../lib/format.ts';
 import { type Leaf, leavesOf } from '../../lib/json-leaves.ts';
@@ -38,11 +38,11 @@ function useTopic(topic: string, held: boolean): { readonly last: Last | null; r
       if (!held) return;
       const before = newest;
       // It may have been evicted since: the page then waits for the next message.
-      const kept = await fetchData<Last>(`/values/${escaped(topic)}`).catch(() => null);
+      const kept = (await call('GET /values/{topic}', { topic }).catch(() => null))?.data ?? null;
       if (kept !== null && newest === before && kept.time !== seen.current.at(-1)?.time) take(kept);
     };
     const handlers = { message: take, skipped: catchUp };
-    const stream = new Stream(`/api/v4/mqtt/messages?topic=${encodeURIComponent(topic)}`, handlers, (link) => {
+    const stream = new Stream(urlOf('GET /mqtt/messages', { topic }), handlers, (link) => {
       if (link === 'open') void catchUp();
     }).start();
     const timer = setInterval(() => newest !== null && setLast(newest), DRAW_MS);

@@ -1,10 +1,10 @@
 // Topics page: traffic, retained messages and subscriptions in one tree, with branch rates.
 import { useEffect, useMemo, useState } from 'preact/hooks';
 import type { SubscriptionJson } from '../../../../admin/api/clients.ts';
-import type { PageJson } from '../../../../admin/api/paging.ts';
 import type { RetainedJson } from '../../../../admin/api/retained.ts';
 import type { TopicMetaJson } from '../../../../admin/api/topics.ts';
-import { ApiError, call, can, query } from '../../lib/api.ts';
+import { ApiError } from '../../../../admin/client.ts';
+import { call, can } from '../../lib/api.ts';
 import { bytes, count } from '../../lib/format.ts';
 import { useLoaded } from '../../lib/live.ts';
 import {
@@ -40,9 +40,9 @@ interface Everything {
 async function load(search: string, system: boolean): Promise<Everything> {
   const narrowed = { search, limit: LOADED };
   const lists = await Promise.all([
-    call<PageJson<RetainedJson>>('GET', `/retained${query(narrowed)}`),
-    system ? call<PageJson<RetainedJson>>('GET', `/retained${query({ ...narrowed, filter: '$SYS/#' })}`) : null,
-    call<PageJson<SubscriptionJson>>('GET', `/subscriptions${query(narrowed)}`),
+    call('GET /retained', narrowed),
+    system ? call('GET /retained', { ...narrowed, filter: '$SYS/#' }) : null,
+    call('GET /subscriptions', narrowed),
   ]);
   const [plain, sys, subscriptions] = lists;
   return {
@@ -61,13 +61,10 @@ interface Published {
 
 /** The busiest topics; null if the broker engine has no per-topic counts. */
 async function loadTraffic(search: string, system: boolean): Promise<Published | null> {
-  const asked = { search, sort: '-messages_rate', limit: LOADED };
-  const path = can('operator') ? '/values' : '/topics';
+  const asked = { search, sort: '-messages_rate', limit: LOADED } as const;
+  const id = can('operator') ? 'GET /values' : 'GET /topics';
   try {
-    const [plain, sys] = await Promise.all([
-      call<PageJson<Topic, TopicMetaJson>>('GET', `${path}${query(asked)}`),
-      system ? call<{ data: Topic[] }>('GET', `${path}${query({ ...asked, filter: '$SYS/#' })}`) : null,
-    ]);
+    const [plain, sys] = await Promise.all([call(id, asked), system ? call(id, { ...asked, filter: '$SYS/#' }) : null]);
     return { topics: [...plain.data, ...(sys?.data ?? [])], meta: plain.meta, time: Date.now() };
   } catch (error) {
     if (error instanceof ApiError && error.status === 503) return null;

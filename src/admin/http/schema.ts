@@ -1,0 +1,155 @@
+// The valibot schemas that operations are declared with, and the check of a request against them. A message in a
+// schema is a requirement that completes "<name> must be", or it begins with "is" and follows the value. Metadata are
+// keywords of JSON Schema, for the description.
+
+import * as v from 'valibot';
+import { strictBase64 } from '../../base/base64.ts';
+import { isShared, isTopicFilter, isTopicName } from '../../mqtt/topic.ts';
+import type { Json, JsonObject } from '../admin.ts';
+import { type Answer, fail, isObject } from './answer.ts';
+
+export type Schema<Input = unknown, Output = Input> = v.GenericSchema<Input, Output>;
+export type TypeOf<S extends Schema> = v.InferOutput<S>;
+/** The checked values of named schemas, such as the parameters of a query. */
+export type ValuesOf<Entries extends v.ObjectEntries> = TypeOf<v.ObjectSchema<Entries, undefined>>;
+
+/** Adds keywords such as `description` or `example`. */
+export function annotated<S extends Schema>(schema: S, keywords: JsonObject) {
+  return v.pipe(schema, v.metadata(keywords));
+}
+
+export const TEXT = v.string();
+export const NUMBER = v.number();
+export const INT = v.pipe(NUMBER, v.integer('a whole number'));
+export const FLAG = v.boolean();
+export const SCALAR = v.union([TEXT, NUMBER, FLAG], 'a single value');
+export const MILLISECONDS = annotated(INT, { description: 'milliseconds since the epoch' });
+export const ANY = v.custom<Json>(() => true);
+/** Passed on as it is: v.record() and v.looseObject() accept lists, and drop members such as "constructor". */
+export const ANY_OBJECT = annotated(v.custom<JsonObject>(isObject, 'an object'), {
+  type: 'object',
+  additionalProperties: true,
+});
+
+export const FILLED = v.pipe(TEXT, v.nonEmpty('filled in'));
+export const QOS = v.picklist([0, 1, 2]);
+export const TOPIC_NAME = v.pipe(TEXT, v.check(isTopicName, 'is not a topic name'));
+export const TOPIC_FILTER = v.pipe(
+  TEXT,
+  v.check((filter) => isTopicFilter(filter) && !isShared(filter), 'is not a topic filter'),
+);
+export const BASE64 = v.pipe(TEXT, v.transform(strictBase64), v.instance(Buffer, 'base64'));
+
+/** An integer within bounds, both inclusive. */
+export function whole(least: number, most: number) {
+  const range = `a number from ${least} to ${most}`;
+  return v.pipe(v.number(range), v.integer(range), v.minValue(least, range), v.maxValue(most, range));
+}
+
+/** A text of items separated by commas. */
+export function commaList<Item extends Schema>(item: Item, most: number) {
+  return v.pipe(
+    TEXT,
+    v.transform((text): unknown => text.split(',', most + 1)),
+    v.array(item),
+    v.maxLength(most, `at most ${most} names with commas`),
+  );
+}
+
+/** An optional query parameter. */
+export function parameter<S extends Schema>(description: string, schema: S): v.OptionalSchema<S, undefined>;
+export function parameter<S extends Schema>(
+  description: string,
+  schema: S,
+  fallback: v.InferInput<S>,
+): v.OptionalSchema<S, () => v.InferInput<S> & {}>;
+export function parameter(description: string, schema: Schema, fallback?: unknown): Schema {
+  return v.optional(annotated(schema, { description }), fallback);
+}
+
+/** Gives a schema a name, unique in the API, under which the description lists it once. */
+export function component<S extends Schema>(name: string, schema: S) {
+  return v.pipe(schema, v.title(name));
+}
+
+/** The former name of the member `name` (base/snake-keys.ts). */
+export function formerly<S extends Schema>(name: string, schema: S) {
+  return annotated(schema, { deprecated: true, description: `deprecated: use ${name}` });
+}
+
+export function arrayOf<S extends Schema>(item: S) {
+  return v.pipe(v.array(item), v.readonly());
+}
+
+/** A map from names to values of one schema, in a response. */
+export function mapOf<S extends Schema>(value: S) {
+  return v.record(TEXT, value);
+}
+
+/** An object in a response that has more members than those listed. */
+export function open<Entries extends v.ObjectEntries>(entries: Entries) {
+  return annotated(v.object(entries), { additionalProperties: true });
+}
+
+/** An object in a request: unlike valibot's own, it refuses a list. */
+export function given<S extends Schema>(object: S): Schema<v.InferInput<S>, TypeOf<S>> {
+  return v.pipe(v.custom<unknown>(isObject, 'an object'), object);
+}
+
+/** An object that another stage validates, as it does a file; `schema` describes it. */
+export function checkedElsewhere(schema: Schema | readonly string[]): Schema<object, JsonObject> {
+  const refs = 'kind' in schema ? [] : schema.map((name) => ({ $ref: `#/components/schemas/${name}` }));
+  const described = 'kind' in schema ? { schema } : refs.length === 1 ? refs[0] : { oneOf: refs };
+  return v.pipe(v.custom<JsonObject>(isObject, 'an object'), v.metadata(described));
+}
+
+const TYPE_WORDS: Readonly<Record<string, string>> = {
+  string: 'text',
+  number: 'a number',
+  boolean: 'true or false',
+  array: 'a list',
+};
+
+function requirementOf({ type, expected }: v.BaseIssue<unknown>): string {
+  if (type !== 'picklist') return TYPE_WORDS[type] ?? 'an object';
+  return `one of ${String(expected).replaceAll(/["()]/g, '').replaceAll(' | ', ', ')}`;
+}
+
+/** A JSON pointer (RFC 6901). */
+export function pointerTo(...keys: readonly unknown[]): string {
+  return keys.map((key) => `/${String(key).replaceAll('~', '~0').replaceAll('/', '~1')}`).join('');
+}
+
+/** The first thing that is wrong with a value. */
+export interface RequestFlaw {
+  readonly id: 'missing' | 'value';
+  readonly detail: string;
+  readonly pointer: string;
+}
+
+/**
+ * The checked value, with its defaults.
+ * @param at the keys that lead to `input` within the body
+ */
+export function check<S extends Schema>(
+  schema: S,
+  input: unknown,
+  ...at: string[]
+): { value: TypeOf<S> } | RequestFlaw {
+  const result = v.safeParse(schema, input, { abortEarly: true, message: requirementOf });
+  if (result.success) return { value: result.output };
+  const [{ kind, path = [], message, expected, received }] = result.issues;
+  const keys = [...at, ...path.map(({ key }) => key)];
+  const name = keys.findLast((key) => typeof key === 'string') ?? 'the body';
+  const pointer = pointerTo(...keys);
+  if (message.startsWith('is ')) return { id: 'value', detail: `${received} ${message}`, pointer };
+  if (path.at(-1)?.origin !== 'key' || kind !== 'schema')
+    return { id: 'value', detail: `${name} must be ${message}`, pointer };
+  return expected === 'never'
+    ? { id: 'value', detail: `unknown key ${name}`, pointer }
+    : { id: 'missing', detail: name, pointer };
+}
+
+export function refusal({ id, detail, pointer }: RequestFlaw): Answer {
+  return fail(id, detail, pointer);
+}
