@@ -6,6 +6,7 @@ import { backoffMs } from '../base/backoff.ts';
 import { boundedKey, brief } from '../base/brief.ts';
 import type { Clock } from '../base/clock.ts';
 import { type Log, limitLog } from '../base/log.ts';
+import { remember } from '../base/lru.ts';
 import { ownerOf } from '../base/networks.ts';
 import type { AuthConfig } from '../config/config.ts';
 import { addressTest } from './address.ts';
@@ -92,7 +93,7 @@ export class FailureLimits {
     if (username === null) return;
     this.pairs.delete(pairKey(address, username));
     if (this.options === null) return;
-    if (networkOf(address) !== null) this.remember(this.proven, pairKey(address, username), true);
+    if (networkOf(address) !== null) remember(this.proven, pairKey(address, username), true, REMEMBERED);
     if (this.options.perUser === 0) return;
     const key = boundedKey(username);
     const user = this.users.get(key);
@@ -100,7 +101,7 @@ export class FailureLimits {
     known.push(address);
     const fresh = user ?? newRecord(this.clock.mono());
     // A successful login does not reset the failures that others caused for this user.
-    this.remember(this.users, key, { ...fresh, known });
+    remember(this.users, key, { ...fresh, known }, REMEMBERED);
   }
 
   /** @param place an address or a network */
@@ -145,17 +146,7 @@ export class FailureLimits {
       record.since = record.lockedUntil;
       this.log('warn', 'AUTH-LOCKED', { ...fields, lockMs });
     }
-    this.remember(records, key, record);
-  }
-
-  /** Maps keep insertion order, so the first entry is the least recently used. */
-  private remember<T>(records: Map<string, T>, key: string, record: T): void {
-    records.delete(key);
-    records.set(key, record);
-    if (records.size > REMEMBERED) {
-      const oldest = records.keys().next();
-      if (!oldest.done) records.delete(oldest.value);
-    }
+    remember(records, key, record, REMEMBERED);
   }
 }
 

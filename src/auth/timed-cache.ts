@@ -1,6 +1,7 @@
 // A bounded cache whose entries expire. Used by http/http.ts. Keys may contain secrets, so only their HMACs are stored.
 import { createHmac, randomBytes } from 'node:crypto';
 import type { Clock } from '../base/clock.ts';
+import { remember } from '../base/lru.ts';
 
 export class TimedCache<T> {
   private readonly most: number;
@@ -24,13 +25,7 @@ export class TimedCache<T> {
 
   set(key: string, value: T): void {
     if (this.ttlMs <= 0) return;
-    const digest = this.digest(key);
-    this.entries.delete(digest);
-    this.entries.set(digest, { value, until: this.clock.mono() + this.ttlMs });
-    if (this.entries.size > this.most) {
-      const oldest = this.entries.keys().next();
-      if (!oldest.done) this.entries.delete(oldest.value);
-    }
+    remember(this.entries, this.digest(key), { value, until: this.clock.mono() + this.ttlMs }, this.most);
   }
 
   private digest(key: string): string {

@@ -23,6 +23,7 @@
 //   log-file.ts        A log file that is rotated by size, or by another program followed by reopen()
 //   log.ts             The logging interface: level, stable id, fields
 //   logger.ts          The pino-based Log: one JSON line per call, or coloured output on a terminal
+//   lru.ts             A Map as a bounded table that forgets its least recently used entry
 //   messages.ts        All log messages, by stable id
 //   metrics.ts         The metrics registry behind /metrics, REST, the console and $SYS
 //   networks.ts        Matches peer addresses against configured addresses and networks

@@ -31,6 +31,7 @@ import { RULE } from './schema/rules.ts';
 import { withUnits } from './schema/units.ts';
 import { Sink } from './sink.ts';
 import { type BlockNode, FORBIDDEN_KEY, MAX_DEPTH, type Member, type Node, textNode } from './text/node.ts';
+import { isList } from './tree.ts';
 
 /** An error in a document: a JSON pointer (RFC 6901) and a message that names the key. */
 export interface DocumentProblem {
@@ -181,10 +182,6 @@ function toNode(value: TreeValue, path: string, depth: number, sink: Sink): Node
     return { kind: 'block', fields, at: PLACE };
   }
   return { kind: 'scalar', value, text: String(value), quoted: typeof value === 'string', at: PLACE };
-}
-
-function isList(value: TreeValue | undefined): value is readonly TreeValue[] {
-  return Array.isArray(value);
 }
 
 /** Replaces "***" with the current secrets. */

@@ -6,6 +6,7 @@ import { treeOf } from './load.ts';
 import { ConfigError } from './problem.ts';
 import { type BlockNode, blockNode, type Member, type Node, type ScalarNode } from './text/node.ts';
 import { writeHocon } from './text/write.ts';
+import { isTree } from './tree.ts';
 
 const PLACE = { file: 'kept', line: 0, column: 0 };
 const HEADER = `# Changes that were kept: by the console, the REST API or tidegate ctl.
@@ -68,10 +69,6 @@ export function valueAt(tree: Tree, path: readonly string[]): TreeValue | undefi
   let at: TreeValue | undefined = tree;
   for (const key of path) at = isTree(at) && Object.hasOwn(at, key) ? at[key] : undefined;
   return at;
-}
-
-export function isTree(value: TreeValue | undefined): value is Tree {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Deep equality for values of effective trees. */

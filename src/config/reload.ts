@@ -4,7 +4,7 @@ import type { Config, Loaded } from './config.ts';
 import type { ListenerConfig } from './listeners.ts';
 import type { Key } from './schema/key.ts';
 import { ROOT_FIELDS } from './schema/schema.ts';
-import type { Tree, TreeValue } from './tree.ts';
+import { isTree, type TreeValue } from './tree.ts';
 
 export type ChangeKind = 'added' | 'removed' | 'changed';
 
@@ -120,10 +120,6 @@ function* changedKeys(
       if (both) yield* changedKeys(inner, before[name], after[name]);
       else yield* changedKeys(inner, undefined, null);
   }
-}
-
-function isTree(value: TreeValue | undefined): value is Tree {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 /** Listener settings that are read at every CONNECT and need no new socket. */

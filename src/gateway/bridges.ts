@@ -1,7 +1,6 @@
 // Bridge management for REST, console and `ctl`: validates documents, returns masked views. A change becomes an edit of
 // the running configuration (running.ts), and has no effect if it is invalid or cannot be applied. A change to be kept
 // is written to tidegate.d (kept.ts) before it takes effect.
-
 import type {
   BridgeControl,
   BridgeRef,
@@ -24,8 +23,9 @@ import type { Supervisor } from '../bridge/supervisor.ts';
 import type { MqttBridgeConfig, NngBridgeConfig, NngCompat } from '../config/bridges.ts';
 import type { Config, Loaded, Tree } from '../config/config.ts';
 import { documentOf, type Read, readForward, readMqttBridge, readNng, readSubscription } from '../config/documents.ts';
-import { difference, flagNode, isTree, same, valueAt, withNode, withoutNode } from '../config/keep.ts';
+import { difference, flagNode, same, valueAt, withNode, withoutNode } from '../config/keep.ts';
 import { type BlockNode, blockNode } from '../config/text/node.ts';
+import { isTree } from '../config/tree.ts';
 import { matches } from '../mqtt/topic.ts';
 import { bridgePath } from './bridging.ts';
 import { type Edit, type EditedBlock, type Editor, type EditPlan, withNamed } from './edits.ts';

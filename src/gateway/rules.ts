@@ -17,10 +17,10 @@ import type { Supervisor } from '../bridge/supervisor.ts';
 import type { Broker } from '../broker/broker.ts';
 import type { Config } from '../config/config.ts';
 import { type DocumentProblem, readRule, ruleDocument } from '../config/documents.ts';
-import { isTree, same, valueAt, withNode, withoutNode } from '../config/keep.ts';
+import { same, valueAt, withNode, withoutNode } from '../config/keep.ts';
 import { ConfigError, type Problem } from '../config/problem.ts';
 import type { RuleConfig } from '../config/rules.ts';
-import type { Tree } from '../config/tree.ts';
+import { isTree, type Tree } from '../config/tree.ts';
 import { type Edit, type EditedBlock, type Editor, withNamed } from './edits.ts';
 import type { Common, Part, Prepared, Transition } from './lifecycle.ts';
 

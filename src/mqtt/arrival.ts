@@ -1,6 +1,7 @@
 // Converts an Arrival (how a client connected) to and from JSON. The text appears in session and publisher rows and in
 // `tidegate store` lines. Called by store/, cli/store and broker/aedes. Unreadable input becomes null (unknown), which
 // auth/ denies.
+import { isRecord } from '../base/json.ts';
 import type { Arrival, Via } from './message.ts';
 
 const VIAS: readonly Via[] = ['anonymous', 'unchecked', 'users', 'token', 'ldap', 'http', 'certificate', 'hook'];
@@ -47,8 +48,4 @@ export function unpackArrival(text: string): Arrival | null {
   } catch {
     return null;
   }
-}
-
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -13,7 +13,7 @@ import { PROXY_METRICS as M } from './metrics.ts';
 import type { ProxyOptions, ProxyParts } from './proxy.ts';
 import { Relay } from './relay.ts';
 import { makeRules, type ProxyRules } from './rules.ts';
-import { ProxyExchanges } from './topics/exchanges.ts';
+import { SplitSessions } from './topics/split-sessions.ts';
 import type { Pool } from './upstream/pool.ts';
 
 /** Sweep interval, and thus the precision of idle timeouts. */
@@ -35,7 +35,7 @@ export class Entrance implements ProxyHome {
   readonly ratesOfIds = new KeyedRate();
   readonly byClientId = new ConnectionCount();
   readonly byUsername = new ConnectionCount();
-  readonly exchanges = new ProxyExchanges();
+  readonly splitSessions = new SplitSessions();
   readonly cells: ProxyCells;
   private readonly occupancy: Occupancy = { open: 0 };
   private readonly byAddress = new ConnectionCount();

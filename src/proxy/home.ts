@@ -1,11 +1,10 @@
 // What the relays and sessions of a proxy need from it: pools, counters and shared state. Implemented by entrance.ts.
-
 import type { Cell } from '../base/metrics.ts';
 import type { Limits } from './connect/verdict.ts';
 import type { InspectCells } from './inspect/inspect.ts';
 import type { ProxyParts } from './proxy.ts';
 import type { TopicCells } from './topics/ends.ts';
-import type { ProxyExchanges } from './topics/exchanges.ts';
+import type { SplitSessions } from './topics/split-sessions.ts';
 import type { Pool } from './upstream/pool.ts';
 
 export interface ProxyCells {
@@ -21,7 +20,7 @@ export interface ProxyCells {
 export interface ProxyHome extends Limits {
   readonly parts: ProxyParts;
   readonly cells: ProxyCells;
-  readonly exchanges: ProxyExchanges;
+  readonly splitSessions: SplitSessions;
   pool(name: string): Pool | undefined;
   /** Counts a server's response to CONNECT. */
   connackSeen(reasonCode: number): void;

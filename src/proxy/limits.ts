@@ -1,6 +1,7 @@
 // Proxy limits: concurrent connections and event rates per key, kept across reloads. Bounded: a key uses memory only
 // while it has an open connection or is among the most recently seen.
 import { boundedKey } from '../base/brief.ts';
+import { remember } from '../base/lru.ts';
 import { TokenBucket } from '../base/token-bucket.ts';
 
 /** Open connections by key (an address, a client id). */
@@ -55,10 +56,7 @@ export class KeyedRate {
     const size = Math.max(burst, perSecond);
     const known = this.keys.get(key) ?? { bucket: new TokenBucket(perSecond, nowMs, size), bannedUntilMs: 0 };
     known.bucket.setRate(perSecond, size);
-    this.keys.delete(key);
-    this.keys.set(key, known);
-    const oldest = this.keys.size > KEYS ? this.keys.keys().next().value : undefined;
-    if (oldest !== undefined) this.keys.delete(oldest);
+    remember(this.keys, key, known, KEYS);
     if (nowMs < known.bannedUntilMs) return false;
     if (known.bucket.tryTake(nowMs)) return true;
     known.bannedUntilMs = nowMs + banMs;

@@ -49,33 +49,33 @@
 //   publish-head.ts   Reads and rewrites the variable header of a PUBLISH before its payload has arrived
 // topics/
 //   answers.ts         Merges the responses of several servers into one for the client
-//   arrivals.ts        Forwards messages from an exchange's servers to its client, translating packet identifiers
-//   attendance.ts      Reacts when a server of an exchange connects, reconnects, refuses the client or is lost
+//   arrivals.ts        Forwards messages from a split session's servers to its client, translating packet identifiers
+//   attendance.ts      Reacts when a server of a split session connects, reconnects, refuses the client or is lost
 //   backlog.ts         One client's queued and unacknowledged packets for one server
-//   client-packets.ts  Dispatches a client's packets once its exchange is open
-//   client-side.ts     The client side of an exchange: splits input into packets and keeps output in order
-//   cutter.ts          Wraps mqtt/codec/cutter.ts for one side of an exchange, adding deferral and memory accounting
+//   client-packets.ts  Dispatches a client's packets once its split session is open
+//   client-side.ts     The client side of a split session: splits input into packets and keeps output in order
+//   cutter.ts          Wraps mqtt/codec/cutter.ts for one side of a split session
 //   deferred.ts        Messages of one server that wait for the client's Receive Maximum
 //   deliveries.ts      Maps the packet identifiers of several servers into the client's single identifier space
-//   dispatcher.ts      The parts of an exchange that packets are dispatched to
-//   ends.ts            State shared by the parts of an exchange: servers, client output and counters
-//   exchange.ts        Connects one client to several upstreams, routed by topic
-//   exchanges.ts       State shared by the clients of a proxy with `topics`
+//   dispatcher.ts      The parts of a split session that packets are dispatched to
+//   ends.ts            State shared by the parts of a split session: servers, client output and counters
 //   greeting.ts        Builds the CONNECT for each server and merges their CONNACKs into one for the client
 //   held.ts            Memory accounting for the clients of a proxy with `topics`
 //   leg-client.ts      What a leg knows of the client it serves, and the events it reports
 //   leg.ts             One client's session with one of its servers
 //   legs.ts            One client's server sessions: one per upstream in its table, created on demand
-//   loan.ts            Tracks the reusable read buffers lent to an exchange
-//   opening.ts         Opens an exchange: connects the initial sessions and merges their CONNACKs
+//   loan.ts            Tracks the reusable read buffers lent to a split session
+//   opening.ts         Opens a split session: connects the initial sessions and merges their CONNACKs
 //   outlet.ts          Ordered output with back-pressure for a connection that has several writers
 //   pings.ts           Decides when to ping a server, since the client's packets may all go to other servers
 //   publishes.ts       Routes a client's PUBLISH packets to the server that owns the topic, and tracks their acks
 //   requests.ts        Fans a client's SUBSCRIBE, UNSUBSCRIBE and PUBREL out to its servers and answers once
 //   retries.ts         Reconnect backoff for a lost server, and when to give up
 //   run.ts             Merges adjacent unchanged packets for the same target into one write, without copying
-//   server-packets.ts  Dispatches the packets from an exchange's servers
-//   silence.ts         Keep alive and idle timeouts for the client of an exchange
+//   server-packets.ts  Dispatches the packets from a split session's servers
+//   silence.ts         Keep alive and idle timeouts for the client of a split session
+//   split-session.ts   Connects one client to several upstreams, routed by topic
+//   split-sessions.ts  State shared by the clients of a proxy with `topics`
 //   stale.ts           QoS 2 identifiers that a server may hold from a session that the client has discarded
 //   table.ts           Maps a topic to its upstream, and a Topic Filter to all upstreams it may match
 // upstream/

@@ -31,7 +31,7 @@ import type { ProxyRules } from './rules.ts';
 import { type Load, ProxySession } from './session.ts';
 import { ByteTally } from './tally.ts';
 import { Tap } from './tap.ts';
-import { Exchange } from './topics/exchange.ts';
+import { SplitSession } from './topics/split-session.ts';
 import type { TopicRules } from './topics/table.ts';
 import { Dialing } from './upstream/dialing.ts';
 import type { Pool } from './upstream/pool.ts';
@@ -56,7 +56,7 @@ export class Relay {
   /** Releases the server to its pool. */
   private release: (() => void) | null = null;
   private dialing: Dialing | null = null;
-  private session: ProxySession | Exchange | null = null;
+  private session: ProxySession | SplitSession | null = null;
   private tap: Tap | null = null;
   private guard: FilterGuard | null = null;
 
@@ -227,7 +227,7 @@ export class Relay {
   private byTopic(topics: TopicRules, passage: Passage, bytes: Buffer): void {
     const { client, facts, home, rewrittenId, rules } = this;
     this.state = 'open';
-    const exchange = new Exchange({
+    const split = new SplitSession({
       home,
       rules,
       topics,
@@ -239,11 +239,11 @@ export class Relay {
       guarding: (toServer, toClient, hold) => this.guarding(passage, toServer, toClient, hold),
       onOver: (status, reason) => this.finish(status, reason),
     });
-    this.session = exchange;
-    this.tried = exchange.tried;
+    this.session = split;
+    this.tried = split.tried;
     // Bytes read so far are counted only once.
-    this.tally.stage = exchange;
-    exchange.start(bytes);
+    this.tally.stage = split;
+    split.start(bytes);
   }
 
   private toBroker({ bytes, passage }: Load): void {

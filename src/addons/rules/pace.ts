@@ -2,6 +2,7 @@
 // enable them. The topic count is bounded: the oldest is evicted, and its pending message is sent.
 import { createHash } from 'node:crypto';
 import type { Clock, Timer } from '../../base/clock.ts';
+import { remember } from '../../base/lru.ts';
 
 /** Topics tracked per rule. */
 const MOST_TOPICS = 100_000;
@@ -46,8 +47,7 @@ export class Changes {
     const value = { text: shortened(text), number };
     const before = this.last.get(key);
     if (before !== undefined && !this.far(before, value)) return false;
-    if (before === undefined && this.last.size >= MOST_TOPICS) forgetOldest(this.last);
-    this.last.set(key, value);
+    remember(this.last, key, value, MOST_TOPICS);
     return true;
   }
 
@@ -153,9 +153,4 @@ export class TopicThrottle<T extends { readonly bytes: number }> {
     }
     this.arm();
   }
-}
-
-function forgetOldest(map: Map<string, unknown>): void {
-  const oldest = map.keys().next();
-  if (oldest.done !== true) map.delete(oldest.value);
 }

@@ -6,6 +6,7 @@ import { createHash, createPublicKey, createSecretKey, type KeyObject } from 'no
 import type { JWTPayload, JWTVerifyGetKey, JWTVerifyOptions } from 'jose';
 import type { Clock } from '../../base/clock.ts';
 import { errorText, GatewayError } from '../../base/errors.ts';
+import { isRecord } from '../../base/json.ts';
 import type { Given, JwtConfig } from '../../config/config.ts';
 import { NOT_AUTHORIZED, SERVER_UNAVAILABLE } from '../../mqtt/reason.ts';
 import type { Explanation } from '../acl/file.ts';
@@ -116,10 +117,6 @@ async function verifyWith(jose: Jose, token: string, key: Key['key'], checks: JW
     }
     throw new jose.errors.JWSSignatureVerificationFailed();
   }
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
 
 function algorithmsFor(options: JwtOptions, kind: string): string[] {

@@ -6,6 +6,7 @@
 import type { JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../../base/clock.ts';
 import { errorText } from '../../base/errors.ts';
+import { isRecord } from '../../base/json.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import { TokenBucket } from '../../base/token-bucket.ts';
 import type { RemoteKeysConfig } from '../../config/config.ts';
@@ -189,8 +190,4 @@ export class RemoteKeys {
 function shown(url: string): string {
   const { origin, pathname } = new URL(url);
   return `${origin}${pathname}`;
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

@@ -3,13 +3,13 @@
 // proof all get the same refusal, the last two after the same number of steps.
 //   client-first  n,,n=<user>,r=<nonce>            server-first  r=<nonce><ours>,s=<salt>,i=<iterations>
 //   client-final  c=<header>,r=<nonce>,p=<proof>   server-final  v=<signature>
-import { createHash, createHmac, randomBytes, timingSafeEqual } from 'node:crypto';
+import { createHash, randomBytes, timingSafeEqual } from 'node:crypto';
 import { boundedKey } from '../../base/brief.ts';
 import { NOT_AUTHORIZED, SERVER_BUSY } from '../../mqtt/reason.ts';
 import type { Credentials, EnhancedExchange, EnhancedMethod, EnhancedStep } from '../auth.ts';
 import type { Gate } from '../gate.ts';
 import type { FailureLimits } from '../limits.ts';
-import { DEFAULT_SCRAM_ITERATIONS, deriveScram, METHOD, type ScramKeys } from './scram.ts';
+import { DEFAULT_SCRAM_ITERATIONS, deriveScram, hmac, METHOD, type ScramKeys } from './scram.ts';
 
 /** Far more than any realistic name and nonce need. */
 const LONGEST_MESSAGE_BYTES = 4096;
@@ -61,10 +61,6 @@ function parseFinal(message: string): ClientFinal | null {
   );
   if (parts === null) return null;
   return { withoutProof: parts[1], binding: parts[2], nonce: parts[3], proof: Buffer.from(parts[4], 'base64') };
-}
-
-function hmac(key: Uint8Array, text: string): Buffer {
-  return createHmac('sha256', key).update(text).digest();
 }
 
 function proves(keys: ScramKeys, authMessage: string, proof: Buffer): boolean {

@@ -25,7 +25,7 @@ const KEY_BYTES = 32;
 const SALT_BYTES = 16;
 const pbkdf2Async = promisify(pbkdf2);
 
-function hmac(key: Uint8Array, text: string): Buffer {
+export function hmac(key: Uint8Array, text: string): Buffer {
   return createHmac('sha256', key).update(text).digest();
 }
 

@@ -7,7 +7,7 @@ import { Ajv, type Options } from 'ajv';
 import { Ajv2019 } from 'ajv/dist/2019.js';
 import { Ajv2020 } from 'ajv/dist/2020.js';
 import { errorText } from '../../base/errors.ts';
-import { MOST_VALUES, withCommas } from '../../base/json.ts';
+import { isRecord, MOST_VALUES, withCommas } from '../../base/json.ts';
 import { StepBudget } from '../../base/linear-pattern.ts';
 import { compilePattern } from '../../config/pattern.ts';
 import type { SchemaCheck } from './payload.ts';
@@ -97,10 +97,6 @@ function setKeywords(engine: Ajv): void {
   engine.addKeyword('$anchor');
 }
 
-function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 function engineFor(schema: Readonly<Record<string, unknown>>, steps: StepBudget): Ajv {
   const regExp = Object.assign((pattern: string) => steps.share(linear(pattern)), { code: 'linear' });
   const options = { ...OPTIONS, code: { regExp } };
@@ -119,7 +115,7 @@ export function compileSchema(text: string): SchemaCheck | string {
     return `the schema is not JSON: ${errorText(error)}`;
   }
   if (typeof schema === 'boolean') return () => schema === true;
-  if (!isObject(schema)) return 'a schema must be a JSON object';
+  if (!isRecord(schema)) return 'a schema must be a JSON object';
   if ('$async' in schema) return 'asynchronous schemas are not supported';
   try {
     const steps = new StepBudget();

@@ -1,11 +1,11 @@
 // `tidegate doctor`, ports: checks that each configured address can be bound. Binds each briefly, and identifies the
 // owner of a port in use. Called by doctor.ts. Source: proc(5), /proc/net/tcp.
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
-import { createServer, isIP } from 'node:net';
 import { parseSpUrl } from '../../base/sp-url.ts';
 import { listenErrorText } from '../../base/system-error.ts';
 import type { Config } from '../../config/config.ts';
 import { nngBridges } from '../../config/nng-bridges.ts';
+import { bindError } from '../../gateway/probe/nng.ts';
 import { type Finding, Findings } from './finding.ts';
 
 export interface WantedPort {
@@ -65,17 +65,6 @@ function adviceFor(code: string | undefined, port: number, owner: { pid: number;
     return 'ports below 1024 need CAP_NET_BIND_SERVICE: etc/systemd/tidegate.service says how; or choose a higher port';
   if (code === 'EADDRNOTAVAIL') return '`ip address` shows the addresses of this machine; 0.0.0.0 is all of them';
   return 'choose another address';
-}
-
-function bindError(host: string, port: number): Promise<NodeJS.ErrnoException | null> {
-  return new Promise((resolve) => {
-    const server = createServer();
-    server.once('error', (error) => resolve(error));
-    const any = host === '*' || host === '';
-    server.listen({ port, exclusive: true, ...(any ? {} : { host, ipv6Only: isIP(host) === 6 }) }, () => {
-      server.close(() => resolve(null));
-    });
-  });
 }
 
 /** A gateway without http_server has no control socket, so it is known by its command line. */

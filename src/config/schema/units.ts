@@ -1,17 +1,9 @@
 // Adds explicit units to the durations in a tree. A tree uses milliseconds, while a bare number in a file has its key's
 // unit, often seconds; copied output must read back as the same duration. Called by documents.ts (bridges, rules) and
 // `check --print`. Pure.
-import type { TreeValue } from '../tree.ts';
+import { isList, isTree, type TreeValue } from '../tree.ts';
 import { formatDuration } from '../values.ts';
 import type { Key } from './key.ts';
-
-function isList(value: TreeValue | undefined): value is readonly TreeValue[] {
-  return Array.isArray(value);
-}
-
-function isTree(value: TreeValue): value is { readonly [key: string]: TreeValue } {
-  return typeof value === 'object' && value !== null && !isList(value);
-}
 
 /**
  * @param every also convert keys whose unit is milliseconds; otherwise they stay numbers

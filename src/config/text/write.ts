@@ -1,6 +1,6 @@
 // Writes a tree as HOCON or TOML text that reads back to the same tree. Called by cli/convert.ts. Comments and the
 // spelling of values are not kept. TOML has no null: under `set` of a proxy it is written as false, elsewhere left out.
-import type { BlockNode, ListNode, Member, Node, ScalarNode } from './node.ts';
+import { type BlockNode, isNull, type ListNode, type Member, type Node, type ScalarNode } from './node.ts';
 
 const PLAIN_KEY = /^[A-Za-z0-9_-]+$/;
 /** Words that are unambiguous in HOCON without quotes. */
@@ -16,10 +16,6 @@ function quote(text: string): string {
     /[\u007f-\u009f\u2028\u2029]/g,
     (c) => `\\u${c.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
-}
-
-function isNull(node: Node): boolean {
-  return node.kind === 'scalar' && node.value === null;
 }
 
 /** Numbers are unquoted only if they round-trip: 1.10 would not. */

@@ -173,14 +173,14 @@ async function listenUrl(url: string, running: BridgeStatus | null, keys: Keys, 
   }
   const error = await bindError(parsed.host, parsed.port);
   if (error === null) steps.add({ step: 'listen', outcome: 'ok', about: url, text: 'the address is free' });
-  else steps.add({ step: 'listen', outcome: 'failed', about: url, text: error, pointer: keys.place });
+  else steps.add({ step: 'listen', outcome: 'failed', about: url, text: listenErrorText(error), pointer: keys.place });
 }
 
 /** Binds the address briefly; returns the error, or null on success. */
-export function bindError(host: string, port: number): Promise<string | null> {
+export function bindError(host: string, port: number): Promise<NodeJS.ErrnoException | null> {
   return new Promise((resolve) => {
     const server = createServer();
-    server.once('error', (error) => resolve(listenErrorText(error)));
+    server.once('error', resolve);
     const any = host === '*' || host === '' || host === '::';
     server.listen({ port, exclusive: true, ...(any ? {} : { host, ipv6Only: isIP(host) === 6 }) }, () => {
       server.close(() => resolve(null));

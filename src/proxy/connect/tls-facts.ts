@@ -4,6 +4,7 @@
 // fields are then null. Sources: NGINX, ngx_stream_ssl_module (value formats), RFC 2253 (names), Node's X509Certificate
 // (subjectAltName).
 import { X509Certificate } from 'node:crypto';
+import { distinguishedName } from '../../formats/distinguished-name.ts';
 import { type CertificateVariable, isCertificateVariable, type TlsVariable } from '../../formats/tls-variables.ts';
 import type { TlsInfo } from '../../transport/transport.ts';
 
@@ -87,18 +88,6 @@ export class TlsFacts {
       return this.altNames.length === 0 ? null : this.altNames.map(({ kind, value }) => `${kind}:${value}`).join(',');
     return this.altNames.find(({ kind }) => kind === ALT_KINDS[name])?.value ?? null;
   }
-}
-
-/**
- * OpenSSL escapes values per RFC 2253 and writes one RDN per line, least specific first. An empty name is undefined,
- * despite its declared type.
- */
-function distinguishedName(lines: string | undefined): string {
-  return (lines ?? '')
-    .split('\n')
-    .filter((line) => line !== '')
-    .reverse()
-    .join(',');
 }
 
 /** Skips names containing a NUL, which are crafted to be ambiguous. Stops at the first unparsable entry. */

@@ -1,5 +1,6 @@
 // Discovered servers and their validation: address, weight, metadata and count. Used by the sources in this folder and
 // by discovery.ts. One malformed entry fails the whole response, so a partial list is never used.
+
 export interface DiscoveredServer {
   /** "host:port", host in brackets where it has colons. */
   readonly addr: string;
@@ -88,8 +89,4 @@ export function distinct(servers: readonly DiscoveredServer[]): DiscoveredServer
   for (const server of servers) if (!byAddress.has(server.addr)) byAddress.set(server.addr, server);
   if (byAddress.size > MAX_SERVERS) throw new Error(`more than ${MAX_SERVERS} servers`);
   return [...byAddress.values()];
-}
-
-export function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }

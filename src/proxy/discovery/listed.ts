@@ -2,16 +2,9 @@
 // http.ts. Throws on a malformed document, so none of it is used. Source:
 // https://prometheus.io/docs/prometheus/latest/http_sd/ ([{ "targets": ["host:port"], "labels": { "name": "value" }
 // }]).
+import { isRecord } from '../../base/json.ts';
 import type { DiscoveryOptions } from '../proxy.ts';
-import {
-  type DiscoveredServer,
-  distinct,
-  foundServer,
-  isRecord,
-  MAX_SERVERS,
-  metadataOf,
-  splitAddress,
-} from './found.ts';
+import { type DiscoveredServer, distinct, foundServer, MAX_SERVERS, metadataOf, splitAddress } from './found.ts';
 
 export function listedServers(
   document: unknown,

@@ -1,7 +1,7 @@
-// Forwards messages from an exchange's servers to its client, translating packet identifiers. Also handles their
-// acknowledgements. Made by exchange.ts. A message is forwarded only from the upstream that owns its topic; copies on
-// other servers (a bridge between them, a moved topic) are acknowledged, dropped and counted. Sources: MQTT 5.0
-// sections 3.3.4 (Receive Maximum), 4.3.
+// Forwards messages from a split session's servers to its client, translating packet identifiers. Also handles their
+// acknowledgements. A message is forwarded only from the upstream that owns its topic; copies on other servers (a
+// bridge between them, a moved topic) are acknowledged, dropped and counted. Sources: MQTT 5.0 sections 3.3.4 (Receive
+// Maximum), 4.3.
 import { ProtocolError } from '../../base/errors.ts';
 import { ackPacketId, encodeAck } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';

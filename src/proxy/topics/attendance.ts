@@ -1,6 +1,6 @@
-// Reacts when a server of an exchange connects, reconnects, refuses the client or is lost. Depending on
-// `topic_routing.lost`, the client is disconnected, or that server's topics are refused or queued. Made by exchange.ts.
-// Sources: MQTT 5.0 sections 3.2.2.1.1 (Session Present), 4.1, 4.13; docs/guides/proxy.md.
+// Reacts when a server of a split session connects, reconnects, refuses the client or is lost. Depending on
+// `topic_routing.lost`, the client is disconnected, or that server's topics are refused or queued. Sources: MQTT 5.0
+// sections 3.2.2.1.1 (Session Present), 4.1, 4.13; docs/guides/proxy.md.
 import type { ConnackPacket, Qos } from '../../mqtt/packet.ts';
 import { PUBLISH } from '../../mqtt/packet-type.ts';
 import {
@@ -14,14 +14,14 @@ import type { Status } from '../access-log.ts';
 import type { ProxyHome } from '../home.ts';
 import type { Ends } from './ends.ts';
 import type { Leg } from './leg.ts';
-import type { ExchangeOpening } from './opening.ts';
+import type { SplitOpening } from './opening.ts';
 import type { Publishes } from './publishes.ts';
 import type { JointRequests } from './requests.ts';
 
 export interface AttendanceParts {
   readonly ends: Ends;
   readonly home: ProxyHome;
-  readonly opening: ExchangeOpening;
+  readonly opening: SplitOpening;
   readonly publishes: Publishes;
   readonly requests: JointRequests;
   /** Whether the client is still waiting for its CONNACK. */
@@ -41,7 +41,7 @@ export class Attendance {
   /** A server has accepted the client; `again` = this is a reconnect. */
   up(leg: Leg, answer: ConnackPacket, again: boolean): void {
     const { ends, home, isConnecting, opening, requests } = this.parts;
-    if (ends.version === 5) home.exchanges.learn(ends.table.upstreams[leg.index], answer.properties);
+    if (ends.version === 5) home.splitSessions.learn(ends.table.upstreams[leg.index], answer.properties);
     home.connackSeen(answer.reasonCode);
     if (isConnecting()) {
       opening.up(leg, answer);

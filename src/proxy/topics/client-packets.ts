@@ -1,6 +1,5 @@
-// Dispatches a client's packets once its exchange is open. Made by exchange.ts. PUBLISH takes the fast path; pending
-// output to the servers is flushed before other requests are written, to preserve order. Sources: MQTT 5.0 sections
-// 3.1, 3.12, 3.14.
+// Dispatches a client's packets once its split session is open. PUBLISH takes the fast path; pending output to the
+// servers is flushed before other requests are written, to preserve order. Sources: MQTT 5.0 sections 3.1, 3.12, 3.14.
 import { ProtocolError } from '../../base/errors.ts';
 import { ackPacketId } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';

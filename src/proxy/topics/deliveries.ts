@@ -1,6 +1,5 @@
-// Maps the packet identifiers of several servers into the client's single identifier space. Made by exchange.ts for
-// each client. QoS 2 mappings outlive the connection: exchanges.ts keeps them for the next one. Source: MQTT 5.0
-// sections 2.2.1 and 4.3.3.
+// Maps the packet identifiers of several servers into the client's single identifier space. QoS 2 mappings outlive the
+// connection: split-sessions.ts keeps them for the next one. Source: MQTT 5.0 sections 2.2.1 and 4.3.3.
 import type { Qos } from '../../mqtt/packet.ts';
 
 /** An unfinished exchange. */

@@ -1,4 +1,4 @@
-// The parts of an exchange that packets are dispatched to, whether they come from the client or from a server.
+// The parts of a split session that packets are dispatched to, whether they come from the client or from a server.
 import type { Arrivals } from './arrivals.ts';
 import type { Ends } from './ends.ts';
 import type { Publishes } from './publishes.ts';

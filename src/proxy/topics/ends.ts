@@ -1,4 +1,4 @@
-// State shared by the parts of an exchange: servers, client output and counters. Made by exchange.ts.
+// State shared by the parts of a split session: servers, client output and counters.
 import type { Cell } from '../../base/metrics.ts';
 import type { Version } from '../../mqtt/packet.ts';
 import { NOT_AUTHORIZED, QUOTA_EXCEEDED, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
@@ -41,7 +41,7 @@ export interface Ends {
   flushToServers(): void;
   /** Disconnects the client because of an error. */
   close(code: number, reason: string): void;
-  /** Ends the exchange at one side's request. Servers get `farewell`; without it they see a lost connection. */
+  /** Ends the split session at one side's request. Servers get `farewell`; without it they see a lost connection. */
   over(reason: string, farewell: Buffer | null): void;
 }
 

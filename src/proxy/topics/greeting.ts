@@ -1,5 +1,5 @@
-// Builds the CONNECT for each server and merges their CONNACKs into one for the client. Pure; called by exchange.ts.
-// Sources: MQTT 5.0 sections 3.1 and 3.2. Servers may not use topic aliases, because their numbers would collide.
+// Builds the CONNECT for each server and merges their CONNACKs into one for the client. Sources: MQTT 5.0 sections 3.1
+// and 3.2. Servers may not use topic aliases, because their numbers would collide.
 import type { ConnackPacket, ConnectPacket } from '../../mqtt/packet.ts';
 import { CONNACK } from '../../mqtt/packet-type.ts';
 import type { Properties } from '../../mqtt/property.ts';

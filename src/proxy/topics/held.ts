@@ -1,6 +1,6 @@
 // Memory accounting for the clients of a proxy with `topics`. Covers queued packets, copies of unacknowledged ones and
-// partial packets. One budget per proxy (exchanges.ts), with a share per client (exchange.ts). Only counts bytes;
-// stores none.
+// partial packets. One budget per proxy (split-sessions.ts), with a share per client (split-session.ts). Only counts
+// bytes; stores none.
 
 /** The bytes of all clients of a proxy. */
 export interface ProxyBudget {

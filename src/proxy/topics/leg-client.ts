@@ -1,4 +1,4 @@
-// What a leg knows of the client it serves, and the events it reports. Types only; exchange.ts is the owner.
+// What a leg knows of the client it serves, and the events it reports. Types only; split-session.ts is the owner.
 import type { Frame } from '../../mqtt/codec/codec.ts';
 import type { ConnackPacket, ConnectPacket } from '../../mqtt/packet.ts';
 import type { Connection } from '../../transport/transport.ts';

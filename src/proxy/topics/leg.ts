@@ -1,11 +1,8 @@
 // One client's session with one of its servers. Dialed on demand, opened with the client's CONNECT, and reconnected
-// after a loss if the options allow. Made by exchange.ts, which routes its input and output.
-//
-//   idle --open()--> dialing --reached--> greeting --CONNACK 0--> open --lost--> down --after a delay--> dialing
-//                       '----not reached----> down      '--CONNACK > 0--> refused          finish(): drained, then over
-//
-// Sources: MQTT 5.0 sections 3.1.2.10 (keep alive), 4.4 (retransmission), 4.9 (Receive Maximum).
-
+// after a loss if the options allow. Made by split-session.ts, which routes its input and output.    idle --open()-->
+// dialing --reached--> greeting --CONNACK 0--> open --lost--> down --after a delay--> dialing
+// '----not reached----> down      '--CONNACK > 0--> refused          finish(): drained, then over  Sources: MQTT 5.0
+// sections 3.1.2.10 (keep alive), 4.4 (retransmission), 4.9 (Receive Maximum).
 import type { Timer } from '../../base/clock.ts';
 import { ProtocolError } from '../../base/errors.ts';
 import type { Cell } from '../../base/metrics.ts';
@@ -68,7 +65,7 @@ export class Leg {
   private deadline: Timer | null = null;
   private readonly pings = new Pings();
   private greeted = false;
-  /** The exchange has ended with this DISCONNECT, or without one (null). */
+  /** The split session has ended with this DISCONNECT, or without one (null). */
   private farewell: Buffer | null | undefined = undefined;
   private readonly retries = new Retries();
   private stale: StaleIdentifiers | null = null;
@@ -288,7 +285,7 @@ export class Leg {
       return true;
     }
     if (frame.type === PUBCOMP && this.stale?.isAnswer(ackPacketId(bytes, frame))) return true;
-    // Also runs after the exchange has ended: acknowledgements still let queued packets through.
+    // Also runs after the split session has ended: acknowledgements still let queued packets through.
     const taken = this.deferred.offer(bytes, frame);
     if (!taken) {
       this.waitsForClient = true;

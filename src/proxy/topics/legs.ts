@@ -1,5 +1,5 @@
-// One client's server sessions: one per upstream in its table, created on demand. Made by exchange.ts. Knows which
-// upstream publishes the client's will. Source: MQTT 5.0 section 3.1.
+// One client's server sessions: one per upstream in its table, created on demand. Knows which upstream publishes the
+// client's will. Source: MQTT 5.0 section 3.1.
 import type { ProxyHome } from '../home.ts';
 import { connectFor } from './greeting.ts';
 import { Leg } from './leg.ts';

@@ -1,5 +1,5 @@
-// Tracks the reusable read buffers lent to an exchange. Code that needs a chunk after handling it sets `kept`, and that
-// buffer is not reused. Made by exchange.ts; one serves all its connections, since chunks are handled one at a time.
+// Tracks the reusable read buffers lent to a split session. Code that needs a chunk after handling it sets `kept`, and
+// that buffer is not reused. One serves all its connections, since chunks are handled one at a time.
 import type { Connection, ReadBuffers } from '../../transport/transport.ts';
 
 export class Loan {

@@ -1,15 +1,12 @@
-// Opens an exchange: connects the initial sessions and merges their CONNACKs. Made by exchange.ts.
-//
-//   begin() --> reached() for each --> up() or away() for each --> onOpen(CONNACK), once
-//
-// Sources: MQTT 5.0 sections 3.1.2.4 (sessions), 3.2.
+// Opens a split session: connects the initial sessions and merges their CONNACKs.    begin() --> reached() for each -->
+// up() or away() for each --> onOpen(CONNACK), once  Sources: MQTT 5.0 sections 3.1.2.4 (sessions), 3.2.
 import type { ConnackPacket, ConnectPacket } from '../../mqtt/packet.ts';
 import type { ProxyOptions } from '../proxy.ts';
 import type { Deliveries } from './deliveries.ts';
-import type { ProxyExchanges } from './exchanges.ts';
 import { mergeConnacks, outlives } from './greeting.ts';
 import type { Leg } from './leg.ts';
 import type { Legs } from './legs.ts';
+import type { SplitSessions } from './split-sessions.ts';
 import type { UpstreamTable } from './table.ts';
 
 export interface OpeningParts {
@@ -18,13 +15,13 @@ export interface OpeningParts {
   readonly table: UpstreamTable;
   readonly legs: Legs;
   readonly deliveries: Deliveries;
-  readonly exchanges: ProxyExchanges;
-  /** The client's key in Exchanges. */
+  readonly splitSessions: SplitSessions;
+  /** The client's key in SplitSessions. */
   readonly key: string;
   readonly onOpen: (connack: ConnackPacket) => void;
 }
 
-export class ExchangeOpening {
+export class SplitOpening {
   private readonly parts: OpeningParts;
   /** CONNACKs of the initial sessions; null = unreachable, undefined = pending. */
   private readonly answers = new Map<Leg, ConnackPacket | null | undefined>();
@@ -82,8 +79,8 @@ export class ExchangeOpening {
 
   /** Resumes the QoS 2 exchanges of the client's last connection, or ends them. Call after the last CONNACK. */
   recall(): void {
-    const { connect, deliveries, exchanges, key, table } = this.parts;
-    const remembered = exchanges.recall(key, table.upstreams);
+    const { connect, deliveries, splitSessions, key, table } = this.parts;
+    const remembered = splitSessions.recall(key, table.upstreams);
     if (connect.cleanStart) return;
     for (const [leg, answer] of this.answers) {
       if (answer !== null && answer?.sessionPresent !== true) continue;
@@ -95,19 +92,19 @@ export class ExchangeOpening {
 
   /** Keeps the unfinished QoS 2 exchanges of both directions for the client's next connection. */
   remember(): void {
-    const { deliveries, exchanges, key, legs, table } = this.parts;
+    const { deliveries, splitSessions, key, legs, table } = this.parts;
     const published = legs.all.flatMap(({ index: upstream, backlog }) =>
       backlog.openQos2.map((serverId) => ({ upstream, serverId, clientId: 0, qos: 2 }) as const),
     );
-    exchanges.remember(key, table.upstreams, [...deliveries.unfinished(), ...published]);
+    splitSessions.remember(key, table.upstreams, [...deliveries.unfinished(), ...published]);
   }
 
   private openWhenAll(): void {
     const answers = [...this.answers.values()];
     const [home] = answers;
     if (!answers.every((answer) => answer !== undefined) || !home) return;
-    const { exchanges, legs, onOpen, options } = this.parts;
-    const known = legs.missing.map((upstream) => exchanges.known(upstream));
+    const { splitSessions, legs, onOpen, options } = this.parts;
+    const known = legs.missing.map((upstream) => splitSessions.known(upstream));
     const merged = mergeConnacks(home, answers, known, options.topicRouting.maxPacketBytes);
     this.toldPresent = merged.sessionPresent;
     onOpen(merged);

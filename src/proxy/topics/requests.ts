@@ -1,5 +1,5 @@
-// Fans a client's SUBSCRIBE, UNSUBSCRIBE and PUBREL out to its servers and answers once. Made by exchange.ts. Sources:
-// MQTT 5.0 sections 3.8 to 3.11, 4.8.2 (shared subscriptions are routed by their inner filter).
+// Fans a client's SUBSCRIBE, UNSUBSCRIBE and PUBREL out to its servers and answers once. Sources: MQTT 5.0 sections 3.8
+// to 3.11, 4.8.2 (shared subscriptions are routed by their inner filter).
 import { ProtocolError } from '../../base/errors.ts';
 import { ackPacketId } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';

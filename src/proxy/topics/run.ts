@@ -1,5 +1,5 @@
-// Merges adjacent unchanged packets for the same target into one write, without copying. Used by exchange.ts for each
-// direction of a client. Must be flushed before anything else is written to that target.
+// Merges adjacent unchanged packets for the same target into one write, without copying. Must be flushed before
+// anything else is written to that target.
 
 export class PacketRun<Target> {
   private readonly send: (target: Target, bytes: Buffer) => void;

@@ -1,5 +1,4 @@
-// Dispatches the packets from an exchange's servers. Made by exchange.ts. Sources: MQTT 5.0 sections 3.2, 3.14, 3.15,
-// 4.3.
+// Dispatches the packets from a split session's servers. Sources: MQTT 5.0 sections 3.2, 3.14, 3.15, 4.3.
 import { ProtocolError } from '../../base/errors.ts';
 import { ackPacketId } from '../../mqtt/codec/ack.ts';
 import type { Frame } from '../../mqtt/codec/codec.ts';

@@ -1,5 +1,4 @@
-// Keep alive and idle timeouts for the client of an exchange. Made by client-side.ts. Only tracks time. Source: MQTT
-// 5.0 section 3.1.2.10.
+// Keep alive and idle timeouts for the client of a split session. Only tracks time. Source: MQTT 5.0 section 3.1.2.10.
 
 export class Silence {
   /** 0 = no keep alive. */

@@ -2,14 +2,13 @@
 // from them, and extracts a peer certificate's fields. Called by tls.ts for both sides. Fails closed: a file without
 // the expected certificate, key or CRL is an error, because TLS would silently take empty text to mean "none" or "the
 // system CAs". Source: RFC 2253 (subject), RFC 7468 (PEM), Node's tls.createSecureContext.
-
 import { constants, createHash, randomBytes, type X509Certificate } from 'node:crypto';
-import type { SecureContextOptions, TLSSocket } from 'node:tls';
-import { createSecureContext } from 'node:tls';
+import { createSecureContext, type SecureContextOptions, type TLSSocket } from 'node:tls';
 import { PSK_CIPHERS, SERVER_CIPHERS } from '../../base/ciphers.ts';
 import { errorText } from '../../base/errors.ts';
 import { readRegularFile } from '../../base/regular-file.ts';
 import { failure, nameOf, readAuthorities, readCertificates, readKey, readText } from '../../base/tls-files.ts';
+import { distinguishedName } from '../../formats/distinguished-name.ts';
 import type { PeerCertificate, TlsInfo, TlsServerOptions } from '../transport.ts';
 import { PSK_OPTIONS } from './psk.ts';
 import { Revocations } from './revocations.ts';
@@ -117,21 +116,10 @@ export function tlsInfo(socket: TLSSocket, serverName: string | null, verified: 
 function peerCertificate(certificate: X509Certificate): PeerCertificate {
   return {
     commonName: commonName(certificate),
-    subject: subjectOf(certificate),
+    subject: distinguishedName(certificate.subject),
     fingerprint: certificate.fingerprint256.replaceAll(':', '').toLowerCase(),
     pem: certificate.toString(),
   };
-}
-
-/** OpenSSL already escapes values per RFC 2253 and writes one RDN per line, least specific first. */
-function subjectOf(certificate: X509Certificate): string {
-  // Absent for an empty subject, whatever the types say.
-  const subject: string | undefined = certificate.subject;
-  return (subject ?? '').split('\n').filter(notEmpty).reverse().join(',');
-}
-
-function notEmpty(text: string): boolean {
-  return text !== '';
 }
 
 /** The first common name; null if it is missing, empty, or contains a NUL (crafted to be ambiguous). */

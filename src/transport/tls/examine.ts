@@ -6,6 +6,7 @@ import { isIP, type Socket } from 'node:net';
 import { checkServerIdentity, connect } from 'node:tls';
 import { errorText, GatewayError } from '../../base/errors.ts';
 import { clientContext } from '../../base/tls-files.ts';
+import { distinguishedName } from '../../formats/distinguished-name.ts';
 import { cut, isCut } from '../../outbound/tls.ts';
 import type { CertificateFacts, TlsClientOptions } from '../transport.ts';
 
@@ -23,18 +24,13 @@ const WRONG_NAME = 'ERR_TLS_CERT_ALTNAME_INVALID';
 const MAX_TEXT = 300;
 const MAX_NAMES = 20;
 
-/** Formats Node's multi-line name as "CN=a, O=b". */
-function oneLine(name: string | undefined): string {
-  return (name ?? '').split('\n').filter(Boolean).reverse().join(', ').slice(0, MAX_TEXT);
-}
-
 export function certificateFacts(certificate: X509Certificate): CertificateFacts {
   const alternatives = certificate.subjectAltName ?? '';
   // "DNS:a, IP Address:10.0.0.1"; others are of no use for a host.
   const names = [...alternatives.matchAll(/(?:DNS|IP Address):([^,"\s]{1,253})/g)].map((found) => found[1]);
   return {
-    subject: oneLine(certificate.subject),
-    issuer: oneLine(certificate.issuer),
+    subject: distinguishedName(certificate.subject, ', ').slice(0, MAX_TEXT),
+    issuer: distinguishedName(certificate.issuer, ', ').slice(0, MAX_TEXT),
     names: names.slice(0, MAX_NAMES),
     validFrom: Date.parse(certificate.validFrom),
     validTo: Date.parse(certificate.validTo),

@@ -48,14 +48,14 @@ import type { Leg } from './leg.ts';
 import type { LegOwner } from './leg-client.ts';
 import { Legs } from './legs.ts';
 import { Loan } from './loan.ts';
-import { ExchangeOpening } from './opening.ts';
+import { SplitOpening } from './opening.ts';
 import { Publishes } from './publishes.ts';
 import { JointRequests } from './requests.ts';
 import { PacketRun } from './run.ts';
 import { ServerPackets } from './server-packets.ts';
 import type { TopicRules, UpstreamTable } from './table.ts';
 
-export interface ExchangeParts {
+export interface SplitSessionParts {
   readonly home: ProxyHome;
   readonly rules: ProxyRules;
   readonly topics: TopicRules;
@@ -73,7 +73,7 @@ export interface ExchangeParts {
   readonly onOver: (status: Status, reason: string) => void;
 }
 
-export class Exchange implements Counts, Ends, LegOwner {
+export class SplitSession implements Counts, Ends, LegOwner {
   readonly version: ConnectPacket['version'];
   readonly options: ProxyRules['options'];
   readonly table: UpstreamTable;
@@ -81,13 +81,13 @@ export class Exchange implements Counts, Ends, LegOwner {
   readonly held: ClientMemory;
   readonly deliveries = new Deliveries();
   private state: 'connecting' | 'open' | 'over' = 'connecting';
-  private readonly parts: ExchangeParts;
+  private readonly parts: SplitSessionParts;
   private readonly connect: ConnectPacket;
   private readonly key: string;
   private readonly loan: Loan;
   private readonly client: ClientSide;
   private readonly sessions: Legs;
-  private readonly opening: ExchangeOpening;
+  private readonly opening: SplitOpening;
   private readonly attendance: Attendance;
   private readonly publishes: Publishes;
   private readonly requests: JointRequests;
@@ -97,7 +97,7 @@ export class Exchange implements Counts, Ends, LegOwner {
   private waitsForConnect = true;
 
   /** Throws ProtocolError if the CONNECT cannot be decoded. */
-  constructor(parts: ExchangeParts) {
+  constructor(parts: SplitSessionParts) {
     const { home, rules, topics, upstream } = parts;
     const { options } = rules;
     const { topicRouting } = options;
@@ -110,7 +110,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     this.version = connect.version;
     this.table = topics.table(upstream);
     this.cells = home.cells.topics;
-    this.held = new ClientMemory(home.exchanges.budget, topicRouting.maxHeldBytes, topicRouting.memoryBytes);
+    this.held = new ClientMemory(home.splitSessions.budget, topicRouting.maxHeldBytes, topicRouting.memoryBytes);
     this.key = `${upstream}\0${boundedKey(connect.clientId)}`;
     this.loan = new Loan(home.parts.transports.buffers);
     const { held, loan, table, deliveries, key } = this;
@@ -119,8 +119,8 @@ export class Exchange implements Counts, Ends, LegOwner {
     const legs = new Legs({ ...parts, options, table, connect, held, loan, owner: this, onNoPool });
     this.sessions = legs;
     const onOpen = (connack: ConnackPacket): void => this.open(connack);
-    const { exchanges } = home;
-    this.opening = new ExchangeOpening({ connect, options, table, legs, deliveries, exchanges, key, onOpen });
+    const { splitSessions } = home;
+    this.opening = new SplitOpening({ connect, options, table, legs, deliveries, splitSessions, key, onOpen });
     const publishes = new Publishes(this);
     const requests = new JointRequests(this);
     const arrivals = new Arrivals(this, connect.properties?.receiveMaximum ?? 65_535);
@@ -338,9 +338,9 @@ export class Exchange implements Counts, Ends, LegOwner {
     const { client, connect, publishes } = this;
     const { maxPacketBytes } = this.options.topicRouting;
     const { properties } = connack;
-    const { exchanges } = this.parts.home;
+    const { splitSessions } = this.parts.home;
     // Ends the client's previous connection, which hands over its unfinished deliveries.
-    if (connect.clientId !== '') exchanges.enter(this.key, this);
+    if (connect.clientId !== '') splitSessions.enter(this.key, this);
     this.opening.recall();
     publishes.aliasMaximum = properties?.topicAliasMaximum ?? 0;
     if (this.version === 5) publishes.receiveMaximum = properties?.receiveMaximum ?? 65_535;
@@ -351,7 +351,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     this.state = 'open';
     this.toClient(encodeConnack(this.version, connack));
     if (this.version === 5) client.go(properties?.maximumPacketSize ?? maxPacketBytes);
-    else client.go(exchanges.largestKnown(this.table.upstreams, maxPacketBytes));
+    else client.go(splitSessions.largestKnown(this.table.upstreams, maxPacketBytes));
     this.sessions.go();
   }
 
@@ -383,7 +383,7 @@ export class Exchange implements Counts, Ends, LegOwner {
     this.state = 'over';
     this.publishes.stop();
     this.requests.stop();
-    this.parts.home.exchanges.leave(this.key, this);
+    this.parts.home.splitSessions.leave(this.key, this);
     if (this.connect.clientId !== '' && outlives(this.connect)) this.opening.remember();
     for (const leg of this.legs()) leg.finish(farewell);
   }

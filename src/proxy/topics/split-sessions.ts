@@ -1,7 +1,7 @@
 // State shared by the clients of a proxy with `topics`. Holds the memory budget, connected client ids, unfinished
-// deliveries of offline clients and the servers' announced limits. Made by entrance.ts, through which exchanges reach
-// it. A client id is taken over here once the server has accepted the new connection, so that the old one does not
-// compete for it.
+// deliveries of offline clients and the servers' announced limits. Made by entrance.ts, through which split sessions
+// reach it. A client id is taken over here once the server has accepted the new connection, so that the old one does
+// not compete for it.
 import type { Properties } from '../../mqtt/property.ts';
 import type { Delivery } from './deliveries.ts';
 import type { ProxyBudget } from './held.ts';
@@ -18,7 +18,7 @@ export interface Taken {
   takenOver(): void;
 }
 
-export class ProxyExchanges {
+export class SplitSessions {
   readonly budget: ProxyBudget = { usedBytes: 0 };
   private readonly connected = new Map<string, Taken>();
   private readonly remembered = new Map<string, Remembered>();
