@@ -32,7 +32,8 @@ export interface Requester {
 export function processLoop(): PausableLoop {
   const never = new Int32Array(new SharedArrayBuffer(4));
   const { nodeTiming } = performance;
-  return { events: () => nodeTiming.uvMetricsInfo.events, sleep: (ms) => void Atomics.wait(never, 0, 0, ms) };
+  // Node.js 21 and 22.0 to 22.7 do not count events. No round ever ends there, so there is no pause.
+  return { events: () => nodeTiming.uvMetricsInfo?.events ?? 0, sleep: (ms) => void Atomics.wait(never, 0, 0, ms) };
 }
 
 export class Coalescer {
