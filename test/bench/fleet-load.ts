@@ -28,6 +28,8 @@ export interface FleetLoad {
   /** Of each device; 10 by default. */
   readonly topics?: number;
   readonly tls?: boolean;
+  /** Further configuration of the gateway. */
+  readonly conf?: string;
   /** All devices connect at once. */
   readonly storm?: boolean;
   /** The reader is a clean MQTT session by default. `away`: a stored session that is not connected. */

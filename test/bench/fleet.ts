@@ -17,6 +17,12 @@ export const FLEET_LOADS: readonly FleetLoad[] = [
   { name: 'fleet-1k', text: '1,000 devices, 2,000/s', ...FLEET },
   { name: 'fleet-qos0', text: '1,000 devices, 10,000/s, QoS 0', devices: 1000, rate: 10_000, qos: 0 },
   { name: 'fleet-10k', text: '10,000 devices, 10,000/s', ...LARGE },
+  {
+    name: 'fleet-coalesced',
+    text: '10,000 devices, 10,000/s, `coalesce = 2ms`',
+    ...LARGE,
+    conf: 'broker.coalesce = 2ms',
+  },
   { name: 'fleet-topics', text: '10,000 devices, 10,000/s, 1,000,000 topics', ...LARGE, topics: 100 },
   { name: 'fleet-flat', text: '1,000 devices, flat out', ...FLEET, rate: 0 },
   { name: 'fleet-nng', text: '1,000 devices, 2,000/s, to NNG', ...FLEET, reader: 'nng' },
@@ -50,7 +56,10 @@ export interface Contender {
 
 /** The gateway built in `root`. */
 export function shipped(root: string, nodeArgs: readonly string[] = []): Contender {
-  return { name: 'tidegate', make: (_, tls) => Server.gateway(root, nodeArgs, `${SHIPPED}\n${tls?.gateway ?? ''}`) };
+  return {
+    name: 'tidegate',
+    make: ({ conf = '' }, tls) => Server.gateway(root, nodeArgs, `${SHIPPED}\n${conf}\n${tls?.gateway ?? ''}`),
+  };
 }
 
 export function mosquittoAt(program: string): Contender {
