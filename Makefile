@@ -84,7 +84,7 @@ model: setup ## random client scripts against a model broker: MODEL="--scripts 2
 chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a full store: CHAOS="--rounds 300 --seed N"
 	npx tsx test/chaos/run.ts $(CHAOS)
 
-chaos-standby: setup peers ## kill, freeze and cut off an owner; restart and promote PostgreSQL: CHAOS="--rounds 300"
+chaos-standby: setup peers ## fail an owner, spoil its standby, cut commits, promote PostgreSQL: CHAOS="--rounds 300"
 	npx tsx test/chaos/standby.ts $(CHAOS)
 
 chaos-work: setup ## 100,000 messages for libnng workers that are killed 50 times, the gateway 10 times

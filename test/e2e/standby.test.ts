@@ -148,9 +148,13 @@ describe.skipIf(why !== null)(`a standby${why === null ? '' : ` (${why})`}`, { t
   });
 
   test('loses, repeats and reorders nothing when the owner is killed, frozen or cut off', async () => {
-    const { acknowledged, violations } = await standbyChaos(program, ['kill', 'commit', 'freeze', 'cut'], {
-      lease: '5s',
-    });
+    const { acknowledged, violations } = await standbyChaos(
+      program,
+      ['spoil', 'commit', 'mid-commit', 'freeze', 'cut'],
+      {
+        lease: '5s',
+      },
+    );
     expect(violations).toEqual([]);
     expect(acknowledged).toBeGreaterThanOrEqual(500);
   });

@@ -1,6 +1,7 @@
 // Rounds of faults for an owner, its standby and their database, under a stream of QoS 2 messages. The stream goes to
 // sessions, to a shared group, over an uplink to another broker, and to an NNG worker if nanomsg is installed. Before
-// each fault a user is revoked. Run by test/e2e/standby.test.ts, and for longer by test/chaos/standby.ts.
+// each fault a user is revoked. A standby that says it can take over must do so, and one that is spoiled must say so.
+import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { setTimeout as pause } from 'node:timers/promises';
 import mqtt, { type MqttClient } from 'mqtt';
@@ -9,8 +10,21 @@ import { freePort } from './port.ts';
 import { TestPostgres } from './postgres.ts';
 import { Random } from './random.ts';
 import { eventually, startPair, type TestNode } from './standby.ts';
+import { SPOILABLE, SPOILS, spoilableFiles } from './standby-spoils.ts';
 
-export const FAULTS = ['kill', 'freeze', 'cut', 'commit', 'hand-over', 'restart', 'promote'] as const;
+export const FAULTS = [
+  'kill',
+  'freeze',
+  'cut',
+  'commit',
+  'bytes',
+  'mid-commit',
+  'spoil',
+  'typo',
+  'hand-over',
+  'restart',
+  'promote',
+] as const;
 export type Fault = (typeof FAULTS)[number];
 
 /** Unacknowledged messages of the publisher, and acknowledged ones between two faults. */
@@ -18,6 +32,8 @@ const WINDOW = 20;
 const BETWEEN = 100;
 /** Each round revokes one of them and admits the other again. */
 const USERS = ['even', 'odd'];
+/** A round of the fault `bytes` cuts this many commits, each one byte later than the last. */
+const CUTS = 40;
 const PASSWORD = 'secret';
 const OPEN_ACCESS = {
   command: 'setDefaultACLAccess',
@@ -27,6 +43,8 @@ const OPEN_ACCESS = {
 export interface ChaosOutcome {
   readonly acknowledged: number;
   readonly violations: readonly string[];
+  /** The longest time from an owner's failure until its standby served. */
+  readonly slowestMs: number;
 }
 
 /** A persistent MQTT 5 client that tries the ports in turn. */
@@ -105,6 +123,13 @@ class Site {
   replica: TestPostgres;
   nodes: readonly TestNode[] = [];
   readonly violations: string[] = [];
+  readonly acknowledged: number[] = [];
+  /** How long the last take-over took, and what else there is to say about the round. */
+  last = { ms: 0, note: '' };
+  /** A node that does not rehearse, since it is of an earlier release. */
+  earlier: TestNode | null = null;
+  private nextByte = 0;
+  private handOvers = 0;
 
   constructor(seed: number, primary: TestPostgres, replica: TestPostgres) {
     this.random = new Random(seed);
@@ -129,18 +154,37 @@ class Site {
     const [owner, standby] = await this.roles();
     const { process, wires } = owner;
     await pause(this.random.below(100));
+    this.last = { ms: 0, note: '' };
+    if (fault === 'bytes') return this.cutBytes();
     if (fault === 'commit') return this.cutCommit();
     if (fault === 'restart') return this.primary.crash().then(() => this.primary.up());
     if (fault === 'promote') return this.promote();
+    if (fault === 'spoil') await this.spoil(owner, standby);
+    const conf = readFileSync(standby.path('kill.conf'), 'utf8');
+    if (fault === 'typo') await standby.process.reload(`${conf}\nmqtt { max_qos = `);
+    if (standby !== this.earlier) await standby.sees(standby, true);
     const witness = await eventually('the owner takes a client', () => visitor(owner.mqtt).catch(() => null));
-    if (fault === 'kill') await process.kill();
+    if (fault === 'mid-commit') {
+      // Only within the last 15 bytes has the server begun to work.
+      const at = this.random.below(2) === 0 ? -1 - this.random.below(15) : this.random.below(this.batchBytes());
+      this.last.note = `at byte ${at}`;
+      for (const wire of wires) wire.dieAtByte = at;
+      await eventually('a commit has begun', () => wires.some(({ dead }) => dead));
+      for (const wire of wires) [wire.dead, wire.dieAtByte] = [true, null];
+    }
+    const failedMs = performance.now();
+    // Either may be asked.
+    const asked = fault === 'hand-over' && this.handOvers++ % 3 === 0 ? owner : standby;
+    if (['kill', 'mid-commit', 'spoil', 'typo'].includes(fault)) await process.kill();
     if (fault === 'freeze') process.signal('SIGSTOP');
     if (fault === 'cut') for (const wire of wires) wire.dead = true;
     await eventually('the standby has taken over', async () => {
       if (await standby.is('owner')) return true;
-      if (fault === 'hand-over') await standby.call('POST', `/api/v4/cluster/handover?to=${standby.name}`);
+      if (fault === 'hand-over') await asked.call('POST', `/api/v4/cluster/handover?to=${standby.name}`);
       return false;
     });
+    this.last.ms = Math.round(performance.now() - failedMs);
+    standby.write('kill.conf', conf);
     // Nobody subscribes to this, so only the fence keeps the old owner from acknowledging it.
     witness.on('packetreceive', ({ cmd }) => {
       if (cmd === 'puback') this.violations.push(`${owner.name} acknowledged after it was deposed`);
@@ -149,7 +193,7 @@ class Site {
     if (fault === 'freeze') process.signal('SIGCONT');
     await eventually('the old owner has closed its connections', () => !witness.connected);
     witness.end(true);
-    if (fault === 'cut') for (const wire of wires) wire.mend();
+    if (fault === 'cut' || fault === 'mid-commit') for (const wire of wires) wire.mend();
     await process.start();
   }
 
@@ -175,6 +219,37 @@ class Site {
     }
   }
 
+  /** Spoils the standby until the owner reports that and refuses a hand-over, and mends it again. */
+  private async spoil(owner: TestNode, standby: TestNode): Promise<void> {
+    const [name, { reason, spoil }] = this.random.pick(Object.entries(SPOILS));
+    this.last.note = name;
+    const mend = await spoil(standby);
+    await owner.sees(standby, reason);
+    const { status } = await owner.call('POST', '/api/v4/cluster/handover');
+    if (status === 200) this.violations.push(`a hand-over was accepted in spite of ${name}`);
+    await mend();
+  }
+
+  private batchBytes(): number {
+    return Math.max(...this.nodes.flatMap(({ wires }) => wires.map(({ batchBytes }) => batchBytes)));
+  }
+
+  /** Goes on from round to round, backwards from the last byte of a commit to the first, and then starts again. */
+  private async cutBytes(): Promise<void> {
+    const wires = this.nodes.flatMap((node) => node.wires);
+    const from = this.nextByte;
+    for (let n = 0; n < CUTS; n++) {
+      this.nextByte = (this.nextByte - 1) % this.batchBytes();
+      for (const wire of wires) wire.cutAtByte = this.nextByte;
+      await eventually('a commit is cut', () => wires.some(({ cutAtByte }) => cutAtByte === null));
+      for (const wire of wires) wire.cutAtByte = null;
+      // An owner whose commits all fail would give up.
+      const before = this.acknowledged.length;
+      await eventually('a commit has passed', () => this.acknowledged.length > before);
+    }
+    this.last.note = `bytes ${from - 1} to ${this.nextByte} of ${this.batchBytes()}`;
+  }
+
   private async cutCommit(): Promise<void> {
     const wires = this.nodes.flatMap((node) => node.wires);
     const cuts = (): number => wires.reduce((sum, wire) => sum + wire.cuts, 0);
@@ -194,10 +269,20 @@ class Site {
   }
 }
 
+export interface ChaosOptions {
+  readonly seed?: number;
+  readonly lease?: string;
+  /** The first owner's program, if it is an earlier release. */
+  readonly first?: Program;
+  /** A take-over that takes longer is a violation. */
+  readonly limitMs?: number;
+  readonly report?: (line: string) => void;
+}
+
 export async function standbyChaos(
   program: Program,
   faults: readonly Fault[],
-  { seed = 1, lease = '3s', report = (_line: string): void => {} } = {},
+  { seed = 1, lease = '3s', first, limitMs = Number.POSITIVE_INFINITY, report = () => {} }: ChaosOptions = {},
 ): Promise<ChaosOutcome> {
   const primary = await TestPostgres.start();
   const site = new Site(seed, primary, await primary.replica());
@@ -208,14 +293,23 @@ export async function standbyChaos(
   try {
     for (const server of [site.replica, primary]) await server.set('synchronous_standby_names', '*');
     await far.start();
-    const conf = (): string => `auth { allow_anonymous = true, dynamic_security { enable = true } }
+    const conf = (): string => `${SPOILABLE}
+    auth { allow_anonymous = true, dynamic_security { enable = true } }
     bridges.mqtt.up {
       server = "mqtt-tcp://127.0.0.1:${farPort}", proto_ver = 5, clientid = edge, clean_start = false
       conn_properties { session_expiry_interval = 3600 }
       forwards = [ { local_topic = "stream", qos = 2 } ] }
     bridges.nng.req.w { enable = ${worker !== null}, req_url = "ipc://{dir}/w.ipc",
       order = topic, work = [ { local_topic = "stream" } ] }`;
-    site.nodes = await startPair(program, { broker: 'chaos', lease, hosts: [primary.port, site.replica.port], conf });
+    site.nodes = await startPair(program, {
+      broker: 'chaos',
+      lease,
+      hosts: [primary.port, site.replica.port],
+      conf,
+      files: spoilableFiles(),
+      first,
+    });
+    if (first !== undefined) [site.earlier] = site.nodes;
     const ports = site.nodes.map((node) => node.mqtt);
     const users = USERS.map((username) => ({ command: 'createClient', username, password: PASSWORD }));
     await site.command(OPEN_ACCESS, ...users);
@@ -241,7 +335,8 @@ export async function standbyChaos(
     }
     const publisher = roaming('publisher', ports);
     clients.push(publisher);
-    const acknowledged: number[] = [];
+    const { acknowledged } = site;
+    let slowestMs = 0;
     let [sent, open] = [0, 0];
     const feed = setInterval(() => {
       if (open >= WINDOW || !publisher.connected) return;
@@ -273,17 +368,21 @@ export async function standbyChaos(
         await site.inflict(fault);
         await progress();
         await site.checkUsers(admitted, revoked);
+        const { ms, note } = site.last;
+        slowestMs = Math.max(slowestMs, ms);
+        if (ms > limitMs) site.violations.push(`the take-over took ${ms} ms`);
         const found = await violations();
-        report(`round ${round + 1}: ${fault}, ${acknowledged.length} acknowledged`);
+        const facts = [fault, note, ms > 0 && `taken over in ${ms} ms`, `${acknowledged.length} acknowledged`];
+        report(`round ${round + 1}: ${facts.filter(Boolean).join(', ')}`);
         if (found.length === 0) continue;
         report(site.logs());
-        return { acknowledged: acknowledged.length, violations: found };
+        return { acknowledged: acknowledged.length, violations: found, slowestMs };
       }
     } finally {
       clearInterval(feed);
     }
     await eventually('all is answered', () => open === 0);
-    return { acknowledged: acknowledged.length, violations: await violations() };
+    return { acknowledged: acknowledged.length, violations: await violations(), slowestMs };
   } catch (error) {
     throw new Error(`${(error as Error).message}\n${site.logs()}`, { cause: error });
   } finally {

@@ -1,4 +1,6 @@
 // Two gateway processes that share a broker in PostgreSQL, each behind a wire of its own that can be cut.
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { KillGateway, type Program } from './kill-gateway.ts';
 import { freePort } from './port.ts';
@@ -22,6 +24,17 @@ export interface PairOptions {
   readonly hosts: readonly number[];
   /** More configuration, by node. */
   readonly conf?: (name: string) => string;
+  /** Written into each node's folder. */
+  readonly files?: Readonly<Record<string, string>>;
+  /** The program of "a", if it is another version. */
+  readonly first?: Program;
+}
+
+/** A node's row in `GET /cluster`. */
+export interface NodeRow {
+  readonly name: string;
+  readonly can_take_over?: boolean | null;
+  readonly reason?: string | null;
 }
 
 export class TestNode {
@@ -39,7 +52,8 @@ export class TestNode {
     this.http = http;
   }
 
-  static async make(program: Program, name: string, { broker, lease, hosts, conf }: PairOptions): Promise<TestNode> {
+  static async make(program: Program, name: string, options: PairOptions): Promise<TestNode> {
+    const { broker, lease, hosts, conf, files = {} } = options;
     const wires = await Promise.all(hosts.map((port) => Wire.to(port)));
     const [mqtt, http] = [await freePort(), await freePort()];
     const url = postgresUrl(...wires.map(({ port }) => port));
@@ -47,7 +61,29 @@ export class TestNode {
       http_server { ip_addr = "127.0.0.1", port = ${http} }
       persistence { url = "${url}", broker = ${broker}, node = ${name}, lease = ${lease} }
       ${conf?.(name) ?? ''}`;
-    return new TestNode(name, new KillGateway(program, text), wires, mqtt, http);
+    const node = new TestNode(name, new KillGateway(program, text), wires, mqtt, http);
+    for (const [file, content] of Object.entries(files)) node.write(file, content);
+    return node;
+  }
+
+  path(file: string): string {
+    return join(this.process.folder, file);
+  }
+
+  write(file: string, text: string): void {
+    writeFileSync(this.path(file), text, { mode: 0o600 });
+  }
+
+  /** Waits until this node says that `standby` can take over, or that it cannot for this reason. */
+  async sees(standby: TestNode, verdict: true | RegExp): Promise<void> {
+    let row: NodeRow | undefined;
+    await eventually(`${this.name} says of ${standby.name}: ${verdict}`, async () => {
+      const { data } = (await this.call('GET', '/api/v4/cluster')).body as { data?: { nodes: NodeRow[] } };
+      row = data?.nodes.find(({ name }) => name === standby.name);
+      return verdict === true ? row?.can_take_over : row?.can_take_over === false && verdict.test(row.reason ?? '');
+    }).catch((error: Error) => {
+      throw new Error(`${error.message}, not ${JSON.stringify(row)}`);
+    });
   }
 
   /** Status 0 if it does not answer. */
@@ -86,7 +122,10 @@ export class TestNode {
 
 /** Starts "a" as the owner and "b" as its standby. */
 export async function startPair(program: Program, options: PairOptions): Promise<[TestNode, TestNode]> {
-  const [a, b] = [await TestNode.make(program, 'a', options), await TestNode.make(program, 'b', options)];
+  const [a, b] = [
+    await TestNode.make(options.first ?? program, 'a', options),
+    await TestNode.make(program, 'b', options),
+  ];
   try {
     await a.process.start();
     await a.becomes('owner');

@@ -1,31 +1,21 @@
 // Records what a release stores and offers, for the tests of this folder: tsx test/upgrade/record-release.ts COMMIT.
 // Run it once for each release, after adding the commit to RELEASES.
-import { execFileSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
-import os from 'node:os';
-import path from 'node:path';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { gzipSync } from 'node:zlib';
-import { gatewayProgram, KillGateway } from '../harness/kill-gateway.ts';
+import { KillGateway } from '../harness/kill-gateway.ts';
 import { TestPostgres } from '../harness/postgres.ts';
 import { startRedis } from '../harness/redis.ts';
 import { recordBacklog } from './backlog.ts';
+import { checkOut } from './checkout.ts';
 import { dump, leaveInRedis, openRedis, redisConf } from './redis.ts';
 import { dataOf, vector } from './scene.ts';
 import { KINDS, openServices, RELEASES, type Recorded, Site, WITH_BACKLOG } from './stored.ts';
 import { declaredSurface, SURFACE_FILE, servedSurface } from './surface.ts';
 
-const ROOT = path.resolve(import.meta.dirname, '../..');
 const index = (RELEASES as readonly string[]).indexOf(process.argv[2]);
 if (index < 0) throw new Error(`name one of ${RELEASES.join(', ')}`);
 const release = RELEASES[index];
-const tree = mkdtempSync(path.join(os.tmpdir(), 'release-'));
-const input = execFileSync('git', ['archive', release, 'src', 'docs', 'package.json'], {
-  cwd: ROOT,
-  maxBuffer: 1 << 28,
-});
-execFileSync('tar', ['x', '-C', tree], { input });
-symlinkSync(path.join(ROOT, 'node_modules'), path.join(tree, 'node_modules'));
-const [program, services] = [await gatewayProgram(tree), await openServices()];
+const [program, services] = [await checkOut(release), await openServices()];
 try {
   const recorded: Recorded = {};
   for (const [name, kind] of Object.entries(KINDS)) {
@@ -62,12 +52,11 @@ try {
   }
 
   const known = existsSync(SURFACE_FILE) ? readFileSync(SURFACE_FILE, 'utf8').trimEnd().split('\n') : [];
-  const lines = new Set([...known, ...declaredSurface(tree), ...(await servedSurface(program))]);
+  const lines = new Set([...known, ...declaredSurface(program.tree), ...(await servedSurface(program))]);
   // It only said that a feature was missing.
   lines.delete('error CFG-NOT-BUILT 78');
   writeFileSync(SURFACE_FILE, `${[...lines].sort().join('\n')}\n`);
 } finally {
   await services.close();
   program.remove();
-  rmSync(tree, { recursive: true });
 }

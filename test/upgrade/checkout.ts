@@ -1,0 +1,27 @@
+// The gateway of an earlier commit, bundled from the repository's history with today's packages.
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, symlinkSync } from 'node:fs';
+import os from 'node:os';
+import path from 'node:path';
+import { gatewayProgram, type Program } from '../harness/kill-gateway.ts';
+
+const ROOT = path.resolve(import.meta.dirname, '../..');
+
+/** False in a shallow clone or an archive. */
+export function hasCommit(commit: string): boolean {
+  return spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status === 0;
+}
+
+export async function checkOut(commit: string): Promise<Program & { readonly tree: string }> {
+  const tree = mkdtempSync(path.join(os.tmpdir(), 'release-'));
+  const files = ['src', 'docs', 'package.json'];
+  const input = execFileSync('git', ['archive', commit, ...files], { cwd: ROOT, maxBuffer: 1 << 28 });
+  execFileSync('tar', ['x', '-C', tree], { input });
+  symlinkSync(path.join(ROOT, 'node_modules'), path.join(tree, 'node_modules'));
+  const program = await gatewayProgram(tree);
+  const remove = (): void => {
+    program.remove();
+    rmSync(tree, { recursive: true });
+  };
+  return { main: program.main, tree, remove };
+}
