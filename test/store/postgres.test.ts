@@ -224,6 +224,26 @@ describe.skipIf(why !== null)(`PostgreSQL${why === null ? '' : ` (${why})`}`, ()
       await expect(db.query('SELECT 1', [], LONG_MS)).rejects.toMatchObject({ fault: 'doubt' });
     });
 
+    test('counts as stalled from its first statement without an answer, but gives a large one time', async () => {
+      const clock = new FakeClock();
+      const wire = await Wire.to(server.port);
+      cleanups.push(() => wire.close());
+      const db = new PostgresConnection({ url: postgresUrl(wire.port), passwordFile: null, clock, connectMs: 1000 });
+      cleanups.push(() => db.close());
+      await db.query('SELECT 1', [], 1000);
+      wire.dead = true;
+      const large = db.query('SELECT length($1::bytea)', [Buffer.alloc(1024 * 1024)], 1000).catch((error) => error);
+      for (let n = 0; n < 6; n++) {
+        await setImmediate();
+        await setImmediate(clock.advance(1000));
+      }
+      expect(await large).toMatchObject({ fault: 'doubt', message: 'no answer within 5000 ms' });
+      expect(db.stalledMs).toBe(2000);
+      wire.mend();
+      await db.query('SELECT 1', [], 1000);
+      expect(db.stalledMs).toBe(0);
+    });
+
     test('waits longer for a host that has begun to answer', async () => {
       const clock = new FakeClock();
       const slow = createServer((socket) => {

@@ -77,6 +77,8 @@ export class PostgresConnection {
   private unreplicated = false;
   /** When the first statement since the server's last answer was made; null if there is none. */
   private askedMs: number | null = null;
+  /** The time that the bytes of the latest statement and its answer would take on a slow line. */
+  private transferMs = (): number => 0;
   private line: Promise<unknown> = Promise.resolve();
   /** Once aborted, no new connection is made. */
   private readonly dialing = new AbortController();
@@ -87,7 +89,7 @@ export class PostgresConnection {
 
   /** How long statements have gone without a definite answer, over all attempts and connections. */
   get stalledMs(): number {
-    return this.askedMs === null ? 0 : this.options.clock.mono() - this.askedMs;
+    return this.askedMs === null ? 0 : this.options.clock.mono() - this.askedMs - this.transferMs();
   }
 
   /** Runs one statement after the earlier ones. Throws PostgresError. `name` has it prepared once. */
@@ -110,10 +112,19 @@ export class PostgresConnection {
   }
 
   private async run(query: pg.QueryConfig, limitMs: number): Promise<unknown[]> {
-    this.askedMs ??= this.options.clock.mono();
+    if (this.askedMs === null) [this.askedMs, this.transferMs] = [this.options.clock.mono(), () => 0];
     const client = this.client ?? (await this.connect());
     this.unreplicated = false;
-    const timer = deadline(this.options.clock, limitMs, () => this.drop(client, `no answer within ${limitMs} ms`));
+    const socket = client.connection.stream as Socket;
+    const before = socket.bytesRead + socket.bytesWritten;
+    this.transferMs = () => Math.floor((socket.bytesRead + socket.bytesWritten - before) / SLOW_LINE) * 1000;
+    const watch = (delayMs: number, grantedMs: number): Timer =>
+      deadline(this.options.clock, delayMs, () => {
+        const neededMs = this.transferMs();
+        if (neededMs > grantedMs) timer = watch(neededMs - grantedMs, neededMs);
+        else this.drop(client, `no answer within ${limitMs + grantedMs} ms`);
+      });
+    let timer = watch(limitMs, 0);
     try {
       const rows = await (this.pooled ? throughPooler(client, query) : client.query(query).then(({ rows }) => rows));
       if (this.unreplicated) throw new Error('a commit did not reach the synchronous replica');
@@ -258,6 +269,8 @@ export class PostgresConnection {
 }
 
 const GOODBYE_MS = 100;
+/** Bytes a second. A large message must not pass for a server that hangs. */
+const SLOW_LINE = 256 * 1024;
 /** In units of connectMs: TLS and SCRAM take several round trips, and time on a small processor. */
 const SLOW_LOGIN = 10;
 /** `pg` gives this error no code. */
