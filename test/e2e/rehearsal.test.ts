@@ -147,8 +147,9 @@ describe.skipIf(noPostgres() !== null || !hasOpenssl())('a standby (postgresql, 
     const [a, b] = await pair();
     const doctor = (one: TestNode) => shell(one, 'tidegate doctor -c kill.conf');
     expect([await metric(a, 'can_take_over'), await metric(b, 'can_take_over')]).toEqual(['1', '1']);
+    expect(await ctl(a, 'cluster')).toMatch(/node +b: .*, can take over\n$/);
     expect(await doctor(b)).toMatch(/ok +database +b can take over/);
-    expect((await b.call('GET', '/api/v4/nodes')).body).toMatchObject({ data: [{ degraded: [] }] });
+    expect((await b.call('GET', '/api/v4/nodes')).body).toMatchObject({ data: [{ role: 'standby', degraded: [] }] });
     a.write('acl', 'topic readwrite #\n');
     expect(await ctl(a, 'set auth.acl_file=acl --keep')).not.toContain('exit');
     await a.sees(b, /acl/);

@@ -22,7 +22,16 @@ const STATUS = v.object({
   lease_left_ms: INT,
   successor: v.nullable(TEXT),
   problem: v.nullable(TEXT),
-  nodes: arrayOf(v.object({ name: TEXT, owner: FLAG, version: TEXT, digest: TEXT })),
+  nodes: arrayOf(
+    v.object({
+      name: TEXT,
+      owner: FLAG,
+      version: TEXT,
+      digest: TEXT,
+      can_take_over: v.nullable(FLAG),
+      reason: v.nullable(TEXT),
+    }),
+  ),
 });
 
 export type ClusterJson = TypeOf<typeof STATUS>;
@@ -40,12 +49,16 @@ export const CLUSTER_ROUTES = [
     reply: { data: STATUS },
     handle: ({ found: cluster }) => {
       const { leaseLeftMs, nodes, ...view } = cluster.view();
-      const marked = nodes.map((node) => ({ ...node, owner: node.name === view.owner }));
+      const marked = nodes.map(({ canTakeOver, ...node }) => ({
+        ...node,
+        can_take_over: canTakeOver,
+        owner: node.name === view.owner,
+      }));
       return { data: { ...view, role: cluster.role, lease_left_ms: leaseLeftMs, nodes: marked } };
     },
   }),
   route('POST /cluster/handover', {
-    text: 'asks the owner to drain and make way for a standby',
+    text: 'asks the owner to drain and make way for a standby; refused if that cannot take over',
     role: 'admin',
     ...OF_CLUSTER,
     query: { to: parameter('the standby; default: this gateway if it is one, else any', TEXT) },

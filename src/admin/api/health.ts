@@ -19,16 +19,16 @@ function bridgesUp({ bridges }: ConsoleOptions): boolean {
 }
 
 /** Ready = started and not stopping, all listeners open, store writable, all enabled bridges listening or connected. */
-function readiness(options: ConsoleOptions, withBridges: boolean): Answer {
+function readiness(options: ConsoleOptions, withBridges: boolean, leaseOnly: boolean): Answer {
   const { metrics, ready, listening, cluster } = options;
   const parts: Record<Part, boolean> = {
     gateway: ready(),
     listeners: listening?.() ?? true,
-    store: metrics.value('tidegate_store_ok') !== 0,
+    store: metrics.value('tidegate_store_ok') !== 0 && cluster?.isStalled() !== true,
     bridges: !withBridges || bridgesUp(options),
   };
   const holdsLease = cluster?.holdsLease() ?? true;
-  const isReady = holdsLease && Object.values(parts).every((up) => up);
+  const isReady = holdsLease && (leaseOnly || Object.values(parts).every((up) => up));
   const words = Object.fromEntries(Object.entries(parts).map(([part, up]) => [part, up ? 'ok' : 'down']));
   // The kinds of fault that are not named above. They do not keep the gateway from serving.
   const kinds = new Set((options.degraded?.() ?? []).map(({ part }) => part.split('.', 1)[0]));
@@ -49,8 +49,11 @@ export const HEALTH_ROUTES = [
   route('GET /readyz', {
     text: 'readiness: started, listeners open, store accepting messages, bridges up',
     role: 'public',
-    query: { bridges: parameter('false: ignore the state of bridges', v.fallback(FLAG, true), true) },
+    query: {
+      bridges: parameter('false: ignore the state of bridges', v.fallback(FLAG, true), true),
+      only: parameter('lease: only whether this gateway owns the broker', v.picklist(['lease'])),
+    },
     produces: annotated(v.object({ status: TEXT }), { additionalProperties: { type: 'string' } }),
-    handle: ({ query }, parts) => readiness(parts, query.bridges),
+    handle: ({ query }, parts) => readiness(parts, query.bridges, query.only === 'lease'),
   }),
 ];

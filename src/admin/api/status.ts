@@ -25,6 +25,7 @@ const NODE = v.object({
   version: TEXT,
   name: TEXT,
   ready: FLAG,
+  role: v.optional(TEXT),
   degraded: arrayOf(v.object({ part: TEXT, problem: TEXT })),
   confirm_in_ms: v.nullable(INT),
   node_version: TEXT,
@@ -33,7 +34,7 @@ const NODE = v.object({
 });
 export type NodeJson = TypeOf<typeof NODE>;
 
-function nodeRow({ metrics, version, nodeName, ready, degraded, config, process }: RouteParts): NodeJson {
+function nodeRow({ metrics, version, nodeName, ready, degraded, config, process, cluster }: RouteParts): NodeJson {
   return {
     connections: total(metrics, 'clients_connected'),
     node_status: 'Running',
@@ -41,6 +42,7 @@ function nodeRow({ metrics, version, nodeName, ready, degraded, config, process 
     version,
     name: nodeName,
     ready: ready(),
+    ...(cluster && { role: cluster.role }),
     degraded: (degraded?.() ?? []).map(({ part, problem }) => ({ part, problem })),
     confirm_in_ms: config.confirmInMs?.() ?? null,
     node_version: nodeVersion,

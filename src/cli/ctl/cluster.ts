@@ -15,7 +15,10 @@ function statusText(status: ClusterJson): string {
     ['broker', broker],
     ['this node', `${status.node} (${status.role})`],
     ['owner', owner === null ? '-' : `${owner}, epoch ${epoch}, lease ends in ${(leftMs / 1000).toFixed(1)}s`],
-    ...nodes.map(({ name, version, digest }) => ['node', `${name}: ${version}, configuration ${digest}`] as const),
+    ...nodes.map(({ name, version, digest, can_take_over: can }) => {
+      const verdict = typeof can === 'boolean' ? `, ${can ? 'can' : 'cannot'} take over` : '';
+      return ['node', `${name}: ${version}, configuration ${digest}${verdict}`] as const;
+    }),
     ...(problem === null ? [] : [['problem', problem] as const]),
   ]);
 }

@@ -178,6 +178,30 @@ function BridgeStates() {
   );
 }
 
+const CLUSTER_MS = 2000;
+
+/** The alarms above it have the reasons. */
+function Gateways() {
+  const { nodes = [], node: own } = useData('GET /cluster', {}, CLUSTER_MS).value ?? {};
+  return (
+    <Panel title={t('Owner and standbys')}>
+      <ul class="plain rows">
+        {nodes.map(({ name, version, owner, can_take_over: can }) => (
+          <li key={name}>
+            <span class="row-name">{name}</span>
+            <span class="muted">{name === own ? t('this gateway') : version}</span>
+            {can === null ? (
+              <Badge state="info" text={owner ? t('owns the broker') : t('stands by')} />
+            ) : (
+              <Badge state={can ? 'good' : 'bad'} text={can ? t('can take over') : t('cannot take over')} />
+            )}
+          </li>
+        ))}
+      </ul>
+    </Panel>
+  );
+}
+
 function wordsOf(event: Happening): string {
   const who = String(event.client_id ?? event.name ?? '');
   const why = String(event.reason ?? '').replaceAll('-', ' ');
@@ -226,6 +250,7 @@ export function OverviewPage() {
       </p>
       <GatewayAlarms />
       <Certificates />
+      {about?.role !== undefined && <Gateways />}
       <Panel title={t('Bridges')}>
         <BridgeStates />
       </Panel>
