@@ -33,7 +33,7 @@ const BETWEEN = 100;
 /** Each round revokes one of them and admits the other again. */
 const USERS = ['even', 'odd'];
 /** A round of the fault `bytes` cuts this many commits, each one byte later than the last. */
-const CUTS = 40;
+const CUTS = 100;
 const PASSWORD = 'secret';
 const OPEN_ACCESS = {
   command: 'setDefaultACLAccess',

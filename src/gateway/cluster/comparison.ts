@@ -17,7 +17,7 @@ const SECTIONS = [
   'preset',
   'plugins',
 ];
-const PERSISTENCE = ['sync', 'interval', 'max_size', 'lease'];
+const PERSISTENCE = ['sync', 'ack_delay', 'interval', 'max_size', 'lease'];
 /** The keys of a listener that belong to its machine. */
 const OWN = ['bind', 'certfile', 'keyfile', 'ocsp_file'];
 

@@ -51,8 +51,8 @@ export class ClusterMember implements Service {
   private described: { readonly of: Loaded; readonly sections: Record<string, string> } | null = null;
   /** A new one for each time as a standby. */
   private rehearsal: Rehearsal;
-  /** Requests for a hand-over that have not been answered; a change of role would close their connections. */
-  private handOvers = 0;
+  /** Until the requests for a hand-over are answered; a change of role would close their connections. */
+  private answering: Promise<unknown> = Promise.resolve();
   private gateway: Gateway | null = null;
   private ownership: Ownership | null = null;
   private joined = false;
@@ -177,11 +177,11 @@ export class ClusterMember implements Service {
     if (this.ownership === null) {
       const { problem } = this.rehearsal.verdict;
       const isDue = (owner === null || owner === node) && this.parts.clock.mono() >= this.claimAtMs;
-      if (isDue && problem === null && this.handOvers === 0) this.changeOrDie(() => this.takeOver());
+      if (isDue && problem === null) this.changeOrDie(() => this.takeOver());
       else void this.rehearsal.update(this.loaded, status);
       if (isDue && problem !== null && problem !== NOT_REHEARSED.problem)
         this.complain('error', 'CLU-FAILED', { error: problem });
-    } else if (successor === null || this.handOvers > 0 || next?.report?.nominated === false) void this.settle();
+    } else if (successor === null || next?.report?.nominated === false) void this.settle();
     else if (next === undefined || next.report?.problem) await this.lease.nominate(null);
     else {
       this.parts.log('warn', 'CLU-HAND-OVER', { successor });
@@ -266,6 +266,7 @@ export class ClusterMember implements Service {
   /** Stops the gateway, and only then gives up the lease. */
   private async retire(deadlineMs: number): Promise<void> {
     const { gateway, ownership } = this;
+    await within(this.parts.clock, FAREWELL_MS, this.answering);
     if (deadlineMs > 0) await within(this.parts.clock, FAREWELL_MS, this.settle());
     this.loaded = gateway?.movingState()?.confirmed ?? this.loaded;
     await gateway?.stop(deadlineMs);
@@ -322,7 +323,11 @@ export class ClusterMember implements Service {
       isStalled: () => ownership?.isStalled() ?? false,
       view: () => this.view(),
       problem: () => this.problem(),
-      handOver: (to) => this.handOver(to),
+      handOver: (to) => {
+        const answer = this.handOver(to);
+        this.answering = Promise.all([this.answering, answer]).then(() => sleep(this.parts.clock, 0));
+        return answer;
+      },
     };
   }
 
@@ -352,7 +357,6 @@ export class ClusterMember implements Service {
   }
 
   private async handOver(to: string | null): ReturnType<ClusterRole['handOver']> {
-    this.handOvers++;
     try {
       const { owner, nodes } = await this.look();
       const { node } = this.settings;
@@ -367,8 +371,6 @@ export class ClusterMember implements Service {
       return problem === null ? { successor: next.name } : { refused: `${next.name} cannot take over: ${problem}` };
     } catch (error) {
       return { refused: `the database: ${errorText(error)}` };
-    } finally {
-      this.handOvers--;
     }
   }
 
