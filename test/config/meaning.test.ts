@@ -76,6 +76,41 @@ test("converting an ACL file beside an incoming bridge names the bridge's user",
   expect(converted(BRIDGE).err).not.toContain('mqtt_bridge');
 });
 
+test.each([
+  ['topic $SYS/# in', '4:1: topic: $SYS is read-only'],
+  ['topic $queue/x in', '4:1: topic: takes only topics that begin so'],
+  ['bridge_cafile /ca\nbridge_capath /cas', '5:1: bridge_capath: not carried over'],
+  ['bridge_protocol_version mqttv50', '4:1: bridge_protocol_version: does not fall back'],
+])('a bridge with "%s" is reported with its line', (line, text) => {
+  expect(converted(`${BRIDGE}${line}\n`).err).toContain(text);
+});
+
+test.each([
+  ['192.0.2.1', '', true],
+  ['192.0.2.1', 'bridge_insecure true', false],
+  ['far.test', '', false],
+])('TLS to %s with "%s" is reported for its stricter check of names: %s', (host, line, reported) => {
+  const { err } = converted(`${BRIDGE.replace('far.test', host)}bridge_cafile /ca\n${line}\n`);
+  expect(err.includes('2:1: address: the certificate must have')).toBe(reported);
+});
+
+test('a narrower topic line keeps its QoS under the prefix of an earlier one', () => {
+  const { load } = converted(`${BRIDGE}topic # out 0 "" site/\ntopic alarm/# out 2\n`);
+  const forwards = [
+    { localTopic: 'alarm/#', remoteTopic: 'site/alarm/#', maxQos: 2 },
+    { localTopic: '#', remoteTopic: 'site/#', maxQos: 0 },
+  ];
+  expect(load().config.bridges.mqtt).toMatchObject([{ firstMatch: true, forwards }]);
+});
+
+test.each([
+  [1, 1],
+  [100, 0],
+])('max_inflight_messages %i gives a converted bridge max_inflight %i', (given, maxInflight) => {
+  const { load } = converted(`max_inflight_messages ${given}\n${BRIDGE}`);
+  expect(load().config.bridges.mqtt).toMatchObject([{ maxInflight }]);
+});
+
 test('a converted 5.0 bridge subscribes with Retain As Published', () => {
   const [bridge] = converted(`${BRIDGE}bridge_protocol_version mqttv50\n`).load().config.bridges.mqtt;
   expect(bridge.subscription[0].retainAsPublished).toBe(true);

@@ -91,6 +91,19 @@ describe.skipIf(programPath('mosquitto') === null)('beside a remote mosquitto (n
       await expect.poll(() => far.got).toEqual(['x/a/b m', 'c m']);
     });
 
+    test('does not fetch the retained 0 of its own will', async () => {
+      const { line, reconnect, far, near } = await movedIn('topic # in 1\nnotification_topic up');
+      await line.cut();
+      await reconnect();
+      await far.publishAsync('last', 'm', { qos: 1 });
+      await expect.poll(() => near.got.slice(-2)).toEqual(['up 1', 'last m']);
+    });
+
+    test('tells its state where nothing may be retained', async () => {
+      const { near } = await movedIn('topic a out\nnotification_topic up', 'retain_available false');
+      await expect.poll(() => near.got).toEqual(['up 1']);
+    });
+
     test('returns retained messages only to a remote that has lost them', async () => {
       const { line, reconnect, far, near } = await movedIn('topic state/# both 1');
       await far.publishAsync('state/a', 'old', RETAINED);

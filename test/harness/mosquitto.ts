@@ -17,6 +17,7 @@ export function programPath(name: string): string | null {
 }
 
 const LOG_TEXT = 20_000;
+let program: string | undefined;
 
 export class Mosquitto {
   readonly port: number;
@@ -52,7 +53,8 @@ export class Mosquitto {
     // If started as root, it would switch to a user that cannot read the folder.
     const user = process.getuid?.() === 0 ? 'user root\n' : '';
     writeFileSync(conf, `${user}${whole.replaceAll('{dir}', folder)}\n`);
-    const child = spawn(programPath('mosquitto') ?? 'mosquitto', ['-c', conf], { stdio: ['ignore', 'ignore', 'pipe'] });
+    program ??= programPath('mosquitto') ?? 'mosquitto';
+    const child = spawn(program, ['-c', conf], { stdio: ['ignore', 'ignore', 'pipe'] });
     let text = '';
     const started: { broker: Mosquitto | null } = { broker: null };
     await new Promise<void>((resolve, reject) => {

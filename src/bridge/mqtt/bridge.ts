@@ -350,8 +350,9 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
     }
     this.enter('connected', null, { remote: connection.name, resumed, queued: this.sender.length });
     requests.attach(connection);
-    this.subscriptions.attach(resumed, options.protoVer < 5 && options.noLocalV4 && !bridgeBit);
+    // First, or a subscription could fetch the retained 0 of the will.
     this.notifyRemote();
+    this.subscriptions.attach(resumed, options.protoVer < 5 && options.noLocalV4 && !bridgeBit);
     requests.flush();
     // mosquitto takes the bridge bit, so a remote that does not is another broker.
     this.sender.attach(connection, resumed, bridgeBit || (!options.noLocalV4 && options.preset === 'none'));

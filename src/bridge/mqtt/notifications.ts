@@ -32,7 +32,9 @@ export function notifyLocally(
   // Like the rest of $SYS, it is then exempt from the limits of publishers.
   const kind = note.topic.startsWith('$SYS/') ? 'server' : 'api';
   const client = broker.attach({ clientId, username: null, kind, bridge: `mqtt:${options.name}`, trusted: true });
-  client.publish(note.topic, note.payload, 0, note.payloadEnd, note.qos, note.retain);
+  // Where nothing may be retained, subscribers still get it.
+  for (const retain of [true, false])
+    if (client.publish(note.topic, note.payload, 0, note.payloadEnd, note.qos, retain).kind !== 'rejected') break;
   client.close();
 }
 

@@ -5,6 +5,8 @@ import { createHmac } from 'node:crypto';
 import { parseBrokerUrl } from '../../base/broker-url.ts';
 import type { MqttBridgeOptions } from './options.ts';
 
+type PresetOptions = Pick<MqttBridgeOptions, 'preset'>;
+
 export interface RemoteDialect {
   /** Whether bit 0x80 of the protocol level is worth trying. */
   readonly bridgeBit: boolean;
@@ -61,16 +63,12 @@ const DIALECTS: Readonly<Record<MqttBridgeOptions['preset'], RemoteDialect>> = {
   nats: { ...PLAIN, objection: (topic) => (/\s/.test(topic) ? 'NATS takes no white space in topics' : null) },
 };
 
-export function dialectOf({ preset }: Pick<MqttBridgeOptions, 'preset'>): RemoteDialect {
+export function dialectOf({ preset }: PresetOptions): RemoteDialect {
   return DIALECTS[preset];
 }
 
 /** The topic under which the service takes a will or a notification; null if it would close the connection. */
-export function serviceTopic(
-  options: Pick<MqttBridgeOptions, 'preset'>,
-  topic: string,
-  clientId: string,
-): string | null {
+export function serviceTopic(options: PresetOptions, topic: string, clientId: string): string | null {
   const dialect = dialectOf(options);
   return dialect.objection(topic) === null ? dialect.topic(topic, clientId) : null;
 }

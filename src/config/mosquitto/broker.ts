@@ -6,7 +6,7 @@ import { append, child, put } from '../text/grow.ts';
 import type { BlockNode } from '../text/node.ts';
 import { parseDuration } from '../values.ts';
 import type { ConversionDraft, Settings } from './draft.ts';
-import { words } from './lines.ts';
+import { carry, tell, words } from './lines.ts';
 
 /** mosquitto's default for in-flight messages per client and for the 5.0 Receive Maximum. */
 export const INFLIGHT = 20;
@@ -17,7 +17,7 @@ export function placeBroker(draft: ConversionDraft, root: BlockNode, report: Rep
   placeLimits(global, root, at, report);
   placeAliases(draft, root, report);
   placeExpiry(global, root, at, report);
-  placePersistence(global, root, at, report);
+  placePersistence(global, root, report);
   placeLog(draft, root, report);
 }
 
@@ -40,41 +40,29 @@ const NUMBERS: readonly Rename[] = [
 
 function placeLimits(global: Settings, root: BlockNode, at: Position, report: Report): void {
   const line = (key: string): Position => global.line(key)?.at ?? at;
-  for (const [from, to] of FLAGS) {
-    const value = global.flag(from);
-    if (value !== null) put(root, to, value, line(from));
-  }
-  for (const [from, to] of NUMBERS) {
-    const value = global.number(from);
-    if (value !== null) put(root, to, Math.max(0, value), line(from));
-  }
+  for (const [from, to] of FLAGS) carry(global.line(from), root, to, global.flag(from) === true);
+  for (const [from, to] of NUMBERS) carry(global.line(from), root, to, Math.max(0, global.number(from) ?? 0));
   const inflight = global.number('max_inflight_messages') ?? INFLIGHT;
   put(root, 'mqtt.max_inflight_window', inflight, line('max_inflight_messages'));
   put(root, 'mqtt.max_awaiting_rel', inflight, line('max_inflight_messages'));
   if (!global.has('max_queued_messages')) put(root, 'mqtt.max_mqueue_len', QUEUED, at);
   if (!global.has('max_queued_bytes')) put(root, 'mqtt.max_mqueue_bytes', 0, at);
   if (!global.has('max_packet_size')) put(root, 'mqtt.max_packet_size', 0, at);
-  const prefix = global.text('clientid_prefixes');
-  if (prefix !== null) put(root, 'mqtt.clientid_prefix', prefix, line('clientid_prefixes'));
-  tellQueues(global, report);
-  placeMemory(global, root, report);
-  const clients = global.number('global_max_clients');
-  if (clients !== null && clients >= 0) {
-    put(root, 'mqtt.max_sessions', clients, line('global_max_clients'));
-    const message = 'is mqtt.max_sessions, which counts clients and kept sessions; one more is refused, not closed';
-    report.change(line('global_max_clients'), 'global_max_clients', message);
-  }
-}
-
-function tellQueues(global: Settings, report: Report): void {
-  const tell = (key: string, message: string): void => {
-    const line = global.line(key);
-    if (line !== undefined) report.change(line.at, key, message);
-  };
-  if (global.flag('queue_qos0_messages') === true)
-    tell('queue_qos0_messages', 'QoS 0 messages count against the limits of a queue, and a restart loses them');
+  carry(global.line('clientid_prefixes'), root, 'mqtt.clientid_prefix');
+  const volatile = 'QoS 0 messages count against the limits of a queue, and a restart loses them';
+  tell(global.when('queue_qos0_messages', true), report, volatile);
   if ((global.number('max_queued_bytes') ?? 0) > 0)
-    tell('max_queued_bytes', 'counts topics and overhead as well as payloads, so fewer messages fit');
+    tell(
+      global.line('max_queued_bytes'),
+      report,
+      'counts topics and overhead as well as payloads, so fewer messages fit',
+    );
+  placeMemory(global, root, report);
+  const clients = global.number('global_max_clients') ?? -1;
+  if (clients < 0) return;
+  put(root, 'mqtt.max_sessions', clients, line('global_max_clients'));
+  const message = 'is mqtt.max_sessions, which counts clients and kept sessions; one more is refused, not closed';
+  tell(global.line('global_max_clients'), report, message);
 }
 
 /** mosquitto's per-listener default. */
@@ -127,23 +115,18 @@ function placeExpiry(global: Settings, root: BlockNode, at: Position, report: Re
   put(root, 'mqtt.max_session_expiry', ms > LONGEST_DAYS * 86_400_000 ? 0 : text, line.at);
 }
 
-function placePersistence(global: Settings, root: BlockNode, at: Position, report: Report): void {
+function placePersistence(global: Settings, root: BlockNode, report: Report): void {
   const line = global.line('persistence');
   const location = global.line('persistence_location');
   if (global.flag('persistence') !== true || line === undefined) {
-    if (location !== undefined)
-      report.change(location.at, location.key, 'not carried over: without persistence true it has no effect');
+    tell(location, report, 'not carried over: without persistence true it has no effect');
     return;
   }
   const folder = location === undefined ? '' : `${location.value.replace(/\/+$/, '')}/`;
   put(root, 'persistence.path', `${folder}tidegate.db`, location?.at ?? line.at);
   const old = `${folder}${global.text('persistence_file') ?? 'mosquitto.db'}`;
-  report.change(
-    line.at ?? at,
-    line.key,
-    `begins with an empty database: sessions and retained messages of ${old} are not read; ` +
-      `\`tidegate store import\` imports them`,
-  );
+  const unread = `sessions and retained messages of ${old} are not read`;
+  tell(line, report, `begins with an empty database: ${unread}; \`tidegate store import\` imports them`);
 }
 
 // ---- log
@@ -183,11 +166,8 @@ function placeLog(draft: ConversionDraft, root: BlockNode, report: Report): void
     else if (kind === 'stdout' || kind === 'stderr') addTarget(root, 'console', place);
     else if (kind === 'syslog' || kind === 'topic' || kind === 'dlt') {
       addTarget(root, 'console', place);
-      report.change(
-        place,
-        key,
-        `${kind} is not supported: log lines go to the console, which the service manager keeps`,
-      );
+      const message = `${kind} is not supported: log lines go to the console, which the service manager keeps`;
+      report.change(place, key, message);
     } else report.invalid(place, key, `${[kind, ...rest].join(' ')} is not a log destination`);
   }
   put(root, 'log.level', silent ? 'fatal' : level, logTypes[0]?.at ?? at);

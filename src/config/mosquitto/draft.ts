@@ -29,6 +29,11 @@ export class Settings {
     return line === undefined ? null : flagOf(line.value);
   }
 
+  /** The line of a flag, if it has this value. */
+  when(key: string, value: boolean): Line | undefined {
+    return this.flag(key) === value ? this.lines.get(key) : undefined;
+  }
+
   number(key: string): number | null {
     const line = this.lines.get(key);
     return line === undefined ? null : (numberOf(line.value)?.value ?? null);

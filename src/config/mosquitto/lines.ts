@@ -5,6 +5,9 @@
 
 import { asItLooks, betweenQuotes, oddCharacter } from '../../base/user-text.ts';
 import type { Position } from '../problem.ts';
+import type { Report } from '../report.ts';
+import { type NodeValue, put } from '../text/grow.ts';
+import type { BlockNode } from '../text/node.ts';
 
 /** One setting. */
 export interface Line {
@@ -83,4 +86,14 @@ export function numberOf(value: string): { value: number; exact: boolean } | nul
 export function flagOf(value: string): boolean | null {
   const [word = ''] = words(value);
   return word === 'true' || word === '1' ? true : word === 'false' || word === '0' ? false : null;
+}
+
+/** Sets a key for a line that the file has; by default to the line's text. */
+export function carry(line: Line | undefined, block: BlockNode, path: string, value?: NodeValue): void {
+  if (line !== undefined) put(block, path, value ?? line.value, line.at);
+}
+
+/** Reports a difference for a line that the file has. */
+export function tell(line: Line | undefined, report: Report, message: string): void {
+  if (line !== undefined) report.change(line.at, line.key, message);
 }

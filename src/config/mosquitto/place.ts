@@ -7,9 +7,8 @@ import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { child, listOf, put } from '../text/grow.ts';
 import { type BlockNode, blockNode } from '../text/node.ts';
-import { parseDuration } from '../values.ts';
 import type { ConversionDraft, ListenerDraft, Settings } from './draft.ts';
-import type { Line } from './lines.ts';
+import { carry, type Line, tell } from './lines.ts';
 
 /** A listener being built. */
 export interface PlacedListener {
@@ -103,11 +102,8 @@ function tellFirst({ settings, security, at }: ListenerDraft, others: number, re
 
 /** Reports the settings of a listener that mosquitto does not open. */
 function tellUnused({ settings }: ListenerDraft, report: Report): void {
-  for (const key of settings.keys()) {
-    const line = settings.line(key);
-    if (line !== undefined)
-      report.change(line.at, line.key, 'not carried over: it belongs to the default listener, which is not open');
-  }
+  for (const key of settings.keys())
+    tell(settings.line(key), report, 'not carried over: it belongs to the default listener, which is not open');
 }
 
 // ---- one listener
@@ -185,18 +181,13 @@ function placeWebSocket({ origins }: ListenerDraft, block: BlockNode, at: Positi
 }
 
 function placeLimits(settings: Settings, block: BlockNode, report: Report): void {
-  const connections = settings.line('max_connections');
-  if (connections !== undefined)
-    put(block, 'max_connections', Math.max(0, settings.number('max_connections') ?? 0), connections.at);
-  const qos = settings.line('max_qos');
-  if (qos !== undefined) put(block, 'max_qos', settings.number('max_qos') ?? 2, qos.at);
+  for (const key of ['max_connections', 'max_qos'])
+    carry(settings.line(key), block, key, Math.max(0, settings.number(key) ?? 0));
   const mount = settings.line('mount_point');
-  if (mount !== undefined) put(block, 'mount_point', mount.value, mount.at);
-  if (mount !== undefined && /%[cu]/.test(mount.value))
-    report.change(mount.at, mount.key, '%c and %u are substituted here but literal in mosquitto');
-  const named = settings.line('use_username_as_clientid');
-  if (named !== undefined && settings.flag('use_username_as_clientid') === true)
-    put(block, 'use_username_as_clientid', true, named.at);
+  carry(mount, block, 'mount_point');
+  tell(mount, report, 'is removed from the topics that clients receive; mosquitto leaves it on before 2.0.12');
+  if (/%[cu]/.test(mount?.value ?? '')) tell(mount, report, '%c and %u are substituted here but literal in mosquitto');
+  carry(settings.when('use_username_as_clientid', true), block, 'use_username_as_clientid', true);
 }
 
 /**
@@ -208,9 +199,8 @@ function placeProxy(settings: Settings, block: BlockNode, tls: boolean, report: 
   if (line === undefined) return;
   put(block, 'proxy_protocol', true, line.at);
   if (settings.number('enable_proxy_protocol') !== 2 || tls) return;
-  const required = settings.flag('require_certificate') === true ? settings.line('require_certificate') : undefined;
-  const identity =
-    settings.flag('use_identity_as_username') === true ? settings.line('use_identity_as_username') : undefined;
+  const required = settings.when('require_certificate', true);
+  const identity = settings.when('use_identity_as_username', true);
   const asked = identity ?? required;
   if (asked === undefined) return;
   put(block, 'proxy_protocol_certificate', identity === undefined ? 'required' : 'username', asked.at);
@@ -238,7 +228,7 @@ const TLS_ONLY = [
 ];
 
 /** Returns whether the listener uses TLS. */
-function placeTls({ settings, at }: ListenerDraft, block: BlockNode, isUnix: boolean, report: Report): boolean {
+function placeTls({ settings }: ListenerDraft, block: BlockNode, isUnix: boolean, report: Report): boolean {
   const cert = settings.line('certfile');
   const key = settings.line('keyfile');
   const psk = settings.line('psk_hint');
@@ -260,17 +250,11 @@ function placeTls({ settings, at }: ListenerDraft, block: BlockNode, isUnix: boo
   put(block, 'certfile', cert.value, cert.at);
   put(block, 'keyfile', key.value, key.at);
   const authorities = settings.line('cafile') ?? settings.line('capath');
-  if (authorities !== undefined) put(block, 'cacertfile', authorities.value, authorities.at);
-  const path = settings.line('capath');
-  if (path !== undefined && path !== authorities)
-    report.change(
-      path.at,
-      path.key,
-      'not carried over: cafile is set; authorities found only in this folder are not trusted',
-    );
-  const crl = settings.line('crlfile');
-  if (crl !== undefined) put(block, 'crlfile', crl.value, crl.at);
-  placeIdentity(settings, block, at, authorities !== undefined, report);
+  carry(authorities, block, 'cacertfile');
+  const untrusted = 'not carried over: cafile is set; authorities found only in this folder are not trusted';
+  if (settings.has('cafile')) tell(settings.line('capath'), report, untrusted);
+  carry(settings.line('crlfile'), block, 'crlfile');
+  placeIdentity(settings, block, authorities !== undefined, report);
   placeCiphers(settings, block);
   placeVersion(settings.line('tls_version'), 'min_version', block, report);
   return true;
@@ -293,56 +277,36 @@ function placePsk(settings: Settings, block: BlockNode, hint: Line, report: Repo
     if (/^(cert|key)file$/.test(key)) report.invalid(line.at, line.key, 'cannot be combined with psk_hint');
     else report.change(line.at, line.key, 'not carried over: with psk_hint clients have keys, no certificates');
   }
-  const identity = settings.line('use_identity_as_username');
-  if (identity !== undefined && settings.flag('use_identity_as_username') === true)
-    put(block, 'use_identity_as_username', true, identity.at);
+  carry(settings.when('use_identity_as_username', true), block, 'use_identity_as_username', true);
   placeCiphers(settings, block);
   placeVersion(settings.line('tls_version'), 'min_version', block, report);
 }
 
 function tellClear(settings: Settings, report: Report): void {
-  const unused = TLS_ONLY.filter((key) => settings.has(key));
   const byProxy = settings.number('enable_proxy_protocol') === 2;
-  for (const key of unused) {
-    const line = settings.line(key);
-    if (line === undefined || (byProxy && (key === 'require_certificate' || key === 'use_identity_as_username')))
-      continue;
-    if (/^(require|use)_/.test(key) && settings.flag(key) !== true) continue;
-    const message = 'not carried over: without certfile and keyfile it has no effect in mosquitto 2.0 either';
-    report.change(line.at, line.key, message);
+  const message = 'not carried over: without certfile and keyfile it has no effect in mosquitto 2.0 either';
+  for (const key of TLS_ONLY) {
+    if (byProxy && (key === 'require_certificate' || key === 'use_identity_as_username')) continue;
+    tell(/^(require|use)_/.test(key) ? settings.when(key, true) : settings.line(key), report, message);
   }
 }
 
-function placeIdentity(
-  settings: Settings,
-  block: BlockNode,
-  at: Position,
-  hasAuthorities: boolean,
-  report: Report,
-): void {
-  const required = settings.flag('require_certificate') === true;
-  const requiredAt = settings.line('require_certificate')?.at ?? at;
-  if (required && !hasAuthorities) {
-    put(block, 'enable', false, requiredAt);
-    const message =
-      'without cafile or capath no certificate is trusted and nobody can connect: ' +
-      'the listener is written with enable = false';
-    report.change(requiredAt, 'require_certificate', message);
-  } else if (required) {
-    put(block, 'verify_peer', true, requiredAt);
-    put(block, 'fail_if_no_peer_cert', true, requiredAt);
+function placeIdentity(settings: Settings, block: BlockNode, hasAuthorities: boolean, report: Report): void {
+  const required = settings.when('require_certificate', true);
+  if (hasAuthorities) {
+    carry(required, block, 'verify_peer', true);
+    carry(required, block, 'fail_if_no_peer_cert', true);
+  } else {
+    carry(required, block, 'enable', false);
+    const untrusted = 'without cafile or capath no certificate is trusted and nobody can connect';
+    tell(required, report, `${untrusted}: the listener is written with enable = false`);
   }
   // If both are set, the common name wins.
   const key = ['use_identity_as_username', 'use_subject_as_username'].find((name) => settings.flag(name) === true);
   if (key === undefined) return;
-  const keyAt = settings.line(key)?.at ?? at;
-  put(block, key, true, keyAt);
-  if (!required)
-    report.change(
-      keyAt,
-      key,
-      'without require_certificate no client is asked for a certificate, so no client can connect: as in mosquitto',
-    );
+  carry(settings.line(key), block, key, true);
+  const message = 'without require_certificate no client is asked for a certificate, so no client can connect';
+  if (required === undefined) tell(settings.line(key), report, `${message}: as in mosquitto`);
 }
 
 /** Joins both kinds of cipher in one list. Without any suite for TLS 1.2, Node would turn that version off. */
@@ -355,21 +319,11 @@ export function placeCiphers(settings: Settings, block: BlockNode, key = 'cipher
 }
 
 /** The minimum TLS version of a listener or bridge. */
-export function placeVersion(
-  line: { readonly at: Position; readonly key: string; readonly value: string } | undefined,
-  path: string,
-  block: BlockNode,
-  report: Report,
-): void {
+export function placeVersion(line: Line | undefined, path: string, block: BlockNode, report: Report): void {
   if (line === undefined) return;
   const version = line.value.toLowerCase();
   if (version === 'tlsv1.3') put(block, path, 'tlsv1.3', line.at);
   else if (version === 'tlsv1.1' || version === 'tlsv1')
     report.change(line.at, line.key, `${line.value} is not supported: peers need TLS 1.2`);
   else if (version !== 'tlsv1.2') report.invalid(line.at, line.key, 'tlsv1.3, tlsv1.2 or tlsv1.1 expected');
-}
-
-/** Formats seconds as a duration; null if invalid. */
-export function seconds(value: number): string | null {
-  return parseDuration(`${value}s`, 's') === null ? null : `${value}s`;
 }

@@ -1,22 +1,17 @@
 // Converts the bridges of a mosquitto.conf to bridges.mqtt. TLS is preserved, and the same session is used on every
 // start. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
+import { isIP } from 'node:net';
 import type { Report } from '../report.ts';
 import { child, listOf, put } from '../text/grow.ts';
 import { type BlockNode, blockNode, FORBIDDEN_KEY, MAX_KEY } from '../text/node.ts';
 import { INFLIGHT, QUEUED } from './broker.ts';
 import type { BridgeDraft, ConversionDraft, Settings } from './draft.ts';
-import { type Line, words } from './lines.ts';
-import { placeCiphers, placeVersion, seconds } from './place.ts';
+import { carry, tell, words } from './lines.ts';
+import { placeCiphers, placeVersion } from './place.ts';
 import { placeTopics } from './topics.ts';
 
 /** mosquitto exempts its own bridges from the ACL file. */
 const NEEDS_RIGHTS = 'incoming messages need rights: add "user mqtt_bridge" and "topic write #" to the acl_file';
-
-/** Limits on which mosquitto closes the connection of its own bridge. */
-const RECONNECTS = [
-  ['retain_available', 'publishes an incoming retained message without RETAIN'],
-  ['max_packet_size', 'drops a larger incoming message'],
-];
 
 export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: string, report: Report): void {
   for (const bridge of draft.bridges) {
@@ -32,30 +27,17 @@ export function placeBridges(draft: ConversionDraft, root: BlockNode, hostname: 
     placeQueue(bridge, block, draft.global, report);
     placeNotices(bridge, block);
     placeStart(bridge.settings, report);
-    tellMissing(bridge, report);
     const auth = root.fields.get('auth')?.value;
-    const source = draft.global.line('check_retain_source');
-    if (source !== undefined && draft.global.flag(source.key) === true)
-      report.change(source.at, source.key, `mosquitto may withhold what ${bridge.name} retains; here it is delivered`);
+    const { global } = draft;
+    tell(global.when('check_retain_source', true), report, `mosquitto may withhold what ${bridge.name} retains`);
+    if (block.fields.has('notifications') && !bridge.settings.has('notification_topic'))
+      tell(global.when('retain_available', false), report, `the state of ${bridge.name} below $SYS is still retained`);
     if (!block.fields.has('subscription')) continue;
     if (auth?.kind === 'block' && auth.fields.has('acl_file')) report.change(bridge.at, 'connection', NEEDS_RIGHTS);
-    for (const [key, text] of RECONNECTS) {
-      const line = draft.global.line(key);
-      if (line !== undefined && draft.global.flag(key) !== true)
-        report.change(line.at, key, `${bridge.name} ${text}; mosquitto reconnects the bridge`);
-    }
+    const instead = `of ${bridge.name}; mosquitto reconnects the bridge`;
+    tell(global.when('retain_available', false), report, `RETAIN is cleared in incoming messages ${instead}`);
+    tell(global.line('max_packet_size'), report, `drops larger incoming messages ${instead}`);
   }
-}
-
-/** Reports default behaviour of mosquitto's bridges that ours lack. */
-function tellMissing({ settings, at }: BridgeDraft, report: Report): void {
-  const several = words(settings.text('address') ?? '').length > 1;
-  if (!several) return;
-  const message =
-    settings.flag('round_robin') === true
-      ? 'after a lost connection the first address is tried first, not the next one'
-      : 'it stays with an address that works, and does not go back to the first one (round_robin false)';
-  report.change((settings.line('round_robin') ?? settings.line('address'))?.at ?? at, 'connection', message);
 }
 
 // ---- where to, and how
@@ -72,6 +54,8 @@ function placeServers({ settings, at, name }: BridgeDraft, block: BlockNode, rep
     if (address.startsWith('#')) break;
     const found = /^(.*?)(?::(\d{1,5}))?$/.exec(address);
     const host = found?.[1] ?? address;
+    if (tls && !psk && isIP(host) !== 0 && settings.flag('bridge_insecure') !== true)
+      tell(line, report, `the certificate must have ${host} in subjectAltName; mosquitto also takes its common name`);
     urls.push(`${scheme}://${host.includes(':') ? `[${host}]` : host}:${found?.[2] ?? '1883'}`);
   }
   if (line === undefined || urls.length === 0) {
@@ -82,6 +66,7 @@ function placeServers({ settings, at, name }: BridgeDraft, block: BlockNode, rep
   if (urls.length > 1) {
     put(block, 'hybrid_bridging', true, line.at);
     put(block, 'hybrid_servers', listOf(urls.slice(1), line.at), line.at);
+    tell(line, report, 'does not go back to the first one while another works, but tries it first after a loss');
   }
   if (tls && !placePsk(settings, block, report)) placeTls(settings, block, report);
 }
@@ -107,29 +92,21 @@ function placePsk(settings: Settings, block: BlockNode, report: Report): boolean
 }
 
 function placeTls(settings: Settings, block: BlockNode, report: Report): void {
-  const copy = (from: string, to: string): Line | undefined => {
-    const line = settings.line(from);
-    if (line !== undefined) put(block, `ssl.${to}`, line.value, line.at);
-    return line;
-  };
-  if (copy('bridge_cafile', 'cacertfile') === undefined && copy('bridge_capath', 'cacertfile') === undefined) {
+  const authorities = settings.line('bridge_cafile') ?? settings.line('bridge_capath');
+  carry(authorities, block, 'ssl.cacertfile');
+  if (authorities === undefined) {
     const line = TLS_KEYS.flatMap((key) => settings.line(key) ?? [])[0];
-    put(block, 'ssl.enable', true, line.at);
-    if (line.key !== 'bridge_tls_use_os_certs' && !settings.has('bridge_tls_use_os_certs'))
-      report.change(
-        line.at,
-        line.key,
-        'TLS with the system CA certificates; with this alone mosquitto 2.0 speaks clear text',
-      );
-  }
-  copy('bridge_certfile', 'certfile');
-  copy('bridge_keyfile', 'keyfile');
+    carry(line, block, 'ssl.enable', true);
+    if (!settings.has('bridge_tls_use_os_certs'))
+      tell(line, report, 'TLS with the system CA certificates; with this alone mosquitto 2.0 speaks clear text');
+  } else if (settings.has('bridge_cafile'))
+    tell(settings.line('bridge_capath'), report, 'not carried over: only the authorities of bridge_cafile are trusted');
+  carry(settings.line('bridge_certfile'), block, 'ssl.certfile');
+  carry(settings.line('bridge_keyfile'), block, 'ssl.keyfile');
   placeCiphers(settings, block, 'bridge_ciphers', 'ssl.ciphers');
   const alpn = settings.line('bridge_alpn');
   if (alpn !== undefined) put(block, 'ssl.alpn', listOf([alpn.value], alpn.at), alpn.at);
-  const insecure = settings.line('bridge_insecure');
-  if (insecure !== undefined && settings.flag('bridge_insecure') === true)
-    put(block, 'ssl.verify_name', false, insecure.at);
+  carry(settings.when('bridge_insecure', true), block, 'ssl.verify_name', false);
   placeVersion(settings.line('bridge_tls_version'), 'ssl.min_version', block, report);
 }
 
@@ -155,40 +132,22 @@ function placeClient({ settings, at, name }: BridgeDraft, block: BlockNode, host
   }
   const id = settings.line('remote_clientid');
   put(block, 'clientid', id?.value ?? `${hostname}.${name}`, id?.at ?? at);
-  if (id === undefined)
-    report.change(
-      at,
-      'connection',
-      `has no remote_clientid: ${hostname}.${name} is used, based on the name of this machine`,
-    );
-  for (const [from, to] of [
-    ['remote_username', 'username'],
-    ['remote_password', 'password'],
-  ]) {
-    const line = settings.line(from);
-    if (line !== undefined) put(block, to, line.value, line.at);
-  }
-  const bind = settings.line('bridge_bind_address');
-  if (bind !== undefined) {
-    put(block, 'tcp.bind_interface', bind.value, bind.at);
-    report.change(bind.at, bind.key, "applies here; Debian's build of mosquitto 2.0 ignores it");
-  }
-  const marked = settings.line('try_private');
-  if (marked !== undefined) put(block, 'no_local_v4', settings.flag('try_private') === true, marked.at);
+  const guessed = `has no remote_clientid: ${hostname}.${name} is used, based on the name of this machine`;
+  if (id === undefined) report.change(at, 'connection', guessed);
+  carry(settings.line('remote_username'), block, 'username');
+  carry(settings.line('remote_password'), block, 'password');
+  carry(settings.line('bridge_bind_address'), block, 'tcp.bind_interface');
+  tell(settings.line('bridge_bind_address'), report, "applies here; Debian's build of mosquitto 2.0 ignores it");
+  carry(settings.line('try_private'), block, 'no_local_v4', settings.flag('try_private') === true);
 }
 
 /** The bridge state as a retained message, which mosquitto publishes by default. */
 function placeNotices({ settings, at }: BridgeDraft, block: BlockNode): void {
   if (settings.flag('notifications') === false) return;
   put(block, 'notifications', blockNode(at), settings.line('notifications')?.at ?? at);
-  const topic = settings.line('notification_topic');
-  if (topic !== undefined) put(block, 'notifications.topic', topic.value, topic.at);
-  const retain = settings.line('bridge_outgoing_retain');
-  if (retain !== undefined && settings.flag('bridge_outgoing_retain') === false)
-    put(block, 'notifications.remote_retain', false, retain.at);
-  const local = settings.line('notifications_local_only');
-  if (local !== undefined && settings.flag('notifications_local_only') === true)
-    put(block, 'notifications.local_only', true, local.at);
+  carry(settings.line('notification_topic'), block, 'notifications.topic');
+  carry(settings.when('bridge_outgoing_retain', false), block, 'notifications.remote_retain', false);
+  carry(settings.when('notifications_local_only', true), block, 'notifications.local_only', true);
 }
 
 /** start_type: our bridges always connect, and always reconnect. */
@@ -206,30 +165,20 @@ const RESTART_SECONDS = 30;
 function placeSession({ settings, at }: BridgeDraft, block: BlockNode, global: Settings, report: Report): void {
   const clean = settings.line('cleansession');
   put(block, 'clean_start', settings.flag('cleansession') === true, clean?.at ?? at);
-  const keepalive = settings.line('keepalive_interval');
-  if (keepalive !== undefined)
-    put(block, 'keepalive', `${Math.max(5, settings.number('keepalive_interval') ?? 60)}s`, keepalive.at);
-  const packet = settings.line('bridge_max_packet_size');
-  if (packet !== undefined)
-    put(block, 'max_packet_size', Math.max(0, settings.number('bridge_max_packet_size') ?? 0), packet.at);
+  const number = (key: string, least = 0): number => Math.max(least, settings.number(key) ?? 0);
+  carry(settings.line('keepalive_interval'), block, 'keepalive', `${number('keepalive_interval', 5)}s`);
+  carry(settings.line('bridge_max_packet_size'), block, 'max_packet_size', number('bridge_max_packet_size'));
   const restart = settings.line('restart_timeout');
-  const [base, cap] = restart === undefined ? [] : words(restart.value).map(Number);
-  const longest = restart === undefined ? RESTART_SECONDS : Number.isFinite(cap) ? cap : base;
-  const text = Number.isFinite(longest) ? seconds(Math.max(1, Math.floor(longest))) : null;
-  if (text === null && restart !== undefined) report.invalid(restart.at, restart.key, 'seconds expected');
-  else put(block, 'backoff_max', text ?? `${RESTART_SECONDS}s`, restart?.at ?? at);
-  if (restart !== undefined)
-    report.change(restart.at, restart.key, `is backoff_max: pauses begin short and grow to ${text ?? restart.value}`);
+  const [base, cap] = words(restart?.value ?? `${RESTART_SECONDS}`).map(Number);
+  const longest = Math.max(1, Math.floor(Number.isFinite(cap) ? cap : base));
+  if (Number.isSafeInteger(longest)) put(block, 'backoff_max', `${longest}s`, restart?.at ?? at);
+  else report.invalid(restart?.at ?? at, 'restart_timeout', 'seconds expected');
+  tell(restart, report, `is backoff_max: pauses begin short and grow to ${longest}s`);
   // Only a window below the default is a deliberate limit; otherwise ours adapts to the remote.
   const inflight = global.number('max_inflight_messages') ?? 0;
   if (inflight > 0 && inflight < INFLIGHT) put(block, 'max_inflight', inflight, at);
-  for (const [from, to] of [
-    ['bridge_receive_maximum', 'conn_properties.receive_maximum'],
-    ['bridge_session_expiry_interval', 'conn_properties.session_expiry_interval'],
-  ]) {
-    const line = settings.line(from);
-    if (line !== undefined) put(block, to, settings.number(from) ?? 0, line.at);
-  }
+  for (const key of ['receive_maximum', 'session_expiry_interval'])
+    carry(settings.line(`bridge_${key}`), block, `conn_properties.${key}`, number(`bridge_${key}`));
 }
 
 /** In mosquitto a bridge is also a local client, so the limits of sessions apply to its queue. */
@@ -237,12 +186,11 @@ function placeQueue({ settings, at, name }: BridgeDraft, block: BlockNode, globa
   put(block, 'max_send_queue_len', Math.max(0, global.number('max_queued_messages') ?? QUEUED), at);
   const bytes = global.number('max_queued_bytes') ?? 0;
   if (bytes > 0) put(block, 'queue.max_size', bytes, at);
-  if (global.flag('queue_qos0_messages') === true) put(block, 'retry_qos_0', true, at);
+  carry(global.when('queue_qos0_messages', true), block, 'retry_qos_0', true);
   if (settings.flag('local_cleansession') ?? settings.flag('cleansession')) put(block, 'queue_offline', false, at);
-  const limit = global.line('max_queued_messages');
-  if (limit === undefined || (global.number(limit.key) ?? 0) <= 0 || !block.fields.has('forwards')) return;
+  if (!block.fields.has('forwards') || (global.number('max_queued_messages') ?? 0) <= 0) return;
   const message =
     `when the queue of ${name} is full, publishers wait until the remote broker has been away for 5 s; ` +
     'queue.overflow = drop_newest drops at once, as mosquitto does';
-  report.change(limit.at, limit.key, message);
+  tell(global.line('max_queued_messages'), report, message);
 }

@@ -2,11 +2,11 @@
 // per_listener_settings, to each. Called by mosquitto.ts after the listeners are placed; fills the tree and the report.
 // An unsupported plugin turns off anonymous access to what it guarded. Sources: mosquitto.conf(5), observed behaviour
 // of mosquitto 2.0.11 and 2.1.
-import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { put } from '../text/grow.ts';
 import type { BlockNode } from '../text/node.ts';
 import type { ConversionDraft, PluginDraft, SecurityDraft, Settings } from './draft.ts';
+import { carry, tell } from './lines.ts';
 import type { PlacedListener } from './place.ts';
 
 /** Imports a plugin that guards all listeners. Returns 'unknown' if it is unsupported, 'reported' after a problem. */
@@ -33,8 +33,8 @@ function placeShared(
 ): boolean {
   const { security, perListener, at } = draft;
   const { settings } = security;
-  putFile(settings, 'password_file', root, 'auth.password_file');
-  putFile(settings, 'acl_file', root, 'auth.acl_file');
+  carry(settings.line('password_file'), root, 'auth.password_file');
+  carry(settings.line('acl_file'), root, 'auth.acl_file');
   const unasked = guards(security, root, report, importPlugin);
   const local = listeners.some((listener) => listener.implicit === 'local');
   const implicit = listeners.some((listener) => listener.implicit !== null);
@@ -74,16 +74,16 @@ function placeOwn(
     else if (word !== undefined) put(block, 'allow_anonymous', own.flag('listener_allow_anonymous') === true, word.at);
     return;
   }
-  putFile(settings, 'password_file', block, 'password_file');
-  putFile(settings, 'acl_file', block, 'acl_file');
+  carry(settings.line('password_file'), block, 'password_file');
+  carry(settings.line('acl_file'), block, 'acl_file');
   const unasked = guards(security, null, report, importPlugin) || isClosed;
   const line = word ?? settings.line('allow_anonymous');
   const said = own.flag('listener_allow_anonymous') ?? settings.flag('allow_anonymous');
   const byDefault = isFirst(draft, listener) || implicit !== null;
-  if (byDefault && said === null) tellDefault(at, report);
-  const prefix = settings.line('auto_id_prefix');
-  if (prefix !== undefined && isFirst(draft, listener))
-    report.change(prefix.at, prefix.key, 'applies here; mosquitto 2.0 ignores it for the default listener');
+  const open = 'mosquitto 2.0 accepts any client on the default listener unless allow_anonymous is set';
+  if (byDefault && said === null) report.change(at, 'allow_anonymous', `${open}; so does Tidegate, 2.1 does not start`);
+  if (isFirst(draft, listener))
+    tell(settings.line('auto_id_prefix'), report, 'applies here; mosquitto 2.0 ignores it for the default listener');
   put(block, 'allow_anonymous', (said ?? byDefault) && !unasked, line?.at ?? at);
 }
 
@@ -91,36 +91,21 @@ function isFirst(draft: ConversionDraft, { draft: listener }: PlacedListener): b
   return listener.settings === draft.first.settings;
 }
 
-function tellDefault(at: Position, report: Report): void {
-  const message =
-    'mosquitto 2.0 accepts any client on the default listener unless allow_anonymous is set; ' +
-    'so does Tidegate, 2.1 does not start';
-  report.change(at, 'allow_anonymous', message);
-}
-
 /** The keys of a listener with psk_hint. Without any, no client can connect, as in mosquitto. */
 function placeKeys(settings: Settings, own: Settings, block: BlockNode, report: Report): void {
   const hint = own.line('psk_hint');
   if (hint === undefined || !block.fields.has('psk_hint')) return;
-  putFile(settings, 'psk_file', block, 'psk_file');
+  carry(settings.line('psk_file'), block, 'psk_file');
   if (settings.has('psk_file')) return;
   block.fields.delete('psk_hint');
   put(block, 'enable', false, hint.at);
   report.change(hint.at, hint.key, 'without psk_file nobody can connect: the listener is written with enable = false');
 }
 
-function putFile(settings: Settings, key: string, block: BlockNode, path: string): void {
-  const line = settings.line(key);
-  if (line !== undefined) put(block, path, line.value, line.at);
-}
-
 /** Whether empty client ids are allowed, and the prefix of generated ones. */
 function placeClientIds(settings: Settings, own: Settings, block: BlockNode): void {
-  const empty = settings.line('allow_zero_length_clientid');
-  if (empty !== undefined && settings.flag('allow_zero_length_clientid') === false)
-    put(block, 'allow_empty_clientid', false, empty.at);
-  const prefix = own.line('listener_auto_id_prefix') ?? settings.line('auto_id_prefix');
-  if (prefix !== undefined) put(block, 'auto_clientid_prefix', prefix.value, prefix.at);
+  carry(settings.when('allow_zero_length_clientid', false), block, 'allow_empty_clientid', false);
+  carry(own.line('listener_auto_id_prefix') ?? settings.line('auto_id_prefix'), block, 'auto_clientid_prefix');
 }
 
 /** Whether an unsupported plugin is configured. With `root`, it guards all listeners and may be imported. */

@@ -1,12 +1,13 @@
 // Converts the topic lines of a mosquitto bridge to the rules of `forwards` and `subscription`. A line's QoS is a
 // maximum. Sources: mosquitto.conf(5), observed behaviour of mosquitto 2.0.11.
+import { covers, intersect } from '../../mqtt/topic-sets.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, put } from '../text/grow.ts';
 import { type BlockNode, blockNode } from '../text/node.ts';
 import { checkTopicFilter, filtersMeet } from '../values.ts';
 import type { BridgeDraft, Settings } from './draft.ts';
-import { type Line, words } from './lines.ts';
+import { carry, type Line, tell, words } from './lines.ts';
 
 interface BridgeTopic {
   readonly at: Position;
@@ -17,8 +18,6 @@ interface BridgeTopic {
   readonly remote: string;
 }
 
-const WILDCARDS = ['+', '#'];
-
 type Side = 'local' | 'remote';
 
 export function placeTopics(bridge: BridgeDraft, block: BlockNode, global: Settings, report: Report): void {
@@ -27,70 +26,74 @@ export function placeTopics(bridge: BridgeDraft, block: BlockNode, global: Setti
   const all = topics.flatMap((line) => parseTopic(line, report) ?? []);
   const outgoing = all.filter(({ direction }) => direction !== 'in');
   const incoming = all.filter(({ direction }) => direction !== 'out');
-  for (const topic of rulesOf(outgoing, 'local', block, report))
+  const overlaps = [tellOverlaps(outgoing, 'local', report), tellOverlaps(incoming, 'remote', report)];
+  if (overlaps.includes(true)) put(block, 'first_match', true, at);
+  for (const topic of overlaps[0] ? orderOutgoing(outgoing) : outgoing)
     append(block, 'forwards', forwardOf(topic, settings), topic.at);
-  for (const topic of rulesOf(incoming, 'remote', block, report))
+  for (const topic of overlaps[1] ? orderIncoming(incoming) : incoming)
     append(block, 'subscription', subscriptionOf(topic, settings, global), topic.at);
   for (const topic of incoming) tellIncoming(topic, outgoing, settings, report);
   const state = settings.line('notification_topic');
-  if (state !== undefined && outgoing.some((topic) => filtersMeet(filterOf(topic, 'local'), state.value)))
-    report.change(
-      state.at,
-      state.key,
-      'topic lines do not forward the state too; in mosquitto they do at each connect',
-    );
+  if (outgoing.some((topic) => filtersMeet(filterOf(topic, 'local'), state?.value ?? '')))
+    tell(state, report, 'topic lines do not forward the state too; in mosquitto they do at each connect');
 }
 
 function filterOf(topic: BridgeTopic, side: Side): string {
   return topic[side] + topic.pattern;
 }
 
-/**
- * Orders the lines so that the first match counts. mosquitto maps a message by the first line with a prefix, sends it
- * at the QoS of the most specific filter, and gives equal filters the last QoS.
- */
-function rulesOf(topics: BridgeTopic[], from: Side, block: BlockNode, report: Report): BridgeTopic[] {
+function hasPrefix({ local, remote }: BridgeTopic): boolean {
+  return local + remote !== '';
+}
+
+/** mosquitto sends a message at the QoS of its most specific filter, but maps it by the first line with a prefix. */
+function orderOutgoing(topics: readonly BridgeTopic[]): BridgeTopic[] {
+  const levels = (topic: BridgeTopic): string[] => filterOf(topic, 'local').split('/');
+  const rank = (topic: BridgeTopic): string => `${levels(topic).map((level) => ['+', '#'].indexOf(level) + 1)}`;
+  const rules: BridgeTopic[] = [];
+  // Of equal filters the last one counts.
+  for (const topic of topics.toReversed().sort((a, b) => rank(a).localeCompare(rank(b)))) {
+    for (const mapping of [...topics.filter(hasPrefix), topic]) {
+      const common = intersect(levels(topic), levels(mapping));
+      if (!common?.join('/').startsWith(mapping.local) || rules.some((rule) => covers(levels(rule), common))) continue;
+      rules.push({ ...mapping, pattern: common.join('/').slice(mapping.local.length), qos: topic.qos, at: topic.at });
+    }
+  }
+  return rules;
+}
+
+/** Here too the first line with a prefix maps a message. At the remote, the last subscription to a filter counts. */
+function orderIncoming(topics: readonly BridgeTopic[]): BridgeTopic[] {
+  const qos = new Map(topics.map((topic) => [filterOf(topic, 'remote'), topic.qos]));
+  const ordered = topics.toSorted((a, b) => Number(hasPrefix(b)) - Number(hasPrefix(a)));
+  return ordered.map((topic) => ({ ...topic, qos: qos.get(filterOf(topic, 'remote')) ?? topic.qos }));
+}
+
+/** Returns whether some topic matches several lines. */
+function tellOverlaps(topics: readonly BridgeTopic[], from: Side, report: Report): boolean {
   let overlaps = false;
   for (const [i, topic] of topics.entries()) {
-    const { at, pattern } = topic;
-    const parent = pattern === '#' ? topic[from].slice(0, -1) : '';
-    if (parent !== '')
-      report.change(at, 'topic', `the topic "${parent}" itself loses the prefix too; mosquitto keeps it`);
+    const say = (message: string): void => report.change(topic.at, 'topic', message);
+    const parent = topic.pattern === '#' ? topic[from].slice(0, -1) : '';
+    if (parent !== '') say(`the topic "${parent}" itself loses the prefix too; mosquitto keeps it`);
     const other = topics.find((one, k) => k < i && filtersMeet(filterOf(one, from), filterOf(topic, from)));
     if (other === undefined) continue;
     overlaps = true;
-    const message = 'only the first matching rule applies; mosquitto may repeat such a message or use the other QoS';
-    report.change(at, 'topic', `overlaps line ${other.at.line}: ${message}`);
+    say(`overlaps line ${other.at.line}: one applies; mosquitto may also send or queue a copy by the other`);
   }
-  if (!overlaps) return topics;
-  put(block, 'first_match', true, topics[0].at);
-  const qos = new Map(topics.map((topic) => [filterOf(topic, from), topic.qos]));
-  const rank = ({ local, remote, pattern }: BridgeTopic): string =>
-    local + remote === ''
-      ? pattern
-          .split('/')
-          .map((level) => WILDCARDS.indexOf(level) + 1)
-          .join('')
-      : '';
-  return topics
-    .toSorted((a, b) => rank(a).localeCompare(rank(b)))
-    .map((topic) => ({ ...topic, qos: qos.get(filterOf(topic, from)) ?? topic.qos }));
+  return overlaps;
 }
 
 function tellIncoming(topic: BridgeTopic, outgoing: readonly BridgeTopic[], settings: Settings, report: Report): void {
-  const tell = (message: string): void => report.change(topic.at, 'topic', message);
+  const say = (message: string): void => report.change(topic.at, 'topic', message);
   const here = arrivalOf(topic);
-  if (here.startsWith('$SYS') && !here.startsWith('$SYS/broker/connection/'))
-    tell('a bridge may not publish below $SYS here: give the line a local prefix');
+  if (/^\$SYS(?!\/broker\/connection\/[^/]+\/state$)/.test(here)) say('$SYS is read-only here: add a local prefix');
+  if (filterOf(topic, 'remote').startsWith('$queue/')) say('takes only topics that begin so: use $share/NAME/');
   if (outgoing.some((one) => filtersMeet(filterOf(one, 'local'), here)))
-    tell('its retained messages go back only if the remote has lost the session; in mosquitto at each connect');
-  const undoing = outgoing.findLast((one) => filterOf(one, 'remote') === filterOf(topic, 'remote'));
-  if (
-    undoing?.direction === 'out' &&
-    undoing.at.line > topic.at.line &&
-    settings.flag('bridge_attempt_unsubscribe') !== false
-  )
-    tell(`takes effect here; mosquitto unsubscribes it again for line ${undoing.at.line}`);
+    say('its retained messages go back only if the remote has lost the session; in mosquitto at each connect');
+  const last = outgoing.findLast((one) => filterOf(one, 'remote') === filterOf(topic, 'remote'));
+  if (last?.direction !== 'out' || settings.flag('bridge_attempt_unsubscribe') === false) return;
+  if (last.at.line > topic.at.line) say(`takes effect here; mosquitto unsubscribes it again for line ${last.at.line}`);
 }
 
 /** The local topics of incoming messages. mosquitto matches the whole filter, so it maps no shared ones. */
@@ -139,8 +142,7 @@ function forwardOf(topic: BridgeTopic, settings: Settings): BlockNode {
   const rule = ruleOf(topic, 'local');
   put(rule, 'max_qos', topic.qos, topic.at);
   put(rule, 'stored', true, topic.at);
-  const retain = settings.line('bridge_outgoing_retain');
-  if (retain !== undefined && settings.flag('bridge_outgoing_retain') === false) put(rule, 'retain', false, retain.at);
+  carry(settings.when('bridge_outgoing_retain', false), rule, 'retain', false);
   return rule;
 }
 
@@ -148,7 +150,7 @@ function subscriptionOf(topic: BridgeTopic, settings: Settings, global: Settings
   const rule = ruleOf(topic, 'remote');
   put(rule, 'qos', topic.qos, topic.at);
   put(rule, 'stored', true, topic.at);
-  if (global.flag('retain_available') === false) put(rule, 'retain', false, topic.at);
+  carry(global.when('retain_available', false), rule, 'retain', false);
   if (settings.text('bridge_protocol_version')?.startsWith('mqttv50')) put(rule, 'retain_as_published', true, topic.at);
   return rule;
 }

@@ -127,8 +127,7 @@ function textOf({ fields }: BlockNode, name: string): string {
 }
 
 function presetOf(node: Node, presets: object): string | null {
-  if (node.kind !== 'block') return null;
-  const name = textOf(node, 'preset');
+  const name = node.kind === 'block' ? textOf(node, 'preset') : '';
   return Object.hasOwn(presets, name) ? name : null;
 }
 
