@@ -57,6 +57,8 @@ function placeLimits(global: Settings, root: BlockNode, at: Position, report: Re
       report,
       'counts topics and overhead as well as payloads, so fewer messages fit',
     );
+  if (global.number('max_queued_messages') === 0)
+    tell(global.line('max_queued_messages'), report, "with 0, Debian's 2.0.11 also disconnects on a refused message");
   placeMemory(global, root, report);
   const clients = global.number('global_max_clients') ?? -1;
   if (clients < 0) return;

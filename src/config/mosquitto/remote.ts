@@ -156,7 +156,7 @@ function placeStart(settings: Settings, report: Report): void {
   if (line === undefined) return;
   const [word] = words(line.value);
   if (word === 'lazy' || word === 'once')
-    report.change(line.at, line.key, `${word} is automatic: the bridge stays connected, and connects again`);
+    tell(line, report, `${word} is automatic: the bridge stays connected, and connects again`);
   else if (word !== 'automatic') report.invalid(line.at, line.key, 'automatic, lazy or once expected');
 }
 
@@ -176,7 +176,9 @@ function placeSession({ settings, at }: BridgeDraft, block: BlockNode, global: S
   tell(restart, report, `is backoff_max: pauses begin short and grow to ${longest}s`);
   // Only a window below the default is a deliberate limit; otherwise ours adapts to the remote.
   const inflight = global.number('max_inflight_messages') ?? 0;
-  if (inflight > 0 && inflight < INFLIGHT) put(block, 'max_inflight', inflight, at);
+  const narrow = inflight > 0 && inflight < INFLIGHT ? global.line('max_inflight_messages') : undefined;
+  carry(narrow, block, 'max_inflight', inflight);
+  tell(narrow, report, 'limits what a bridge sends; mosquitto also discards incoming QoS 2 messages beyond it');
   for (const key of ['receive_maximum', 'session_expiry_interval'])
     carry(settings.line(`bridge_${key}`), block, `conn_properties.${key}`, number(`bridge_${key}`));
 }
@@ -189,8 +191,6 @@ function placeQueue({ settings, at, name }: BridgeDraft, block: BlockNode, globa
   carry(global.when('queue_qos0_messages', true), block, 'retry_qos_0', true);
   if (settings.flag('local_cleansession') ?? settings.flag('cleansession')) put(block, 'queue_offline', false, at);
   if (!block.fields.has('forwards') || (global.number('max_queued_messages') ?? 0) <= 0) return;
-  const message =
-    `when the queue of ${name} is full, publishers wait until the remote broker has been away for 5 s; ` +
-    'queue.overflow = drop_newest drops at once, as mosquitto does';
-  tell(global.line('max_queued_messages'), report, message);
+  const waits = `when the queue of ${name} is full, publishers wait until the remote broker has been away for 5 s`;
+  tell(global.line('max_queued_messages'), report, `${waits}; queue.overflow = drop_newest drops, as mosquitto does`);
 }

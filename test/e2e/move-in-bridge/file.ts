@@ -14,7 +14,7 @@ export interface RandomFile {
   readonly files: Readonly<Record<string, string>>;
   /** For each bridge, the filters of its topic lines. */
   readonly bridges: readonly (readonly TopicLine[])[];
-  /** A few messages fill a queue. What mosquitto repeats at each attempt to connect would do so at a time of its own. */
+  /** A few messages fill a queue, so that it would matter how often mosquitto has repeated retained ones. */
   readonly short: boolean;
 }
 

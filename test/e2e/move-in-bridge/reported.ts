@@ -4,6 +4,7 @@ import type { RandomFile } from './file.ts';
 import type { Script, Step } from './script.ts';
 
 export interface Trial {
+  readonly told: readonly string[];
   /** What both brokers run. */
   file: RandomFile;
   script: Script;
@@ -55,7 +56,8 @@ function withoutChanges(trial: Trial): void {
 function withoutReturns(trial: Trial, line: number): void {
   const { lines, bridges } = trial.file;
   const has = (pattern: RegExp): boolean => lines.some((text) => pattern.test(text));
-  const unchanged = / both/.test(lines[line]) && bridges.length === 1 && !has(/(try_private|outgoing_retain) false/);
+  const alone = bridges.length === 1 && !trial.told.some((message) => message.includes('overlaps line'));
+  const unchanged = / both/.test(lines[line]) && alone && !has(/(try_private|outgoing_retain) false/);
   withoutChanges(trial);
   // Above QoS 0 it could return at a lower one.
   republish(trial, ({ retain }) => retain && (unchanged ? { qos: 0 } : { retain: false }));
@@ -89,6 +91,11 @@ const REPORTED: readonly Reported[] = [
       if (trial.file.short || (restarts && trial.file.lines.includes('persistence true'))) rewrite(trial, line);
     },
   },
+  {
+    text: /also disconnects on a refused message/,
+    allow: (trial, line) =>
+      trial.file.lines.some((text) => /^(acl_file|message_size)/.test(text)) && rewrite(trial, line),
+  },
   { text: /counts topics and overhead/, allow: (trial, line) => trial.file.short && rewrite(trial, line) },
   { text: /topic lines do not forward the state|mosquitto may withhold/, allow: (trial, line) => rewrite(trial, line) },
   { text: /its retained messages go back only/, allow: withoutReturns },
@@ -114,6 +121,10 @@ const REPORTED: readonly Reported[] = [
     allow: (trial) => republish(trial, ({ by }) => typeof by === 'number' && { retain: false }),
   },
   {
+    text: /discards incoming QoS 2 messages/,
+    allow: (trial) => republish(trial, ({ by, qos }) => typeof by === 'number' && qos === 2 && { qos: 1 }),
+  },
+  {
     text: /drops larger incoming messages/,
     allow: (trial) => republish(trial, ({ by, payload }) => typeof by === 'number' && { payload: payload.slice(0, 9) }),
   },
@@ -134,7 +145,7 @@ const REPORTED: readonly Reported[] = [
 
 /** The trial of a file, clear of the differences in these lines of `convert`. */
 export function allowing(file: RandomFile, script: Script, told: readonly string[]): Trial {
-  const trial: Trial = { file, script, keys: '', repeated: 'none' };
+  const trial: Trial = { told, file, script, keys: '', repeated: 'none' };
   for (const message of told) {
     const line = Number(/mosquitto\.conf:(\d+):/.exec(message)?.[1]) - 1;
     for (const { text, allow } of REPORTED) {

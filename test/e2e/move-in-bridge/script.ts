@@ -8,7 +8,7 @@ export type Step =
   | ({ readonly do: 'publish'; readonly by: User | number } & Sent)
   /** A remote that is replaced has lost its sessions and retained messages. */
   | { readonly do: 'cut' | 'reconnect' | 'replace'; readonly remote: number }
-  /** leave, return: the sleeper, whose session is kept. crash: the guest, who has a will. look: for retained messages. */
+  /** The sleeper leaves and returns, the guest crashes, and newcomers look for retained messages. */
   | { readonly do: 'restart' | 'leave' | 'return' | 'crash' | 'look' };
 
 export interface Script {
@@ -36,7 +36,7 @@ export function randomScript(r: Random, { bridges, short }: RandomFile): Script 
   const steps: Step[] = [];
   const message = (topics: readonly string[], large = false): Sent => {
     const topic = r.pick(topics);
-    const retain = r.below(3) === 0 && !short;
+    const retain = r.below(3) === 0 && !short && !topic.startsWith('$SYS');
     const payload = retain && r.below(8) === 0 ? '' : `m${steps.length}`.padEnd(large ? LARGE_BYTES : 0, '.');
     return { topic, payload, retain, qos: levels.get(topic) ?? 0, properties: r.below(4) === 0 };
   };

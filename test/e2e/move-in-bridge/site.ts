@@ -82,7 +82,8 @@ export class Site {
   async play(step: Step): Promise<void> {
     const remote = this.history.filter(({ by }) => by.startsWith('remote'));
     if (remote.some(({ qos }) => qos === 2))
-      for (const { qos, payload } of remote) if (qos === 1 && payload.startsWith('m')) this.forwarded.add(payload);
+      for (const { qos, payload } of remote)
+        if (qos === 1 && !['0', '1'].includes(payload)) this.forwarded.add(payload);
     this.sights = [];
     switch (step.do) {
       case 'publish': {
