@@ -4,7 +4,7 @@
 // sent data).
 
 import { readSync, writeSync } from 'node:fs';
-import type { AddressInfo, Socket } from 'node:net';
+import type { Socket } from 'node:net';
 import type { Writable } from 'node:stream';
 import type { Timer } from '../base/clock.ts';
 import { systemClock } from '../base/clock.ts';
@@ -25,17 +25,11 @@ export interface PeerAddress {
 
 /** The names of both ends of a TCP socket, taken while it is connected. */
 export function peerOf(socket: Socket): PeerAddress {
-  // The getters of a socket would keep both answers for as long as it lives.
-  const remote: Partial<AddressInfo> = {};
-  const local: Partial<AddressInfo> = {};
-  const handle = Reflect.get(socket, '_handle');
-  handle?.getpeername?.(remote);
-  handle?.getsockname?.(local);
-  const remoteAddress = plainAddress(remote.address);
+  const remoteAddress = plainAddress(socket.remoteAddress);
   return {
-    remote: formatHostPort(remoteAddress, remote.port ?? 0),
+    remote: formatHostPort(remoteAddress, socket.remotePort ?? 0),
     remoteAddress,
-    local: formatHostPort(plainAddress(local.address), local.port ?? 0),
+    local: formatHostPort(plainAddress(socket.localAddress), socket.localPort ?? 0),
   };
 }
 
