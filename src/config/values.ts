@@ -79,11 +79,6 @@ export function checkNetwork(text: string): string | null {
   return networkTest([text]) !== null ? null : 'an address or network expected, such as 10.0.0.0/8';
 }
 
-/** Whether only this machine can reach the address. */
-export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127(?:\.\d{1,3}){3}$/.test(host);
-}
-
 /** sockaddr_un.sun_path holds 108 bytes including the terminator (unix(7)). */
 const MAX_SOCKET_PATH = 107;
 

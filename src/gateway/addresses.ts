@@ -21,6 +21,7 @@ import {
 } from '../transport/ports.ts';
 import { bareHost } from '../transport/tcp.ts';
 import type { Degradation, Part, Prepared, Transition } from './lifecycle.ts';
+import { octal } from './transports.ts';
 
 interface Need {
   /** Its key in the configuration: "listeners.tcp". */
@@ -161,8 +162,4 @@ function addressesOf({ enable, mode, urls, ipcMode, ipcGroup }: NngBridgeConfig)
     if (url.scheme === 'ipc') return [{ path: url.path, mode: octal(ipcMode), group: ipcGroup }];
     return url.scheme === 'abstract' ? [{ path: `\0${url.name}`, mode: null, group: null }] : [];
   });
-}
-
-function octal(mode: string | null): number | null {
-  return mode === null ? null : Number.parseInt(mode, 8);
 }

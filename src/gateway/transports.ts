@@ -198,6 +198,6 @@ function namesOf(tls: TlsServerOptions, names: readonly TlsNameConfig[]): Readon
   return new Map(names.map(({ name, ...files }) => [name, { ...tls, ...files }]));
 }
 
-function octal(mode: string | null): number | null {
+export function octal(mode: string | null): number | null {
   return mode === null ? null : Number.parseInt(mode, 8);
 }

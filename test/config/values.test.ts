@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LinearPattern } from '../../src/base/linear-pattern.ts';
+import { isLoopback } from '../../src/base/networks.ts';
 import { maskUrl } from '../../src/base/url.ts';
 import { compilePattern } from '../../src/config/pattern.ts';
 import {
@@ -10,7 +11,6 @@ import {
   filtersMeet,
   formatDuration,
   formatSize,
-  isLoopback,
   nearest,
   parseAddress,
   parseDuration,

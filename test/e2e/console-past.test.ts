@@ -76,14 +76,14 @@ describe.skipIf(missing !== null)(`history in the console${missing === null ? ''
     const { data } = (await (await history).json()) as { data: { times: number[] } };
     expect(data.times[0]).toBeLessThanOrEqual(stoppedMs);
     await page.getByRole('img', { name: /^Connections\. [^:]+: \d/ }).waitFor();
-    // The page can still move under the pointer, or draw the chart again, so point at it until the time shows.
-    const pointed = async (): Promise<string[]> => {
-      await page.mouse.move(0, 0);
-      await chart.hover();
-      await page.evaluate('new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))');
-      return figure.locator('.chart-time').allTextContents();
-    };
-    await expect.poll(pointed, { timeout: 30_000 }).toEqual([expect.stringMatching(/\d\d:\d\d:\d\d/)]);
+    // A real pointer would leave the chart whenever the page scrolls or an alarm appears above it.
+    await page.evaluate(`{
+      const over = document.querySelector('[aria-label^=Connections] .u-over');
+      const { x, y, width, height } = over.getBoundingClientRect();
+      for (const type of ['mouseenter', 'mousemove'])
+        over.dispatchEvent(new MouseEvent(type, { clientX: x + width / 2, clientY: y + height / 2 }));
+    }`);
+    expect(await figure.locator('.chart-time').textContent()).toMatch(/\d\d:\d\d:\d\d/);
     expect(await faults(page)).toEqual([]);
     await picture(page, 'overview-hour');
   }, 60_000);

@@ -96,6 +96,16 @@ describe.each([
     expect([queue.blocking, holds.some((hold) => hold.open)]).toEqual([false, false]);
   });
 
+  test('a higher limit releases the publishers that wait', async () => {
+    const { open } = await setUp(stored);
+    const [queue, hold] = [open({ maxCount: 1, overflow: 'block' }), new Hold()];
+    add(queue, 'fits');
+    add(queue, 'waits', 0, hold);
+    expect(hold.open).toBe(true);
+    open({ maxCount: 2, overflow: 'block' });
+    expect(hold.open).toBe(false);
+  });
+
   test('an alarm passes the readings, and displaces the oldest of them from a full queue', async () => {
     const queue = (await setUp(stored)).open({ maxCount: 1000, overflow: 'drop_newest' });
     for (const n of numbers(1, 1000)) add(queue, n);
@@ -141,6 +151,25 @@ describe.each([
     expect([drops.count('dead-letter'), logged[0]]).toEqual([3, 'QUE-DEAD-LETTER']);
     expect(await dead.moveTo(queue)).toBe(2);
     expect(await drained(queue)).toEqual(['4', '2', '3']);
+  });
+
+  test('a new limit on dead letters applies to those that follow', async () => {
+    const { open } = await setUp(stored);
+    for (const deadLetters of [1, 3, 3]) {
+      const queue = open({ deadLetters });
+      add(queue, 'bad');
+      queue.deadLetter((await next(queue))!, 'refused');
+    }
+    expect(open({ deadLetters: 3 }).deadLetters?.length).toBe(3);
+  });
+
+  test('two moves at once both end, and share the messages', async () => {
+    const { open, journal } = await setUp(stored);
+    const [from, a, b] = ['from', 'a', 'b'].map((name) => open({}, `mqtt:${name}`));
+    for (const n of numbers(1, 200)) add(from, n);
+    if (stored) await settled(journal);
+    const moved = await Promise.all([from.moveTo(a), from.moveTo(b)]);
+    expect([moved[0] + moved[1], a.length + b.length, from.length]).toEqual([200, 200, 0]);
   });
 
   test('moving to another queue keeps order and priority, and stops when that is full', async () => {
@@ -281,4 +310,24 @@ describe('a stored queue', () => {
     expect(second.queues.all().map(({ name, length, user }) => [name, length, user])).toEqual([['mqtt:up', 1, null]]);
     expect(await drained((await setUp(true, { path: crashCopy(second.path) })).open())).toEqual(['kept']);
   });
+});
+
+test('a page that is being read when the receiver leaves repeats and reorders nothing', async () => {
+  const { open, journal } = await setUp(true, { budget: 4 * MB });
+  const queue = open();
+  for (const n of numbers(1, 1000)) add(queue, n.padEnd(1000));
+  await settled(journal);
+  const taken: string[] = [];
+  while (taken.length < 1000) {
+    queue.online = true;
+    for (let left = 50; left > 0; left--) {
+      const entry = (await next(queue))!;
+      taken.push(Buffer.from(entry.message.payload).toString().trim());
+      queue.done(entry);
+    }
+    queue.online = false;
+    // Reads are answered in order.
+    await new Promise((read) => journal.read(laneKey('mqtt:up', 0), 2 ** 40, 1, read));
+  }
+  expect([taken, queue.length]).toEqual([numbers(1, 1000), 0]);
 });

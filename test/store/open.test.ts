@@ -15,6 +15,8 @@ import { dirname, resolve } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { GatewayError } from '../../src/base/errors.ts';
 import { openDatabase } from '../../src/store/sqlite/driver.ts';
+import { headerDamage } from '../../src/store/sqlite/header.ts';
+import { OpenError, openStore } from '../../src/store/sqlite/open.ts';
 import { FORMAT_VERSION } from '../../src/store/sqlite/schema.ts';
 import type { Journal } from '../../src/store/store.ts';
 import { crashCopy, loadWhole, message, queued, session, settled, storePath, testJournal } from '../harness/journal.ts';
@@ -45,6 +47,29 @@ async function filled(): Promise<string> {
   await journal.close();
   return path;
 }
+
+test.each([
+  ['normal', 1],
+  ['full', 2],
+] as const)('a store is opened with synchronous = %s', (synchronous, level) => {
+  const { db } = openStore({ path: storePath(), synchronous, checkpointBytes: 4e6 });
+  const found = db.prepare('PRAGMA synchronous', true).get([])?.[0];
+  db.close();
+  expect(Number(found)).toBe(level);
+});
+
+test('a new file that could not be set up is removed, or the next start would take it for damaged', () => {
+  const path = storePath();
+  // A statement that fails after the file was created.
+  expect(() => openStore({ path, synchronous: '(' as 'full', checkpointBytes: 4e6 })).toThrow(OpenError);
+  expect(existsSync(path)).toBe(false);
+});
+
+test.skipIf(!existsSync('/proc/self/fd'))("a look at a file's header leaves no descriptor open", () => {
+  const before = readdirSync('/proc/self/fd').length;
+  for (let i = 0; i < 50; i++) expect(headerDamage(import.meta.filename)).toBe('no SQLite header');
+  expect(readdirSync('/proc/self/fd').length).toBeLessThan(before + 25);
+});
 
 test("database and log are not world-readable, regardless of the folder's mode", async () => {
   const path = storePath();

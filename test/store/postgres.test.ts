@@ -188,6 +188,29 @@ describe.skipIf(why !== null)(`PostgreSQL${why === null ? '' : ` (${why})`}`, ()
     expect((await new Usurper(broker).load()).sessions[0].queue).toMatchObject({ nextSequence: 3, count: 1 });
   });
 
+  test('a load removes the retained messages that have expired', async () => {
+    const { broker, journal } = await opened();
+    journal.retainedPut(message('old', 'x', { retain: true, expiresAt: 1 }));
+    await journal.close();
+    const records = async (): Promise<number> =>
+      (await server.sql(`SELECT size FROM tidegate.record WHERE ${ofBroker}`, [broker])).length;
+    const before = await records();
+    await new Usurper(broker).load();
+    expect(await records()).toBe(before - 1);
+  });
+
+  test('a load that fails leaves no connection open', async () => {
+    const { broker, journal } = await opened();
+    await journal.close();
+    await server.sql('ALTER TABLE tidegate.record RENAME TO hidden');
+    cleanups.push(() => server.sql('ALTER TABLE tidegate.hidden RENAME TO record'));
+    const url = `${server.url}${server.url.includes('?') ? '&' : '?'}application_name=failing`;
+    await expect(new Usurper(broker, { url }).load()).rejects.toMatchObject({ code: 'STORE-OPEN' });
+    await expect
+      .poll(() => server.sql("SELECT pid FROM pg_stat_activity WHERE application_name = 'failing'"))
+      .toEqual([]);
+  });
+
   test('a damaged block is counted once, and the others are read', async () => {
     const { broker, journal } = await opened();
     for (const sequence of [1, 2, 3]) expect(await put(journal, sequence)).toBe(0);

@@ -7,6 +7,7 @@ import { strictBase64 } from '../../base/base64.ts';
 import type { Clock } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { Cell, Metrics } from '../../base/metrics.ts';
+import { isLoopback } from '../../base/networks.ts';
 import { type HttpSettings, type MatchesHash, ROLES, type Role, type WebUser } from '../admin.ts';
 import { asText } from '../api/text.ts';
 import { type Answer, fail } from '../http/answer.ts';
@@ -21,11 +22,6 @@ export const COOKIE = 'tidegate_session';
 const MAX_AUTHORIZATION = 8192;
 /** Characters of user and password in Basic credentials. */
 const MAX_CREDENTIALS = 2048;
-
-/** Whether a host name or address can only mean this machine. */
-export function isLoopback(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127\.\d{1,3}\.\d{1,3}\.\d{1,3}$/.test(host);
-}
 
 /** The name part of a Host header, without port and brackets. */
 function hostName(host: string): string {

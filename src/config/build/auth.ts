@@ -1,13 +1,12 @@
 // Builds AuthConfig from the checked tree: users, rights, tokens, limits, anonymous access. Called by build.ts. Pure:
 // problems go to the sink. Warns about settings that would admit everyone or no one.
-
+import { isLoopback } from '../../base/networks.ts';
 import type { AclRule, AclWho, AuthConfig, HttpAuthConfig, JwtConfig, RemoteKeysConfig } from '../auth.ts';
 import { type ACL_RULE, AUTH, HTTP_AUTH, JWT, REMOTE_KEYS } from '../schema/auth.ts';
 import { effective, effectiveFields } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
-import { isLoopback } from '../values.ts';
 import type { OpenListener } from './listeners.ts';
 import { checkHttpUrl } from './values.ts';
 

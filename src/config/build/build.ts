@@ -1,7 +1,7 @@
 // Assembles the sections into a frozen Config and runs the cross-section checks. These cover duplicate addresses and
 // anonymous access. Called by config/load.ts with a tree that the schema has accepted. Pure: problems go to the sink.
-
 import { isIP } from 'node:net';
+import { isLoopback } from '../../base/networks.ts';
 import type { Config } from '../config.ts';
 import { checkEngine } from '../engine.ts';
 import type { ListenerConfig } from '../listeners.ts';
@@ -13,7 +13,6 @@ import { effective } from '../schema/effective.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import { SPARKPLUG } from '../schema/sparkplug.ts';
 import type { Sink } from '../sink.ts';
-import { isLoopback } from '../values.ts';
 import { buildAuth } from './auth.ts';
 import { buildMqttBridges, buildNng, meetingPoint } from './bridges.ts';
 import {

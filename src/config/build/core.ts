@@ -1,7 +1,7 @@
 // Builds the core sections from the checked tree, with cross-key checks. These are MqttConfig, PersistenceConfig,
 // HttpServerConfig, MetricsConfig, WebhookConfig, LogConfig and BrokerConfig. Called by build.ts. Pure: problems go to
 // the sink.
-
+import { isLoopback } from '../../base/networks.ts';
 import { isPostgresUrl } from '../../base/postgres-url.ts';
 import type {
   BrokerConfig,
@@ -26,7 +26,6 @@ import type { CheckedRoot } from '../schema/schema.ts';
 import { TRACING } from '../schema/tracing.ts';
 import { WEBHOOK } from '../schema/webhook.ts';
 import type { Sink } from '../sink.ts';
-import { isLoopback } from '../values.ts';
 import { buildWebUsers } from '../web-users.ts';
 import { address, checkHttpUrl, qos, tlsClient, tlsServer } from './values.ts';
 

@@ -1,5 +1,5 @@
 // Builds the listeners from the checked tree, with cross-key checks. Called by build.ts. Pure: problems go to the sink.
-
+import { isLoopback } from '../../base/networks.ts';
 import type { ListenerConfig, ListenerKind, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
 import type { Checked } from '../schema/key.ts';
@@ -15,7 +15,7 @@ import {
 } from '../schema/listeners.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
-import { checkSocketPath, isLoopback } from '../values.ts';
+import { checkSocketPath } from '../values.ts';
 import { address, proxyProtocolFrom, tlsNames, tlsServer, tlsVersion } from './values.ts';
 
 type TcpKeys = Checked<typeof TCP>;

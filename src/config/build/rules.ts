@@ -3,6 +3,7 @@
 // which is loaded only if there are rules; it reports their errors at `places`.
 import { parseBrokerUrl } from '../../base/broker-url.ts';
 import { MOST_VALUES } from '../../base/json.ts';
+import { isLoopback } from '../../base/networks.ts';
 import type { RuleConfig } from '../rules.ts';
 import { effective } from '../schema/effective.ts';
 import type { ValueOf } from '../schema/key.ts';
@@ -10,7 +11,6 @@ import { type CheckedRules, RULE } from '../schema/rules.ts';
 import type { CheckedRoot } from '../schema/schema.ts';
 import type { Sink } from '../sink.ts';
 import { readSql } from '../text/rule-sql.ts';
-import { isLoopback } from '../values.ts';
 
 export function buildRules(root: CheckedRoot, sink: Sink): RuleConfig[] {
   const rules = [...root.rules.named].map(([name, block]) => buildRule(name, block, sink));

@@ -1,12 +1,13 @@
 // Helpers shared by the builders: addresses, QoS, server-side TLS, PROXY protocol, URLs. Pure: problems go to the sink.
 // The schema has already checked each individual value.
+import { isLoopback } from '../../base/networks.ts';
 import type { QosLevel } from '../config.ts';
 import type { MinTlsVersion, TlsClientConfig, TlsNameConfig, TlsServerConfig } from '../listeners.ts';
 import { effectiveFields } from '../schema/effective.ts';
 import type { Checked } from '../schema/key.ts';
 import { type CERTIFICATES, TLS_CLIENT, TLS_SERVER } from '../schema/listeners.ts';
 import type { Sink } from '../sink.ts';
-import { type ConfiguredAddress, isLoopback, parseAddress } from '../values.ts';
+import { type ConfiguredAddress, parseAddress } from '../values.ts';
 
 /** The address of a value the schema has checked already. */
 export function address(text: string): ConfiguredAddress {

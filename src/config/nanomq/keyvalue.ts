@@ -1,15 +1,14 @@
 // Reads NanoMQ's pre-0.14 format: one key=value per line, # for comments. A value runs to the end of its line. Produces
 // a tree in the current format, which nanomq.ts then adapts. Called by foreign.ts and converting.ts. Sources: NanoMQ's
 // documentation of 0.13.
-
 import { parseBrokerUrl } from '../../base/broker-url.ts';
+import { isLoopback } from '../../base/networks.ts';
 import { asItLooks, betweenQuotes, NOT_UTF8, oddCharacter, plainLines, undecodableAt } from '../../base/user-text.ts';
 import type { Position } from '../problem.ts';
 import type { Report } from '../report.ts';
 import { append, child, listOf, type NodeValue, put } from '../text/grow.ts';
 import { type BlockNode, blockNode, FORBIDDEN_KEY, type Node, textNode } from '../text/node.ts';
 import { readSql } from '../text/rule-sql.ts';
-import { isLoopback } from '../values.ts';
 import { listenerOf } from './environment.ts';
 
 const SETTING = /^[ \t]*([a-z][A-Za-z0-9_.-]*)[ \t]*=[ \t]*(.*?)[ \t]*$/s;

@@ -1,8 +1,9 @@
 // Detects and restores store files that were deleted or replaced while open. A deleted database still accepts commits
 // that would be lost, so none is confirmed until the file is restored. Sources:
 // https://www.sqlite.org/lang_vacuum.html, unlink(2).
-import { chmodSync, closeSync, existsSync, fsyncSync, openSync, renameSync, rmSync, statSync } from 'node:fs';
+import { chmodSync, existsSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { syncFile } from '../../base/replace-file.ts';
 import type { Database } from './driver.ts';
 import { FILE_MODE, makeFolder, setAside } from './open.ts';
 
@@ -51,14 +52,5 @@ export class Place {
     rmSync(`${path}-wal`, { force: true });
     renameSync(copy, path);
     syncFile(dirname(path));
-  }
-}
-
-export function syncFile(path: string): void {
-  const fd = openSync(path, 'r');
-  try {
-    fsyncSync(fd);
-  } finally {
-    closeSync(fd);
   }
 }

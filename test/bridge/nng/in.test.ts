@@ -58,11 +58,23 @@ test('sub bridge counts denied publishes and invalid Topic Names', async () => {
   expect(await through(peer, 'k:1', 'a/+:2', 'good:3')).toEqual(['good 3']);
   expect(rule(0)?.dropped).toEqual({ denied: 1 });
   expect(rule(1)?.dropped).toEqual({ 'invalid-topic': 1 });
+  expect(bench.metrics.drops.latest()).toMatchObject([{ reason: 'invalid-topic', count: 1 }]);
 });
 test('sub bridge with compat 0.25.5 sends frames that begin like a rule to the topic nng', async () => {
   const peer = await start([taking('mb', 'l/mb', ':::', { qos: 1 })], { compat: '0.25.5' });
   expect(await through(peer, 'mb::x', 'mb:::y', 'zz', 'mb:::')).toEqual(['nng mb::x', 'l/mb y']);
   expect(rule(0)?.dropped).toEqual({ 'empty-payload': 1 });
+  expect(bench.metrics.value('tidegate_bridge_matched_total', { bridge: 's', type: 'sub', rule: 'fallback' })).toBe(1);
+});
+test.each([
+  ['denied', ['inproc://s-sub']],
+  ['error', ['inproc://s-sub', 'nonsense://']],
+])('sub bridge whose messages are not authorized shows %s on %j', async (state, urls) => {
+  bench = new BridgeBench(subBridge('s', [taking('', 'l')], { urls }));
+  const attach = bench.broker.attach.bind(bench.broker);
+  bench.broker.attach = (options) => ({ ...attach(options), deniedTopic: () => 'l' });
+  await bench.supervisor.start();
+  await expect.poll(() => bench.state('sub', 's')).toBe(state);
 });
 test('sub bridge decodes base64 and JSON payloads and drops invalid ones', async () => {
   const peer = await start([

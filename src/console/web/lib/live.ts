@@ -4,6 +4,7 @@
 import { useEffect, useState } from 'preact/hooks';
 import type { DataOf, InputArgument, InputOf, OperationId, ReplyOf } from '../../../admin/client.ts';
 import type { StatsJson } from '../../../admin/event-feed.ts';
+import { Backoff } from '../../../base/backoff.ts';
 import { call, urlOf } from './api.ts';
 import { SampleSeries } from './rates.ts';
 import { createStore } from './store.ts';
@@ -15,9 +16,6 @@ export type StreamState = 'connecting' | 'open' | 'stale' | 'lost';
 
 /** Counters arrive every two seconds; a longer silence means the gateway is unresponsive. */
 const SILENT_MS = 4500;
-/** Delay before reopening a silent stream; doubles up to LAST_RETRY_MS. */
-const FIRST_RETRY_MS = 2000;
-const LAST_RETRY_MS = 30_000;
 type Handlers = Readonly<Record<string, (data: never) => void>>;
 
 /** A stream that reconnects automatically until `stop`. */
@@ -141,7 +139,8 @@ function happened(event: Happening): void {
 export class Live {
   private stream: Stream;
   private readonly watch: ReturnType<typeof setInterval>;
-  private retryMs = FIRST_RETRY_MS;
+  /** For reopening a silent stream. */
+  private readonly backoff = new Backoff({ firstMs: 2000, maxMs: 30_000 });
   private retryAt = 0;
 
   constructor() {
@@ -160,18 +159,17 @@ export class Live {
     const now = Date.now();
     if (document.hidden || heard === 0) return;
     if (now - heard < SILENT_MS) {
-      this.retryMs = FIRST_RETRY_MS;
+      this.backoff.reset();
       this.retryAt = 0;
       if (link.get() === 'stale') link.set('open');
       return;
     }
     if (link.get() === 'open') link.set('stale');
-    if (this.retryAt === 0) this.retryAt = now + this.retryMs;
+    if (this.retryAt === 0) this.retryAt = now + this.backoff.next();
     else if (now >= this.retryAt) {
       this.stream.stop();
       this.stream = openLive();
-      this.retryMs = Math.min(this.retryMs * 2, LAST_RETRY_MS);
-      this.retryAt = now + this.retryMs;
+      this.retryAt = now + this.backoff.next();
     }
   }
 }

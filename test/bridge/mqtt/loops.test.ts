@@ -1,0 +1,29 @@
+// The timing of a bridge's echo filter and of its trial for loops.
+import { expect, test } from 'vitest';
+import { EchoFilter, LoopTrial } from '../../../src/bridge/mqtt/loops.ts';
+import { FakeClock } from '../../harness/clock.ts';
+import { message } from '../../harness/mqtt-remote.ts';
+
+test('an echo is expected for one more period, and then forgotten', () => {
+  const payload = Buffer.from('x');
+  const isEchoAfter = (...ticks: number[]): boolean => {
+    const filter = new EchoFilter();
+    filter.sent('t', payload, 0, 1);
+    for (const nowMs of ticks) filter.tick(nowMs);
+    return filter.isEcho('t', payload, 0, 1);
+  };
+  expect([isEchoAfter(), isEchoAfter(30_000), isEchoAfter(30_000, 60_000)]).toEqual([true, true, false]);
+});
+
+test('a trial releases a copy only after a silence, which each further copy starts again', () => {
+  const clock = new FakeClock();
+  const released: number[] = [];
+  const began = clock.mono();
+  const trial = new LoopTrial(clock, { letGo: () => released.push(clock.mono() - began), proven: () => {} }, () => 0);
+  const copy = { message: message('t', 'x'), rule: 0, hold: null };
+  trial.start(copy);
+  clock.advance(400);
+  trial.take(copy);
+  clock.advance(700);
+  expect(released).toEqual([1000]);
+});
