@@ -14,6 +14,7 @@ export const LONG: readonly string[] = [
   'test/faults/*.test.ts',
   'test/fuzz/targets.test.ts',
   'test/gateway/identity.test.ts',
+  'test/gateway/keys/keys.test.ts',
   'test/gateway/{books,pairs,queues,reloads}.test.ts',
   'test/install/*.test.ts',
   'test/limits/{documents,floods,memory,time}.test.ts',

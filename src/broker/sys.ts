@@ -42,6 +42,8 @@ export class SysTree {
   private readonly sessions: () => { total: number; connected: number };
   private readonly startedMs: number;
   private readonly last = new Map<string, string>();
+  /** What options.more() gave last. */
+  private more = new Map<string, string>();
   private readonly loads = new Map<string, Load>();
   private intervalMs: number;
   private timer: Timer | null = null;
@@ -141,7 +143,10 @@ export class SysTree {
     this.load('bytes/received', stats.bytesIn);
     this.load('bytes/sent', delivery.sentBytes);
     this.load('connections', stats.connects);
-    for (const [name, value] of this.options.more()) this.set(`$SYS/${name}`, value);
+    const more = new Map(this.options.more());
+    for (const [name, value] of more) this.set(`$SYS/${name}`, value);
+    for (const name of this.more.keys()) if (!more.has(name)) this.remove(`$SYS/${name}`);
+    this.more = more;
     core.turn.leave();
   }
 
@@ -177,9 +182,12 @@ export class SysTree {
 
   private clear(): void {
     this.core.turn.enter();
-    for (const topic of this.last.keys()) this.publish(topic, '', true);
-    this.last.clear();
+    for (const topic of this.last.keys()) this.remove(topic);
     this.core.turn.leave();
+  }
+
+  private remove(topic: string): void {
+    if (this.last.delete(topic)) this.publish(topic, '', true);
   }
 
   private publish(topic: string, value: string, retain: boolean): void {

@@ -97,7 +97,11 @@ export class Subscriptions implements LocalSide {
     const before = this.rules;
     this.take(options);
     const wanted = new Set(options.subscription.map((rule) => rule.remoteTopic));
-    for (const { options: rule } of before) if (!wanted.has(rule.remoteTopic)) this.unsubscribe(rule.remoteTopic);
+    for (const { options: rule } of before) {
+      if (wanted.has(rule.remoteTopic)) continue;
+      this.unsubscribe(rule.remoteTopic);
+      this.transparent?.renew(rule.remoteTopic);
+    }
     if (online) this.subscribeAll(false);
   }
 

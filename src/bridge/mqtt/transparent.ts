@@ -39,6 +39,11 @@ export class Transparent {
     this.sink = null;
   }
 
+  /** Subscribes to the filter again if local clients want it: the rule that stood in for them is gone. */
+  renew(topicFilter: string): void {
+    if (this.known.delete(topicFilter)) this.look(false);
+  }
+
   /** Whether a mirrored subscription matches the topic. */
   wants(topic: string): boolean {
     for (const topicFilter of this.known.keys()) if (matches(topicFilter, topic)) return true;

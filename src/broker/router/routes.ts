@@ -315,8 +315,8 @@ export class Routes implements Router {
     }
     message.settle();
     this.store.set(message);
-    // The gateway's own values are regenerated after a restart.
-    if (this.journal.durable && message.origin.kind !== 'server') {
+    // The gateway's own values are regenerated after a restart, but not the last state of a bridge that is gone.
+    if (this.journal.durable && (message.origin.kind !== 'server' || message.origin.bridge !== null)) {
       this.journal.retainedPut(message);
       publication.stored = true;
     }
