@@ -87,6 +87,9 @@ chaos: setup ## every path under kills, stops, flaps, stalls, clock jumps, a ful
 chaos-standby: setup peers ## fail an owner, spoil its standby, cut commits, promote PostgreSQL: CHAOS="--rounds 300"
 	npx tsx test/chaos/standby.ts $(CHAOS)
 
+chaos-dispatch: setup ## 2,000 seeded scripts for the four kinds of receiver, on the fake clock: CHAOS="--seed N"
+	npx tsx test/chaos/dispatch.ts $(CHAOS)
+
 chaos-work: setup ## 100,000 messages for libnng workers that are killed 50 times, the gateway 10 times
 	npx tsx test/chaos/work.ts $(CHAOS)
 

@@ -22,31 +22,33 @@
 //   receiver.ts       Takes a remote broker's messages from decoded PUBLISH to acknowledgement
 //   reconnect.ts      The retry policy for connections: which server to dial, when, and whether to identify as a bridge
 //   requests.ts       The packets of a bridge that expect an answer and are not queued messages: SUBSCRIBE
-//   retry.ts          The retry policy for messages that a remote broker does not take: what to send next
-//   sender.ts         Sends a bridge's queue to the remote broker and follows each message to PUBACK or PUBCOMP
+//   sender.ts         Publishes what the dispatcher hands it to the remote broker
 //   session.ts        Client-side state of a bridge's remote session
 //   subscriptions.ts  Remote to local
 //   topic.ts          Topic mapping for MQTT bridges, from a rule's filter, target, prefix and suffix
 //   transparent.ts    transparent = true: mirrors local clients' subscriptions at the remote broker
 //   window.ts         The send window: how many messages may be unacknowledged, and how fast they may go
 // nng/
-//   answer.ts     Serves SP requests (req0) from local processes (type rep): read retained values or publish
-//   ask.ts        Relays MQTT requests to a local process (type req)
-//   bridge.ts     One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs
-//   forward.ts    The rules of a bridge that send MQTT messages to NNG, as receivers of the broker
-//   heads.ts      A cache from the head of a frame (topic part and delimiter) to its meaning
-//   in.ts         The receiving half of an NNG bridge: parses frames and publishes them to MQTT
-//   incoming.ts   Computes the topic and payload for a frame that matched a `subscription` rule
-//   link.ts       The SP side of a bridge: its socket and endpoints, with their state, logs and metrics
-//   out.ts        The sending half of pub, push and pair bridges
-//   outgoing.ts   Builds a frame's head and payload from a message under one `forwards` rule
-//   rules.ts      NNG bridge rule semantics: from message to frame, and from frame to topic and payload
-//   sender.ts     Sends a bridge's queue over a socket without acknowledgements (pub0, push0, pair)
-//   state.ts      Sends the retained messages of rules with `retain = retained` to each new peer, and to no other
-//   taps.ts       Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
-//   throttle.ts   Back-pressure on a socket whose peers publish
-//   transform.ts  Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS
-//   work.ts       Acknowledged work: feeds the queue of a req bridge to rep0 workers and publishes their replies
+//   answer.ts      Serves SP requests (req0) from local processes (type rep): read retained values or publish
+//   ask.ts         Relays MQTT requests to a local process (type req)
+//   bridge.ts      One NNG bridge: a socket (link.ts), a broker client, and the halves its type needs
+//   forward.ts     The rules of a bridge that send MQTT messages to NNG, as receivers of the broker
+//   heads.ts       A cache from the head of a frame (topic part and delimiter) to its meaning
+//   in.ts          The receiving half of an NNG bridge: parses frames and publishes them to MQTT
+//   incoming.ts    Computes the topic and payload for a frame that matched a `subscription` rule
+//   link.ts        The SP side of a bridge: its socket and endpoints, with their state, logs and metrics
+//   out.ts         The way from MQTT to the peers of pub, push and pair bridges
+//   outgoing.ts    Builds a frame's head and payload from a message under one `forwards` rule
+//   results.ts     Where the result of a job is published
+//   rules.ts       NNG bridge rule semantics: from message to frame, and from frame to topic and payload
+//   sender.ts      Sends what the dispatcher hands it over a socket without acknowledgements
+//   state.ts       Sends the retained messages of rules with `retain = retained` to each new peer, and to no other
+//   taps.ts        Listeners for incoming NNG messages by bridge name, whether or not the bridge is running
+//   throttle.ts    Back-pressure on a socket whose peers publish
+//   transform.ts   Payload encodings: base64 for text-only peers, or a JSON envelope with topic and QoS
+//   transients.ts  The messages that wait in a bridge's queue without being spooled
+//   work.ts        Acknowledged work
+//   workers.ts     The rep0 workers of a req bridge: chooses one for each job, and reports its reply, crash or timeout
 import type * as keys from '../config/config.ts';
 import type { PipeView } from '../sp/sp.ts';
 import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.ts';

@@ -142,7 +142,10 @@ export interface LocalClient {
   /** Each subscription is a separate rule: a message that matches two is received twice. */
   subscribe(subscription: LocalSubscription): void;
   unsubscribe(subscription: LocalSubscription): void;
-  /** Publishes payload = bytes[start, end), copied where it is kept. Wrap many calls in turn.enter()/leave(). */
+  /**
+   * Publishes payload = bytes[start, end), copied where it is kept. Wrap many calls in turn.enter()/leave().
+   * @param promised it takes the place of a message that was accepted earlier, so even a full store takes it
+   */
   publish(
     topic: string,
     bytes: Uint8Array,
@@ -153,6 +156,7 @@ export interface LocalClient {
     properties?: Properties | null,
     /** See Hold.delayMs. */
     delayMs?: number,
+    promised?: boolean,
   ): PublishOutcome;
   /**
    * Like publish() at QoS 0 without RETAIN, but delivery may be deferred to the end of the turn to batch consecutive

@@ -129,6 +129,7 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     retain: boolean,
     properties: Properties | null = null,
     delayMs = 0,
+    promised = false,
   ): PublishOutcome {
     const { admission } = this.core;
     const known = this.find(topic, qos, retain);
@@ -137,6 +138,7 @@ export class NativeLocalClient implements LocalClient, Submitter, Flushable {
     this.flush();
     const publication = this.read(known, bytes, start, end, qos, retain, properties);
     publication.delayMs = delayMs;
+    publication.promised = promised;
     if (clearance instanceof Promise)
       return admission.fail(publication, deferred('undecided', clearance), this.recourse);
     if (clearance.rejection?.reason === 'denied') this.denied(known.name);

@@ -30,8 +30,12 @@ function gauge(name: string, unit: MetricSpec['unit'], text: string): MetricSpec
 }
 
 const METRICS = {
-  messages: gauge('messages', 'messages', 'Messages that wait in a queue; "clients" is the sum of all sessions.'),
-  bytes: gauge('bytes', 'bytes', 'Size of the messages that wait in a queue.'),
+  messages: gauge(
+    'messages',
+    'messages',
+    'Messages of a queue, waiting or in flight; "clients" is the sum of all sessions.',
+  ),
+  bytes: gauge('bytes', 'bytes', 'Size of the messages of a queue.'),
   age: gauge('oldest_age_seconds', 'seconds', 'How long the oldest message of a queue has waited.'),
   fullIn: gauge('until_full_seconds', 'seconds', 'Time until a queue is full at its present rate; -1 = never.'),
   emptyIn: gauge('until_empty_seconds', 'seconds', 'Time until a queue is empty at its present rate; -1 = never.'),
@@ -72,8 +76,8 @@ function receiversOf(config: Config): Set<string> {
   return new Set(config.webhook === null ? names : [...names, 'webhook']);
 }
 
-function heldBy({ length, taken, deadLetters }: Queue): number {
-  return length + taken + (deadLetters?.length ?? 0);
+function heldBy({ depth, deadLetters }: Queue): number {
+  return depth + (deadLetters?.length ?? 0);
 }
 
 export class QueuesPart implements Part, QueueControl {
@@ -87,6 +91,8 @@ export class QueuesPart implements Part, QueueControl {
   private readonly measured = new Map<string, Queue>();
   /** Unclaimed queues that have been logged. */
   private readonly reported = new WeakSet<Queue>();
+  /** Paused queues that have been logged. */
+  private readonly paused = new WeakSet<Queue>();
   /** When a full queue, or a limit of sessions, was last logged. */
   private readonly loggedMs = new Map<string, number>();
   private readonly moving = new Map<Queue, string>();
@@ -123,7 +129,11 @@ export class QueuesPart implements Part, QueueControl {
       const { name, fullBy } = queue;
       const part = `queues.${name}`;
       if (this.isUnclaimed(queue)) return [{ part, problem: 'it holds messages, but its receiver is not configured' }];
-      return fullBy === null ? [] : [{ part, problem: `it is full: see ${keyOf(name, fullBy)}` }];
+      const paused = queue.consumer?.problem ?? null;
+      return [
+        ...(paused === null ? [] : [{ part, problem: `it is paused: ${paused}` }]),
+        ...(fullBy === null ? [] : [{ part, problem: `it is full: see ${keyOf(name, fullBy)}` }]),
+      ];
     });
     return [...faults, ...this.sessionFaults];
   }
@@ -141,7 +151,7 @@ export class QueuesPart implements Part, QueueControl {
 
   *list(): Iterable<Queue> {
     yield* this.named().sort((a, b) => (a.name < b.name ? -1 : 1));
-    for (const queue of this.broker().sessionQueues?.() ?? []) if (queue.length > 0) yield queue;
+    for (const queue of this.broker().sessionQueues?.() ?? []) if (queue.depth > 0) yield queue;
   }
 
   find(name: string): Queue | null {
@@ -151,7 +161,8 @@ export class QueuesPart implements Part, QueueControl {
   }
 
   view(queue: Queue): QueueView {
-    const { fullBy, online } = queue;
+    const { fullBy } = queue;
+    const online = queue.online && (queue.consumer?.problem ?? null) === null;
     return {
       state: this.isUnclaimed(queue) ? 'unclaimed' : fullBy !== null ? 'full' : online ? 'online' : 'offline',
       key: fullBy === null ? null : keyOf(queue.name, fullBy),
@@ -243,8 +254,14 @@ export class QueuesPart implements Part, QueueControl {
       metrics.drop({ queue: name });
     }
     for (const queue of queues) {
-      const { name, length: messages, bytes, fullBy } = queue;
+      const { name, depth: messages, depthBytes: bytes, fullBy } = queue;
+      const cause = queue.consumer?.problem ?? null;
       if (!this.measured.has(name)) this.measure(queue);
+      if (cause === null && this.paused.delete(queue)) log('warn', 'QUE-RESUMED', { queue: name, messages });
+      else if (cause !== null && !this.paused.has(queue)) {
+        this.paused.add(queue);
+        log('warn', 'QUE-PAUSED', { queue: name, messages, cause });
+      }
       if (!this.isUnclaimed(queue)) {
         this.reported.delete(queue);
         if (fullBy !== null) this.logFull(name, queue, fullBy);
@@ -267,7 +284,7 @@ export class QueuesPart implements Part, QueueControl {
     const { clock, log } = this.common;
     if (clock.mono() - (this.loggedMs.get(topic) ?? Number.NEGATIVE_INFINITY) < REPEAT_MS) return;
     this.loggedMs.set(topic, clock.mono());
-    const { name, length: messages, bytes, limits } = queue;
+    const { name, depth: messages, depthBytes: bytes, limits } = queue;
     const refuses = bound === 'share' && (limits.atShare === 'refuse' || limits.overflow === 'block');
     const fields = { queue: name, key: keyOf(name, bound), overflow: refuses ? 'refuse' : limits.overflow };
     log('warn', 'QUE-FULL', { ...fields, messages, bytes, ...(sessions === undefined ? {} : { sessions }) });
@@ -278,8 +295,8 @@ export class QueuesPart implements Part, QueueControl {
     const labels = { queue: queue.name };
     const seconds = (ms: number | null): number => (ms === null ? -1 : ms / 1000);
     this.measured.set(queue.name, queue);
-    metrics.read(METRICS.messages, () => queue.length, labels);
-    metrics.read(METRICS.bytes, () => queue.bytes, labels);
+    metrics.read(METRICS.messages, () => queue.depth, labels);
+    metrics.read(METRICS.bytes, () => queue.depthBytes, labels);
     metrics.read(METRICS.age, () => oldestAgeMs(queue, clock) / 1000, labels);
     metrics.read(METRICS.fullIn, () => seconds(this.forecaster.of(queue).fullInMs), labels);
     metrics.read(METRICS.emptyIn, () => seconds(this.forecaster.of(queue).emptyInMs), labels);
@@ -306,9 +323,9 @@ export class QueuesPart implements Part, QueueControl {
     if (this.sums !== null) return this.sums;
     const sums: SessionSums = { messages: 0, bytes: 0, ageMs: 0, full: new Map() };
     for (const queue of this.broker().sessionQueues?.() ?? []) {
-      if (queue.length === 0) continue;
-      sums.messages += queue.length;
-      sums.bytes += queue.bytes;
+      if (queue.depth === 0) continue;
+      sums.messages += queue.depth;
+      sums.bytes += queue.depthBytes;
       sums.ageMs = Math.max(sums.ageMs, oldestAgeMs(queue, this.common.clock));
       const { fullBy } = queue;
       if (fullBy === null) continue;

@@ -31,7 +31,7 @@ export class Forecaster {
   }
 
   of(queue: Queue): Forecast {
-    const { length, roomBytes, limits, totals } = queue;
+    const { depth, roomBytes, limits, totals } = queue;
     const now = { atMs: this.clock.mono(), bytes: totals.bytesIn - totals.bytesOut };
     const ageMs = oldestAgeMs(queue, this.clock);
     const growth = this.growthOf(queue, now) ?? backlogGrowth(queue, ageMs);
@@ -42,7 +42,7 @@ export class Forecaster {
     return {
       growth,
       fullInMs: queue.fullBy !== null ? 0 : fills ? Math.round(fillMs) : null,
-      emptyInMs: length === 0 ? 0 : rate < 0 ? Math.round(now.bytes / -rate) : null,
+      emptyInMs: depth === 0 ? 0 : rate < 0 ? Math.round(now.bytes / -rate) : null,
     };
   }
 
@@ -56,7 +56,7 @@ export class Forecaster {
   }
 }
 
-/** How long the oldest waiting message has waited; 0 if there is none. */
+/** How long the oldest message has waited; 0 if there is none. */
 export function oldestAgeMs({ oldestAt }: Queue, clock: Clock): number {
   return oldestAt === 0 ? 0 : Math.max(0, Math.round(clock.steady() - oldestAt));
 }

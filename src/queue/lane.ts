@@ -1,7 +1,7 @@
 // The entries of one priority of a queue: a head in memory, the rest in the store. Made by message-queue.ts, which
 // decides what enters and leaves. In the order of their sequence numbers, entries are:
 //
-//   done, taken or returned | head | spilled (from `unread` on, only in the store)
+//   done, taken, parked or returned | head | spilled (from `unread` on, only in the store)
 import { Fifo } from '../base/queue.ts';
 import type { Message } from '../mqtt/message.ts';
 import type { Envelope, QueueCursor, QueuePage, QueueStore, StoredMessage } from '../store/store.ts';
@@ -41,6 +41,7 @@ export function newEntry(sequence: number, message: Message, from: Envelope, siz
     state: 'queued',
     packetId: 0,
     stored: false,
+    parked: false,
   };
 }
 
@@ -52,17 +53,25 @@ function entryOf(stored: StoredMessage): Entry {
   return entry;
 }
 
+function bySequence(a: Entry, b: Entry): number {
+  return a.sequence - b.sequence;
+}
+
 export class Lane {
   readonly priority: number;
   /** Its name in the store. */
   key: string;
   nextSequence = 1;
   /** Entries that were taken before, in ascending order. */
-  returned = new Fifo<Entry>();
+  readonly returned = new Fifo<Entry>();
+  /** The number of parked entries; the queue's consumer has them. */
+  parked = 0;
   head = new Fifo<Entry>();
   spilled = 0;
   /** Spilled entries that were sent before the restart. */
   spilledSent = 0;
+  /** No entry of `returned` has a higher sequence. */
+  private lastReturned = 0;
   private spilledBytes = 0;
   private unread = 0;
   /** When the first spilled entry was queued and when it expires, as far as known. */
@@ -100,7 +109,7 @@ export class Lane {
   }
 
   get evictable(): boolean {
-    return this.fresh > 0 || this.returned.peek()?.state === 'queued';
+    return this.fresh + this.parked > 0 || this.returned.peek()?.state === 'queued';
   }
 
   /** When the first fresh entry was queued. */
@@ -156,9 +165,17 @@ export class Lane {
   }
 
   putBack(entries: readonly Entry[]): void {
-    const all = [...this.returned, ...entries].sort((a, b) => a.sequence - b.sequence);
-    this.returned = new Fifo();
-    for (const entry of all) this.returned.push(entry);
+    const { returned } = this;
+    const all = [...entries].sort(bySequence);
+    const last = all.at(-1)?.sequence ?? 0;
+    if (all.length > 0 && all[0].sequence > this.lastReturned) for (const entry of all) returned.push(entry);
+    else {
+      // Only the front is sorted again, however many wait behind it.
+      for (let first = returned.peek(); first !== undefined && first.sequence < last; first = returned.peek())
+        all.push(returned.shift() ?? first);
+      for (const entry of all.sort(bySequence).reverse()) returned.unshift(entry);
+    }
+    this.lastReturned = Math.max(this.lastReturned, last);
   }
 
   /** Reads ahead for a connected receiver, as far as memory allows. */
@@ -217,11 +234,12 @@ export class Lane {
     return bytes;
   }
 
-  async *browse(): AsyncIterable<Entry> {
+  /** @param held its entries that are taken or parked */
+  async *browse(held: readonly Entry[]): AsyncIterable<Entry> {
     const { store, pager } = this.owner;
     const end = this.nextSequence;
     let from = this.spilled > 0 ? this.unread : end;
-    yield* [...this.returned, ...this.head];
+    yield* [...held, ...this.returned, ...this.head].sort(bySequence);
     while (store !== null && from < end) {
       const page = await new Promise<QueuePage>((resolve) =>
         store.read(this.key, from, pager.pageBytes(true), resolve),

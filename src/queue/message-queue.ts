@@ -17,6 +17,7 @@ import type {
   QueueAccount,
   QueueBound,
   QueueCarry,
+  QueueConsumer,
   QueueDrop,
   QueueLimits,
   QueueTotals,
@@ -35,7 +36,7 @@ const MOVE_COUNT = 1000;
 const MOVE_BYTES = 4 * 1024 * 1024;
 
 /** The size that a queue may have now. */
-function shareOf({ freeBytes }: QueueStore): number {
+function shareOf(freeBytes: number): number {
   return Math.max(SHARE * (freeBytes - RESERVE_BYTES), freeBytes / 2);
 }
 
@@ -82,6 +83,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   };
   readonly carry: QueueCarry = { offered: 0, dropped: 0 };
   user: QueueUser | null = null;
+  consumer: QueueConsumer | null = null;
   deadLetters: MessageQueue | null = null;
   length = 0;
   bytes = 0;
@@ -131,6 +133,14 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.watch();
   }
 
+  get depth(): number {
+    return this.length + this.taken;
+  }
+
+  get depthBytes(): number {
+    return this.bytes + this.takenBytes;
+  }
+
   get durable(): boolean {
     return this.store !== null;
   }
@@ -171,28 +181,33 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     for (const lane of this.lanes) {
       oldest = Math.min(oldest, lane.returned.peek()?.queuedAt ?? oldest, lane.fresh > 0 ? lane.frontAt : oldest);
     }
-    return this.length === 0 ? 0 : oldest;
+    for (const { queuedAt } of this.consumer?.held() ?? []) oldest = Math.min(oldest, queuedAt || oldest);
+    return Number.isFinite(oldest) ? oldest : 0;
   }
 
   get roomBytes(): number {
     const { maxCount } = this.current;
-    const { store, usedCount, usedBytes } = this;
+    const { usedCount, usedBytes } = this;
     const counted = maxCount > 0 && usedCount > 0 ? ((maxCount - usedCount) * usedBytes) / usedCount : Infinity;
-    const shared = store === null ? Infinity : (shareOf(store) - this.bytes) / (SHARE + 1);
+    const shared = (this.share - this.bytes) / (SHARE + 1);
     return Math.max(0, Math.min(this.maxBytes - usedBytes, counted, shared));
   }
 
   get fullBy(): QueueBound | null {
-    const { store, usedCount, usedBytes, current } = this;
+    const { usedCount, usedBytes, current } = this;
     if (usedCount === 0) return null;
     if (current.maxCount > 0 && usedCount >= current.maxCount) return 'count';
     const average = usedBytes / usedCount;
     if (usedBytes + average > this.maxBytes) return 'size';
-    return store !== null && this.bytes + average > shareOf(store) ? 'share' : null;
+    return this.bytes + average > this.share ? 'share' : null;
   }
 
   get resending(): boolean {
     return this.lanes.some((lane) => lane.returned.length > 0 || lane.spilledSent > 0);
+  }
+
+  lastSequence(priority: number): number {
+    return this.lane(priority).nextSequence - 1;
   }
 
   // ---- in
@@ -217,6 +232,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     const size = this.sizeOf(message);
     const durable = store !== null && envelope.qos > 0;
     this.totals.offered++;
+    if (this.deadLetters !== null && !promised) this.displaceDeadLetters(this.deadLetters, size);
     const way = this.isFull(size) ? this.overflowFor(lane, size, hold) : null;
     if (way === 'drop_newest') return this.turnAway('queue-full', message, envelope, 'dropped');
     if (way === 'refuse') return this.turnAway('queue-full', message, envelope, 'refused');
@@ -237,6 +253,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   pass(message: Message, envelope: Envelope, packetId: number): Entry {
     const lane = this.lane(envelope.priority);
     const size = this.sizeOf(message);
+    if (this.deadLetters !== null) this.displaceDeadLetters(this.deadLetters, size);
     // Without a time: reading the clock costs more than the rest, and the entry is rarely put back or stored.
     const entry = newEntry(lane.nextSequence++, message, envelope, size, 0);
     entry.state = 'sent';
@@ -322,17 +339,24 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   putBack(entries: readonly Entry[]): void {
     if (entries.length === 0) return;
-    this.peeked = null;
-    for (const entry of entries) {
-      entry.queuedAt ||= this.parts.clock.steady();
-      entry.message.settle();
-      this.taken--;
-      this.takenBytes -= entry.size;
-      this.length++;
-      this.bytes += entry.size;
-    }
-    for (const lane of this.lanes) lane.putBack(entries.filter((entry) => this.lane(entry.priority) === lane));
-    this.watch();
+    for (const entry of entries) this.untake(entry);
+    this.lineUp(entries);
+  }
+
+  park(entry: Entry): void {
+    this.untake(entry);
+    this.setParked(entry, true);
+  }
+
+  unpark(entries: readonly Entry[]): void {
+    for (const entry of entries) this.setParked(entry, false);
+    this.lineUp(entries);
+  }
+
+  releasePublishers(): void {
+    const { blocked } = this;
+    this.blocked = null;
+    for (const hold of blocked ?? []) hold.done();
   }
 
   deadLetter(entry: Entry, reason: string): void {
@@ -344,7 +368,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
       reason,
     });
     let kept = false;
-    if (this.current.deadLetters > 0) {
+    if (this.current.deadLetters !== 0) {
       const dead = this.parts.deadLettersOf(this);
       kept = dead.append(message, { ...entry, reason }, null, true) === 'queued';
     }
@@ -362,7 +386,11 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   // ---- for operators
 
   async *browse(): AsyncIterable<Entry> {
-    for (const lane of [...this.lanes]) yield* lane.browse();
+    for (const lane of [...this.lanes]) {
+      const held = [...(this.consumer?.held() ?? [])].filter((entry) => this.lane(entry.priority) === lane);
+      // Only a receiver with a session records that an entry was sent.
+      yield* lane.browse(held.map((one) => (one.parked || one.state !== 'queued' ? one : { ...one, state: 'sent' })));
+    }
   }
 
   purge(reason: QueueDrop = 'purged', keeps: (entry: Entry) => boolean = () => false): number {
@@ -377,7 +405,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
         if (keeps(entry)) kept.push(lane.returned.shift() ?? entry);
         else this.dropFront(lane, lane.returned, reason);
       }
-      for (const entry of kept) lane.returned.push(entry);
+      lane.putBack(kept);
       while (lane.head.length > 0) this.dropFront(lane, lane.head, reason);
     }
     this.wake();
@@ -385,25 +413,37 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   async purgeUnsent(): Promise<number> {
+    const resume = this.consumer?.suspend?.();
     // Entries sent before a restart have to be read first.
     while (this.lanes.some((lane) => lane.spilledSent > 0)) await this.nextPage();
-    return this.purge('purged', (entry) => entry.qos === 2 && entry.state !== 'queued');
+    const count = this.purge('purged', (entry) => entry.qos === 2 && entry.state !== 'queued');
+    resume?.();
+    return count;
   }
 
-  moveTo(target: Queue): Promise<number> {
+  async moveTo(target: Queue, chosen: (entry: Entry) => boolean = () => true): Promise<number> {
     const fits = (entry: Entry): boolean => target.accepting && entry.size <= target.roomBytes;
+    let count = 0;
     const move = (entry: Entry): void => {
+      if (!chosen(entry)) {
+        this.done(entry, this.append(entry.message, entry, null, true) === 'queued');
+        return;
+      }
       this.user?.moving?.(entry);
       const moved = target.append(entry.message, { ...entry, reason: null }, null, true) === 'queued';
       if (target instanceof MessageQueue) target.carryFrom(this);
       this.totals.moved++;
+      count++;
       this.done(entry, moved);
     };
-    return this.drain(move, fits, () => target.user?.readable());
+    const resume = this.consumer?.suspend?.();
+    await this.drain(move, fits, () => target.user?.readable());
+    resume?.();
+    return count;
   }
 
   resetCarry(): void {
-    this.carry.offered = this.length + this.taken;
+    this.carry.offered = this.depth;
     this.carry.dropped = 0;
     this.countedDead = 0;
   }
@@ -479,6 +519,10 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   sweep(): boolean {
     const nowMs = this.parts.clock.steady();
     for (const lane of this.lanes) {
+      for (const entry of lane.parked > 0 ? this.parkedIn(lane) : []) {
+        const reason = this.staleness(entry.queuedAt, entry.message.expiresAt, nowMs);
+        if (reason !== null) this.drop(lane, entry, reason);
+      }
       this.front(lane, lane.returned);
       this.front(lane, lane.head);
       if (lane.head.length === 0 && this.staleness(lane.frontAt, lane.frontExpiresAt, nowMs) !== null) lane.load();
@@ -495,11 +539,11 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   }
 
   private get usedCount(): number {
-    return this.current.withTaken ? this.length + this.taken : this.length - this.underWay;
+    return this.current.withTaken ? this.depth : this.length - this.underWay;
   }
 
   private get usedBytes(): number {
-    if (this.current.withTaken) return this.bytes + this.takenBytes;
+    if (this.current.withTaken) return this.depthBytes;
     // The sizes of entries in the store are not known one by one.
     return this.length === 0 ? 0 : this.bytes - (this.bytes * this.underWay) / this.length;
   }
@@ -514,8 +558,22 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     return count;
   }
 
+  /** The size that its waiting entries may have now. The room of its dead letters counts as free. */
+  private get share(): number {
+    const { store, deadLetters } = this;
+    return store === null ? Number.POSITIVE_INFINITY : shareOf(store.freeBytes + (deadLetters?.bytes ?? 0));
+  }
+
   private get pastShare(): boolean {
-    return this.store !== null && this.bytes > 0 && this.bytes > shareOf(this.store);
+    return this.bytes > 0 && this.bytes > this.share;
+  }
+
+  /** At the share, the oldest dead letters give up twice what a new entry takes, as in planEviction(). */
+  private displaceDeadLetters(dead: MessageQueue, size: number): void {
+    const { store } = this;
+    if (store === null || dead.length === 0 || this.bytes + dead.bytes + size <= shareOf(store.freeBytes)) return;
+    dead.evictTo = Math.max(0, (dead.evictTo >= 0 ? dead.evictTo : dead.bytes) - 2 * size);
+    dead.evict();
   }
 
   private sizeOf(message: Message): number {
@@ -576,7 +634,11 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     for (let i = this.lanes.length - 1; i >= 0 && this.exceeds(0, 0, this.evictTo); ) {
       const lane = this.lanes[i];
       if (lane.priority > this.evictUpTo) break;
-      if (lane.returned.peek()?.state === 'queued') this.dropFront(lane, lane.returned, 'evicted');
+      const [parked] = lane.parked > 0 ? this.parkedIn(lane) : [];
+      const returned = lane.returned.peek();
+      if (returned?.state === 'queued' && (parked === undefined || returned.sequence < parked.sequence))
+        this.dropFront(lane, lane.returned, 'evicted');
+      else if (parked !== undefined) this.drop(lane, parked, 'evicted');
       else if (lane.head.length > 0) this.dropFront(lane, lane.head, 'evicted');
       else if (lane.spilled > 0) {
         lane.load(this.usedBytes - this.evictTo);
@@ -617,15 +679,51 @@ export class MessageQueue implements SessionQueue, LaneOwner {
 
   private dropFront(lane: Lane, entries: Fifo<Entry>, reason: QueueDrop): void {
     const entry = entries.shift();
-    if (entry === undefined) return;
+    if (entry !== undefined) this.drop(lane, entry, reason);
+  }
+
+  /** Drops a waiting entry that is parked, or has just been shifted out of its lane. */
+  private drop(lane: Lane, entry: Entry, reason: QueueDrop): void {
+    if (entry.parked) this.setParked(entry, false);
     lane.remove(entry, false);
+    this.consumer?.left?.(entry);
     this.left(1, entry.size);
     this.dropped(reason, 1, entry.message, entry);
   }
 
+  /** The parked entries of a lane that limits and expiry may remove, oldest first. */
+  private *parkedIn(lane: Lane): Iterable<Entry> {
+    for (const entry of this.consumer?.held() ?? [])
+      if (entry.parked && entry.state === 'queued' && entry.priority === lane.priority) yield entry;
+  }
+
+  private setParked(entry: Entry, parked: boolean): void {
+    entry.parked = parked;
+    this.lane(entry.priority).parked += parked ? 1 : -1;
+  }
+
+  private untake(entry: Entry): void {
+    entry.queuedAt ||= this.parts.clock.steady();
+    entry.message.settle();
+    this.taken--;
+    this.takenBytes -= entry.size;
+    this.length++;
+    this.bytes += entry.size;
+    this.watch();
+  }
+
+  private lineUp(entries: readonly Entry[]): void {
+    this.peeked = null;
+    for (const lane of this.lanes) lane.putBack(entries.filter((entry) => this.lane(entry.priority) === lane));
+  }
+
   private dropped(reason: QueueDrop, count: number, message: Message | null, envelope: Envelope | null): void {
     this.totals.dropped += count;
-    if (this.setup.dead === true) return;
+    if (this.setup.dead === true) {
+      if (reason === 'evicted' || reason === 'queue-full')
+        this.parts.log('warn', 'QUE-DEAD-DROPPED', { queue: this.name, kept: this.length, bytes: this.bytes });
+      return;
+    }
     this.parts.drops.report(reason, message?.topic ?? '', message?.origin ?? '', this.party, count);
     if (this.user === null) this.carry.dropped += count;
     else this.user.dropped(reason, count, envelope);
@@ -655,6 +753,7 @@ export class MessageQueue implements SessionQueue, LaneOwner {
     this.totals.bytesOut += entry.size;
     this.account.count(-1);
     this.lane(entry.priority).remove(entry, handedOver);
+    this.consumer?.left?.(entry);
     if (this.length > 0) for (let i = 0; i < this.lanes.length; i++) this.lanes[i].prefetch();
     if (this.blocked !== null && this.current.withTaken) this.unblock(1);
   }
@@ -663,9 +762,8 @@ export class MessageQueue implements SessionQueue, LaneOwner {
   private unblock(count: number): void {
     const { blocked } = this;
     if (blocked === null) return;
-    const all = this.current.overflow !== 'block' || !this.exceeds(0, 0, this.maxBytes);
-    if (all) this.blocked = null;
-    for (let left = all ? blocked.length : count; left > 0; left--) blocked.shift()?.done();
+    if (this.current.overflow !== 'block' || !this.exceeds(0, 0, this.maxBytes)) this.releasePublishers();
+    else for (let left = count; left > 0; left--) blocked.shift()?.done();
   }
 
   private watch(): void {

@@ -1,14 +1,18 @@
-// SEAM of queue/: the one message queue, for sessions, MQTT bridges, NNG bridges and webhooks.
+// SEAM of queue/: the one message queue, for sessions, MQTT bridges, NNG bridges and webhooks. All but sessions empty
+// it through dispatcher.ts.
 //
-// An entry is *waiting* from append() until take(), then *taken* until done(), deadLetter() or putBack(). Invariants:
+// An entry is *waiting* from append() until take(), then *taken* until done(), deadLetter(), putBack() or park(). A
+// parked entry is a waiting one that peek() passes over. Invariants:
 //   1. offered = delivered + dropped + waiting + taken. Every drop is counted, reported and passed to the user.
 //   2. Entries leave in order within a priority. Those put back, or sent before a restart, come before all others.
 //   3. With a store, an entry is there until it is done, and only a bounded head is in memory. peek() returns null
 //      while the head is being read; readable() follows.
 //   4. Limits and expiry never remove an entry that is taken or has been sent.
+//   5. Dead letters count towards the queue's share of the store, and give way before waiting entries do.
 // Calls never block or throw. readable() is never called from within a call by the queue's user.
 //
 // Map (made by `make docs`):
+//   dispatcher.ts     The one way out of a queue, for MQTT bridges, the webhook, NNG spools and work
 //   forecast.ts       How fast queues grow, and when they will be full or empty at that rate
 //   lane.ts           The entries of one priority of a queue: a head in memory, the rest in the store
 //   message-queue.ts  One queue: priorities, limits, expiry and dead letters over its lanes
@@ -28,6 +32,7 @@ export interface Entry extends StoredMessage {
   queuedAt: number;
   /** The store has it, or will with the next commit. */
   stored: boolean;
+  parked: boolean;
 }
 
 /** A reusable envelope: the queue copies its fields. */
@@ -57,8 +62,8 @@ export interface QueueLimits {
   readonly overflow: QueueOverflow;
   /** What happens when it has used its share of the store: as for any other limit, or the publisher is refused. */
   readonly atShare: 'overflow' | 'refuse';
-  /** Dead letters kept; the oldest make room. 0 = none. */
-  readonly deadLetters: number;
+  /** Dead letters kept; the oldest make room. 0 = none. null = as many as its share of the store or of memory holds. */
+  readonly deadLetters: number | null;
 }
 
 /** The `queue` block of the configuration (config/schema/queue.ts); null = not set. */
@@ -77,7 +82,7 @@ const DEFAULT_LIMITS: QueueLimits = {
   maxAgeMs: 0,
   overflow: 'drop_oldest',
   atShare: 'overflow',
-  deadLetters: 1000,
+  deadLetters: null,
 };
 
 /** The limits of a `queue` block. `base` has the receiver's defaults and the meaning of its older keys. */
@@ -120,10 +125,22 @@ export interface QueueUser {
   readable(): void;
   /** For the receiver's own counters; the drop is already reported. `envelope` is null for unread messages. */
   dropped(reason: QueueDrop, count: number, envelope: Envelope | null): void;
-  /** The entry is about to be moved to another queue, and may be given a label that holds there. */
+  /** The entry is about to be moved to another queue. */
   moving?(entry: Entry): void;
   /** Entries that are still in the queue, but that the receiver has already counted as delivered. */
   readonly countedEarly?: number;
+}
+
+/** What takes entries from a queue and keeps them for a while: a dispatcher, or the outbox of a session. */
+export interface QueueConsumer {
+  /** Why the receiver takes nothing; null or absent if it does. */
+  readonly problem?: string | null;
+  /** Its taken and parked entries, oldest first. */
+  held(): Iterable<Entry>;
+  /** Returns all of them to the queue, and takes no more until the result is called. */
+  suspend?(): () => void;
+  /** An entry has left the queue, in whatever way. */
+  left?(entry: Entry): void;
 }
 
 /** Where a queue books its memory and its messages. */
@@ -169,7 +186,10 @@ export interface Queue {
   readonly length: number;
   readonly bytes: number;
   readonly taken: number;
-  /** Steady milliseconds when the oldest waiting entry was queued; 0 if there is none. */
+  /** All that the receiver is owed: waiting and taken entries, and their size. */
+  readonly depth: number;
+  readonly depthBytes: number;
+  /** Steady milliseconds when the oldest of those was queued; 0 if there is none. */
   readonly oldestAt: number;
   /** Bytes that can be added before a limit or its share of the store is reached; Infinity if there is none. */
   readonly roomBytes: number;
@@ -183,10 +203,13 @@ export interface Queue {
   limits: QueueLimits;
   /** The receiver that owns it; null while there is none. */
   user: QueueUser | null;
+  consumer: QueueConsumer | null;
   /** Set it while the receiver is connected: only then is a head worth its memory. */
   online: boolean;
   /** Its dead letters, each with its `reason`; null if there never were any. */
   readonly deadLetters: Queue | null;
+  /** The sequence of the last entry that was appended with this priority. */
+  lastSequence(priority: number): number;
 
   /** Appends a publication, and makes its acknowledgement wait for the commit or for room, or be a refusal. */
   offer(publication: Publication, envelope: Envelope): Appended;
@@ -213,22 +236,32 @@ export interface Queue {
   discard(entry: Entry, handedOver?: boolean): void;
   /** Returns taken entries, in any order, to the front of the queue, with their state. */
   putBack(entries: readonly Entry[]): void;
+  /** Makes a taken entry wait again, out of line. Only for the `consumer`, which lists it in held(). */
+  park(entry: Entry): void;
+  /** Returns parked entries, in any order, to the front of the queue. */
+  unpark(entries: readonly Entry[]): void;
+  /** Acknowledges the publishers that wait for room; their messages are queued. For a receiver that goes away. */
+  releasePublishers(): void;
   /** Moves a taken entry to the dead letters, and logs it. */
   deadLetter(entry: Entry, reason: string): void;
   /** Calls `then` once all changes so far are durable, however long the store fails; at once if they are. */
   whenStored(then: () => void): void;
 
-  /** The waiting entries, without taking them. Those that leave meanwhile may be missing. */
+  /** All entries, without taking them. Those that leave meanwhile may be missing. */
   browse(): AsyncIterable<Entry>;
   /** Drops the waiting entries and returns their number. */
   purge(reason?: QueueDrop): number;
-  /** purge() for a receiver that goes on: keeps sent entries of QoS 2, whose packet ids its peer still holds. */
+  /**
+   * purge() for a receiver that goes on. It includes what a dispatcher has in flight, but keeps the sent entries of
+   * QoS 2 whose packet ids an absent peer still holds.
+   */
   purgeUnsent(): Promise<number>;
   /**
-   * Moves the entries that are waiting now to the end of another queue, as new ones, in portions. Stops when that queue
-   * is full. Resolves to the number moved.
+   * Moves the entries that are waiting now, or in flight with a dispatcher, to the end of another queue, as new ones,
+   * in portions. Stops when that queue is full. Resolves to the number moved.
+   * @param chosen for dead letters: which to move. The others keep their order
    */
-  moveTo(target: Queue): Promise<number>;
+  moveTo(target: Queue, chosen?: (entry: Entry) => boolean): Promise<number>;
   /** Takes the entries that are waiting now, in portions, and passes each to `each`. Resolves to their number. */
   drain(each: (entry: Entry) => void): Promise<number>;
   /** The receiver's counters start again from 0: `carry` becomes what the queue holds. */

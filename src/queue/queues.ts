@@ -11,8 +11,8 @@ import { Pager } from './pager.ts';
 import { limitsOf, type Queue, type QueueAccount, type QueueLimits, type QueueSet } from './queue.ts';
 
 const SWEEP_MS = 1000;
-/** The most that the dead letters of one queue take on disk. */
-const DEAD_BYTES = 64 * 1024 * 1024;
+/** The dead letters of a queue in memory, unless `dead_letters` is set. */
+const DEAD_IN_MEMORY = 1000;
 const DEAD = 'dead';
 
 export interface QueuesOptions {
@@ -113,8 +113,10 @@ export class QueueRegistry implements QueueSet, QueueAccount {
 
   private deadLettersOf(queue: MessageQueue): MessageQueue {
     const { name, store } = queue;
-    const maxBytes = store === null ? this.options.budget() / 16 : DEAD_BYTES;
-    const limits = limitsOf(null, { maxCount: queue.limits.deadLetters, maxBytes });
+    const maxBytes = store === null ? this.options.budget() / 16 : 0;
+    const maxCount = queue.limits.deadLetters ?? (store === null ? DEAD_IN_MEMORY : 0);
+    // A dead letter takes the room that its message had, so only new messages displace any.
+    const limits = limitsOf(null, { maxCount, maxBytes, atShare: 'refuse' });
     const keyOf = (): string => laneKey(name, DEAD);
     queue.deadLetters ??= new MessageQueue(this.parts, { name, keyOf, store, account: this, limits, dead: true });
     queue.deadLetters.limits = limits;

@@ -72,8 +72,16 @@ export type RequestEnd = 'answered' | 'timeout' | 'too-large' | 'lost' | 'stoppe
 /** Answers one request; false when its peer is gone or was answered already. Copies before it returns. */
 export type SendReply = (body: Uint8Array) => boolean;
 
-/** Handles a request. bytes[start, end) is valid until the handler returns; `answer` may be called later. */
-export type OnRequest = (bytes: Uint8Array, start: number, end: number, answer: SendReply) => void;
+/**
+ * Handles a request. bytes[start, end) is valid until the handler returns; `answer` may be called later.
+ * @param from its peer and its backtrace, which ends with the request id: a repeated request has the same
+ */
+export type OnRequest = (bytes: Uint8Array, start: number, end: number, answer: SendReply, from: RequestSource) => void;
+
+export interface RequestSource {
+  readonly peer: PipeView;
+  readonly backtrace: Uint8Array;
+}
 
 /** The socket's interface to its pattern. */
 export interface Host {

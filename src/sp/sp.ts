@@ -43,7 +43,16 @@ import type { TlsClientOptions, TlsServerOptions } from '../transport/transport.
 import type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler } from './pattern.ts';
 import type { PROTOCOLS } from './protocol.ts';
 
-export type { OnRequest, Overflow, PipeView, Receipt, ReplyHandler, RequestEnd, SendReply } from './pattern.ts';
+export type {
+  OnRequest,
+  Overflow,
+  PipeView,
+  Receipt,
+  ReplyHandler,
+  RequestEnd,
+  RequestSource,
+  SendReply,
+} from './pattern.ts';
 /** A protocol name from the table. */
 export type Protocol = keyof typeof PROTOCOLS;
 

@@ -51,7 +51,7 @@ test.skipIf(!hasNanocat).each([`ipc://${folder}/e.ipc`, 'tcp://127.0.0.1:0'])(
     const started = await filled(pair('ekuiper', url), ['x'.repeat(1_500_000), 'small']);
     let printed = '';
     // The worker is restarted, as by a supervisor. One that stays is in test/sp/large-frames.test.ts.
-    for (let workers = 0; printed === ''; workers++) {
+    for (let workers = 0; logged('QUE-DEAD-LETTER').length === 0; workers++) {
       expect(workers).toBeLessThan(12);
       const nanocat = spawn('nanocat', ['--pair', '--connect', boundOf(started, 'pair', 'p'), '--ascii']);
       const before = lostPeers();
@@ -59,7 +59,7 @@ test.skipIf(!hasNanocat).each([`ipc://${folder}/e.ipc`, 'tcp://127.0.0.1:0'])(
       nanocat.stdout.on('data', (chunk) => {
         printed += chunk;
       });
-      await expect.poll(() => printed !== '' || lostPeers() > before, { interval: 2 }).toBe(true);
+      await expect.poll(() => lostPeers() > before || logged('QUE-DEAD-LETTER').length > 0, { interval: 2 }).toBe(true);
       nanocat.kill('SIGKILL');
       await once(nanocat, 'exit');
       await expect.poll(() => started.gateway.bridges.get('pair', 'p')?.peers).toEqual([]);

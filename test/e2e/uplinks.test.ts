@@ -100,7 +100,7 @@ for (const [name, installed, start] of [
         const [far, near] = [await client(remote.port, 'up/c'), await client(gateway.port)];
         for (const text of numbers(6)) await near.publishAsync('up/c', text, { qos: text === '2' ? 2 : 1 });
         await expect.poll(() => [...new Set(far.got)]).toEqual(['0', '1', '3', '4', '5']);
-        expect(gateway.logged('QUE-DEAD-LETTER')).toMatchObject([{ queue: 'mqtt:up', topic: 'up/c' }]);
+        await expect.poll(() => gateway.logged('QUE-DEAD-LETTER')).toMatchObject([{ queue: 'mqtt:up', topic: 'up/c' }]);
       });
     },
   );
@@ -109,7 +109,7 @@ for (const [name, installed, start] of [
 const missing = programPath('mosquitto') === null;
 
 describe.skipIf(missing)(missing ? 'mosquitto (skipped: not installed)' : 'mosquitto', () => {
-  test.each([1, 5])('with max_inflight_messages %i gets a backlog of mixed QoS on one connection', async (most) => {
+  test.each([1, 5, 6])('with max_inflight_messages %i gets a backlog of mixed QoS on one connection', async (most) => {
     const remote = await Mosquitto.start(['allow_anonymous true', `max_inflight_messages ${most}`]);
     const link = new FlappyLink(remote.port);
     onTestFinished(() => remote.stop());

@@ -4,6 +4,7 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import mqtt from 'mqtt';
 import { expect, onTestFinished, test } from 'vitest';
 import type { BooksJson } from '../../src/admin/api/books.ts';
@@ -35,8 +36,8 @@ function push(name: string, more = ', spool = 1MB', topic = 'd/#'): string {
 
 /** A webhook whose service answers with `status`. */
 async function webhook(): Promise<{ conf: string; status: number }> {
-  const service = createServer((request, response) => {
-    request.resume().on('end', () => response.writeHead(hook.status).end());
+  const service = createServer(async (request, response) => {
+    response.writeHead((await text(request)).includes('d/good') ? 200 : hook.status).end();
   });
   await new Promise<void>((resolve) => service.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => void service.close());
@@ -122,14 +123,16 @@ test('a retried dead letter is no longer a drop, and one from an earlier run is 
   const conf = newStore() + hook.conf;
   const first = await start(conf);
   await first.publish(2);
-  await expect.poll(() => first.row('webhook')).toEqual([2, 0, 0, 2]);
+  await first.publish(1, 'd/good');
+  await expect.poll(() => first.row('webhook')).toEqual([3, 1, 0, 2]);
   await first.stop();
   const g = await start(conf);
   await g.publish(1);
-  await expect.poll(() => g.row('webhook')).toEqual([1, 0, 0, 1]);
+  await g.publish(1, 'd/good');
+  await expect.poll(() => g.row('webhook')).toEqual([2, 1, 0, 1]);
   hook.status = 200;
   await g.ask('POST', '/queues/webhook/dead-letters/retry');
-  await expect.poll(() => g.row('webhook')).toEqual([3, 3, 0, 0]);
+  await expect.poll(() => g.row('webhook')).toEqual([4, 4, 0, 0]);
 });
 
 test('a purge counts while the bridge is disabled or missing, also after a restart', async () => {
@@ -201,7 +204,7 @@ test.each([SEED, SEED + 1])(
     await away.subscribeAsync('d/#', { qos: 1 });
     await away.endAsync();
     const actions: Record<string, (queue: string) => Promise<unknown>> = {
-      publish: () => g.publish(1 + random.below(4)),
+      publish: () => g.publish(1 + random.below(4), random.pick(['d/1', 'd/1', 'd/good'])),
       move: (queue) =>
         g.ask('POST', `/queues/${queue}/move`, { to: queue.replace(/.$/, (c) => (c === 'a' ? 'b' : 'a')) }),
       purge: (queue) => g.ask('DELETE', `/queues/${queue}/${random.pick(['messages', 'dead-letters'])}`),

@@ -203,14 +203,14 @@ test('dead letters are shown with their reason, and arrive when they are retried
   const service = createServer(async (request, response) => {
     const { payload } = JSON.parse(await text(request));
     if (status === 200) taken.push(payload);
-    response.writeHead(status).end();
+    response.writeHead(payload === 'good' ? 200 : status).end();
   });
   await new Promise<void>((resolve) => service.listen(0, '127.0.0.1', resolve));
   onTestFinished(() => void service.close());
   const url = `http://127.0.0.1:${(service.address() as AddressInfo).port}/`;
   const events = 'events = [ { event = on_message_publish, topic = "d/#" } ]';
   const g = await start(`${stored(newFolder())}webhook { enable = true, url = "${url}", ${events} }`);
-  await g.publish(numbers(2));
+  await g.publish([...numbers(2), 'good']);
   await expect.poll(() => g.metric('dead_letters', 'webhook')).toBe(2);
   expect(await g.ctl('queue', 'peek', 'webhook', '--dead')).toMatch(/REASON.*\n.*d\/1.*status 400/);
   expect(lines(await g.ctl('queue', 'export', 'webhook', '--dead'))).toHaveLength(2);
@@ -221,11 +221,16 @@ test('dead letters are shown with their reason, and arrive when they are retried
 });
 
 test('an MQTT bridge sends its retried dead letters under their remote topic', async () => {
-  const deny = 'auth.acl.rules = [ { permit = deny, username = "#", action = publish, topics = [ "site/#" ] } ]';
+  const deny = 'auth.acl.rules = [ { permit = deny, username = "#", action = publish, topics = [ "site/d/1" ] } ]';
   const central = await start(`auth.no_match = allow\n${deny}`);
   const g = await start(uplink('up', central.port, ', proto_ver = 5, username = u'));
   await g.publish(numbers(2));
+  await expect.poll(() => g.logged('QUE-PAUSED')).toMatchObject([{ queue: 'mqtt:up', messages: 2 }]);
+  expect(await g.ready()).toMatchObject({ degraded: expect.stringContaining('queues') });
+  expect(await g.ctl('status')).toMatch(/queues.mqtt:up: it is paused: a message to "d\/1".* as "site\/d\/1"/);
+  await (await g.client()).publishAsync('d/2', 'good', { qos: 1 });
   await expect.poll(() => g.metric('dead_letters', 'mqtt:up')).toBe(2);
+  expect(await g.ready()).not.toHaveProperty('degraded');
   await central.reload('auth.no_match = allow');
   const reader = await central.client();
   const arrived: string[] = [];

@@ -1,6 +1,6 @@
 // The answering half of a rep bridge over a stub broker, without a network: requests are function calls.
 import { NngAnswer } from '../../src/bridge/nng/answer.ts';
-import type { OnRequest, SpSocket } from '../../src/sp/sp.ts';
+import type { OnRequest, PipeView, SpSocket } from '../../src/sp/sp.ts';
 import { BridgeBench, COMMON } from './bridges.ts';
 import type { StubBroker } from './stub-broker.ts';
 
@@ -10,6 +10,9 @@ export class RepBench {
   readonly replies: string[] = [];
   paused = false;
   private handler: OnRequest | null = null;
+
+  private readonly peer = { id: 1 } as PipeView;
+  private lastId = 0;
 
   constructor() {
     const { broker, parts } = new BridgeBench();
@@ -33,8 +36,9 @@ export class RepBench {
     this.half.attach(socket as SpSocket);
   }
 
-  request(body: string | Uint8Array): void {
+  request(body: string | Uint8Array, id = ++this.lastId): void {
     const bytes = Buffer.from(body);
-    this.handler?.(bytes, 0, bytes.length, (reply) => this.replies.push(Buffer.from(reply).toString()) > 0);
+    const from = { peer: this.peer, backtrace: Buffer.from(String(id)) };
+    this.handler?.(bytes, 0, bytes.length, (reply) => this.replies.push(Buffer.from(reply).toString()) > 0, from);
   }
 }

@@ -261,6 +261,27 @@ describe('a stored queue', () => {
     },
   );
 
+  test('keeps dead letters up to its share, where they give way before waiting messages do', async () => {
+    const { open, journal, drops, logged, clock } = await setUp(true, { maxSize: 4 * MB });
+    const queue = open();
+    const fill = async (from: number, to: number, each: () => void): Promise<void> => {
+      for (const n of numbers(from, to)) {
+        add(queue, n.padEnd(2000));
+        each();
+        if (Number(n) % 20 === 0) await new Promise<void>((resolve) => queue.whenStored(resolve));
+      }
+    };
+    queue.online = true;
+    await fill(1, 1200, () => queue.deadLetter(queue.take() as Entry, 'refused'));
+    expect(queue.deadLetters?.length).toBe(1200);
+    clock.advance(1000);
+    await fill(1201, 2400, () => {});
+    const dead = await drained(queue.deadLetters as Queue);
+    expect([queue.length, drops.count('evicted'), journal.accepting]).toEqual([1200, 0, true]);
+    expect([dead, dead.length < 1200]).toEqual([numbers(1201 - dead.length, 1200), true]);
+    expect(logged).toContain('QUE-DEAD-DROPPED');
+  });
+
   test('gives way to other dead receivers until their shares are alike, and the store never fills', async () => {
     const { open, journal } = await setUp(true, { maxSize: 4 * MB });
     const dead = ['a', 'b', 'c', 'd'].map((name) => open({}, `mqtt:${name}`));

@@ -144,8 +144,8 @@ export class Outage {
     await publish('readings/small', READINGS);
     await publish('alarms/fire', ALARMS);
     await publish('readings/large', [SHARED]);
-    this.status = (payload) => (payload === 'refused' ? 400 : 503);
-    await publish('events', ['refused', 'waiting']);
+    this.status = (payload) => (payload === 'refused' ? 400 : payload === 'witness' ? 200 : 503);
+    await publish('events', ['refused', 'witness', 'waiting']);
     await publish('jobs', JOBS);
     const worker = await Worker.join(this.gateway);
     const [, second] = [await worker.next(), await worker.next(), await worker.next()];

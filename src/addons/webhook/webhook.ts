@@ -4,8 +4,7 @@
 //
 // Map (made by `make docs`):
 //   body.ts    Webhook request bodies in NanoMQ's format
-//   sender.ts  Posts the webhook's queue to its service
-//   window.ts  The events that the webhook has taken from its queue
+//   sender.ts  Posts what the dispatcher hands it to the webhook's service
 import type { Clock } from '../../base/clock.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { MetricSpec, Metrics } from '../../base/metrics.ts';
@@ -125,15 +124,12 @@ export class Webhook implements LocalReceiver {
       log,
       sent: metrics.cell(WEBHOOK_METRICS.sent),
       failures: metrics.cell(WEBHOOK_METRICS.failures),
-      lost: (reason, { message }) => {
-        if (reason === 'expired') metrics.drops.report(reason, message.topic, message.origin, NAME);
-        this.count(reason, 1);
-      },
+      lost: (reason) => this.count(reason, 1),
     });
     this.running = { queue, sender };
     queue.user = { readable: () => sender.pump(), dropped: (reason, count) => this.dropped(reason, count, queue) };
     for (const reason of USUAL_DROPS) this.count(reason, 0);
-    metrics.read(WEBHOOK_METRICS.queued, () => queue.length + queue.taken);
+    metrics.read(WEBHOOK_METRICS.queued, () => queue.depth);
     const wanted = new Set(this.settings.events.map((event) => event.event));
     const silent = [...wanted].filter((event) => event !== 'on_message_publish' && !BROKER_EVENTS.has(event));
     if (silent.length > 0) log('warn', 'HOOK-SILENT', { events: silent });
@@ -147,6 +143,7 @@ export class Webhook implements LocalReceiver {
   async stop(deadlineMs: number): Promise<void> {
     if (this.running === null) return;
     const { queue } = this.running;
+    queue.releasePublishers();
     await this.leave(queue.durable ? Math.min(deadlineMs, STORED_DRAIN_MS) : deadlineMs, 0);
     if (!queue.durable) queue.purge('stopped');
     queue.user = null;

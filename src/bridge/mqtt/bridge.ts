@@ -4,8 +4,8 @@
 //   starting -> connected <-> retrying    no answer, or the connection was lost; retried forever
 //                         <-> error       refused by CONNACK, untrusted, or protocol violation: also retried
 //
-//   local clients -> forwards.ts -> queue -> sender.ts ---> connection.ts <- reconnect.ts
-//   local clients <- subscriptions.ts <- receiver.ts <--------'     '------- requests.ts
+//   local clients -> forwards.ts -> queue -> dispatcher -> sender.ts -> connection.ts <- reconnect.ts
+//   local clients <- subscriptions.ts <- receiver.ts <-------------------'     '------- requests.ts
 //
 // A connected bridge shows as `error` while it is stalled or a rule is paused for a loop.
 import { randomBytes } from 'node:crypto';
@@ -63,6 +63,10 @@ const DRAIN_MS = 20;
 const GOODBYE_MS = 500;
 /** A longer outage no longer counts as a reconnect: publishers then stop waiting for a full queue. */
 const ABSENCE_MS = 5000;
+/** Failures without any acknowledgement for this long are a stall. */
+const STALL_MS = 15_000;
+/** A line that is silent for this long counts as a failure, even if its timeout allows more. */
+const SILENT_MS = 30_000;
 /** Time for messages in flight to be acknowledged before the connection is replaced for new credentials. */
 const RENEW_DRAIN_MS = 5000;
 /** NanoMQ's max_send_queue_len, which applies to a queue in memory that has no other limit. */
@@ -82,7 +86,7 @@ export interface BridgeHoldings {
  */
 export function queueLimits(options: MqttBridgeOptions, durable: boolean, draining: boolean): QueueLimits {
   const { maxSendQueueLen, queue } = options;
-  if (durable && maxSendQueueLen === null) return limitsOf(queue);
+  if (durable && maxSendQueueLen === null) return limitsOf(queue, { withTaken: true });
   const maxCount = maxSendQueueLen ?? ((queue?.maxSize ?? null) === null ? MEMORY_QUEUE_LENGTH : 0);
   const overflow = draining ? 'block' : 'drop_newest';
   return limitsOf(queue, { maxCount, withTaken: true, overflow, atShare: 'refuse' });
@@ -98,6 +102,8 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
   private lastError: string | null = null;
   /** Why a connected bridge makes no progress; null = it does. */
   private stall: string | null = null;
+  /** Since when messages have failed, and how many the remote had acknowledged by then; null = they have not. */
+  private failing: { readonly sinceMs: number; readonly acknowledged: number } | null = null;
   private readonly parts: MqttParts;
   private readonly queue: Queue;
   private readonly session: RemoteSession;
@@ -154,7 +160,6 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
       forwarded: (entry, payloadBytes) => forwards.forwarded(entry, payloadBytes),
       dropped: (entry, reason, reported) => forwards.gaveUp(entry, reason, reported),
       deferred: (topic, reason) => warn('warn', 'MQB-DEFERRED', { ...labels, topic, reason }),
-      stalled: (cause, certain) => this.stalled(cause, certain),
     });
     this.queueUser = {
       readable: () => this.writable(),
@@ -191,15 +196,18 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
       const reason = dialectOf(this.options).objection(topic ?? '');
       if (reason !== null) this.parts.log('warn', 'MQB-REFUSED', { ...this.labels, topic, reason });
     }
+    this.sender.dispatcher.start();
     this.reconnector.dial();
   }
 
   change(options: BridgeOptions): boolean {
     if (options.type !== 'mqtt' || !sameConnection(this.options, options)) return false;
+    const before = this.options;
     this.forwards.leave(this.client);
     this.options = options;
     this.takeRules();
     this.sender.configure(options);
+    void this.forwards.retryEdited(before.forwards);
     this.requests.pardon();
     this.subscriptions.change(options, this.link !== null);
     this.writable();
@@ -208,6 +216,7 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
 
   leave(): void {
     this.forwards.leave(this.client);
+    this.queue.releasePublishers();
   }
 
   quiet(): void {
@@ -284,7 +293,7 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
     const endMs = parts.clock.mono() + Math.max(0, deadlineMs - GOODBYE_MS);
     if (replaced) sender.hold();
     while (this.link !== null && parts.clock.mono() < endMs) {
-      const left = replaced ? sender.inflight : sender.length;
+      const left = replaced || (this.blockage !== null && this.queue.durable) ? sender.inflight : sender.length;
       if (left + this.link.unsentBytes + (this.receiver?.unanswered ?? 0) === 0) return;
       if (!replaced) sender.hurry(endMs - parts.clock.mono());
       this.writable();
@@ -385,7 +394,9 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
     this.subscriptions.tick(nowMs);
     this.requests.tick(nowMs);
     this.requests.flush();
-    sender.tick(nowMs);
+    const cause = sender.tick(nowMs) ?? this.blockage;
+    const silent = this.link !== null && this.link.silentMs(nowMs) >= SILENT_MS;
+    this.watchProgress(cause ?? (silent ? 'the line is silent, or very slow' : null), cause !== null);
     if (nowMs >= this.renewMs && this.link !== null && !this.stopped) this.renew(nowMs);
     return sender.inflight > 0 || this.requests.isolating;
   }
@@ -410,12 +421,15 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
     }
     const blameless = requests.pending;
     const request = requests.detach(kind === 'closed');
-    const { blocked, mended } = this.sender.detach(end, blameless);
+    // The dispatcher has pauses of its own, so a probe need not wait for the reconnect's as well.
+    const mended = this.sender.detach(end, blameless) && this.sender.dispatcher.ready;
+    const blocked = this.blockage;
+    if (this.sender.length > 0) this.watchProgress(blocked ?? end.reason, true);
     this.announce(false, link);
     this.expectReturn();
     let { reason } = end;
     if (request !== null) reason += ` on ${request}`;
-    else if (blocked !== null && !blameless) reason += `; ${blocked}`;
+    else if (blocked !== null && !blameless) reason = blocked;
     this.failed(kind === 'protocol' ? 'error' : 'retrying', reason, kind, mended);
   }
 
@@ -457,6 +471,24 @@ export class MqttBridge implements BridgeWorker, ConnectionEvents, DialEvents, F
     const level = state === 'connected' && !this.warned ? 'info' : 'warn';
     this.warned = state !== 'connected';
     this.parts.log(level, 'MQB-STATE', { ...this.labels, state, ...fields });
+  }
+
+  private get blockage(): string | null {
+    const { problem } = this.sender.dispatcher;
+    return problem === null ? null : `the queue is blocked by ${problem}`;
+  }
+
+  /** @param cause why messages do not pass, if anything is known. `certain` is false if the line may only be slow */
+  private watchProgress(cause: string | null, certain: boolean): void {
+    const { acknowledgedCount: acknowledged, length } = this.sender;
+    const nowMs = this.parts.clock.mono();
+    if (this.failing !== null && (this.failing.acknowledged !== acknowledged || (length === 0 && cause === null))) {
+      this.failing = null;
+      if (this.stall !== null) this.stalled(null, true);
+    }
+    if (cause === null) return;
+    this.failing ??= { sinceMs: nowMs, acknowledged };
+    if (nowMs - this.failing.sinceMs >= STALL_MS) this.stalled(cause, certain);
   }
 
   private stalled(cause: string | null, certain: boolean): void {

@@ -303,6 +303,11 @@ export class RemoteConnection {
     return false;
   }
 
+  /** Sets the time allowed for a ping's answer by how often the message ahead of it has run out of time. */
+  scaleTimeout(timeouts: number): void {
+    this.keepAlive.scale(timeouts);
+  }
+
   private ping(): void {
     this.send({ type: PINGREQ });
     this.pings.push(this.written);

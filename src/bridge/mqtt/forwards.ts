@@ -42,6 +42,7 @@ const PLAIN = {
 } as const;
 /** A label is the JSON array of these values, after the number of rules that share the filter and its place there. */
 const LABEL_KEYS = Object.keys(PLAIN) as readonly (keyof typeof PLAIN)[];
+const TOPIC_KEYS = ['remoteTopic', 'prefix', 'suffix', 'fallbackTopic'] as const;
 
 const INVALID: Obstacle = { reason: 'invalid-topic', text: null };
 const MISSING: Obstacle = { reason: 'missing-field', text: null };
@@ -64,7 +65,7 @@ const QUEUE_DROPS: Readonly<Record<QueueDrop, DropReason | null>> = {
 /** The rest of the bridge, as its rules see it. */
 export interface ForwardsHost {
   readonly clientId: string;
-  readonly sender: Pick<RemoteSender, 'passable' | 'pass' | 'ready' | 'send' | 'pump' | 'length' | 'bytes'>;
+  readonly sender: Pick<RemoteSender, 'passable' | 'pass' | 'ready' | 'sendNow' | 'pump' | 'length' | 'bytes'>;
   /** null while there is no open connection. */
   readonly link: { readonly room: boolean } | null;
 }
@@ -253,7 +254,7 @@ export class Forwards implements GuardUser {
     if (qos === 1 && host.sender.ready) {
       if (queue.durable) publication.stored = true;
       publication.trail?.note('queued');
-      host.sender.send(publication.message(), rule.envelope);
+      host.sender.sendNow(publication.message(), rule.envelope);
       return;
     }
     const unwanted = this.unwanted(rule, publication, qos);
@@ -329,7 +330,11 @@ export class Forwards implements GuardUser {
     out.retain = message.retain;
     out.properties = message.properties;
     out.expiresAt = message.expiresAt;
-    return this.apply(this.mappingOf(entry), out);
+    const mapping = this.mappingOf(entry);
+    const obstacle = this.apply(mapping, out);
+    // Under the rule that it was queued with it had a topic, so the fault may be the new rule's.
+    const unmapped = (obstacle === INVALID || obstacle === MISSING) && mapping !== this.ruleOf(entry);
+    return unmapped ? { reason: obstacle.reason, text: 'its changed rule gives it no valid topic' } : obstacle;
   }
 
   forwarded(entry: Entry, payloadBytes: number): void {
@@ -343,6 +348,22 @@ export class Forwards implements GuardUser {
     const mapping = this.mappingOf(entry);
     if (reported) mapping.counters.drop(reason);
     else this.drop(mapping, reason, entry.message.topic, entry.message.origin);
+    // A dead letter names the rule under which it failed, for retryEdited().
+    if (mapping instanceof ForwardRule) Object.assign(entry, { tag: mapping.index, label: mapping.envelope.label });
+  }
+
+  /** Retries the dead letters of the rules whose remote topic has just been changed: it may have been the fault. */
+  async retryEdited(before: readonly MqttForward[]): Promise<void> {
+    const { queue } = this;
+    const edited = new Set<string | null>();
+    for (const [index, rule] of before.entries()) {
+      const label = labelOf(before, index);
+      const now = this.successorOf(label).options;
+      if (TOPIC_KEYS.some((key) => (now[key] ?? '') !== (rule[key] ?? ''))) edited.add(label);
+    }
+    if (edited.size === 0 || queue.deadLetters === null) return;
+    const deadLetters = await queue.deadLetters.moveTo(queue, ({ label }) => edited.has(label));
+    if (deadLetters > 0) this.parts.log('warn', 'QUE-MOVED', { queue: queue.name, to: queue.name, deadLetters });
   }
 
   /** Counts messages that the queue has given up. */
@@ -386,9 +407,16 @@ export class Forwards implements GuardUser {
     return false;
   }
 
-  private mappingOf({ tag, label }: Envelope): Mapping {
+  /** The rule that the entry was queued with, if that is unchanged. */
+  private ruleOf({ tag, label }: Envelope): ForwardRule | null {
     const rule: ForwardRule | undefined = tag === READY_MADE ? undefined : this.rules[tag];
-    if (rule !== undefined && rule.envelope.label === label) return rule;
+    return rule?.envelope.label === label ? rule : null;
+  }
+
+  private mappingOf(envelope: Envelope): Mapping {
+    const { label } = envelope;
+    const rule = this.ruleOf(envelope);
+    if (rule !== null) return rule;
     const mapping = this.earlier.get(label) ?? this.successorOf(label);
     this.earlier.set(label, mapping);
     return mapping;

@@ -49,6 +49,10 @@ export class KeepAlive {
     return this.askedMs < 0 ? 0 : nowMs - this.askedMs;
   }
 
+  scale(timeouts: number): void {
+    this.options.timeoutScale.factor = Math.min(MAX_FACTOR, 2 ** timeouts);
+  }
+
   /**
    * @param waits whether any sent message is unacknowledged
    * @param aheadBytes output that may have to cross the line before the remote has anything to answer

@@ -29,9 +29,10 @@ const BUNCH_MS = 100;
 /**
  * The window around QoS 2 doubles while it holds messages back. Up to the cautious size: after a short time in which
  * the backlog has not shrunk, or a long one in which it has hardly. Beyond it: only while the backlog grows, and soon
- * only for a queue in memory, which a stop would lose.
+ * only for a queue in memory, which a stop would lose. On a short line never: there a busy machine is what is slow.
  */
 const CAUTIOUS_SIZE = 5;
+const SHORT_LINE_MS = 10;
 const SHORT_MS = 1000;
 const GROWING_MS = { memory: 2000, durable: 10_000 } as const;
 const LONG_MS = 5000;
@@ -89,6 +90,9 @@ export class SendWindow {
   private discards = true;
   private exchangeSize = 1;
   private lastQos: Qos = 1;
+  /** The least time from a PUBLISH to its first answer, and when the only one in flight was sent (-1 = none is). */
+  private roundTripMs = Number.POSITIVE_INFINITY;
+  private singleMs = -1;
   /** Whether that limit has held a message back since the last tick, and since when in every tick. */
   private limiting = false;
   private limited: { readonly sinceMs: number; readonly backlog: number } | null = null;
@@ -137,6 +141,8 @@ export class SendWindow {
     this.target = this.size;
     this.timedLeft = 0;
     this.leastMs = Number.POSITIVE_INFINITY;
+    this.roundTripMs = Number.POSITIVE_INFINITY;
+    this.singleMs = -1;
     this.openedMs = this.clock.mono();
     this.limited = null;
   }
@@ -165,11 +171,20 @@ export class SendWindow {
   /** A PUBLISH of QoS 1 or 2 was sent. @param inflight with this one */
   sent(qos: Qos, inflight: number): void {
     this.lastQos = qos;
-    if (qos === 2 && !this.announced) this.exchangeMs = this.clock.mono();
+    if (qos === 2 && !this.announced) {
+      this.exchangeMs = this.clock.mono();
+      if (inflight === 1) this.singleMs = this.exchangeMs;
+    }
     if (this.timedLeft > 0) return;
     this.timedMs = this.clock.mono();
     this.timedCount = inflight;
     this.timedLeft = inflight;
+  }
+
+  /** PUBREC has come. */
+  received(): void {
+    if (this.singleMs >= 0) this.roundTripMs = Math.min(this.roundTripMs, this.clock.mono() - this.singleMs);
+    this.singleMs = -1;
   }
 
   /** Whether a remote that closed the connection now may have discarded QoS 1 messages that it acknowledged. */
@@ -254,7 +269,7 @@ export class SendWindow {
     const cautious = exchangeSize < CAUTIOUS_SIZE;
     const tooSlow = cautious
       ? forMs >= SHORT_MS && progress < (forMs >= LONG_MS ? GOOD_PROGRESS : 1)
-      : forMs >= this.growingMs && -progress > exchangeSize;
+      : forMs >= this.growingMs && -progress > exchangeSize && this.roundTripMs >= SHORT_LINE_MS;
     if (tooSlow) this.exchangeSize = Math.min(2 * exchangeSize, cautious ? CAUTIOUS_SIZE : INITIAL_SIZE);
     return tooSlow || (cautious ? forMs >= LONG_MS : progress > 0);
   }

@@ -13,7 +13,7 @@ import { Hold, type Message } from '../../mqtt/message.ts';
 import { failureLabel } from '../../mqtt/outcome.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { isShared, isTopicFilter, isTopicName, matches } from '../../mqtt/topic.ts';
-import type { SendReply, SpSocket } from '../../sp/sp.ts';
+import type { PipeView, RequestSource, SendReply, SpSocket } from '../../sp/sp.ts';
 import type { RepBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
 import type { BridgeParts } from './link.ts';
@@ -27,13 +27,28 @@ const ROUND_BYTES = 4 << 20;
 /** Looking at a retained message takes about as long as replying with this many bytes. */
 const VISIT_BYTES = 64;
 
+/** How long the reply to a request that was repeated is kept, for a copy that crosses it on the way. */
+const REPEATED_MS = 1000;
+
+/** A publish whose reply is held back. A requester repeats it, as libnng does after its resend time or a reconnect. */
+interface HeldRequest {
+  readonly text: string;
+  peer: PipeView;
+  answer: SendReply;
+  repeated: boolean;
+  reply: Uint8Array | null;
+}
+
 export class NngAnswer {
   private options: RepBridgeOptions;
   private readonly parts: BridgeParts;
   private readonly counters: RuleCounters;
   private readonly throttle = new SocketThrottle();
   private client: LocalClient | null = null;
+  private socket: SpSocket | null = null;
   private roundBytes = 0;
+  /** By backtrace. */
+  private readonly held = new Map<string, HeldRequest>();
 
   constructor(options: RepBridgeOptions, parts: BridgeParts) {
     this.options = options;
@@ -47,7 +62,8 @@ export class NngAnswer {
 
   attach(socket: SpSocket): void {
     this.throttle.attach(this.client, socket);
-    socket.onRequest?.((bytes, start, end, answer) => this.request(bytes.subarray(start, end), answer));
+    this.socket = socket;
+    socket.onRequest?.((bytes, start, end, answer, from) => this.request(bytes.subarray(start, end), answer, from));
   }
 
   change(options: RepBridgeOptions): void {
@@ -73,9 +89,10 @@ export class NngAnswer {
     return [`requests for ${topics.join(', ')}${publish ? ', publishing' : ''}`];
   }
 
-  private request(body: Uint8Array, answer: SendReply): void {
-    this.counters.matched.value++;
+  private request(body: Uint8Array, answer: SendReply, from: RequestSource): void {
     this.throttle.count(1, body.length);
+    if (this.held.size > 0 && this.isRepeat(body, answer, from)) return;
+    this.counters.matched.value++;
     if (!isUtf8(body)) {
       this.refuse(answer, 'the request is not UTF-8 text');
       return;
@@ -93,8 +110,33 @@ export class NngAnswer {
     const fields = typeof asked === 'object' && asked !== null ? (asked as Readonly<Record<string, unknown>>) : {};
     const { topic } = fields;
     if (typeof topic !== 'string') this.refuse(answer, 'topic, a text, is required');
-    else if (Object.hasOwn(fields, 'payload')) this.publish(topic, fields, answer);
+    else if (Object.hasOwn(fields, 'payload')) this.publish(topic, fields, this.remember(text, answer, from));
     else this.list(topic, answer);
+  }
+
+  /** If the request is the copy of one that has been published, it gets the reply to that one. */
+  private isRepeat(body: Uint8Array, answer: SendReply, { peer, backtrace }: RequestSource): boolean {
+    const first = this.held.get(Buffer.from(backtrace).toString('hex'));
+    if (first === undefined || first.text !== Buffer.from(body).toString()) return false;
+    // Two requesters that are both connected have merely chosen the same id.
+    if (first.peer !== peer && this.socket?.pipes().some(({ id }) => id === first.peer.id)) return false;
+    if (first.reply !== null) answer(first.reply);
+    else Object.assign(first, { peer, answer, repeated: true });
+    return true;
+  }
+
+  /** Keeps a request until its reply, which goes to its latest copy. */
+  private remember(text: string, answer: SendReply, { peer, backtrace }: RequestSource): SendReply {
+    const key = Buffer.from(backtrace).toString('hex');
+    const request: HeldRequest = { text, peer, answer, repeated: false, reply: null };
+    const forget = (): void => void (this.held.get(key) === request && this.held.delete(key));
+    this.held.set(key, request);
+    return (reply) => {
+      request.reply = reply;
+      if (request.repeated) this.parts.clock.after(REPEATED_MS, forget);
+      else forget();
+      return request.answer(reply);
+    };
   }
 
   /** The payload of one retained message. */

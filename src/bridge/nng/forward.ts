@@ -1,11 +1,11 @@
 // The rules of a bridge that send MQTT messages to NNG, as receivers of the broker: each decides by loop, rate, retain
 // flag and origin whether a message is sent. Used by out.ts and work.ts, which send or queue what the rules pass on.
 import type { DropCause } from '../../base/drops.ts';
+import { type Log, limitLog } from '../../base/log.ts';
 import { TokenBucket } from '../../base/token-bucket.ts';
 import type { LocalClient, LocalReceiver, LocalSubscription } from '../../broker/broker.ts';
 import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
-import { matches } from '../../mqtt/topic.ts';
 import { type Entry, type Envelope, newEnvelope, type QueueDrop } from '../../queue/queue.ts';
 import type { ForwardOptions, NngBridgeOptions, RuleView } from '../bridge.ts';
 import { DROPS, type DropReason, RuleCounters } from '../counters.ts';
@@ -14,6 +14,10 @@ import { labelOf, Outgoing } from './outgoing.ts';
 
 /** The tag of a queue entry that a gateway rule sent to a bridge without `forwards`. Others have their rule's index. */
 const NO_RULE = 0xfffe;
+const WARN_EVERY_MS = 1000;
+
+/** `note` goes into the labels of its entries. */
+type NotedRule = ForwardOptions & { readonly note?: readonly unknown[] };
 
 /** Where rules pass their messages. */
 export interface Forwarding {
@@ -35,6 +39,8 @@ export class ForwardRule implements LocalReceiver {
   readonly outgoing: Outgoing;
   /** For its entries in the queue. They are stored whatever their QoS, as the rule asks for it. */
   readonly envelope: Envelope;
+  /** The same for entries that need not be stored. */
+  readonly transientEnvelope: Envelope;
   private readonly out: Forwarding;
   private readonly parts: BridgeParts;
   private readonly rate: TokenBucket | null;
@@ -42,7 +48,7 @@ export class ForwardRule implements LocalReceiver {
   private readonly mqttOnly: boolean;
   private readonly liveOnly: boolean;
 
-  constructor(index: number, options: ForwardOptions, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
+  constructor(index: number, options: NotedRule, out: Forwarding, parts: BridgeParts, counters: RuleCounters) {
     this.index = index;
     this.options = options;
     this.out = out;
@@ -50,7 +56,12 @@ export class ForwardRule implements LocalReceiver {
     this.parts = parts;
     this.counters = counters;
     const tag = index < 0 ? NO_RULE : Math.min(index, NO_RULE);
-    this.envelope = newEnvelope(1, { priority: options.priority ?? 0, tag, label: labelOf(options, compat) });
+    this.envelope = newEnvelope(1, {
+      priority: options.priority ?? 0,
+      tag,
+      label: labelOf(options, compat, options.note),
+    });
+    this.transientEnvelope = { ...this.envelope, qos: 0 };
     this.outgoing = new Outgoing(options, compat);
     this.rate = (options.rateLimit ?? 0) > 0 ? new TokenBucket(options.rateLimit ?? 0, parts.clock.mono()) : null;
     this.bridge = `nng:${name}`;
@@ -144,6 +155,7 @@ export class ForwardRules {
   list: ForwardRule[] = [];
   private readonly out: Forwarding;
   private readonly parts: BridgeParts;
+  private readonly warn: Log;
   private readonly counters = new Map<number, RuleCounters>();
   private client: LocalClient | null = null;
   private subscriptions: LocalSubscription[] = [];
@@ -151,10 +163,11 @@ export class ForwardRules {
   constructor(out: Forwarding, parts: BridgeParts) {
     this.out = out;
     this.parts = parts;
+    this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
   }
 
   /** Replaces the rules. `retained`: those with retain = retained get the stored messages now. */
-  subscribe(client: LocalClient, rules: readonly ForwardOptions[], retained = false): void {
+  subscribe(client: LocalClient, rules: readonly NotedRule[], retained = false): void {
     this.unsubscribe();
     this.client = client;
     this.list = rules.flatMap((options, index) => (options.enable ? [this.make(index, options)] : []));
@@ -173,19 +186,8 @@ export class ForwardRules {
   }
 
   /** @param index its position in the configuration; -1 for none */
-  make(index: number, options: ForwardOptions): ForwardRule {
+  make(index: number, options: NotedRule): ForwardRule {
     return new ForwardRule(index, options, this.out, this.parts, this.countersOf(index < 0 ? NO_RULE : index));
-  }
-
-  /** The rule in force for an entry: the one at its position if that still matches, or else the first that does. */
-  ruleOf({ tag, message }: Entry): ForwardRule | null {
-    let first: ForwardRule | null = null;
-    for (const rule of this.list) {
-      if ((first !== null && rule.index !== tag) || !matches(rule.options.localTopic, message.topic)) continue;
-      if (rule.index === tag) return rule;
-      first = rule;
-    }
-    return first;
   }
 
   countersOf(tag: number): RuleCounters {
@@ -207,11 +209,14 @@ export class ForwardRules {
     counters.bytes.value += entry.message.payloadBytes;
   }
 
-  /** Counts what the queue has dropped and reported, and returns the reason that it is counted under. */
-  dropped(reason: QueueDrop, count: number, envelope: Envelope | null): DropReason {
-    const counters = this.countersOf(envelope?.tag ?? this.list[0]?.index ?? NO_RULE);
-    counters.drop(QUEUE_DROPS[reason], count);
-    return QUEUE_DROPS[reason];
+  /** Counts and logs what the queue has dropped and reported, and returns the reason that it is counted under. */
+  dropped(cause: QueueDrop, count: number, envelope: Envelope | null, waiting: number): DropReason {
+    const { name: bridge, type } = this.out.options;
+    const reason = QUEUE_DROPS[cause];
+    this.countersOf(envelope?.tag ?? this.list[0]?.index ?? NO_RULE).drop(reason, count);
+    if (cause !== 'dead-letter' && cause !== 'purged')
+      this.warn('warn', 'NNG-DROPPED', { bridge, type, reason, waiting });
+    return reason;
   }
 
   views(): RuleView[] {

@@ -62,6 +62,8 @@ export function queueName({ type, name }: Pick<BridgeOptions, 'type' | 'name'>):
 
 /** A peer that does not want us, such as a pair that is taken, greets and then hangs up within this time. */
 export const PROBATION_MS = 100;
+/** The default limit of nng and nanomsg for a received message. */
+export const STOCK_LIMIT_BYTES = 1 << 20;
 const WARN_EVERY_MS = 1000;
 /** Reasons for closing an SP peer. Their counters start at 0, so that an alert catches the first one. */
 const REFUSALS = [

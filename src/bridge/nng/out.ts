@@ -1,21 +1,21 @@
-// The sending half of pub, push and pair bridges: decides for each message whether it goes straight to the socket, into
-// the bridge's queue, or is dropped. Used by bridge.ts; sender.ts takes entries from the queue. An entry is one of:
+// The way from MQTT to the peers of pub, push and pair bridges. Decides for each message how it leaves:
 //
-//   spooled     the bridge has a spool and the rule a QoS. It is stored, and its publisher is acknowledged on commit
-//   transient   any other that must wait. It has a ticket in this worker, and its publisher waits until it is sent.
-//               One whose ticket is gone was never acknowledged, and is discarded
-import { randomBytes } from 'node:crypto';
+//   rule (forward.ts) -> direct     nothing waits and a peer has room: straight to the socket
+//                     -> spooled    the bridge has a spool and the rule a QoS: acknowledged once it is stored
+//                     -> transient  any other that must wait: acknowledged once it is sent (transients.ts)
+//                     -> dropped    there is no peer and the bridge keeps nothing, or there is no room
+//
+//   spooled, transient -> queue -> dispatcher -> sender.ts -> socket
 import type { DropCause } from '../../base/drops.ts';
 import { type Log, limitLog } from '../../base/log.ts';
 import type { LocalClient } from '../../broker/broker.ts';
-import type { Hold, Publication } from '../../mqtt/message.ts';
+import type { Publication } from '../../mqtt/message.ts';
 import type { Qos } from '../../mqtt/packet.ts';
 import { QUOTA_EXCEEDED, SUCCESS, UNSPECIFIED_ERROR } from '../../mqtt/reason.ts';
 import {
   type Entry,
   type Envelope,
   limitsOf,
-  newEnvelope,
   type Queue,
   type QueueDrop,
   type QueueLimits,
@@ -28,8 +28,9 @@ import { describe, type Forwarding, type ForwardRule, ForwardRules } from './for
 import { type BridgeParts, type PeerWatcher, queueName, type SpLink } from './link.ts';
 import { type FrameBytes, QueuedFrames } from './outgoing.ts';
 import { joinFrame } from './rules.ts';
-import { FrameSender, type SenderUser } from './sender.ts';
+import { FrameSender } from './sender.ts';
 import { CurrentState } from './state.ts';
+import { Transients } from './transients.ts';
 
 /**
  * Minimum limit for transient entries of QoS 1 and 2; beyond it publishers get "quota exceeded". Clients are paused
@@ -39,25 +40,12 @@ const HELD_BYTES = 256 << 20;
 const HELD_FACTOR = 4;
 /** Memory of a transient entry beside its frame, so that the byte limit also bounds small frames. */
 const ENTRY_BYTES = 150;
-/** The first character of a transient entry's label. */
-const TICKET = '#';
 /** Messages handed to the socket at once. */
 const MOST_SPANS = 1024;
 const WARN_EVERY_MS = 1000;
 
-interface Ticket {
-  readonly rule: ForwardRule;
-  /** What it counts against the limit; 0 once it is sent. */
-  bytes: number;
-  /** null at QoS 0, and once it is released. */
-  hold: Hold | null;
-  /** It was counted as forwarded when it was sent, before its receipt. */
-  counted: boolean;
-}
-
-export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
+export class NngOut implements Forwarding, QueueUser, PeerWatcher {
   options: SendingBridgeOptions;
-  countedEarly = 0;
   private readonly parts: BridgeParts;
   private readonly link: SpLink;
   private readonly warn: Log;
@@ -65,6 +53,7 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
   private readonly sender: FrameSender;
   private readonly rules: ForwardRules;
   private readonly frames = new QueuedFrames();
+  private readonly transients = new Transients();
   private readonly state: CurrentState;
   private client: LocalClient | null = null;
   private socket: SpSocket | null = null;
@@ -72,11 +61,6 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
   /** Whether messages wait while no peer is connected. Otherwise they are dropped, as by any SP publisher. */
   private keeps = false;
   private greeted = false;
-  private readonly tickets = new Map<string, Ticket>();
-  private readonly ticketPrefix = `${TICKET}${randomBytes(4).toString('hex')}.`;
-  private ticketCount = 0;
-  private ticketBytes = 0;
-  private readonly transient = newEnvelope(0);
   /** The socket's count of drops, as far as it has been reported. */
   private reported = 0;
   /** The rule that inject() uses; created lazily. */
@@ -90,7 +74,12 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
     this.link = link;
     this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
     this.queue = parts.queues.open(queueName(options), queueLimits(options, 0));
-    this.sender = new FrameSender(this.queue, link, parts, this);
+    this.sender = new FrameSender(this.queue, link, parts, {
+      frameOf: (entry) => this.frameOf(entry),
+      sent: (entry) => this.sent(entry),
+      delivered: (entry) => this.delivered(entry),
+      idle: (socket, most) => this.state.send(socket, most),
+    });
     this.rules = new ForwardRules(this, parts);
     this.state = new CurrentState(parts, `nng:${options.name}`);
     this.policy();
@@ -105,7 +94,7 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
   }
 
   refusal(): DropCause | null {
-    return this.ticketBytes > heldBytes(this.options) ? 'overflow' : null;
+    return this.transients.bytes > heldBytes(this.options) ? 'overflow' : null;
   }
 
   /** Subscribes to the rules' topics. */
@@ -154,7 +143,9 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
     if (!this.link.away) return;
     this.policy();
     // After leave(), stop() refuses their publishers instead.
-    if (!this.keeps && this.client !== null) this.dropTransient('no-peer', SUCCESS);
+    if (this.keeps || this.client === null) return;
+    this.sender.dispatcher.retryNow(true);
+    this.dropTransient('no-peer', SUCCESS);
   }
 
   change(options: SendingBridgeOptions): void {
@@ -168,6 +159,7 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
   leave(): void {
     this.rules.unsubscribe();
     this.client = null;
+    this.queue.releasePublishers();
   }
 
   /** Sends from the queue for up to `deadlineMs`. */
@@ -180,8 +172,8 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
     this.socket = null;
     this.sender.stop();
     this.dropTransient('stopped', UNSPECIFIED_ERROR);
-    // Those behind spooled entries are counted when they reach the front.
-    for (const label of this.tickets.keys()) this.release(label, UNSPECIFIED_ERROR);
+    // Those behind spooled entries stay in the queue, and may reach a peer twice.
+    this.transients.removeAll(UNSPECIFIED_ERROR);
     if (this.queue.user === this) this.queue.user = null;
   }
 
@@ -190,8 +182,8 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
   }
 
   waiting(): Waiting {
-    const { length, taken, bytes } = this.queue;
-    return { frames: length, bytes, spooled: Math.max(0, length + taken - this.tickets.size) };
+    const { length, depth, bytes } = this.queue;
+    return { frames: length, bytes, spooled: Math.max(0, depth - this.transients.count) };
   }
 
   /** The rules in force, for the log. */
@@ -279,71 +271,46 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
 
   // ---- from the queue
 
-  readable(): void {
-    this.sender.pump();
+  /** Transient entries count as forwarded when they are sent, before their receipt. */
+  get countedEarly(): number {
+    return this.transients.sentCount;
   }
 
-  dropped(reason: QueueDrop, count: number, envelope: Envelope | null): void {
-    const { name: bridge, type } = this.options;
-    const counted = this.rules.dropped(reason, count, envelope);
-    if (reason !== 'dead-letter' && reason !== 'purged')
-      this.warn('warn', 'NNG-DROPPED', { bridge, type, reason: counted, waiting: this.queue.bytes });
+  readable(): void {
+    this.sender.dispatcher.pump();
+  }
+
+  dropped(cause: QueueDrop, count: number, envelope: Envelope | Entry | null): void {
+    const reason = this.rules.dropped(cause, count, envelope, this.queue.bytes);
+    // Which of the entries that were not read are transient is unknown.
+    if (envelope === null) this.transients.removeAll(UNSPECIFIED_ERROR);
     // A publisher that still waits can send again what found no room.
-    if (envelope !== null)
-      this.release(envelope.label, counted === 'overflow' || counted === 'store-full' ? QUOTA_EXCEEDED : SUCCESS);
-    // Which of the tickets belonged to entries that were not read is unknown.
-    else for (const label of this.tickets.keys()) this.release(label, UNSPECIFIED_ERROR);
+    else if ('sequence' in envelope) this.transients.remove(envelope, reason === 'overflow' ? QUOTA_EXCEEDED : SUCCESS);
   }
 
   moving(entry: Entry): void {
-    this.release(this.relabel(entry), SUCCESS);
+    this.transients.remove(entry, SUCCESS);
   }
 
   // ---- from the sender
 
-  frameOf(entry: Entry): FrameBytes | 'stale' | 'foreign' {
-    const { label } = entry;
-    if (label === null || !label.startsWith(TICKET)) return this.frames.of(entry, this.rules.list[0]?.outgoing ?? null);
-    const ticket = this.tickets.get(label);
-    if (ticket !== undefined) return this.frames.make(entry.message, ticket.rule.outgoing);
-    // After leave() it may belong to the next worker.
-    return this.client === null && !label.startsWith(this.ticketPrefix) ? 'foreign' : 'stale';
+  private frameOf(entry: Entry): FrameBytes | null {
+    // After leave(), an unknown transient entry is the next worker's.
+    if (this.client === null && entry.qos === 0 && this.transients.of(entry) === undefined) return null;
+    return this.frames.of(entry, this.rules.list[0]?.outgoing ?? null);
   }
 
-  sent(entry: Entry): void {
-    const ticket = this.ticketOf(entry);
+  private sent(entry: Entry): void {
+    const transient = this.transients.of(entry);
     // With a durable spool an acknowledgement promises more, so it waits for delivered().
-    if (ticket === undefined || ticket.counted || (this.spools && this.queue.durable)) return;
-    const { hold } = ticket;
-    ticket.counted = true;
-    this.countedEarly++;
-    ticket.hold = null;
-    this.ticketBytes -= ticket.bytes;
-    ticket.bytes = 0;
+    if (transient === undefined || transient.bytes === 0 || (this.spools && this.queue.durable)) return;
     this.rules.forwarded(entry);
-    hold?.done();
+    this.transients.sent(transient);
   }
 
-  delivered(entry: Entry): void {
-    if (this.ticketOf(entry)?.counted !== true) this.rules.forwarded(entry);
-    this.release(entry.label, SUCCESS, true);
-  }
-
-  discard(entry: Entry): void {
-    const { topic, origin } = entry.message;
-    this.queue.discard(entry);
-    this.rules.dropped('stopped', 1, entry);
-    this.parts.metrics.drops.report('stopped', topic, origin, this.state.party);
-  }
-
-  refused(entry: Entry, reason: string): void {
-    const label = this.relabel(entry);
-    this.queue.deadLetter(entry, reason);
-    this.release(label, SUCCESS);
-  }
-
-  idle(socket: SpSocket, most: number): number {
-    return this.state.send(socket, most);
+  private delivered(entry: Entry): void {
+    if (this.transients.of(entry)?.bytes !== 0) this.rules.forwarded(entry);
+    this.transients.remove(entry, SUCCESS, true);
   }
 
   // ---- inside
@@ -362,14 +329,14 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
   }
 
   private keepTransient(rule: ForwardRule, from: Publication, qos: Qos): boolean {
-    const { queue, options, transient } = this;
+    const { queue, options, transients } = this;
     const bytes = from.payloadEnd - from.payloadStart + ENTRY_BYTES;
     const limit = qos === 0 ? options.sendBuffer : heldBytes(options);
     // It must not push spooled messages out.
     const crowds = qos === 0 && this.spools && queue.length > 0 && bytes > queue.roomBytes;
     const hold = qos > 0 ? from.hold() : null;
     hold?.add();
-    if (crowds || (this.ticketBytes > 0 && this.ticketBytes + bytes > limit)) {
+    if (crowds || (transients.bytes > 0 && transients.bytes + bytes > limit)) {
       rule.drop('overflow', from);
       this.warn('warn', 'NNG-DROPPED', {
         bridge: options.name,
@@ -381,49 +348,23 @@ export class NngOut implements Forwarding, SenderUser, QueueUser, PeerWatcher {
       hold?.done(QUOTA_EXCEEDED);
       return false;
     }
-    transient.label = this.ticketPrefix + (this.ticketCount++).toString(36);
-    transient.priority = rule.envelope.priority;
-    transient.tag = rule.envelope.tag;
-    this.tickets.set(transient.label, { rule, bytes, hold, counted: false });
-    this.ticketBytes += bytes;
-    return queue.append(from.message(), transient, hold, qos > 0) === 'queued';
-  }
-
-  private ticketOf({ label }: Entry): Ticket | undefined {
-    return label === null || this.tickets.size === 0 ? undefined : this.tickets.get(label);
-  }
-
-  /** Gives an entry that will outlive its ticket the label of its rule. Returns the label that it had. */
-  private relabel(entry: Entry): string | null {
-    const { label } = entry;
-    const ticket = this.ticketOf(entry);
-    if (ticket !== undefined) Object.assign(entry, { label: ticket.rule.envelope.label });
-    return label;
-  }
-
-  private release(label: string | null, reasonCode: number, delivered = false): void {
-    const ticket = label === null || this.tickets.size === 0 ? undefined : this.tickets.get(label);
-    if (label === null || ticket === undefined) return;
-    this.tickets.delete(label);
-    this.ticketBytes -= ticket.bytes;
-    if (ticket.counted) {
-      this.countedEarly--;
-      // It stays counted as forwarded, so whatever becomes of it now counts as another message.
-      if (!delivered) ticket.rule.counters.matched.value++;
-    }
-    ticket.hold?.done(reasonCode);
+    const { priority } = rule.envelope;
+    const outcome = queue.append(from.message(), rule.transientEnvelope, hold, qos > 0);
+    if (outcome !== 'queued') hold?.done(QUOTA_EXCEEDED);
+    else transients.add({ priority, sequence: queue.lastSequence(priority) }, { rule, bytes, hold });
+    return outcome === 'queued';
   }
 
   /** Drops this worker's transient entries from the front of the queue. */
   private dropTransient(reason: DropReason, reasonCode: number): void {
-    const { queue } = this;
+    const { queue, transients } = this;
     for (let entry = queue.peek(); entry !== null; entry = queue.peek()) {
-      const ticket = this.ticketOf(entry);
-      if (ticket === undefined) return;
+      const transient = transients.of(entry);
+      if (transient === undefined) return;
       queue.take();
       queue.discard(entry);
-      ticket.rule.drop(reason, entry.message);
-      this.release(entry.label, reasonCode);
+      transient.rule.drop(reason, entry.message);
+      transients.remove(entry, reasonCode);
     }
   }
 
@@ -463,7 +404,7 @@ function heldBytes({ sendBuffer }: SendingBridgeOptions): number {
 
 function queueLimits(options: SendingBridgeOptions, extraBytes: number): QueueLimits {
   const { spool, overflow, queue } = options;
-  // Tickets bound a queue that is no spool.
+  // Without a spool, keepTransient() bounds the queue.
   if (!hasSpool(options)) return { ...limitsOf(queue), maxBytes: 2 * heldBytes(options), overflow: 'drop_newest' };
   const limits = limitsOf(queue, { maxBytes: spool, overflow, atShare: spool > 0 ? 'refuse' : 'overflow' });
   return limits.maxBytes > 0 ? { ...limits, maxBytes: limits.maxBytes + extraBytes } : limits;

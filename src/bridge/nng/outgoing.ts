@@ -71,16 +71,20 @@ export class Outgoing {
 /** A frame before it is joined: head + bytes[start, end). */
 export type FrameBytes = Readonly<Pick<Outgoing, 'head' | 'bytes' | 'start' | 'end'>>;
 
-/** The label of a queue entry: its rule's frame format, so that editing the rules does not change what is queued. */
-export function labelOf(rule: FrameRule, compat: Compat): string {
+/**
+ * The label of a queue entry: its rule's frame format, so that editing the rules does not change what is queued.
+ * @param note more that must be known of the rule; it becomes the last field
+ */
+export function labelOf(rule: FrameRule, compat: Compat, note?: readonly unknown[]): string {
   const { localTopic, remoteTopic, nngDelimiter, payload = 'raw', frame = 'topic', trace = 'keep' } = rule;
-  const fields = [payload, frame, trace, compat];
-  return JSON.stringify(frame === 'payload' ? fields : [...fields, localTopic, remoteTopic, nngDelimiter]);
+  const topic = frame === 'payload' ? [] : [localTopic, remoteTopic, nngDelimiter];
+  return JSON.stringify([payload, frame, trace, compat, ...topic, ...(note === undefined ? [] : [note])]);
 }
 
 /** The reverse of labelOf(); null for any other text. */
 function outgoingOf(label: string): Outgoing | null {
   const fields = parseJson(label);
+  if (Array.isArray(fields) && Array.isArray(fields.at(-1))) fields.pop();
   if (!Array.isArray(fields) || fields.some((field) => typeof field !== 'string')) return null;
   const [payload, frame, trace, compat, localTopic = '#', remoteTopic = '', nngDelimiter = '/'] = fields;
   if (frame !== 'topic' && frame !== 'payload') return null;

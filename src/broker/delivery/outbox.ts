@@ -376,6 +376,7 @@ export class Outbox implements SessionOutbox, FlightOwner {
         this.tally.countDrop(reason, count);
       },
     };
+    queue.consumer = { held: () => this.inflight.kept() };
     queue.online = this.peer !== null;
     this.queue = queue;
     return queue;

@@ -72,7 +72,15 @@ bridges.nng.req.worker {
   max_attempts = 3
   # Work on the messages of one topic one at a time, in order.
   # order = topic
+
+  # The queue may fill its share of the store. Then new messages are refused (QoS 0: dropped), and none that was
+  # acknowledged is lost. With a limit of its own, publishers wait at that limit instead:
+  # queue { max_size = 100MB, overflow = block }
 }
+
+# A stored subscriber of the results that is away gets them all: its queue is bounded by the store, not by 1,024
+# messages. When that queue is full, results and their messages wait.
+mqtt { max_mqueue_len = 0, max_mqueue_bytes = 0 }
 
 # The way back, for a req0 socket: {"topic":"result/x","payload":"1","qos":1} is answered with {"ok":true} once stored.
 bridges.nng.rep.publish {

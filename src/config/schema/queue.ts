@@ -29,7 +29,7 @@ export const QUEUE = block(
     dead_letters: int({
       default: null,
       example: 1000,
-      text: 'How many messages that the receiver refuses for good are kept for inspection. Absent = 1000.',
+      text: 'How many dead letters are kept. Absent = as many as fit its share of the store; in memory 1000.',
     }),
   },
   { unknown: 'error', text: 'Limits of the queue for this receiver.' },

@@ -20,9 +20,9 @@ import {
 } from '../../mqtt/packet-type.ts';
 import { DISCONNECT_WITH_WILL, PROTOCOL_ERROR } from '../../mqtt/reason.ts';
 import { copyOf } from './cutter.ts';
-import { Dispatcher } from './dispatcher.ts';
+import { PacketDispatcher } from './dispatcher.ts';
 
-export class ClientPackets extends Dispatcher {
+export class ClientPackets extends PacketDispatcher {
   /** Throws ProtocolError on a packet that a client may not send. */
   take(bytes: Buffer, frame: Frame): void {
     checkFrame(this.ends.version, frame, 'client');

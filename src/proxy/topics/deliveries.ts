@@ -3,7 +3,7 @@
 import type { Qos } from '../../mqtt/packet.ts';
 
 /** An unfinished exchange. */
-export interface Delivery {
+export interface OpenDelivery {
   /** Index of the upstream. */
   readonly upstream: number;
   /** The packet identifier on the server side. */
@@ -79,15 +79,15 @@ export class Deliveries {
   }
 
   /** The QoS 2 deliveries, which must keep their identifiers when the client reconnects. */
-  unfinished(): Delivery[] {
-    const list: Delivery[] = [];
+  unfinished(): OpenDelivery[] {
+    const list: OpenDelivery[] = [];
     for (const [clientId, found] of this.byClient)
       if (found >= QOS_2)
         list.push({ upstream: this.upstreamOf(clientId), serverId: found % 65_536, clientId, qos: 2 });
     return list;
   }
 
-  restore(list: readonly Delivery[]): void {
+  restore(list: readonly OpenDelivery[]): void {
     for (const { upstream, serverId, clientId, qos } of list) this.put(upstream, serverId, clientId, qos);
   }
 

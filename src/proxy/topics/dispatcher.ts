@@ -4,7 +4,7 @@ import type { Ends } from './ends.ts';
 import type { Publishes } from './publishes.ts';
 import type { JointRequests } from './requests.ts';
 
-export abstract class Dispatcher {
+export abstract class PacketDispatcher {
   protected readonly ends: Ends;
   protected readonly publishes: Publishes;
   protected readonly requests: JointRequests;

@@ -17,10 +17,10 @@ import {
 } from '../../mqtt/packet-type.ts';
 import { PROTOCOL_ERROR, SERVER_BUSY, SERVER_SHUTTING_DOWN } from '../../mqtt/reason.ts';
 import { copyOf } from './cutter.ts';
-import { Dispatcher } from './dispatcher.ts';
+import { PacketDispatcher } from './dispatcher.ts';
 import type { Leg } from './leg.ts';
 
-export class ServerPackets extends Dispatcher {
+export class ServerPackets extends PacketDispatcher {
   /** Returns false to defer the packet until the client acknowledges others. Throws ProtocolError on an invalid one. */
   take(leg: Leg, bytes: Buffer, frame: Frame): boolean {
     switch (frame.type) {

@@ -3,7 +3,7 @@
 // reach it. A client id is taken over here once the server has accepted the new connection, so that the old one does
 // not compete for it.
 import type { Properties } from '../../mqtt/property.ts';
-import type { Delivery } from './deliveries.ts';
+import type { OpenDelivery } from './deliveries.ts';
 import type { ProxyBudget } from './held.ts';
 
 /** Maximum deliveries kept for offline clients; the oldest clients are evicted first. */
@@ -11,7 +11,7 @@ const REMEMBERED = 100_000;
 
 interface Remembered {
   readonly upstreams: string;
-  readonly deliveries: readonly Delivery[];
+  readonly deliveries: readonly OpenDelivery[];
 }
 
 export interface Taken {
@@ -37,7 +37,7 @@ export class SplitSessions {
   }
 
   /** Stores the unfinished deliveries of a client with a persistent session. */
-  remember(key: string, upstreams: readonly string[], deliveries: readonly Delivery[]): void {
+  remember(key: string, upstreams: readonly string[], deliveries: readonly OpenDelivery[]): void {
     if (deliveries.length === 0) return;
     this.recall(key, upstreams);
     this.remembered.set(key, { upstreams: upstreams.join('\0'), deliveries });
@@ -50,7 +50,7 @@ export class SplitSessions {
   }
 
   /** Removes and returns the stored deliveries. */
-  recall(key: string, upstreams: readonly string[]): readonly Delivery[] {
+  recall(key: string, upstreams: readonly string[]): readonly OpenDelivery[] {
     const found = this.remembered.get(key);
     if (found === undefined) return [];
     this.remembered.delete(key);

@@ -31,9 +31,10 @@ export class Answers implements Pattern {
       this.host.stats.dropped++;
       return;
     }
-    const answer = this.answerTo(peer, Uint8Array.from(bytes.subarray(start, at)));
+    const backtrace = Uint8Array.from(bytes.subarray(start, at));
+    const answer = this.answerTo(peer, backtrace);
     if (this.handler !== null) {
-      this.handler(bytes, at, end, answer);
+      this.handler(bytes, at, end, answer, { peer, backtrace });
       return;
     }
     this.last = answer;

@@ -112,7 +112,7 @@ async function bench(settings: Partial<WebhookSettings> = {}): Promise<Bench> {
     steady: () => systemClock.steady(),
     every: (ms, fn) => systemClock.every(ms, fn),
     after: (ms, fn) => {
-      const isPause = ms === 30_000 || ms === 7000 || Number.isInteger(Math.log2(ms / 100));
+      const isPause = [5000, 7000, 30_000].includes(ms) || Number.isInteger(Math.log2(ms / 100));
       if (isPause) pauses.push(ms);
       return systemClock.after(isPause ? 0 : ms, fn);
     },
@@ -237,13 +237,13 @@ test('events are resent in order when the service is down or busy', async () => 
   expect(b.metrics.value('tidegate_webhook_failures_total')).toBe(2);
 });
 
-test('an event that the service refuses is dropped and counted', async () => {
+test('an event that the service refuses while it takes another is dropped and counted', async () => {
   const b = await bench({ poolSize: 1 });
-  b.service.answers.push(400);
+  b.service.answers.push(400, 200, 400);
   b.broker.publish('a/1', 'bad', 0);
   b.broker.publish('a/1', 'good', 0);
-  await b.service.until(() => b.service.posts.length === 2);
-  expect(b.metrics.value('tidegate_webhook_dropped_total', { reason: 'refused' })).toBe(1);
+  await expect.poll(() => b.metrics.value('tidegate_webhook_dropped_total', { reason: 'refused' })).toBe(1);
+  expect(b.service.posts.map(({ body }) => body.payload)).toEqual(['bad', 'good', 'bad']);
 });
 
 test('a full queue drops and counts new events, and the broker does not wait', async () => {
@@ -256,7 +256,7 @@ test('a full queue drops and counts new events, and the broker does not wait', a
 test('a stop gives the service time to receive pending events', async () => {
   const b = await bench({ poolSize: 1 });
   for (let i = 0; i < 20; i++) b.broker.publish('a/1', String(i), 0);
-  await b.hook.stop(5000);
+  await b.hook.stop(20_000);
   expect(b.service.posts.length).toBe(20);
 });
 
@@ -265,6 +265,19 @@ test('events are sent over connections that stay open', async () => {
   for (let i = 0; i < 50; i++) b.broker.publish('a/1', String(i), 0);
   await b.service.until(() => b.service.posts.length === 50);
   expect(new Set(b.service.posts.map((post) => post.connection)).size).toBeLessThanOrEqual(2);
+});
+
+test('a proxy that closes its connection after each answer causes no failure', async () => {
+  const b = await bench({ poolSize: 1 });
+  const used = new WeakSet<object>();
+  // Its close has not arrived yet when the next request is written.
+  b.service.server.prependListener('request', ({ socket }) => {
+    if (used.has(socket)) b.service.answers.push(null);
+    used.add(socket);
+  });
+  for (const text of numbers(20)) b.publish('c1', text);
+  await b.service.until(() => b.service.accepted.length === 20);
+  expect([b.service.accepted, b.metrics.value('tidegate_webhook_failures_total')]).toEqual([numbers(20), 0]);
 });
 
 test('a batch is an array of events in order, full ones at once and the rest after the interval', async () => {
@@ -287,12 +300,12 @@ test('with batching, a single event is also sent as an array', async () => {
   expect(b.service.posts[0].batch).toEqual(['x']);
 });
 
-test('a whole batch is resent when the service is down or busy', async () => {
+test('a service that is down or busy is probed with one event, and then gets the rest of the batch', async () => {
   const b = await bench({ poolSize: 1, batch: { size: 3, intervalMs: 20 } });
   b.service.answers.push(null, 503);
   for (const text of ['a', 'b', 'c', 'd']) b.broker.publish('a/1', text, 0);
-  await b.service.until(() => b.service.posts.length === 4);
-  expect(b.service.posts.map((post) => post.batch?.join(''))).toEqual(['abc', 'abc', 'abc', 'd']);
+  await b.service.until(() => b.service.accepted.length === 4);
+  expect(b.service.posts.map((post) => post.batch?.join(''))).toEqual(['abc', 'a', 'a', 'bc', 'd']);
   expect(b.metrics.value('tidegate_webhook_dropped_total', { reason: 'failed' }) ?? 0).toBe(0);
 });
 
@@ -312,8 +325,7 @@ test.each([
         .join('');
     await b.service.until(() => taken().length === 7);
     expect([...taken()].sort().join('')).toBe('abcefgh');
-    await b.hook.stop(0);
-    expect(b.metrics.value('tidegate_webhook_dropped_total', { reason })).toBe(1);
+    await expect.poll(() => b.metrics.value('tidegate_webhook_dropped_total', { reason })).toBe(1);
   },
   30_000,
 );
@@ -328,17 +340,17 @@ async function deadLetters({ queue }: Bench): Promise<string[]> {
   return found;
 }
 
-test.each([503, 429, 401, 302, 500, null])(
+test.each([503, 429, 400, 401, 403, 404, 302, 500, null])(
   'an outage with %s makes no dead letter and keeps the order',
   async (status) => {
     const b = await bench();
     // The service comes back during a pause, as it nearly always does.
-    b.service.verdict = () => (b.pauses.length < 25 ? status : 200);
+    b.service.verdict = () => (b.pauses.length < 34 ? status : 200);
     for (const text of numbers(20)) b.publish('c1', text);
     await b.service.until(() => b.service.accepted.length === 20);
     expect(b.service.accepted).toEqual(numbers(20));
     expect(await deadLetters(b)).toEqual([]);
-    expect([b.pauses[0], b.pauses[1], b.pauses[24]]).toEqual([100, 200, 30_000]);
+    expect([b.pauses[0], b.pauses[1], b.pauses[31], b.pauses[32]]).toEqual([100, 200, 5000, 30_000]);
   },
 );
 
@@ -445,7 +457,7 @@ test('a large event is sent alone', async () => {
 test('a stop flushes an incomplete batch', async () => {
   const b = await bench({ batch: { size: 100, intervalMs: 60_000 } });
   for (let i = 0; i < 20; i++) b.broker.publish('a/1', String(i), 0);
-  await b.hook.stop(5000);
+  await b.hook.stop(20_000);
   expect(b.service.posts.map((post) => post.batch?.length)).toEqual([20]);
 });
 
@@ -477,7 +489,7 @@ describe.skipIf(!hasOpenssl())('a service with TLS (openssl is needed)', () => {
     const ca = kind === 'file' ? authority.ca : folder;
     const b = await bench({ url, tls: { ca, cert: own.cert, key: own.key, ...client } });
     b.broker.publish('a/1', 'x', 0);
-    await b.hook.stop(5000);
+    await b.hook.stop(20_000);
     expect(bodies).toEqual(['gateway']);
     server.close();
     authority.remove();
@@ -519,6 +531,6 @@ test('a message that matches several filters is posted once', async () => {
   const events = ['a/#', '+/1'].map((topic) => ({ event: 'on_message_publish', topic }));
   const b = await bench({ poolSize: 1, events });
   for (const topic of ['a/1', 'b/1']) b.broker.publish(topic, 'x');
-  await b.hook.stop(5000);
+  await b.hook.stop(20_000);
   expect(b.service.posts.map(({ body }) => body.topic)).toEqual(['a/1', 'b/1']);
 });

@@ -24,6 +24,7 @@ import {
   PUBACK,
   PUBCOMP,
   PUBREC,
+  type Received,
   type RemoteCall,
   spooled,
 } from '../../harness/mqtt-remote.ts';
@@ -179,7 +180,10 @@ describe('connecting', () => {
     b.publish('up/x', 'large', 1);
     for (let attempt = 0; attempt < 2; attempt++) {
       const call = await b.connected();
+      // The second time it goes alone, after a ping.
+      call.pongs = true;
       const { packetId } = await call.publish();
+      call.pongs = false;
       await b.clock.advanceAsync(4000);
       expect(call.closed).toBe(attempt === 0);
       if (!call.closed) call.ack(PUBACK, packetId);
@@ -436,12 +440,16 @@ describe('local to remote', () => {
     expect([await call.texts(2), b.outbox.length]).toEqual([['a', 'b'], 0]);
   });
 
-  test('a message the remote refuses for good is counted, and kept as a dead letter', async () => {
+  test('a message the remote refuses while it takes others is counted, and kept as a dead letter', async () => {
     const b = bench({ ...FORWARD, protoVer: 5 });
     const call = await b.connected();
-    b.publish('up/a', 'x', 1);
-    const { packetId } = await call.publish();
-    call.ack(PUBACK, packetId, 0x87);
+    for (const text of ['x', 'y']) b.publish('up/a', text, 1);
+    const [refused, taken] = [await call.publish(), await call.publish()];
+    call.pongs = true;
+    call.script = (packet) => call.ack(PUBACK, (packet as Received).packetId, 0x87);
+    call.ack(PUBACK, refused.packetId, 0x87);
+    call.ack(PUBACK, taken.packetId);
+    await b.run(1000);
     await b.clock.advanceAsync(1);
     expect([b.outbox.length, b.dropped('refused-by-remote')]).toEqual([0, 1]);
     expect(await b.deadLetters()).toEqual([['up/a', expect.stringMatching(/not authori/i)]]);

@@ -123,9 +123,11 @@ describe('a message refused with Quota exceeded', () => {
     call.ack(type, packetId, 0x97);
     await arrived(b, call);
     b.publish('up/a', 'second', qos);
-    expect([await arrived(b, call, 100), b.spool.entries.length]).toEqual([[], 2]);
-    expect(await arrived(b, call, 200)).toMatchObject([{ payload: 'first', dup: false }]);
-    call.ack(type, packetId);
+    expect([await arrived(b, call, 90), b.spool.entries.length]).toEqual([[], 2]);
+    const again = await arrived(b, call, 200);
+    expect(again).toMatchObject([{ payload: 'first', dup: false }]);
+    call.ack(type, again[0].packetId);
+    if (qos === 2) call.ack(PUBCOMP, (await call.packet(PUBREL)).packetId);
     expect(await arrived(b, call)).toMatchObject([{ payload: 'second' }]);
   });
 
@@ -146,13 +148,13 @@ describe('a message refused with Quota exceeded', () => {
   });
 });
 
-test('PUBACK 0x95, which mosquitto sends beyond message_size_limit, is a final refusal', async () => {
+test('PUBACK 0x95, which mosquitto sends beyond message_size_limit, is a refusal', async () => {
   const { b, call } = await open({ protoVer: 5 });
   b.publish('up/a', 'x', 1);
   const { packetId } = await call.publish();
   call.send(Buffer.from([0x40, 3, packetId >> 8, packetId & 255, 0x95]));
   await arrived(b, call);
-  expect([b.bridge.status().state, b.dropped('refused-by-remote')]).toEqual(['connected', 1]);
+  expect([await arrived(b, call, 200), b.bridge.status().state]).toMatchObject([[{ dup: false }], 'connected']);
 });
 
 describe('a QoS 2 message for two rules', () => {

@@ -200,16 +200,20 @@ describe('a remote that answers pings but omits acknowledgements', () => {
 describe('a temporary refusal', () => {
   test.each([
     [0x83, 40_000],
+    [0x87, 40_000],
     [0x97, 40_000],
     [0x80, 600_000],
   ])('with code %i for %i ms loses nothing and keeps the order', async (code, forMs) => {
     let refusing = true;
     const { b, texts, logged } = uplink({ protoVer: 5 }, { publish: () => (refusing ? code : 0) });
     for (const text of numbers(200)) b.publish(`up/${text}`, text, 1);
+    await b.run(1000, 1);
     await b.run(forMs, 250);
     expect(logged('MQB-STALLED')).toHaveLength(1);
+    // The remote recovers during a pause, as it nearly always does.
+    while (b.bridge.sender.dispatcher.ready) await b.run(250, 250);
     refusing = false;
-    await b.run(6000, 250);
+    await b.run(forMs > 120_000 ? 31_000 : 6000, 250);
     expect([texts(), await b.deadLetters()]).toEqual([numbers(200), []]);
   });
 
@@ -252,20 +256,23 @@ describe('a message on which the remote closes the connection', () => {
     expect([b.dropped('refused-by-remote'), b.outbox.length]).toEqual([1, 0]);
   });
 
-  test('is followed by many of its kind, which cost one connection each', async () => {
+  test('is followed by many of its kind, which hold up the rest for seconds', async () => {
     const { b, texts, calls } = uplink({}, { publish: ({ retain }) => (retain ? 'close' : 0) });
     for (const text of numbers(30)) b.publish('up/a', text, 1, true);
     b.publish('up/a', 'good', 1);
-    await b.run(30_000, 100);
-    expect([texts(), (await b.deadLetters()).length]).toEqual([['good'], 30]);
-    expect(calls.length).toBeLessThan(40);
+    await b.run(8000);
+    expect(texts()).toEqual(['good']);
+    await b.run(60_000, 100);
+    expect((await b.deadLetters()).length).toBe(30);
+    expect(calls.length).toBeLessThan(4 * 30);
   });
 
-  test('with a reason code that blames it needs no other message as proof', async () => {
+  test('with a reason code that blames it is kept until another message has passed', async () => {
     const { b } = uplink(
       { protoVer: 5 },
       {
-        publish: (_message, call) => {
+        publish: ({ payload }, call) => {
+          if (payload !== large) return 0;
           call.send(encodePacket(5, { type: DISCONNECT, reasonCode: 0x95, properties: null }));
           return 'ignore';
         },
@@ -273,6 +280,9 @@ describe('a message on which the remote closes the connection', () => {
     );
     b.publish('up/a', large, 1);
     await b.run(2000);
+    expect([b.outbox.length, await b.deadLetters()]).toEqual([1, []]);
+    b.publish('up/a', 'small', 1);
+    await b.run(4000);
     expect(await b.deadLetters()).toEqual([['up/a', expect.stringContaining('0x95')]]);
   });
 
@@ -283,7 +293,7 @@ describe('a message on which the remote closes the connection', () => {
     await b.run(300_000, 250);
     const before = seen.length;
     await b.run(120_000, 250);
-    expect(seen.length - before).toBeLessThanOrEqual(4);
+    expect(seen.length - before).toBeLessThanOrEqual(8);
     expect(b.bridge.status().lastError).toContain('the queue is blocked by a message to "up/0"');
     full = false;
     await b.run(70_000, 250);

@@ -111,6 +111,15 @@ describe('a backlog of QoS 1', () => {
   });
 });
 
+test('a backlog of QoS 2 that grows on a short line never has more than five in flight', async () => {
+  const { b, fill, line } = over({ roundTripMs: 0, eachMs: 3 }, {}, false);
+  for (let i = 0; i < 70; i++) {
+    fill(50, 2);
+    await b.run(100, 4);
+  }
+  expect(line.mostInflight).toBe(5);
+});
+
 describe('a stop with messages of QoS 2', () => {
   async function stop(b: MqttBench): Promise<void> {
     const stopped = b.bridge.stop(3000, false);

@@ -28,6 +28,19 @@ test('topics count towards the size of a list', () => {
   rep.request('{"topic":"#"}');
   expect(rep.replies[0].length).toBeLessThan(1_200_000);
 });
+test('a publish that is repeated while its reply is held back is published once', () => {
+  const rep = new RepBench();
+  const request = (payload: number, id: number): void =>
+    rep.request(`{"topic":"state/a","payload":${payload},"qos":2}`, id);
+  rep.broker.holds = [];
+  for (let i = 0; i < 3; i++) request(1, 7);
+  request(1, 8);
+  for (const hold of rep.broker.holds) hold.done();
+  // A copy that has crossed the reply, and another request that only has the same id.
+  request(1, 7);
+  request(2, 7);
+  expect([rep.broker.seen(), rep.replies.length]).toEqual([['state/a 1', 'state/a 1', 'state/a 2'], 3]);
+});
 test('reading pauses while many publishes await the store, and at shutdown', () => {
   const rep = new RepBench();
   rep.broker.holds = [];

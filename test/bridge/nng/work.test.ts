@@ -125,22 +125,23 @@ test('a higher priority passes what is queued', async () => {
   expect((await worker()).seen).toEqual(['fire', 'a', 'b']);
 });
 test('the jobs of a crashed worker are sent again one at a time, and only the one at fault is given up', async () => {
-  await start({ maxAttempts: 2 });
+  await start();
   await queue('a', 'poison', 'b');
   await (await worker()).crash();
-  const second = await worker();
-  await second.reply('a');
-  await second.crash();
-  await (await worker()).crash();
-  const last = await worker();
-  await last.reply('b');
-  expect([second.seen, last.seen, results(), deadLetters()]).toEqual([['a', 'poison'], ['b'], ['A', 'B'], 1]);
+  const seen: string[][] = [];
+  for (let i = 0; i < 3; i++) {
+    const one = await worker();
+    for (const job of ['a', 'b']) if (one.open.has(job)) await one.reply(job);
+    await one.crash();
+    seen.push(one.seen);
+  }
+  expect([seen, results(), deadLetters()]).toEqual([[['a', 'poison'], ['poison'], ['b', 'poison']], ['A', 'B'], 1]);
 });
 test('workers that crash on everything do not empty the queue', async () => {
   await start({ maxAttempts: 1, window: 1 });
   await queue(...'abcdefghijklmnopqrstuvwxyz');
   for (let i = 0; i < 30; i++) await (await worker()).crash();
-  expect([deadLetters(), queued()]).toEqual([6, 20]);
+  expect([deadLetters(), queued()]).toEqual([0, 26]);
 });
 test('the jobs of a stuck worker go to another, and the first reply counts', async () => {
   await start();
@@ -191,6 +192,8 @@ test('a reply above recv_max_size makes a dead letter of its message only', asyn
   const one = await worker();
   await one.reply('a', 'x'.repeat(100));
   await one.reply('b');
+  await pass(100);
+  await one.reply('a', 'x'.repeat(100));
   expect([results(), deadLetters()]).toEqual([['B'], 1]);
 });
 test('a message that expires while it waits, in the queue or for its topic, is not worked on', async () => {
@@ -214,7 +217,7 @@ test('a result waits while the broker cannot take it, and its message stays queu
   await pass(1000);
   expect([one.seen, results(), queued()]).toEqual([['a'], ['A'], 0]);
 });
-test('results that are all denied cost no more than three dead letters', async () => {
+test('results that are all denied wait, and their jobs are not done again', async () => {
   await start();
   const jobs = ['a1', 'a2', 'a3', 'a4', 'a5'];
   await queue(...jobs);
@@ -224,7 +227,7 @@ test('results that are all denied cost no more than three dead letters', async (
   await pass(1000);
   bench.broker.denied.clear();
   await pass(1000);
-  expect([results(), deadLetters()]).toEqual([['A4', 'A5'], 3]);
+  expect([results(), one.seen, deadLetters()]).toEqual([jobs.map((job) => job.toUpperCase()), jobs, 0]);
 });
 test('open jobs outlive a restart of the bridge, in the frame format that they were queued with', async () => {
   const options = await start();

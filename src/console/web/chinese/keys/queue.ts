@@ -7,8 +7,8 @@ export const QUEUE_KEYS: Readonly<Record<string, string>> = {
   'A message that has waited this long is dropped. 0 = no limit.': '排队达到此时长的消息将被丢弃。0 = 不限。',
   'When the queue is full: drop the oldest message, drop the new one, or make publishers of QoS 1 and 2 wait.':
     '队列已满时：丢弃最旧的消息、丢弃新消息，或让 QoS 1 和 2 的发布者等待。',
-  'How many messages that the receiver refuses for good are kept for inspection. Absent = 1000.':
-    '被接收方永久拒绝的消息最多保留多少条以供查看。未设置 = 1000。',
+  'How many dead letters are kept. Absent = as many as fit its share of the store; in memory 1000.':
+    '保留多少条死信。不设置 = 以它在存储中的份额为限；在内存中为 1000。',
   'Queued messages of a higher priority, 0 to 9, are sent first and dropped last.':
     '优先级（0 到 9）较高的排队消息先发送、最后丢弃。',
 };

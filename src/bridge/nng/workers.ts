@@ -1,0 +1,266 @@
+// The rep0 workers of a req bridge: chooses one for each job, and reports its reply, crash or timeout. Invariants:
+//   1. A worker has at most `window` open jobs, and only one if that must go alone.
+//   2. A crash counts against a job only if its worker had no other. Otherwise all its jobs go alone from then on.
+//   3. A job's time runs from when it is its worker's oldest. The first reply counts, even a late one.
+//   4. A worker that has stopped replying rests, and then gets a few jobs as a trial.
+import type { Timer } from '../../base/clock.ts';
+import { type Log, limitLog } from '../../base/log.ts';
+import type { Delivery, Dispatcher } from '../../queue/dispatcher.ts';
+import type { Entry } from '../../queue/queue.ts';
+import type { PipeView, ReplyHandler, RequestEnd, SpSocket } from '../../sp/sp.ts';
+import { type BridgeParts, PROBATION_MS, STOCK_LIMIT_BYTES } from './link.ts';
+
+/** The timeout is measured in this many ticks. */
+const TICKS = 4;
+/** While other workers reply, one that does not rests for up to this many timeouts. */
+const LONGEST_REST = 8;
+/** It then gets two jobs, so that one it ignores cannot hide that it is alive. */
+const TRIAL_JOBS = 2;
+/** Requests that have timed out and whose reply is still awaited, for each worker. */
+const MOST_OVERDUE = 4096;
+const WARN_EVERY_MS = 1000;
+
+export interface WorkerEvents {
+  /** @param reply valid until it returns; null if it was above the size limit */
+  replied(delivery: Delivery, reply: Uint8Array | null): void;
+  /** More jobs may be handed out. */
+  room(): void;
+}
+
+/** One job at one worker. */
+class Attempt implements ReplyHandler {
+  readonly delivery: Delivery;
+  readonly worker: Worker;
+  readonly serial: number;
+  cancel: (() => void) | null = null;
+  /** The worker had no other job. */
+  alone = false;
+  private readonly pool: WorkerPool;
+
+  constructor(pool: WorkerPool, delivery: Delivery, worker: Worker, serial: number) {
+    this.pool = pool;
+    this.delivery = delivery;
+    this.worker = worker;
+    this.serial = serial;
+  }
+
+  reply(bytes: Uint8Array, start: number, end: number): void {
+    this.pool.replied(this, bytes.subarray(start, end));
+  }
+
+  ended(how: RequestEnd): void {
+    if (how === 'too-large') this.pool.replied(this, null);
+  }
+}
+
+class Worker {
+  readonly pipe: PipeView;
+  readonly upMs: number;
+  /** Oldest first. */
+  readonly open = new Map<Delivery, Attempt>();
+  /** Attempts that have timed out. */
+  readonly overdue = new Map<Delivery, Attempt>();
+  /** The serial numbers of its last attempt and of the latest one that it has answered. */
+  lastSent = 0;
+  lastAnswered = 0;
+  /** The oldest attempt at the last tick, and for how many ticks it has been. */
+  watched: Attempt | null = null;
+  ticks = 0;
+  /** Timeouts since its last reply, and the ticks until it is tried again. */
+  stalls = 0;
+  rest = 0;
+  /** Its job goes alone. */
+  reserved = false;
+  /** Payloads up to this size pass its limit in any encoding. A larger one may make it disconnect, so it goes alone. */
+  passesBytes = STOCK_LIMIT_BYTES / 2;
+
+  constructor(pipe: PipeView, upMs: number) {
+    this.pipe = pipe;
+    this.upMs = upMs;
+  }
+
+  get load(): number {
+    return this.open.size + this.overdue.size;
+  }
+
+  isolates({ message }: Entry, together: number): boolean {
+    return together === 1 || message.payloadBytes > this.passesBytes;
+  }
+
+  close(attempt: Attempt): void {
+    const { delivery } = attempt;
+    attempt.cancel?.();
+    if (this.overdue.get(delivery) === attempt) this.overdue.delete(delivery);
+    else if (this.open.delete(delivery)) this.reserved = false;
+  }
+
+  closeAll(): void {
+    for (const attempt of [...this.open.values(), ...this.overdue.values()]) this.close(attempt);
+  }
+}
+
+export class WorkerPool {
+  private readonly queueName: string;
+  private readonly dispatcher: Dispatcher;
+  private readonly parts: BridgeParts;
+  private readonly events: WorkerEvents;
+  private readonly warn: Log;
+  private workers: Worker[] = [];
+  private window = 1;
+  private timeoutMs = 0;
+  private serial = 0;
+  private ticker: Timer | null = null;
+  private wakeUp: Timer | null = null;
+
+  constructor(queueName: string, dispatcher: Dispatcher, parts: BridgeParts, events: WorkerEvents) {
+    this.queueName = queueName;
+    this.dispatcher = dispatcher;
+    this.parts = parts;
+    this.events = events;
+    this.warn = limitLog(parts.log, () => parts.clock.mono(), WARN_EVERY_MS);
+  }
+
+  get busy(): boolean {
+    return this.workers.some((worker) => worker.open.size > 0);
+  }
+
+  /** @param timeoutMs 0 = none */
+  configure(window: number, timeoutMs: number): void {
+    this.window = window;
+    if (timeoutMs === this.timeoutMs) return;
+    this.timeoutMs = timeoutMs;
+    this.ticker?.cancel();
+    if (timeoutMs === 0) return;
+    this.ticker = this.parts.clock.every(timeoutMs / TICKS, () => {
+      for (const worker of this.workers) this.tick(worker);
+    });
+  }
+
+  /** Ends all attempts without a report. */
+  cancel(): void {
+    for (const worker of this.workers) worker.closeAll();
+  }
+
+  stop(): void {
+    this.workers = [];
+    this.ticker?.cancel();
+    this.wakeUp?.cancel();
+  }
+
+  add(pipe: PipeView): void {
+    this.workers.push(new Worker(pipe, this.parts.clock.mono()));
+  }
+
+  remove(pipe: PipeView): void {
+    const worker = this.workers.find((one) => one.pipe === pipe);
+    if (worker === undefined) return;
+    const [first] = worker.open.values();
+    const deliveries = [...worker.open.keys()];
+    this.workers = this.workers.filter((one) => one !== worker);
+    worker.closeAll();
+    if (first === undefined) return;
+    this.logResend(worker, deliveries.length, 'the worker disconnected');
+    for (const delivery of deliveries) delivery.together = 1;
+    if (deliveries.length > 1 || !first.alone || !this.hasStayed(worker)) this.dispatcher.lost(deliveries);
+    else
+      this.dispatcher.failed(first.delivery, 'closed', 'workers disconnect while they work on it', { certain: true });
+  }
+
+  // ---- handing out
+
+  hasRoomFor(entry: Entry, together: number): boolean {
+    return this.workers.some((worker) => this.takes(worker, entry, together));
+  }
+
+  /** Sends a job to the worker with the fewest; of equals, the one that has waited longest. False if none takes it. */
+  send(socket: SpSocket, delivery: Delivery, together: number, body: Uint8Array, full: Worker[] = []): boolean {
+    let worker: Worker | null = null;
+    for (const one of this.workers) {
+      if (full.includes(one) || !this.takes(one, delivery.entry, together)) continue;
+      if (worker === null || (one.load - worker.load || one.lastSent - worker.lastSent) < 0) worker = one;
+    }
+    if (worker === null) return false;
+    const overdue = worker.overdue.get(delivery);
+    // A worker that has woken up still has the overdue jobs that it has not passed over.
+    const kept = overdue !== undefined && worker.stalls === 0 && overdue.serial > worker.lastAnswered;
+    const attempt = kept ? overdue : new Attempt(this, delivery, worker, ++this.serial);
+    attempt.cancel ??= socket.requestFrom?.(worker.pipe, body, attempt) ?? null;
+    if (attempt.cancel === null) return this.send(socket, delivery, together, body, [...full, worker]);
+    if (overdue !== attempt) overdue?.cancel?.();
+    worker.overdue.delete(delivery);
+    attempt.alone = worker.load === 0;
+    worker.open.set(delivery, attempt);
+    worker.lastSent = this.serial;
+    worker.reserved = worker.isolates(delivery.entry, together);
+    return true;
+  }
+
+  private takes(worker: Worker, entry: Entry, together: number): boolean {
+    const window = worker.isolates(entry, together) ? 1 : worker.stalls > 0 ? TRIAL_JOBS : this.window;
+    if (worker.reserved || worker.rest > 0 || worker.open.size >= window) return false;
+    if (together > 1 || this.hasStayed(worker)) return true;
+    this.wakeUp ??= this.parts.clock.after(PROBATION_MS, () => {
+      this.wakeUp = null;
+      this.events.room();
+    });
+    return false;
+  }
+
+  /** Whether it is more than a peer that greets and hangs up. */
+  private hasStayed(worker: Worker): boolean {
+    return worker.lastAnswered > 0 || this.parts.clock.mono() - worker.upMs >= PROBATION_MS;
+  }
+
+  // ---- replies and timeouts
+
+  replied(attempt: Attempt, reply: Uint8Array | null): void {
+    const { delivery, worker, serial } = attempt;
+    const late = worker.open.get(delivery) !== attempt;
+    worker.close(attempt);
+    worker.lastAnswered = Math.max(worker.lastAnswered, serial);
+    worker.passesBytes = Math.max(worker.passesBytes, delivery.entry.message.payloadBytes);
+    worker.stalls = 0;
+    worker.rest = 0;
+    for (const skipped of worker.overdue.values()) if (skipped.serial < serial) worker.close(skipped);
+    // Another worker may have the job by now.
+    for (const other of late ? this.workers : []) {
+      const twin = other.open.get(delivery);
+      if (twin !== undefined) other.close(twin);
+    }
+    this.events.replied(delivery, reply);
+    this.events.room();
+  }
+
+  private tick(worker: Worker): void {
+    if (worker.rest > 0 && --worker.rest === 0) this.events.room();
+    const [oldest = null] = worker.open.values();
+    worker.ticks = oldest === worker.watched ? worker.ticks + 1 : 0;
+    worker.watched = oldest;
+    if (oldest === null || worker.ticks < TICKS) return;
+    // A worker that has answered later jobs is alive, and keeps its others.
+    const silent = worker.lastAnswered < oldest.serial;
+    const late = silent ? [...worker.open.values()] : [oldest];
+    const known = worker.stalls > 0;
+    if (silent) worker.stalls++;
+    const up = this.workers.some(({ stalls }) => stalls === 0);
+    if (silent) worker.rest = up ? TICKS * Math.min(LONGEST_REST, 2 ** (worker.stalls - 1)) : TICKS;
+    if (!known) this.logResend(worker, late.length, 'no reply within work_timeout');
+    for (const attempt of worker.overdue.values()) if (worker.overdue.size > MOST_OVERDUE) worker.close(attempt);
+    worker.watched = null;
+    worker.reserved = false;
+    for (const attempt of late) {
+      worker.open.delete(attempt.delivery);
+      worker.overdue.set(attempt.delivery, attempt);
+    }
+    // It is no news that a hung worker ignores its trial.
+    const blamed = !(known && up);
+    this.dispatcher.lost(late.slice(blamed ? 1 : 0).map(({ delivery }) => delivery));
+    const reason = 'workers do not reply to it within work_timeout';
+    if (blamed) this.dispatcher.failed(oldest.delivery, 'silent', reason, { certain: true, up });
+    this.events.room();
+  }
+
+  private logResend({ pipe }: Worker, messages: number, reason: string): void {
+    this.warn('warn', 'NNG-RESEND', { queue: this.queueName, peer: pipe.remote, messages, reason });
+  }
+}

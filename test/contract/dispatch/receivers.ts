@@ -1,0 +1,174 @@
+// The far ends of the dispatch contract: a remote broker, an HTTP service, a pull0 peer and a rep0 worker that all
+// follow one behaviour. They speak their protocols over memory connections; the service replaces HttpClient.send().
+import type { Clock } from '../../../src/base/clock.ts';
+import { encodeAck } from '../../../src/mqtt/codec/ack.ts';
+import { newFrame } from '../../../src/mqtt/codec/codec.ts';
+import { readFrame } from '../../../src/mqtt/codec/frame.ts';
+import { decodePacket, encodePacket } from '../../../src/mqtt/codec/packet.ts';
+import { decodePublish, newScan } from '../../../src/mqtt/codec/publish.ts';
+import { Publication } from '../../../src/mqtt/message.ts';
+import type { Version } from '../../../src/mqtt/packet.ts';
+import * as types from '../../../src/mqtt/packet-type.ts';
+import type { HttpCall, HttpResult } from '../../../src/outbound/http.ts';
+import { memoryPair } from '../../../src/transport/memory.ts';
+import type { Connection } from '../../../src/transport/transport.ts';
+import { CLIENT } from '../../harness/stub-broker.ts';
+
+/** ignores: it does not answer the message. mute: from then on it answers nothing on that connection. */
+export type Fault = 'none' | 'away' | 'slow' | 'ignores' | 'mute' | 'closes' | 'refuses';
+
+export interface Behaviour {
+  readonly fault: Fault;
+  /** marked: the messages whose payload has the mark, on one topic or on many. */
+  readonly on: 'all' | 'marked';
+  /** The MQTT reason code or HTTP status of a refusal. */
+  readonly code?: number;
+}
+
+export const WELL: Behaviour = { fault: 'none', on: 'all' };
+/** A payload is its number, the mark or not, and padding. */
+export const MARK = '!';
+const SLOW_MS = 300;
+/** A topic on which the remote broker allows nothing. */
+export const FORBIDDEN = 'typo/';
+
+export class FarEnd {
+  behaviour = WELL;
+  /** The numbers of the messages that it has taken, in order. */
+  readonly taken: number[] = [];
+  /** Its behaviour at each attempt of each message. */
+  readonly attempts = new Map<number, Behaviour[]>();
+  connectionCount = 0;
+  private readonly clock: Clock;
+  private readonly connections = new Set<Connection>();
+  /** The QoS 2 messages of the remote broker's session that are not released; null = it has no session. */
+  private session: Map<number, string> | null = null;
+
+  constructor(clock: Clock) {
+    this.clock = clock;
+  }
+
+  hangUp(): void {
+    for (const connection of this.connections) connection.destroy();
+    this.connections.clear();
+  }
+
+  faultOn(payload: string): Fault {
+    const number = Number.parseInt(payload, 10);
+    this.attempts.set(number, [...(this.attempts.get(number) ?? []), this.behaviour]);
+    return this.behaviour.on === 'all' || payload.includes(MARK) ? this.behaviour.fault : 'none';
+  }
+
+  take(payload: string): void {
+    this.taken.push(Number.parseInt(payload, 10));
+  }
+
+  async dial(protocol: 'mqtt' | 'pull0' | 'rep0'): Promise<Connection> {
+    if (this.behaviour.fault === 'away') throw new Error('connection refused');
+    const [ours, theirs] = memoryPair();
+    this.connectionCount++;
+    this.connections.add(theirs);
+    theirs.onClose(() => this.connections.delete(theirs));
+    if (protocol === 'mqtt') this.serveMqtt(theirs);
+    else this.serveSp(theirs, protocol);
+    // SP sockets trust a memory connection to lose nothing.
+    return Object.assign(ours, { kind: 'tcp' });
+  }
+
+  post({ body, timeoutMs }: HttpCall): Promise<HttpResult> {
+    const result = (status: number | null, failure: HttpResult['failure'] = null): HttpResult => {
+      return { status, failure, why: `${failure ?? status}`, headers: {}, body: Buffer.alloc(0) };
+    };
+    if (this.behaviour.fault === 'away') return Promise.resolve(result(null, 'unreachable'));
+    const payloads: string[] = [JSON.parse(Buffer.from(body ?? []).toString())].flat().map((event) => event.payload);
+    const fault = payloads.map((payload) => this.faultOn(payload)).find((one) => one !== 'none') ?? 'none';
+    const after = (ms: number, answer: HttpResult): Promise<HttpResult> =>
+      new Promise((resolve) => this.clock.after(ms, () => resolve(answer)));
+    if (fault === 'refuses') return after(1, result(this.behaviour.code ?? 403));
+    if (fault === 'closes') return after(1, result(null, 'cut'));
+    if (fault === 'ignores' || fault === 'mute') return after(timeoutMs, result(null, 'cut'));
+    for (const payload of payloads) this.take(payload);
+    return after(fault === 'slow' ? SLOW_MS : 1, result(200));
+  }
+
+  /** Passes the input to `handle`, which returns how much of it it has used, or -1 to read no more. */
+  private read(connection: Connection, handle: (input: Buffer) => number): void {
+    let input: Buffer | null = Buffer.alloc(0);
+    connection.onData((chunk) => {
+      if (input !== null) input = Buffer.concat([input, chunk]);
+      for (let used = 1; input !== null && used > 0; input = used < 0 ? null : input.subarray(used))
+        used = handle(input);
+    });
+  }
+
+  private serveMqtt(connection: Connection): void {
+    const [frame, scan, publication] = [newFrame(), newScan(), new Publication(CLIENT)];
+    let version: Version = 4;
+    const write = (bytes: Buffer): void => connection.write(bytes, () => {});
+    const published = (): boolean => {
+      const { qos, packetId, topic } = publication;
+      const payload = Buffer.from(publication.payload()).toString();
+      const type = qos === 1 ? types.PUBACK : types.PUBREC;
+      const fault = topic.startsWith(FORBIDDEN) ? 'refuses' : this.faultOn(payload);
+      if (fault === 'closes' || (fault === 'refuses' && version < 5)) connection.destroy();
+      else if (fault === 'refuses' && qos > 0) write(encodeAck(5, type, packetId, this.behaviour.code ?? 0x87));
+      if (fault !== 'none' && fault !== 'slow') return fault === 'ignores' || (fault === 'refuses' && version === 5);
+      if (qos < 2) this.take(payload);
+      else if (this.session?.has(packetId) === false) this.session.set(packetId, payload);
+      const acknowledge = (): void => write(encodeAck(version, type, packetId, 0));
+      if (qos > 0 && fault === 'slow') this.clock.after(SLOW_MS, acknowledge);
+      else if (qos > 0) acknowledge();
+      return true;
+    };
+    this.read(connection, (input) => {
+      if (readFrame(input, 0, input.length, frame, 1 << 28) !== 1) return 0;
+      if (frame.type === types.PUBLISH) {
+        decodePublish(input, frame, version, scan, publication);
+        return published() ? frame.end : -1;
+      }
+      const packet = decodePacket(version, input, frame, 'client');
+      if (packet.type === types.CONNECT) {
+        const sessionPresent = !packet.cleanStart && this.session !== null;
+        version = packet.version;
+        if (!sessionPresent) this.session = new Map();
+        write(encodePacket(version, { type: types.CONNACK, sessionPresent, reasonCode: 0, properties: null }));
+      } else if (packet.type === types.PINGREQ) write(encodePacket(version, { type: types.PINGRESP }));
+      else if (packet.type === types.PUBREL) {
+        const payload = this.session?.get(packet.packetId);
+        if (payload !== undefined) this.take(payload);
+        this.session?.delete(packet.packetId);
+        write(encodeAck(version, types.PUBCOMP, packet.packetId, 0));
+      }
+      return frame.end;
+    });
+  }
+
+  private serveSp(connection: Connection, protocol: 'pull0' | 'rep0'): void {
+    const write = (bytes: Buffer): void => connection.write(bytes, () => {});
+    let greeted = false;
+    write(Buffer.from([0, 0x53, 0x50, 0, 0, protocol === 'pull0' ? 0x51 : 0x31, 0, 0]));
+    this.read(connection, (input) => {
+      if (input.length < 8) return 0;
+      if (!greeted) {
+        greeted = true;
+        return 8;
+      }
+      const end = 8 + input.readUInt32BE(4);
+      if (input.length < end) return 0;
+      const payload = input.toString('utf8', protocol === 'pull0' ? 8 : 12, end);
+      const fault = this.faultOn(payload);
+      // A worker has no way to refuse: it is the result that is denied.
+      const answers = fault === 'none' || fault === 'slow' || (fault === 'refuses' && protocol === 'rep0');
+      if (!answers && protocol === 'rep0' && fault !== 'closes') return end;
+      if (!answers) {
+        connection.destroy(true);
+        return -1;
+      }
+      const echo = Buffer.from(input.subarray(0, end));
+      if (protocol === 'pull0') this.take(payload);
+      else if (fault === 'slow') this.clock.after(SLOW_MS, () => write(echo));
+      else write(echo);
+      return end;
+    });
+  }
+}
